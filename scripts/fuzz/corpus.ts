@@ -1,4 +1,4 @@
-// Reads and writes the saved inputs, `test/fuzz/corpus/<target>/<harness>--<description>.bin`. Each file holds only the
+// Reads and writes the saved inputs, `test/system/fuzz/corpus/<target>/<harness>--<description>.bin`. Each file holds only the
 // raw input for that harness. New file names include a checksum, so one input does not overwrite another.
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { Failure, Sample } from './engine.ts'
 
-const CORPUS = resolve(import.meta.dirname, '../../test/fuzz/corpus')
+const CORPUS = resolve(import.meta.dirname, '../../test/system/fuzz/corpus')
 const BETWEEN = '--'
 
 export interface KeptSample extends Sample {

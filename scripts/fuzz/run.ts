@@ -20,7 +20,7 @@ fuzz --replay FILE
   --seed N        random seed (default: chosen at random and printed)
   --jobs N        threads for each target except http (default 2)
   --kinds N       show the N most frequent kinds of outcome (default 12)
-  --replay FILE   run one input from test/fuzz/corpus
+  --replay FILE   run one input from test/system/fuzz/corpus
 `
 
 /** The CPU time limit for one execution, and for one turn of a node's event loop. */

@@ -4,7 +4,7 @@
 // writes of a transaction, and a bucket that was created and cleared while a member was absent.
 
 import { gzipSync } from 'node:zlib'
-import { RawClient } from '../../test/resp/raw-client.ts'
+import { RawClient } from '../../test/server/resp/raw-client.ts'
 import { type Answer, type CallOptions, kvPath } from '../harness/http-client.ts'
 import type { NodeProcess } from '../harness/node-process.ts'
 

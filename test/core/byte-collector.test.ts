@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteCollector } from '../../src/core/byte-collector.ts'
-import { seededBytes } from '../seeded-bytes.ts'
+import { seededBytes } from '../helpers/seeded-bytes.ts'
 
 const SOURCE = seededBytes(1 << 20)
 const piecesOfAnyKind = fc.array(

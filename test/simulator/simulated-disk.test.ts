@@ -4,7 +4,7 @@ import { NO_DISK_FAULTS, SimulatedDisk } from '../../src/simulator/simulated-dis
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
 import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
-import { bytes, codeOf, text } from '../contracts/disk.contract.ts'
+import { bytes, codeOf, text } from '../support/ports/disk.contract.ts'
 
 class Machine {
   readonly time: VirtualTime = new VirtualTime()

@@ -1,4 +1,4 @@
-# Alert rules: severity `page` needs attention now, `ticket` can wait. `test/deploy/alerts.yml` tests when they fire.
+# Alert rules: severity `page` needs attention now, `ticket` can wait. `test/tooling/deploy/alerts.yml` tests when they fire.
 #
 # Objectives over 30 days: 99.9% of key requests get a status other than 5xx, and 99% are answered within 100 ms. The burn-rate alerts use a
 # long and a short window together (The Site Reliability Workbook, chapter 5). The long one ignores brief spikes; the short one ends the

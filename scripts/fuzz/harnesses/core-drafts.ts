@@ -1,6 +1,6 @@
 // Grammars for dot sets, key states and versions. They write each format field by field, so that any field can be
 // malformed. Without malformations they produce the same bytes as the production encoders, which
-// `test/fuzz/engine.test.ts` checks.
+// `test/system/fuzz/engine.test.ts` checks.
 
 import fc from 'fast-check'
 import type { DotSet } from '../../../src/core/causality/dot-set.ts'

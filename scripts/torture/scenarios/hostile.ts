@@ -1,5 +1,5 @@
 // Sends malformed input to the peer port, and fills a node up to its quotas. Every limit must produce a clear error,
-// and no node may crash. The client port is covered by `test/http` and the HTTP fuzzer.
+// and no node may crash. The client port is covered by `test/server/http` and the HTTP fuzzer.
 
 import { Cluster } from '../../harness/cluster.ts'
 import { type Answer, kvPath, problemCode } from '../../harness/http-client.ts'

@@ -1,5 +1,5 @@
 // Everything in the HTTP front end that relies on undocumented behaviour of Node's HTTP server. Each function fills a
-// gap in the public API. test/http/node-internals.test.ts runs each against a plain server and fails when Node changes
+// gap in the public API. test/server/http/node-internals.test.ts runs each against a plain server and fails when Node changes
 // what it relies on.
 
 import type { Server } from 'node:http'

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { sameDot } from '../../../src/core/causality/dot.ts'
 import { EMPTY_RECORD, encodeRecord } from '../../../src/core/causality/record.ts'
 import { expiryOf, startsWithDot, steadyDotAt } from '../../../src/core/causality/steady-record.ts'
-import { version } from '../../replica/memory-primary.ts'
+import { version } from '../../dynamo/replica/memory-primary.ts'
 
 it('startsWithDot and steadyDotAt agree with the encoded dot', () => {
   const dot = fc.record({

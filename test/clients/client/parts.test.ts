@@ -1,0 +1,67 @@
+// The client's pure parts: the ring, batches, the context memory and the estimate of a node's clock.
+
+import fc from 'fast-check'
+import { expect, test, vi } from 'vitest'
+import { sendBatch } from '../../../src/clients/client/batch-request.ts'
+import { ContextMemory, keyId } from '../../../src/clients/client/context-memory.ts'
+import { NodeClock } from '../../../src/clients/client/node-clock.ts'
+import { NOT_SENT } from '../../../src/clients/client/retry.ts'
+import { ringOf } from '../../../src/clients/client/ring.ts'
+import { keyHash, partitionOfHash } from '../../../src/core/ring/key-hash.ts'
+
+vi.setConfig({ testTimeout: 60_000 })
+
+test.each([1, 2, 1024, 65_536])('with %i partitions the client places a key where the server does', async (count) => {
+  const members = Array.from({ length: count }, (_, index) => ({ name: String(index) }))
+  const ring = await ringOf({ members, preferenceLists: members.map((_, index) => [index]) })
+  const name = fc.string({ unit: fc.constantFrom('a', 'Z', '/', '\0', 'é', '語', '😀'), minLength: 1, size: 'medium' })
+  fc.assert(
+    fc.property(name, name, (bucket, key) => {
+      expect(ring?.primariesOf(bucket, key)).toEqual([String(partitionOfHash(keyHash(bucket, key), count))])
+    }),
+  )
+})
+
+test('text that a node could decode without its byte order mark is not sent in a batch', async () => {
+  const marked = `\ufeff${'a'.repeat(100)}`
+  const put = { op: 'put', bucket: 'b', key: 'k' } as const
+  const content = { bytes: Buffer.of(), contentType: 'text/plain', meta: { a: marked } }
+  const send = vi.fn(() => Promise.resolve(NOT_SENT))
+  const operations = [{ ...put, key: marked }, put, { ...put, bucket: marked }, { ...put, content }]
+  const results = await sendBatch({ send, clock: new NodeClock() }, operations, 1000, 1000)
+  expect(results).toEqual(['alone', NOT_SENT, 'alone', 'alone'])
+  expect(send).toHaveBeenCalledOnce()
+})
+
+test('the context memory stays within its budget and keeps the keys in use', () => {
+  const memory = new ContextMemory(100_000)
+  const remembered = { context: 'c'.repeat(100), hasValue: true, isStrict: true, at: 0 }
+  for (let index = 0; index < 50_000; index++) {
+    memory.set(keyId('b', String(index)), remembered)
+    if (index % 100 === 0) memory.set('hot', remembered)
+  }
+  expect(memory.size).toBeLessThan(100_000 / 200)
+  expect([memory.get('hot'), memory.get(keyId('b', '49999')), memory.get(keyId('b', '0'))]).toEqual([
+    remembered,
+    remembered,
+    undefined,
+  ])
+})
+
+test('the context memory forgets one bucket, and with no budget it holds nothing', () => {
+  const [memory, none] = [new ContextMemory(100_000), new ContextMemory(0)]
+  for (const id of [keyId('a', 'bc'), keyId('ab', 'c')])
+    for (const each of [memory, none]) each.set(id, { context: 'c', hasValue: true, isStrict: true, at: 0 })
+  memory.clear('a')
+  expect([memory.size, memory.get(keyId('ab', 'c'))?.context, none.size]).toEqual([1, 'c', 0])
+})
+
+test('deadlines follow a node whose clock is behind or ahead', () => {
+  const clock = new NodeClock()
+  const behind = Date.UTC(2001, 0, 1)
+  clock.noteDate(new Date(behind).toUTCString(), performance.now())
+  expect(Math.abs(clock.after(0) - behind)).toBeLessThan(60_000)
+  const ahead = Date.UTC(2101, 0, 1)
+  clock.hasPassed(ahead)
+  expect(clock.after(1)).toBeGreaterThan(ahead)
+})

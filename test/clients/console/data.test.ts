@@ -1,0 +1,404 @@
+// The Data screen, tokens and the API reference, in a real browser against a real node.
+
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, afterEach, assert, beforeAll, describe, expect, test } from 'vitest'
+import { launch } from '../../../scripts/chromium.ts'
+import { formatAuthFile, hashToken } from '../../../src/tools/cli/auth-file.ts'
+import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
+import {
+  assertNoIncidents,
+  HAS_CHROMIUM,
+  inChromium,
+  openTab,
+  press,
+  shows,
+  type Tab,
+  TEST_MS,
+  WAIT_MS,
+} from './browser.ts'
+
+const JSON_TYPE = { 'content-type': 'application/json' }
+const LATEST = { 'quorate-context': 'latest' }
+const SCOPES = { admin: ['admin'], reader: ['read:notes'] }
+
+describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout: TEST_MS }, () => {
+  let folder: string
+  let cluster: TestCluster
+  let browser: Browser
+  let tab: Tab
+  let page: Page
+
+  const api = (method: string, path: string, body?: string | Uint8Array, headers: object = {}): Promise<Response> =>
+    fetch(`${cluster.urls[0]}/v1/${path}`, {
+      method,
+      headers: { authorization: 'Bearer admin', ...headers },
+      ...(body !== undefined && { body }),
+    })
+  const pathOf = (bucket: string, key: string): string => `kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
+  const open = (bucket: string, key = '', on = page): Promise<unknown> =>
+    on.goto(`${cluster.urls[0]}/console#/data?${new URLSearchParams({ bucket, key }).toString()}`)
+  const signIn = async (on: Page, token: string): Promise<void> => {
+    await on.getByLabel('Token').fill(token)
+    await press(on, 'Sign in')
+  }
+  const editor = () => page.getByRole('textbox', { name: 'Value', exact: true })
+  const save = async (): Promise<void> => {
+    await press(page, 'Save')
+    await page.getByRole('button', { name: 'Edit', exact: true }).waitFor()
+  }
+
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), 'quorate-console-'))
+    const entries = Object.entries(SCOPES).map(([name, scopes]) => ({
+      name,
+      scopes,
+      hash: hashToken(name),
+      createdAt: null,
+    }))
+    writeFileSync(join(folder, 'tokens'), formatAuthFile(entries), { mode: 0o600 })
+    const args = [
+      '--auth-file',
+      join(folder, 'tokens'),
+      '--value-bytes-max=16MiB',
+      '--sibling-bytes-max=16MiB',
+      '--partitions',
+      '16',
+    ]
+    cluster = await startCluster({ nodes: 1, memory: true, token: 'admin', args })
+    browser = await launch()
+    tab = await openTab(browser, cluster.urls[0])
+    page = tab.page
+    await signIn(page, 'admin')
+    await shows(page, 'The only member is healthy')
+  }, TEST_MS)
+
+  afterEach(() => assertNoIncidents(tab))
+
+  afterAll(async () => {
+    await browser?.close()
+    await cluster?.stop()
+    rmSync(folder, { recursive: true, force: true })
+  }, TEST_MS)
+
+  test('the list of buckets estimates their keys and size, and a key that is read once is not hot', async () => {
+    for (const key of ['a', 'b']) await api('PUT', pathOf('a-sized', key), 'x'.repeat(100 * 1024))
+    await open('a-sized', 'a')
+    await press(page, 'Reload the buckets')
+    await shows(page, 'about 2 keys, 200 KiB')
+    const report = { keys: [{ bucket: 'b', key: 'calm', readsPerSecond: 0.3, writesPerSecond: 0 }], unreported: [] }
+    await using _route = await page.route('**/v1/hot-keys*', (route) => route.fulfill({ json: report }))
+    await page.goto(`${cluster.urls[0]}/console#/overview`)
+    await shows(page, 'No key is hot right now')
+  })
+
+  test('siblings are shown side by side, and resolved by keeping one or by merging', async () => {
+    for (const key of ['kept', 'merged'])
+      for (const text of ['milk', 'bread']) await api('PUT', `kv/carts/${key}`, text, { 'quorate-meta-by': text })
+    await open('carts', 'kept')
+    await shows(page, 'This key has 2 siblings')
+    await page.locator('.sibling', { hasText: 'milk' }).getByRole('button', { name: 'Keep this one' }).click()
+    await page.getByRole('button', { name: 'Edit' }).waitFor()
+    const kept = await api('GET', 'kv/carts/kept')
+    expect([kept.status, await kept.text(), kept.headers.get('quorate-meta-by')]).toEqual([200, 'milk', 'milk'])
+    await shows(page, 'Stored')
+
+    await open('carts', 'merged')
+    await page.getByRole('button', { name: 'Merge from this' }).first().click()
+    await editor().fill('milk, bread')
+    // A write that the page has not seen must survive the merge.
+    await api('PUT', 'kv/carts/merged', 'tea')
+    await press(page, 'Save')
+    await page.locator('.sibling', { hasText: 'tea' }).waitFor()
+    const { siblings } = (await (await api('GET', 'kv/carts/merged')).json()) as { siblings: { text: string }[] }
+    expect(siblings.map(({ text }) => text).sort()).toEqual(['milk, bread', 'tea'])
+  })
+
+  test('keys come in hash order until the index is turned on, and then in byte order in both directions', async () => {
+    const keys = Array.from({ length: 120 }, (_, at) => `k${at}`).sort()
+    await Promise.all(keys.map((key) => api('PUT', `kv/sorted/${key}`, 'x')))
+    const listed = (): Promise<string[]> => page.getByRole('region', { name: 'Keys' }).getByRole('link').allInnerTexts()
+    await open('sorted')
+    await shows(page, 'Keys come in hash order')
+    await press(page, 'Next')
+    await press(page, 'Turn the index on')
+    await expect.poll(listed, { timeout: WAIT_MS }).toEqual(keys.slice(0, 100))
+    await press(page, 'Next')
+    await expect.poll(listed, { timeout: WAIT_MS }).toEqual(keys.slice(100))
+    await press(page, 'Descending')
+    await expect.poll(listed, { timeout: WAIT_MS }).toEqual(keys.toReversed().slice(0, 100))
+  })
+
+  test('the live view turns the feed on, shows writes and deletes, and goes on after the bucket is cleared', async () => {
+    await api('PUT', 'kv/live/before', 'old')
+    await open('live')
+    await press(page, 'Live changes')
+    await press(page, 'Turn the feed on')
+    await shows(page, 'Waiting for changes')
+    const row = (text: RegExp) => page.getByRole('table', { name: 'Changes' }).getByRole('row', { name: text }).first()
+    await api('PUT', 'kv/live/greeting', '<b>hello</b>')
+    await row(/greeting <b>hello<\/b>/).waitFor()
+    await api('DELETE', 'kv/live/greeting')
+    await row(/greeting Deleted/).waitFor()
+    expect(await row(/before/).count()).toBe(0)
+    await api('POST', 'buckets/live/clear')
+    await shows(page, 'Some changes were skipped')
+    const writeAndCount = (): Promise<number> =>
+      api('PUT', 'kv/live/after', 'new', LATEST).then(() => row(/after new/).count())
+    await expect.poll(writeAndCount, { timeout: WAIT_MS, interval: 200 }).toBe(1)
+  })
+
+  test('a bucket is created, a key written with expiry and metadata, edited as hex, and both deleted', async () => {
+    await press(page, 'New bucket')
+    await page.getByLabel('Name', { exact: true }).fill('made')
+    await page.getByRole('radio', { name: /^Last write wins/ }).check()
+    await press(page, 'Create bucket')
+    await shows(page, 'This bucket is empty')
+    await press(page, 'Settings…')
+    await page.getByLabel('Default TTL').fill('7d')
+    await press(page, 'Save settings')
+    await shows(page, 'TTL 7 days')
+
+    await press(page, 'New key')
+    await page.getByRole('textbox', { name: 'Key', exact: true }).fill('a/../%2F é')
+    await press(page, 'Continue')
+    await editor().fill('hi')
+    await page.getByLabel('Expires').selectOption('ttl')
+    await press(page, 'Add metadata')
+    await page.getByLabel('Metadata name').fill('by')
+    await page.getByLabel('Metadata value').fill('Zoë 日本')
+    await save()
+    await shows(page, 'Zoë 日本')
+    const path = pathOf('made', 'a/../%2F é')
+    const expires = async (): Promise<number> =>
+      Date.parse((await api('HEAD', path)).headers.get('quorate-expires') ?? '')
+    const before = await expires()
+    expect(before - Date.now()).toBeLessThanOrEqual(3_600_000)
+
+    await press(page, 'Edit')
+    await page.getByRole('group', { name: 'Edit as' }).getByRole('button', { name: 'Hex' }).click()
+    expect(await editor().inputValue()).toBe('68 69')
+    await editor().fill('00 ff')
+    await save()
+    expect([...(await (await api('GET', path)).bytes())]).toEqual([0, 255])
+    expect(Math.abs((await expires()) - before)).toBeLessThan(TEST_MS)
+
+    await press(page, 'Edit')
+    await editor().fill('01')
+    await api('PUT', path, 'from elsewhere')
+    await press(page, 'Save')
+    await shows(page, 'The key has changed since you read it')
+    await press(page, 'Cancel')
+    await shows(page, 'from elsewhere')
+    await press(page, 'Delete…')
+    await press(page, 'Delete key')
+    await shows(page, 'This bucket is empty')
+    const settings: unknown = await (await api('GET', 'buckets/made')).json()
+    await api('PUT', 'kv/made/unseen', 'one')
+    await press(page, 'Clear bucket…')
+    await page.getByLabel('Type made to confirm').fill('made')
+    await press(page, 'Clear bucket')
+    await expect.poll(async () => (await api('GET', 'kv/made/unseen')).status, { timeout: 30_000 }).toBe(404)
+    expect(await (await api('GET', 'buckets/made')).json()).toEqual(settings)
+    await press(page, 'Delete bucket…')
+    await page.getByLabel('Type made to confirm').fill('made')
+    await press(page, 'Delete bucket')
+    await shows(page, 'Choose a bucket')
+    expect(await (await api('GET', 'buckets/made')).json()).toMatchObject({ conflict: 'siblings' })
+  })
+
+  test('atomic keys, counters, sets and maps are changed by their own operations', async () => {
+    for (const conflict of ['atomic', 'counter', 'set', 'map'])
+      await api('PUT', `buckets/${conflict}`, JSON.stringify({ conflict }), JSON_TYPE)
+    await api('PUT', 'kv/atomic/k', 'one')
+    await open('atomic', 'k')
+    await press(page, 'Edit')
+    await editor().fill('two')
+    await save()
+    await page.locator('pre', { hasText: 'two' }).waitFor()
+    await open('counter', 'k')
+    await page.getByLabel('Amount').fill('9007199254740993')
+    await press(page, 'Add')
+    await shows(page, '9,007,199,254,740,993')
+    await open('set', 'k')
+    await page.getByLabel('Element').fill('red')
+    await press(page, 'Add')
+    await press(page, 'Remove red')
+    await shows(page, '0 elements')
+    await open('map', 'k')
+    await page.getByLabel('Field').fill('id')
+    await page.getByLabel('Value, as JSON').fill('12345678901234567890')
+    await press(page, 'Set')
+    await shows(page, '12345678901234567890')
+  })
+
+  test('a value that is empty or compressed is shown, and saved again byte for byte', async () => {
+    await api('PUT', 'kv/odd/empty', '')
+    await open('odd', 'empty')
+    await shows(page, 'The value is empty')
+    await api('PUT', 'kv/odd/packed', gzipSync('hello'), { 'content-encoding': 'gzip' })
+    await open('odd', 'packed')
+    await shows(page, '1f 8b 08')
+    await press(page, 'Edit')
+    await save()
+    const packed = await api('GET', 'kv/odd/packed')
+    expect([packed.headers.get('content-encoding'), await packed.text()]).toEqual(['gzip', 'hello'])
+  })
+
+  test('markup in a bucket name, key, value, type and metadata stays text', async () => {
+    const markup = (place: string): string => `"><img src=x onerror=alert('${place}')><script>alert(1)</script>`
+    const [bucket, key] = [markup('bucket'), `${markup('key')}\u202e\n`]
+    const headers = { 'content-type': `text/html; x=${markup('type')}`, 'quorate-meta-note': markup('meta') }
+    await api('PUT', pathOf(bucket, key), markup('value'), headers)
+    await open('')
+    await press(page, 'Reload the buckets')
+    await page.getByRole('link', { name: markup('bucket') }).click()
+    await page.getByRole('link', { name: `${markup('key')}` }).click()
+    for (const place of ['value', 'type', 'meta']) await shows(page, markup(place))
+    await shows(page, '\\u{202e}')
+    expect(await page.locator('#app img, #app script').count()).toBe(0)
+  })
+
+  test('a stored page that is opened directly runs no script and does not share the console’s origin', async () => {
+    await api('PUT', 'kv/site/index', '<script>document.title = "ran"</script><p>stored</p>', {
+      'content-type': 'text/html',
+    })
+    const extraHTTPHeaders = { authorization: 'Bearer admin' }
+    await using stored = await openTab(browser, `${cluster.urls[0]}/v1/kv/site/index`, { extraHTTPHeaders })
+    await shows(stored.page, 'stored')
+    expect([await stored.page.title(), await stored.page.evaluate('origin')]).toEqual(['', 'null'])
+  })
+
+  test('a value of 16 MiB is fetched and shown in parts, and can be downloaded whole', async () => {
+    const value = Buffer.alloc(16 << 20, 'a')
+    value.write('second part', 32 << 10)
+    await api('PUT', 'kv/large/value', value)
+    const response = page.waitForResponse(/\/v1\/kv\/large\/value/)
+    await open('large', 'value')
+    expect((await response).headers()['content-length']).toBe(String(128 << 10))
+    await press(page, 'Next part')
+    await shows(page, 'second part')
+    expect((await page.locator('pre').innerText()).length).toBe(32 << 10)
+    const download = page.waitForEvent('download')
+    await press(page, 'Download')
+    expect(readFileSync(await (await download).path()).equals(value)).toBe(true)
+  })
+
+  test('a large bucket is browsed one page at a time, and by prefix', async () => {
+    const ops = Array.from({ length: 1000 }, (_, index) => ({ op: 'put', bucket: 'many', key: `k${index}`, text: '' }))
+    await api('POST', 'batch', JSON.stringify({ ops }), JSON_TYPE)
+    await open('many')
+    const keys = page.getByRole('region', { name: 'Keys' }).getByRole('link')
+    await shows(page, 'Page 1')
+    const first = await keys.allInnerTexts()
+    await press(page, 'Next')
+    await shows(page, 'Page 2')
+    await keys.first().waitFor()
+    expect(new Set([...first, ...(await keys.allInnerTexts())]).size).toBe(200)
+    await page.getByLabel('Key prefix').fill('k99')
+    await shows(page, '11 keys')
+  })
+
+  test('a read-only token is offered no way to write, and the node refuses a write with it', async () => {
+    await api('PUT', 'kv/notes/todo', 'buy milk')
+    await using reader = await openTab(browser, `${cluster.urls[0]}/console`)
+    const on = reader.page
+    await signIn(on, 'wrong')
+    await shows(on, 'does not accept the token')
+    await signIn(on, 'reader')
+    await shows(on, 'need a token with the')
+    expect(await on.getByRole('navigation').getByRole('link').allInnerTexts()).toEqual([
+      'Overview',
+      'Data',
+      'Members',
+      'API',
+    ])
+    await on.getByRole('link', { name: 'Members' }).click()
+    await shows(on, 'needs a token with the admin scope')
+    expect(await on.getByRole('main').getByRole('button').count()).toBe(0)
+    await open('notes', 'todo', on)
+    await shows(on, 'buy milk')
+    expect(await on.getByRole('region', { name: 'Buckets' }).getByRole('link').count()).toBe(1)
+    expect(await on.getByRole('button', { name: /New|Edit|Delete|Save|Settings/ }).count()).toBe(0)
+    const write = `fetch('v1/kv/notes/todo', { method: 'PUT', body: 'x', headers: { authorization: 'Bearer ' + sessionStorage['quorate-token'] } }).then((r) => r.status)`
+    expect(await on.evaluate(write)).toBe(403)
+    await press(on, 'Sign out reader')
+    await shows(on, 'Sign in to Quorate')
+    expect(reader.incidents).toEqual([])
+  })
+
+  test('the buttons of a member keep apart when they wrap on a phone', async () => {
+    await page.setViewportSize({ width: 360, height: 740 })
+    await page.goto(`${cluster.urls[0]}/console#/members`)
+    const above = await page.getByRole('button', { name: 'Weight node-0' }).boundingBox()
+    const below = await page.getByRole('button', { name: 'Remove node-0' }).boundingBox()
+    await page.setViewportSize({ width: 1360, height: 900 })
+    assert(above && below)
+    expect(below.y - above.y - above.height).toBeGreaterThanOrEqual(6)
+  })
+
+  test('an atomic bucket is not described by the quorum settings that it ignores', async () => {
+    await api('PUT', 'buckets/exact', '{"conflict": "atomic", "sloppy": true, "r": 1}', JSON_TYPE)
+    await open('exact')
+    await shows(page, 'N=3 · majority quorums · no fallbacks · durable')
+  })
+
+  test.for([
+    [
+      'hash',
+      '[["age","7"],[{"base64":"/w=="},"<b>"]]',
+      'hash with 2 fields',
+      ['age', '7', '/w==binary, in base64', '<b>'],
+    ],
+    ['set', '["red"]', 'set with 1 member', ['red']],
+    ['zset', '[["ada",1.5],["bob","inf"]]', 'sorted set with 2 members', ['ada', '1.5', 'bob', 'inf']],
+  ] as const)('a Redis %s is shown as a table, and as JSON on request', async ([type, stored, title, cells]) => {
+    await api('PUT', pathOf('redis', type), stored, { 'content-type': `application/vnd.quorate.${type}+json` })
+    await open('redis', type)
+    await shows(page, `A Redis ${title}`)
+    expect(await page.getByRole('table', { name: 'Redis' }).getByRole('cell').allTextContents()).toEqual(cells)
+    await press(page, 'JSON')
+    expect(JSON.parse(await page.getByRole('group', { name: 'Value' }).innerText())).toEqual(JSON.parse(stored))
+  })
+
+  test('a long Redis set is cut and can be filtered, and a malformed one is shown as it is', async () => {
+    const headers = { 'content-type': 'application/vnd.quorate.set+json' }
+    await api('PUT', pathOf('redis', 'long'), JSON.stringify(Array.from({ length: 150 }, (_, i) => `m${i}`)), headers)
+    await api('PUT', pathOf('redis', 'malformed'), '["twice","twice"]', headers)
+    await open('redis', 'long')
+    await shows(page, '50 more')
+    await page.getByLabel('Filter', { exact: true }).fill('m149')
+    await shows(page, 'm149')
+    await open('redis', 'malformed')
+    await shows(page, '"twice"')
+  })
+
+  test('no screen scrolls sideways on a phone', async () => {
+    await page.setViewportSize({ width: 360, height: 740 })
+    const screens = {
+      overview: 'Hot keys',
+      'data?bucket=carts&key=phone': 'Saving creates it',
+      'data?bucket=carts': 'Delete bucket…',
+      members: 'Add a member',
+      playground: '0 links cut',
+    }
+    for (const [screen, text] of Object.entries(screens)) {
+      await page.goto(`${cluster.urls[0]}/console#/${screen}`)
+      await shows(page, text)
+      expect(await page.evaluate('document.documentElement.scrollWidth'), screen).toBeLessThanOrEqual(360)
+    }
+    await page.setViewportSize({ width: 1360, height: 900 })
+  })
+
+  test('the API reference renders without a token and without another origin', async () => {
+    await using docs = await openTab(browser, `${cluster.urls[0]}/docs`)
+    await docs.page.getByText('Liveness probe').click()
+    await press(docs.page, 'Try it out')
+    await press(docs.page, 'Execute')
+    await docs.page.locator('.live-responses-table', { hasText: 'node-0' }).waitFor()
+    expect(docs.incidents).toEqual([])
+  })
+})

@@ -1,0 +1,241 @@
+// The console's decisions that need no browser: the health verdict, events, rates, value formats and scopes.
+
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { mayRead, mayWrite } from '../../../src/clients/console/api/scopes.ts'
+import type { Member, Vitals } from '../../../src/clients/console/api/types.ts'
+import { fromEditable, indented, textOf, toEditable } from '../../../src/clients/console/data/bytes.ts'
+import { brokenRedisRule } from '../../../src/clients/console/data/redis-types.ts'
+import { type Facts, findingsAbout, findingsOf } from '../../../src/clients/console/overview/health.ts'
+import { extended } from '../../../src/clients/console/overview/rates.ts'
+import { EVENTS_MAX, merged } from '../../../src/clients/console/state/events.ts'
+import { COLLECTION_TYPES, collectionTypeOf } from '../../../src/core/atomic/collections.ts'
+import { Scopes } from '../../../src/server/service/scopes.ts'
+
+const NAMES = ['a', 'b', 'c']
+const IDLE = { reads: 0, writes: 0, batches: 0, redis: 0, failed: 0, shed: 0, latency: [0, 0, 0] }
+const WELL: Vitals = {
+  atMs: 0,
+  notReady: null,
+  full: null,
+  keys: 0,
+  memory: { usedBytes: 1, bytesMax: 100 },
+  evictableBytes: 0,
+  disk: null,
+  unreachable: [],
+  hints: [],
+  repair: { running: false, keysRepaired: 0, readRepairs: 0, oldestSyncMs: 0, error: null },
+  traffic: IDLE,
+}
+const TIGHT = { usedBytes: 95, bytesMax: 100 }
+const DOWN: Partial<Member> = { status: 'unreachable', reachableFrom: 'nowhere' }
+
+function facts(members: Record<string, Partial<Member>>, vitals: Record<string, Partial<Vitals>> = {}): Facts {
+  const all = NAMES.map(
+    (name) => ({ name, status: 'alive', featureLevel: 1, version: '1', ...members[name] }) as Member,
+  )
+  return {
+    node: 'a',
+    dev: false,
+    latencyBounds: [0.001, 0.01],
+    cluster: { name: 'c', partitions: 1, members: all, change: null, replacements: [] },
+    reports: all.map(({ name, status, featureLevel }) => ({
+      name,
+      vitals: status === 'unreachable' || featureLevel === 0 ? null : { ...WELL, ...vitals[name] },
+      progress: null,
+    })),
+    ring: {
+      partitions: 1,
+      n: 3,
+      members: NAMES.map((name) => ({ name, primary: 0, owned: 1 })),
+      preferenceLists: [[0, 1, 2]],
+    },
+    history: [],
+    events: [],
+  }
+}
+
+function changing(change: object, given: Facts): Facts {
+  const whole = { step: 'gathering', joining: [], leaving: [], waitingFor: ['a'], ...change } as const
+  return { ...given, cluster: { ...given.cluster, change: whole } }
+}
+
+function withoutReport(member: string, given: Facts): Facts {
+  return { ...given, reports: given.reports.map((one) => (one.name === member ? { ...one, vitals: null } : one)) }
+}
+
+test.for<[string, string, Facts]>([
+  ['ok', 'All 3 members are healthy.', facts({})],
+  ['warn', 'c is unreachable, but every partition still has a majority.', facts({ c: DOWN })],
+  ['bad', 'b and c are unreachable, so 100% of the partitions have no majority.', facts({ b: DOWN, c: DOWN })],
+  [
+    'warn',
+    'The link b ↔ c is down, although both ends are running.',
+    facts({}, { b: { unreachable: ['c'] }, c: { unreachable: ['b'] } }),
+  ],
+  ['warn', 'c is slow.', facts({ c: { slow: true } })],
+  ['warn', 'c is slow.', withoutReport('c', facts({ c: { slow: true } }))],
+  // Another member has noticed the death of c before the serving node has.
+  ['warn', 'c did not report in time.', withoutReport('c', facts({}, { b: { unreachable: ['c'] } }))],
+  ['bad', 'b refuses writes: the memory is full.', facts({ c: DOWN }, { b: { full: 'memory' } })],
+  ['bad', 'b refuses writes: the disk is full.', facts({}, { b: { full: 'log, checkpoint' } })],
+  ['bad', 'b refuses writes: the disk is too slow.', facts({}, { b: { full: 'pace' } })],
+  ['warn', 'b has used over 90% of its memory.', facts({}, { b: { memory: TIGHT, evictableBytes: 1 } })],
+  ['ok', 'All 3 members are healthy.', facts({}, { b: { memory: TIGHT, evictableBytes: 50 } })],
+  ['warn', 'b has used over 90% of its disk.', facts({}, { b: { disk: TIGHT } })],
+  ['bad', 'b does not serve clients.', facts({}, { b: { notReady: 'another node runs under this name' } })],
+  [
+    'bad',
+    'b does not serve clients, because its clock is 900 ms off.',
+    facts({}, { b: { notReady: "this node's clock is 900 ms away from its peers'" } }),
+  ],
+  ['warn', 'b is shutting down.', facts({}, { b: { notReady: 'this node is shutting down' } })],
+  ['info', 'b is starting.', facts({}, { b: { notReady: 'starting' } })],
+  [
+    'info',
+    'c is leaving.',
+    changing(
+      { leaving: ['c'] },
+      facts({ c: { status: 'leaving' } }, { c: { notReady: 'this node is leaving the cluster' } }),
+    ),
+  ],
+  ['info', 'c is joining.', changing({ joining: ['c'] }, withoutReport('c', facts({ c: { status: 'joining' } })))],
+  ['warn', 'c is being removed.', changing({ leaving: ['c'] }, facts({ c: DOWN }))],
+  ['info', 'c runs an older version.', facts({ c: { featureLevel: 0 } })],
+  ['warn', 'Requests are failing, at 4 a second.', { ...facts({}), history: [{ atMs: 1, failed: 4 }] }],
+])('the verdict is %s: %s', ([tone, what, given]) => {
+  expect(findingsOf(given)[0]).toMatchObject({ tone, what })
+})
+
+test('a member has the findings that name it, and the errors of its own traffic', () => {
+  const given = { ...facts({ c: DOWN }, { b: { full: 'memory' } }), history: [{ atMs: 1, shed: 4 }] }
+  const about = (name: string, shed = 0): string[] =>
+    findingsAbout(given, name, [{ atMs: 1, shed }]).map(({ what }) => what)
+  expect(about('a', 4)).toEqual(['a is overloaded and refuses 4 requests a second.'])
+  expect(about('b')).toEqual(['b refuses writes: the memory is full.'])
+  expect(about('c')).toEqual(['c is unreachable, but every partition still has a majority.'])
+})
+
+test('a dead member has the countdown or obstacle of its removal, and the work that waits for it', () => {
+  const given = facts({ b: { status: 'filling' }, c: DOWN })
+  const about = (cluster: object): string[] =>
+    findingsAbout({ ...given, cluster: { ...given.cluster, ...cluster } }, 'c', []).map(
+      ({ what, advice }) => `${what} ${advice}`,
+    )
+  const removal = { host: 'c', members: ['c'], state: 'waiting', remainingMs: 600_000, obstacle: null }
+  expect(about({ removals: [removal] }).slice(1)).toEqual([
+    'c will be removed automatically in 10 min. Start it before then to keep it.',
+    expect.stringMatching(/^The rebuild of b is waiting for c\. Start it .* remove or replace it/),
+  ])
+  expect(about({ removals: [{ ...removal, state: 'blocked', obstacle: 'Why.' }] })).toContain(
+    'c cannot be removed automatically. Why.',
+  )
+})
+
+test('each warning of the node is a finding with its advice', () => {
+  const given = facts({})
+  const warnings = ['a and a.p2 share 3 partitions. Add a host. Or lower n.', 'The second has no advice.']
+  expect(findingsOf({ ...given, cluster: { ...given.cluster, warnings } })).toEqual([
+    { tone: 'warn', what: 'a and a.p2 share 3 partitions.', advice: 'Add a host. Or lower n.' },
+    { tone: 'warn', what: 'The second has no advice.', advice: '' },
+  ])
+})
+
+test('the logs of several members merge into one list that keeps repeated events, and is bounded', () => {
+  const downAt = (...times: number[]) => times.map((atMs) => ({ atMs, kind: 'down', member: 'c', text: 'c' }) as const)
+  const first = merged([], 'a', downAt(1000, 5000))
+  const second = merged(first, 'a.p2', downAt(5003, 9000))
+  expect(second.map(({ atMs }) => atMs)).toEqual([1000, 5000, 9000])
+  const third = merged(second, 'a', downAt(1000, 5000, 8990))
+  expect(merged(third, 'a.p2', []).map(({ atMs }) => atMs)).toEqual([1000, 5000, 9000])
+  const many = merged(third, 'a', downAt(...Array.from({ length: EVENTS_MAX }, (_, index) => 10_000 + index)))
+  expect([many.length, many[0]?.atMs]).toEqual([EVENTS_MAX, 10_000])
+})
+
+test('rates are summed over the members, and a restart or a pause causes no spike', () => {
+  const before = facts({}, { c: { atMs: 500, traffic: { ...IDLE, reads: 1e6 } } })
+  const busy = { atMs: 2000, traffic: { ...IDLE, reads: 100, latency: [100, 0, 0] } }
+  const now = facts({}, { a: busy, b: busy, c: busy })
+  expect(extended([{ atMs: 0 }], before, now, 2000).at(-1)).toMatchObject({ reads: 100, writes: 0, p50: 0.5 })
+  expect(extended([{ atMs: 0 }], before, now, 60_000).at(-1)).toEqual({ atMs: 60_000 })
+})
+
+test('indenting JSON changes nothing but the space between its tokens', () => {
+  fc.assert(
+    fc.property(fc.json(), (json) => {
+      expect(JSON.parse(indented(json))).toEqual(JSON.parse(json))
+    }),
+  )
+  expect(indented('{"n":12345678901234567890,"s":"a, {b}","e":[ ]}')).toBe(
+    '{\n  "n": 12345678901234567890,\n  "s": "a, {b}",\n  "e": []\n}',
+  )
+})
+
+test('a value survives the editor, or the editor refuses it', () => {
+  const utf8 = (text: string) => new TextEncoder().encode(text)
+  fc.assert(
+    fc.property(fc.uint8Array(), (bytes) => {
+      expect(fromEditable(toEditable(bytes, 'Hex'), 'Hex', bytes)).toEqual(bytes)
+    }),
+  )
+  for (const bytes of ['a\r\nb\r\n', '\uFEFFa\n'].map(utf8))
+    expect(fromEditable(toEditable(bytes, 'Text'), 'Text', bytes)).toEqual(bytes)
+  expect(() => toEditable(utf8('a\r\nb\n'), 'Text')).toThrow('mixes line endings')
+  expect(() => toEditable(Uint8Array.of(0xff), 'Text')).toThrow('not UTF-8')
+  expect(() => fromEditable('0 ff', 'Hex', utf8(''))).toThrow('two digits')
+  expect(textOf(utf8('日本語').subarray(1, 8), true)).toBe('本')
+})
+
+test.for(['{"id":12345678901234567890,"s":"a, {b}"}', '{"line":1}\n', '{"line":1}\r\n', '{\n\t"tabs": [1]\n}\n'])(
+  'an edit of the JSON %j keeps its layout',
+  (json) => {
+    const bytes = new TextEncoder().encode(json)
+    const edited = toEditable(bytes, 'JSON').replace('1', '7')
+    expect(textOf(fromEditable(edited, 'JSON', bytes))).toBe(json.replace('1', '7'))
+  },
+)
+
+test('the console reads scopes as the node does', () => {
+  const text = (characters: string) =>
+    fc.string({ unit: fc.constantFrom(...characters.split('')), minLength: 1, maxLength: 5 })
+  fc.assert(
+    fc.property(fc.constantFrom('read:', 'write:'), text('ab*'), text('ab'), (kind, glob, bucket) => {
+      const identity = { name: '', scopes: [kind + glob], authentication: true }
+      const node = new Scopes(identity.scopes)
+      expect([mayRead(identity, bucket), mayWrite(identity, bucket)]).toEqual([
+        node.grant('read', bucket),
+        node.grant('write', bucket),
+      ])
+    }),
+  )
+})
+
+test.for(COLLECTION_TYPES)('the editor takes the same values for a Redis $name as a node does', ({ contentType }) => {
+  const item = fc.constantFrom<unknown>(
+    'a',
+    'é',
+    '\ud800',
+    1,
+    'inf',
+    null,
+    { base64: 'YQ==' },
+    { base64: 'w6k=' },
+    { base64: 'YQ' },
+    { base64: '!' },
+  )
+  const pair = fc.oneof({ weight: 5, arbitrary: fc.tuple(item, item) }, fc.array(item), item)
+  const text = fc.oneof(
+    fc.array(pair, { maxLength: 2 }).map((pairs) => JSON.stringify(pairs)),
+    fc.json(),
+    fc.string(),
+  )
+  const agree = (bytes: Buffer): boolean =>
+    (brokenRedisRule(contentType, bytes) === null) === (collectionTypeOf({ contentType, meta: [], bytes }) !== null)
+  fc.assert(
+    fc.property(
+      text.map((one) => Buffer.from(one)),
+      agree,
+    ),
+    { numRuns: 3000 },
+  )
+})

@@ -1,0 +1,63 @@
+// A read ends by its deadline, whichever replica hangs.
+
+import { expect, test } from 'vitest'
+import { DotSet } from '../../../src/core/causality/dot-set.ts'
+import { FanOut } from '../../../src/dynamo/coordinator/fan-out.ts'
+import { ReadRound, type ReadRoundResult } from '../../../src/dynamo/coordinator/read-round.ts'
+import type { ReadAnswer } from '../../../src/dynamo/coordinator/replica-answers.ts'
+import type { Replicas } from '../../../src/dynamo/coordinator/replicas.ts'
+import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+
+const EMPTY: ReadAnswer = {
+  type: 'answered',
+  keyState: null,
+  same: false,
+  missing: DotSet.empty(),
+  bootstrapping: false,
+  predatesMove: false,
+  time: 1,
+}
+
+async function verdictWhere(hangs: (member: string) => boolean): Promise<[string, number]> {
+  const time = new VirtualTime()
+  const { clock } = new SimulatedProcess(time, 'x')
+  const replicas: Pick<Replicas, 'read' | 'reachable'> = {
+    reachable: () => true,
+    read: (member, _question, _deadlineAt, done) => {
+      if (!hangs(member)) void Promise.resolve().then(() => done(EMPTY))
+    },
+  }
+  const { promise, resolve } = Promise.withResolvers<ReadRoundResult>()
+  const round = new ReadRound(
+    replicas as Replicas,
+    {
+      self: 'x',
+      name: { partition: 3, bucket: 'b', key: 'k' },
+      conflict: 'siblings',
+      primaries: ['x', 'y', 'z'],
+      fallbacks: [],
+      required: 2,
+      sloppy: false,
+      askAll: false,
+      mustInclude: null,
+      trace: null,
+      isLive: () => false,
+    },
+    null,
+    () => {},
+    resolve,
+  )
+  new FanOut(clock, 1000, 100).run(round)
+  const { verdict } = await time.runToCompletion(promise, 5000)
+  return [verdict.state, time.now]
+}
+
+test('the quorum is met at once when all replicas answer', async () =>
+  expect(await verdictWhere(() => false)).toEqual(['met', 0]))
+
+test('other replicas are asked when the local disk hangs', async () =>
+  expect(await verdictWhere((member) => member === 'x')).toEqual(['met', 100]))
+
+test('the read fails at the deadline when too few replicas answer', async () =>
+  expect(await verdictWhere((member) => member !== 'y')).toEqual(['lost', 1000]))

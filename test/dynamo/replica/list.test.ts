@@ -1,0 +1,133 @@
+// A replica's listing: where it resumes and ends, what it leaves out, and what may change while it yields.
+
+import { expect, test } from 'vitest'
+import { HybridClock } from '../../../src/core/causality/hybrid-clock.ts'
+import { partitionId } from '../../../src/core/ring/partition.ts'
+import type { ListPosition, ScanReply, ScanRequest } from '../../../src/support/protocol/listing-messages.ts'
+import { KeyIndexes } from '../../../src/dynamo/replica/key-indexes.ts'
+import { type ListDeps, listKeys, RECORDS_PER_TURN } from '../../../src/dynamo/replica/list.ts'
+import type { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
+import { A, memoryPrimaries, PARTITIONS, STILL_CLOCK, TURNING_CLOCK, version, write } from './memory-primary.ts'
+
+const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partitionId(partition, 3))
+const KEYS = Array.from({ length: 20 }, (_, i) => `k${i}`).sort()
+
+async function replicaWith(bucket: string, keys: readonly string[]) {
+  const primary = (await memoryPrimaries(['x', 'y', 'z']))[0]!
+  const { clusterView, storage, bootstrap } = primary
+  const partitionOf = (key: string): number => clusterView.ring.partitionIdOf(bucket, key, 3)
+  let counter = 0
+  for (const key of keys)
+    for (const name of [bucket, 'other']) {
+      const partition = clusterView.ring.partitionIdOf(name, key, 3)
+      await primary.receive({ partition, bucket: name, key }, write(version({ actor: A, counter: ++counter }, 'value')))
+    }
+  const list = (asked: Partial<ScanRequest> = {}, overrides: Partial<ListDeps> = {}) => {
+    const deps: ListDeps = {
+      memtable: storage.memtable,
+      keyIndexes: new KeyIndexes(storage.memtable, STILL_CLOCK, new AbortController().signal),
+      bootstrap,
+      service: { isResyncing: () => false, synced: (found) => Promise.resolve(found) },
+      clusterView: () => clusterView,
+      hybrid: new HybridClock(),
+      clock: STILL_CLOCK,
+      ...overrides,
+    }
+    const configVersion = { membersDigest: clusterView.membersDigest, settingsVersion: 0 }
+    const request = {
+      type: 'scan',
+      bucket,
+      partitions: ALL,
+      prefix: '',
+      after: null,
+      limit: 100,
+      ...configVersion,
+    } as const
+    return listKeys(deps, { ...request, ...asked }, 1000) as Promise<ScanReply>
+  }
+  /** Adds enough records of another bucket to the first partition that a scan of it yields. */
+  const crowd = (): void => {
+    const memtable = storage.memtable as PackedMemtable
+    for (let i = 0, added = 0; added < RECORDS_PER_TURN + 1000; i++)
+      if (clusterView.ring.partitionIdOf('other', `f${i}`, 3) === ALL[0])
+        memtable.put(ALL[0], 'other', `f${i}`, Buffer.alloc(1), ++added)
+  }
+  return { primary, list, partitionOf, crowd }
+}
+
+const namesIn = ({ keys }: ScanReply): string[] => keys.map(({ key }) => key).sort()
+
+for (const bucket of ['b', '\uffff\uffff\uffff']) {
+  test(`every key is listed once, one at a time, in bucket ${JSON.stringify(bucket)}`, async () => {
+    const { list, partitionOf } = await replicaWith(bucket, KEYS)
+    const listed: string[] = []
+    let after: ListPosition | null = null
+    do {
+      const first: number = after ? partitionOf(after.key) : 0
+      const reply = await list({ partitions: ALL.filter((id) => id >= first), after, limit: 1 })
+      listed.push(...namesIn(reply))
+      after = reply.end
+    } while (after !== null)
+    expect(listed.sort()).toEqual(KEYS)
+  })
+}
+
+test('a prefix matches the start of the key, and never the record after it', async () => {
+  const { list } = await replicaWith('b', ['é', 'éa', 'è', 'e', 'aé', '😀', '😁x'])
+  expect(namesIn(await list({ prefix: 'é' }))).toEqual(['é', 'éa'])
+  expect(namesIn(await list({ prefix: '😁' }))).toEqual(['😁x'])
+  for (let byte = 0; byte < 128; byte++)
+    expect(namesIn(await list({ prefix: `e${String.fromCharCode(byte)}` }))).toEqual([])
+})
+
+test('a bootstrapping partition is named and left out, and a resyncing one is named and listed', async () => {
+  const { list, partitionOf } = await replicaWith('b', KEYS)
+  const reply = await list(
+    {},
+    {
+      bootstrap: { isBootstrapping: (id) => id === ALL[1] },
+      service: { isResyncing: (id) => id !== ALL[0], synced: (found) => Promise.resolve(found) },
+    },
+  )
+  expect(reply).toMatchObject({ end: null, bootstrapping: [ALL[1]], resyncing: [ALL[2], ALL[3]] })
+  expect(namesIn(reply)).toEqual(KEYS.filter((key) => partitionOf(key) !== ALL[1]))
+})
+
+test('a listing under other bucket settings is refused, because it would search the wrong partitions', async () => {
+  const { list } = await replicaWith('b', KEYS)
+  expect(await list({ settingsVersion: 7 })).toEqual({ type: 'refused', reason: 'stale-settings' })
+})
+
+test('a long scan yields, ends at a partition when it is late, and is refused if the members change meanwhile', async () => {
+  const { primary, list, partitionOf, crowd } = await replicaWith('b', KEYS)
+  crowd()
+  let nowMs = 0
+  const whileYielding = (event: () => void): Partial<ListDeps> => ({
+    clock: {
+      ...STILL_CLOCK,
+      monotonic: () => nowMs,
+      after: (delayMs, callback) => {
+        event()
+        return TURNING_CLOCK.after(delayMs, callback)
+      },
+    },
+  })
+  const timely = await list(
+    {},
+    whileYielding(() => nowMs++),
+  )
+  expect([namesIn(timely), timely.end, nowMs]).toEqual([KEYS, null, 1])
+
+  const late = await list(
+    {},
+    whileYielding(() => (nowMs += 300)),
+  )
+  expect(late.end).toEqual({ hash: '4000000000000000', key: '' })
+  expect(namesIn(late)).toEqual(KEYS.filter((key) => partitionOf(key) === ALL[0]))
+
+  const changed = await list(
+    {},
+    whileYielding(() => (primary.storageId = 'another')),
+  )
+  expect(changed).toEqual({ type: 'refused', reason: 'stale-members' })
+})

@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest'
+import { NO_WRITES } from '../../../src/core/atomic/lock.ts'
+import { encodeRegister } from '../../../src/core/atomic/register.ts'
+import { DotSet } from '../../../src/core/causality/dot-set.ts'
+import { mergeIntoRecord } from '../../../src/core/causality/record.ts'
+import { pruneRecord } from '../../../src/dynamo/replica/pruning.ts'
+
+const dot = { actor: '0000000000000001', counter: 1 }
+const clock = DotSet.of(dot)
+const LOCK = { attempt: '0'.repeat(24), anchor: 'a', owner: 'n1', lockedAtMs: 1, patienceMs: 1000, writes: NO_WRITES }
+
+function pruned(lock: typeof LOCK | null, stable: DotSet) {
+  const content = { contentType: 'text/plain', meta: [], bytes: Buffer.alloc(100) }
+  const value = { content, version: 1, writtenAtMs: 1, expiresAtMs: null }
+  const bytes = encodeRegister({ revision: 1, value, writers: [], results: null, lock, decisions: [] })
+  const version = { dot, timestamp: 1, expiresAtMs: 0, token: null, content: { ...content, bytes } }
+  const { record } = mergeIntoRecord(
+    undefined,
+    DotSet.empty(),
+    { versions: [version], seen: clock, tokenTombstones: [] },
+    'lww',
+  )
+  const criteria = { stable, purgeBeforeMs: 1e12, forgetTokensBeforeMs: 0, expiredBeforeMs: Infinity, mayMark: true }
+  const { next } = pruneRecord(record!, clock, { ...criteria, mode: 'siblings' })
+  return next?.versions[0]?.content?.bytes.length === bytes.length ? 'kept' : 'lost'
+}
+
+test.each([clock, DotSet.empty()])(
+  'a node that does not know the mode of a bucket keeps its locked registers',
+  (stable) => {
+    expect([pruned(LOCK, stable), pruned(null, stable)]).toEqual(['kept', 'lost'])
+  },
+)

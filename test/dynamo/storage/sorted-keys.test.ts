@@ -1,0 +1,43 @@
+// The sorted pages of an ordered bucket's index, against a plain sorted list.
+
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { keyOf } from '../../../scripts/harness/load/key-space.ts'
+import { compareUtf8 } from '../../../src/core/bytes.ts'
+import { SortedKeys } from '../../../src/dynamo/storage/sorted-keys.ts'
+
+const text = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'é', '\uffff', '😀'), maxLength: 4 })
+const key = fc.tuple(text, fc.constantFrom(1, 200, 1000)).map(([start, length]) => start + 'x'.repeat(length))
+const byBytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b))
+
+test('ranges match a sorted list in both directions, while pages split and merge', () => {
+  const steps = fc.array(fc.tuple(key, fc.boolean()), { size: 'large' })
+  fc.assert(
+    fc.property(steps, text, text, (changes, from, to) => {
+      const [keys, model] = [new SortedKeys(), new Set<string>()]
+      for (const [at, [one, isAdded]] of changes.entries()) {
+        const gone = [...model][at % model.size] ?? one
+        if (isAdded || at < changes.length / 2) keys.add(Buffer.from(one))
+        else keys.delete(Buffer.from(gone))
+        if (isAdded || at < changes.length / 2) model.add(one)
+        else model.delete(gone)
+      }
+      const expected = [...model].filter((one) => byBytes(one, from) >= 0 && byBytes(one, to) < 0).sort(byBytes)
+      const range = (isDescending: boolean): string[] =>
+        [...keys.range(Buffer.from(from), Buffer.from(to), isDescending)].map(String)
+      expect([range(false), range(true).reverse()]).toEqual([expected, expected])
+      for (const one of model) keys.delete(Buffer.from(one))
+      expect(keys.bytes).toBe(new SortedKeys().bytes)
+    }),
+  )
+})
+
+test('text is compared as its UTF-8 bytes', () => {
+  fc.assert(fc.property(text, text, (a, b) => Math.sign(compareUtf8(a, b)) === byBytes(a, b)))
+})
+
+test('random keys take at most ten bytes beyond their own', () => {
+  const keys = new SortedKeys()
+  for (let at = 0; at < 50_000; at++) keys.add(Buffer.from(keyOf(at)))
+  expect(keys.bytes / 50_000).toBeLessThan(11 + 10)
+})

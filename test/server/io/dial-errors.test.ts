@@ -1,0 +1,18 @@
+// The real transport's errors, as a node explains them for an address of --join.
+
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
+import { expect, test } from 'vitest'
+import { SocketTransport } from '../../../src/server/io/socket-transport.ts'
+import { connectProblem } from '../../../src/dynamo/link/join-problems.ts'
+
+test.each([
+  ['HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n', 'answers HTTP like a client port'],
+  ['-ERR unknown command\r\n', 'is not a Quorate peer port'],
+])('a port that answers %j is named as misconfigured', async (response, words) => {
+  await using server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end(response)))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
+  const problem = await new SocketTransport().connect(address, 30_000).catch(connectProblem)
+  expect(problem).toEqual({ text: expect.stringContaining(words) as string, isMisconfigured: true })
+})

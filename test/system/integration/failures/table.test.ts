@@ -1,0 +1,85 @@
+// Reads the tables of docs/operations/failures.md and checks every cell, with one cluster for each column.
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../../../../scripts/harness/cluster.ts'
+import type { NodeProcess } from '../../../../scripts/harness/node-process.ts'
+import { cli, type Probe, PROBES, Outcome, seed, SEEDED, type Site } from './probes.ts'
+import { STATES } from './states.ts'
+
+vi.setConfig({ testTimeout: 600_000, hookTimeout: 200_000 })
+
+const page = readFileSync(new URL('../../../../docs/operations/failures.md', import.meta.url), 'utf8')
+const tables = (page.match(/^\|.*\| Dead \|.*\n(?:\|.*\n)+/gm) ?? []).map((table) =>
+  table
+    .trim()
+    .replaceAll('`', '')
+    .split('\n')
+    .map((line) => line.slice(2, -2).split(' | ')),
+)
+const rows = tables.flatMap((table) => table.slice(2))
+
+let standby: Cluster
+beforeAll(async () => {
+  standby = await Cluster.start({ nodes: 1, args: ['--partitions', '8'] })
+  await standby.configure('inbound', { conflict: 'lww', changesSeconds: 3600 })
+})
+afterAll(() => standby?.stop())
+
+test('the page has a column for each state and a row for each probe', () => {
+  for (const [head] of tables) expect(head?.slice(1)).toEqual(Object.keys(STATES))
+  expect(rows.map(([name]) => name)).toEqual(Object.keys(PROBES))
+})
+
+async function check(probe: Probe, site: Site, row: string): Promise<void> {
+  const [cell, detail] = await probe(site).then(
+    () => ['yes', ''],
+    (error: unknown) => [error instanceof Outcome ? error.cell : 'an error', String(error).replaceAll('\n', ' ')],
+  )
+  expect.soft(site.expected.split(' or '), `"${row}" through ${site.node.name}: ${detail}`).toContain(cell)
+}
+
+/** Runs the commands of "A lost majority". The row "Add a node" has started the first of the two new nodes. */
+async function followRunbook(cluster: Cluster): Promise<void> {
+  const survivor = { node: cluster.node(0) }
+  const commands = page.slice(page.indexOf('\n## A lost majority')).match(/(?<=^ +quorate ).*/gm) ?? []
+  expect(commands).toHaveLength(4)
+  for (const command of commands) {
+    if (command.startsWith('start')) await cluster.join()
+    else await cli(survivor, command.replace('rescue', join(cluster.folder, 'rescue')))
+  }
+  cluster.nodes = cluster.serving
+  await cluster.untilStable()
+  await survivor.node.kill()
+  const site = { node: cluster.node(1) }
+  for (const bucket of ['siblings', 'lww', 'atomic']) {
+    expect(await cli(site, `get ${bucket} kept --timeout 60s`)).toBe(SEEDED)
+    await cli(site, `put ${bucket} afterwards 1 --timeout 60s`)
+  }
+}
+
+test.for(Object.entries(STATES))('every cell of the column "%s" is true', async ([state, enter]) => {
+  const args = ['--partitions', '8', ...SLOW_FAILURE_DETECTION]
+  await using cluster = await Cluster.start({ nodes: 3, args, servesRedis: true })
+  await seed(cluster)
+  await enter(cluster)
+  const column = Object.keys(STATES).indexOf(state)
+  const checkRow = ([row = '', ...cells]: string[], node: NodeProcess): Promise<unknown> => {
+    const expected = cells[column]?.split(' / ').at(node === healthy ? 0 : -1) ?? ''
+    const site = {
+      cluster,
+      node,
+      standby,
+      expected,
+      patience: /gives up|not stored|exit/.test(expected) ? '5s' : '60s',
+    }
+    return Promise.all((PROBES[row] ?? []).map((probe) => check(probe, site, row)))
+  }
+  const [healthy, affected] = [cluster.node(0), cluster.node(2)]
+  for (const node of affected.running ? [healthy, affected] : [healthy])
+    for (const table of tables.slice(0, -1)) await Promise.all(table.slice(2).map((row) => checkRow(row, node)))
+  // The last table changes the members, so its rows take turns.
+  for (const row of tables.at(-1)?.slice(2) ?? []) await checkRow(row, healthy)
+  if (state === 'Majority lost') await followRunbook(cluster)
+})

@@ -1,0 +1,214 @@
+// Follows docs/operations/production.md on three imitated machines, and then kills one of them under load. Every shell
+// block of the page is run, except those under "Install", which download software; package.test.ts installs the
+// package. The tests build on each other. They are skipped with a reason if namespaces are unavailable.
+
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { parse } from 'yaml'
+import { Namespaces } from '../../../scripts/torture/namespaces.ts'
+import { until } from '../../../scripts/harness/waiting.ts'
+import { connect } from '../../../src/clients/client/index.ts'
+import { bundleCommand } from '../../bundled-command.ts'
+import { IS_RELEASE } from '../../suites.ts'
+import { Machine, PROMETHEUS, whyNoMachines } from './machine.ts'
+
+const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/operations/production.md'), 'utf8')
+const NAMES = ['db1', 'db2', 'db3']
+const MEMBERS = NAMES.flatMap((name) => [name, `${name}.p2`])
+const WITHIN_MS = 180_000
+const WRITERS = 8
+/** The number of writes before the kill, and again after it. */
+const WRITES = 200
+
+interface Status {
+  readonly members: readonly { name: string; host: string; status: string; linkEncrypted: boolean | null }[]
+  readonly change: object | null
+  readonly warnings: readonly string[]
+}
+
+/** The page's shell blocks. The first line of each says where it runs. */
+const BLOCKS = PAGE.split(/^## /m).flatMap((section) =>
+  [...section.matchAll(/^```sh\n(.*)\n([^]*?)^```$/gm)].map(([, where = '', commands = '']) => ({
+    heading: section.slice(0, section.indexOf('\n')),
+    names: where === '# On each machine' ? NAMES : [where.replace('# On ', '')],
+    commands,
+  })),
+)
+
+const why = whyNoMachines()
+const title = `the production guide${why === null ? '' : ` (skipped: ${why})`}`
+
+describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
+  const machines = new Map<string, Machine>()
+  const on = (name: string): Machine => machines.get(name) ?? expect.fail(`there is no machine "${name}"`)
+  let folder: string
+  let network: Namespaces
+
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), 'quorate-production-'))
+    if (!IS_RELEASE) await bundleCommand(join(folder, 'src/main.ts'), '/opt/quorate')
+    network = new Namespaces(NAMES.length)
+    for (const [index, name] of NAMES.entries()) machines.set(name, new Machine(folder, network, NAMES, index))
+    for (const machine of machines.values()) await machine.boot()
+  }, WITHIN_MS)
+
+  afterAll(async () => {
+    for (const machine of machines.values()) await machine.kill()
+    network.remove()
+    rmSync(folder, { recursive: true, force: true, maxRetries: 20 })
+  }, WITHIN_MS)
+
+  /** Runs the blocks under a heading, and returns what they printed. */
+  async function follow(heading: string): Promise<string> {
+    let printed = ''
+    for (const { names, commands } of BLOCKS.filter((block) => block.heading === heading))
+      printed += (await Promise.all(names.map((name) => on(name).run(commands)))).join('')
+    return printed
+  }
+
+  /** Runs curl on db1 with one of the page's tokens. */
+  const curl = (args: string, token = 'ops'): Promise<string> =>
+    on('db1').run(`curl -sS --cacert ~/quorate/ca.pem --oauth2-bearer "$(cat ~/quorate/${token}.token)" ${args}`)
+
+  /** Waits until all members are up and hold their data. */
+  async function settled(): Promise<Status> {
+    let status: Partial<Status> = {}
+    await until(
+      () => `all members are up: ${JSON.stringify(status)}`,
+      async () => {
+        status = JSON.parse(await curl('https://db1:7480/v1/cluster')) as Partial<Status>
+        const up = status.members?.filter((member) => ['alive', 'self'].includes(member.status))
+        return up?.length === MEMBERS.length && status.change === null
+      },
+      WITHIN_MS,
+      500,
+    )
+    return status as Status
+  }
+
+  test('has no commands under a heading that these tests leave out', () => {
+    const headings = ['Install', 'Create the credentials', 'Start the cluster', 'Monitor it', 'Back it up']
+    expect([...new Set(BLOCKS.map(({ heading }) => heading))]).toEqual(headings)
+  })
+
+  test('forms a cluster of three hosts with two members each, which needs tokens and TLS', async () => {
+    await follow('Create the credentials')
+    await follow('Start the cluster')
+    const { members } = await settled()
+    expect(members.map(({ name }) => name).sort()).toEqual(MEMBERS)
+    expect(members.filter(({ linkEncrypted }) => linkEncrypted)).toHaveLength(MEMBERS.length - 1)
+    const path = 'db2:7480/v1/kv/greetings/hello'
+    expect(await curl(`https://${path}`, 'app')).toBe('good day')
+    expect(await curl('-X PUT -d text https://db2:7480/v1/kv/greetigns/hello', 'app')).toContain('"no-such-bucket"')
+    expect(await curl(`https://${path}`, 'prometheus')).toContain('"forbidden"')
+    expect(await on('db3').run(`curl -s --cacert /etc/quorate/ca.pem https://${path}`)).toContain('"unauthenticated"')
+    expect(await on('db3').run(`curl -s http://${path}`)).toContain('"tls-required"')
+  })
+
+  test('lists exactly the ports on which a machine listens', async () => {
+    const listed = [...PAGE.matchAll(/^\| ([\d, ]+) \|/gm)].flatMap(([, ports = '']) => ports.split(', '))
+    const listening = (await on('db2').run('ss -Hltn')).match(/(?<=:)\d+/g)
+    expect(new Set(listening)).toEqual(new Set(listed))
+  })
+
+  test('puts no two replicas of a partition on one host, and gives no warning', async () => {
+    const { members, warnings } = await settled()
+    expect(warnings).toEqual([])
+    for (const { name, host } of members) expect(host).toBe(name.split('.')[0])
+    const ring = JSON.parse(await curl('https://db1:7480/v1/ring')) as {
+      members: { name: string }[]
+      preferenceLists: number[][]
+    }
+    const hostsOf = (list: number[]) => list.map((index) => ring.members[index]?.name.split('.')[0] ?? '').sort()
+    expect(ring.preferenceLists.map(hostsOf)).toEqual(Array.from({ length: 1024 }, () => NAMES))
+  })
+
+  test('gives Prometheus one target for each member', async () => {
+    await follow('Monitor it')
+    const { scrape_configs: jobs } = parse(on('db1').read('/etc/prometheus/prometheus.yml')) as {
+      scrape_configs: { static_configs: { targets: string[] }[] }[]
+    }
+    const scraped: (string | undefined)[] = []
+    for (const target of jobs[0]?.static_configs[0]?.targets ?? [])
+      scraped.push(
+        /^quorate_build_info\{.*node="(.*?)"/m.exec(await curl(`https://${target}/metrics`, 'prometheus'))?.[1],
+      )
+    expect(scraped).toEqual(MEMBERS)
+  })
+
+  test('makes a backup that a scratch node restores', async () => {
+    expect(await follow('Back it up')).toMatch(/good day\n?$/)
+    expect(await on('db1').run('ls /var/backups/quorate')).toMatch(/^[1-7]\.backup\n$/)
+  })
+
+  test('makes a backup whose timer fires before the node is up', async () => {
+    const files = await on('db1').run(`rm /var/backups/quorate/*; systemctl stop quorate
+      systemctl start quorate-backup &>/run/backup.log &
+      until [[ -s /run/backup.log ]]; do sleep 0.1; done
+      systemctl start quorate; wait $!; ls /var/backups/quorate`)
+    expect(files).toMatch(/^[1-7]\.backup\n$/)
+    await settled()
+  })
+
+  test('writes units that systemd accepts', async (ctx) => {
+    if (spawnSync('systemd-analyze', ['--version']).status !== 0) ctx.skip('systemd-analyze is not installed')
+    // An unknown or invalid setting is only a warning, so the output matters too.
+    const output = await on('db1').run('systemd-analyze verify --man=no /etc/systemd/system/quorate* 2>&1')
+    expect(output.split('\n').filter((line) => line.includes('quorate'))).toEqual([])
+  })
+
+  test('has a Prometheus that scrapes every member and loads the alerts', async (ctx) => {
+    if (PROMETHEUS === '') ctx.skip('prometheus is not installed')
+    const ask = (path: string): Promise<string> => on('db1').run(`curl -s 'http://localhost:9090/api/v1/${path}' || :`)
+    const isScraped = async () => (await ask('query?query=sum(quorate_ready)')).includes(`,"${MEMBERS.length}"]`)
+    await until('Prometheus has scraped every member', isScraped, WITHIN_MS, 500)
+    expect(await ask('rules')).toContain('"QuorateMemberAway"')
+  })
+
+  test('loses no strict write and fails no call when all processes of a host are killed', async () => {
+    await on('db1').run('quorate bucket load conflict=siblings')
+    await using db = await connect(
+      // The names resolve only on the machines. The host that will be killed comes first.
+      NAMES.toReversed().map((name) => `https://${on(name).address}:7480`),
+      {
+        token: on('db1').read('/root/quorate/app.token'),
+        ca: on('db1').read('/root/quorate/ca.pem'),
+        tlsName: 'db1',
+        timeout: 60_000,
+      },
+    )
+    const bucket = db.bucket<string>('load', { sloppy: false })
+    const written: string[] = []
+    let enough = Infinity
+    let killed: Promise<void> | undefined
+    const write = async (writer: number): Promise<void> => {
+      for (let count = 0; written.length < enough; count++) {
+        const key = `${writer}-${count}`
+        expect((await bucket.set(key, key)).receipt?.guarantee).toBe('strict')
+        // The other writers have calls in flight at this moment.
+        if (written.push(key) === WRITES) killed = kill()
+        expect(await bucket.get(key)).toBe(key)
+      }
+    }
+    const kill = async (): Promise<void> => {
+      await on('db3').kill()
+      enough = written.length + WRITES
+    }
+    await Promise.all(Array.from({ length: WRITERS }, (_, writer) => write(writer)))
+    await killed
+    await expect(curl('https://db3:7480/healthz')).rejects.toThrow('A command failed')
+    expect(await bucket.getMany(written)).toEqual(written)
+
+    await on('db3').boot()
+    expect((await settled()).warnings).toEqual([])
+    expect(await bucket.getMany(written, { r: 'all' })).toEqual(written)
+  })
+
+  test('stops all members of a host with one signal', async () => {
+    await on('db2').run('systemctl stop quorate')
+    expect(await on('db2').run('find /proc -maxdepth 1 -user quorate')).toBe('')
+  })
+})

@@ -1,0 +1,233 @@
+// Real processes with tokens, TLS and encrypted links: what a recording of their traffic shows, revoking a token,
+// `quorate dev`, and links with the latest release.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { Client } from 'undici'
+import { expect, onTestFinished, test } from 'vitest'
+import { checkOut, whyUnavailable } from '../../../scripts/release/checkout.ts'
+import { releaseOf } from '../../../scripts/release/releases.ts'
+import { MAIN, NodeProcess, WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
+import { freeBasePort, freePorts, type PortPair } from '../../../scripts/harness/ports.ts'
+import { until } from '../../../scripts/harness/waiting.ts'
+import { connect } from '../../../src/clients/client/index.ts'
+import { issue, newAuthority } from '../../helpers/certificates.ts'
+import { runCli } from '../../tools/cli/fake-node.ts'
+import { scratchDirectory, WITHIN_MS } from '../../tools/cli/started-node.ts'
+import { recordingProxy } from '../../helpers/recording-proxy.ts'
+
+const OPTIONS = { timeout: 4 * WITHIN_MS }
+const SECRET = ['--secret', 'the secret of this test cluster']
+
+interface Member {
+  readonly name: string
+  readonly clientUrl: string
+  readonly linkEncrypted: boolean | null
+}
+
+async function credentials(directory: string, certificate: Parameters<typeof issue>[1] = {}) {
+  const authority = await newAuthority()
+  const { cert, key } = await issue(authority, certificate)
+  const path = (name: string): string => join(directory, name)
+  for (const [name, text] of Object.entries({ cert, key, ca: authority.cert })) writeFileSync(path(name), text)
+  const token = (...args: string[]) => runCli(['token', ...args, '--auth-file', path('auth.json')])
+  const create = async (name: string, scope: string): Promise<string> =>
+    (await token('create', '--name', name, '--scope', scope)).stdout.trim()
+  const admin = await create('ops', 'admin')
+  return {
+    ...{ token, create, admin, ca: authority.cert },
+    args: ['--auth-file', path('auth.json'), '--tls-cert', path('cert'), '--tls-key', path('key')],
+    env: { QUORATE_TOKEN: admin, QUORATE_TLS_CA: path('ca') },
+  }
+}
+
+function start(directory: string, index: number, ports: PortPair, more: string[], main = MAIN): NodeProcess {
+  const name = `node-${index}`
+  const node = NodeProcess.at(name, ports, join(directory, name), ['--partitions', '16', ...more], { main })
+  onTestFinished(async () => void (await node.kill()))
+  node.start()
+  return node
+}
+
+const logOf = (node: NodeProcess): string => readFileSync(node.plan.logFile, 'utf8')
+const ready = (node: NodeProcess) => node.ready(WITHIN_MS)
+
+/** Waits until the node's links to the members, in name order, are encrypted as given. */
+async function untilLinks(url: string, env: Record<string, string>, wanted: (boolean | null)[]): Promise<Member[]> {
+  let members: Member[] = []
+  const areLinked = async (): Promise<boolean> => {
+    const { status, stdout } = await runCli(['cluster', '--json', '--url', url], { env })
+    members = status === 0 ? (JSON.parse(stdout) as { members: Member[] }).members : []
+    return members.map(({ linkEncrypted }) => String(linkEncrypted)).join() === wanted.map(String).join()
+  }
+  await until(() => JSON.stringify(members), areLinked, WITHIN_MS)
+  return members
+}
+
+async function untilDone(argv: string[], env: Record<string, string>): Promise<string> {
+  let ran = { status: -1, stdout: '' }
+  await until(
+    () => JSON.stringify(ran),
+    async () => (ran = await runCli(argv, { env })).status === 0,
+    WITHIN_MS,
+  )
+  return ran.stdout
+}
+
+test('a recording of all traffic has no key, value or token, and a revoked token stops working', OPTIONS, async () => {
+  const directory = scratchDirectory()
+  const { args, env, ca, admin, create, token } = await credentials(directory)
+  const app = await create('app', 'write:payroll')
+  const ports = await freePorts(3)
+  const proxies = await Promise.all(
+    [ports[0]!.peer, ports[1]!.peer, ports[0]!.client].map((port) => recordingProxy(() => port)),
+  )
+  onTestFinished(() => proxies.forEach((proxy) => proxy.close()))
+  const [first, second, front] = proxies.map(({ port }) => `127.0.0.1:${port}`) as [string, string, string]
+  const cluster = [...args, ...SECRET, '--join', `${first},${second}`, '--expect', '2', '--log-level', 'debug']
+  const nodes = [first, second].map((address, index) =>
+    start(directory, index, ports[index]!, [...cluster, '--advertise', address]),
+  )
+  await Promise.all(nodes.map(ready))
+  const url = `https://${front}`
+  const members = await untilLinks(url, env, [null, true])
+  expect(members.map(({ clientUrl }) => clientUrl)).toEqual(nodes.map((node) => node.url.replace('http', 'https')))
+
+  expect(await untilDone(['cluster', '--url', url], env)).toMatch(/ link\n.* -\n.* encrypted\n$/)
+
+  const value = 'a confidential value. '.repeat(1000)
+  const asApp = { ...env, QUORATE_URL: url, QUORATE_TOKEN: app }
+  await untilDone(['put', 'payroll', 'a-confidential-key', value, '--w', 'all', '--context', 'latest'], asApp)
+  expect(await untilDone(['get', 'payroll', 'a-confidential-key', '--r', 'all'], asApp)).toBe(value)
+  expect(await untilDone(['keys', 'payroll'], asApp)).toBe('a-confidential-key\n')
+  const imported = await runCli(['import', '-', '--bucket', 'payroll', '--key-field', 'id'], {
+    env: asApp,
+    stdin: '{"id":"confidential"}\n',
+  })
+  expect(imported).toMatchObject({ status: 0 })
+  await untilDone(['repair'], { ...env, QUORATE_URL: url })
+  const [ofFirst = '', ofSecond = '', ofClients = ''] = proxies.map((proxy) => proxy.recording())
+  for (const recording of [ofFirst + ofSecond, ofClients]) {
+    expect(recording.length).toBeGreaterThan(value.length)
+    for (const text of ['confidential', 'payroll', app, admin, SECRET[1]!])
+      expect(recording.includes(text), text).toBe(false)
+  }
+
+  const connection = new Client(url, { connect: { ca } })
+  onTestFinished(() => connection.destroy())
+  let connects = 0
+  connection.on('connect', () => connects++)
+  const status = async (): Promise<number> => {
+    const request = { method: 'GET', path: '/v1/whoami', headers: { authorization: `Bearer ${app}` } } as const
+    const { statusCode, body } = await connection.request(request)
+    await body.dump()
+    return statusCode
+  }
+  expect(await status()).toBe(200)
+  await token('revoke', 'app')
+  await until('the token is refused', async () => (await status()) === 401, WITHIN_MS)
+  expect(connects).toBe(1)
+
+  const stranger = start(directory, 2, ports[2]!, ['--secret', 'another secret', '--join', first])
+  for (const node of [stranger, nodes[0]!])
+    await until(
+      () => node.logTail(),
+      () => logOf(node).includes('the secrets differ'),
+      WITHIN_MS,
+    )
+  const log = logOf(nodes[0]!)
+  expect(log).toContain('"audit":"administrative","tokenName":"ops","operation":"POST /v1/repair"')
+  for (const text of [app, admin, SECRET[1]!]) expect(log.includes(text)).toBe(false)
+})
+
+test('dev passes tokens and TLS on to its nodes, which forward a change of links to each other', OPTIONS, async () => {
+  const { args, env, ca, admin } = await credentials(scratchDirectory())
+  const port = await freeBasePort(2)
+  const argv = [MAIN, 'dev', '--nodes', '2', '--memory', '--base-port', `${port}`, ...args, '--', ...SECRET]
+  const dev = spawn(process.execPath, argv, { env: { ...WITHOUT_SETTINGS, ...env } })
+  const exited = once(dev, 'exit')
+  onTestFinished(async () => void (dev.kill(), await exited))
+  let output = ''
+  for (const stream of [dev.stdout, dev.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
+  await until(
+    () => output,
+    () => output.includes('Ctrl-C'),
+    WITHIN_MS,
+  )
+  const url = `https://127.0.0.1:${port}`
+  expect(output).toContain(`ready node-0 ${url} `)
+  expect(output).toContain('Authorization: Bearer $QUORATE_TOKEN')
+  await untilLinks(url, env, [null, true])
+  const client = new Client(url, { connect: { ca } })
+  onTestFinished(() => client.destroy())
+  const headers = { authorization: `Bearer ${admin}`, 'content-type': 'application/json' }
+  const isForwarded = async (): Promise<boolean> => {
+    const { body } = await client.request({ method: 'PUT', path: '/v1/dev/links', headers, body: '{}' })
+    return (await body.text()).includes('"unreached":[]')
+  }
+  await until('the other node confirms', isForwarded, WITHIN_MS)
+})
+
+test(
+  'nodes link with release 0.1.0 in plain text, and with each other encrypted, until encryption is required',
+  OPTIONS,
+  async ({ skip }) => {
+    const why = whyUnavailable(releaseOf('0.1.0').commit)
+    if (why !== null) skip(why)
+    const release = checkOut(releaseOf('0.1.0').commit)
+    onTestFinished(() => release[Symbol.dispose]())
+    const directory = scratchDirectory()
+    const { args, env } = await credentials(directory)
+    const ports = await freePorts(3)
+    const cluster = [...SECRET, '--join', ports.map(({ peer }) => `127.0.0.1:${peer}`).join(), '--expect', '3']
+    // Of two links between a pair, that of the smaller name stays, so the release both accepts one and dials one.
+    const nodes = ports.map((pair, index) =>
+      index === 1
+        ? start(directory, index, pair, cluster, release.main)
+        : start(directory, index, pair, [...cluster, ...args, '--allow-plain-http']),
+    ) as [NodeProcess, NodeProcess, NodeProcess]
+    await Promise.all(nodes.map(ready))
+    const members = await untilLinks(nodes[0].url, env, [null, false, true])
+    expect(members.map(({ clientUrl }) => new URL(clientUrl).protocol)).toEqual(['https:', 'http:', 'https:'])
+    await untilDone(
+      ['put', 'b', 'k', 'v', '--w', 'all', '--no-sloppy', '--context', 'latest', '--url', nodes[1].url],
+      env,
+    )
+    expect(await untilDone(['get', 'b', 'k', '--r', 'all', '--url', members[2]!.clientUrl], env)).toBe('v')
+
+    await nodes[2].kill()
+    const strict = start(directory, 2, ports[2]!, [...cluster, '--peer-encryption', 'required'])
+    await until(
+      () => strict.logTail(),
+      () => logOf(strict).includes('the peer does not encrypt'),
+      WITHIN_MS,
+    )
+    await untilLinks(strict.url, {}, [true, null, null])
+  },
+)
+
+test(
+  'a certificate for the name of the cluster also serves at the addresses that members advertise',
+  OPTIONS,
+  async () => {
+    const directory = scratchDirectory()
+    const { args, env, ca, admin } = await credentials(directory, {
+      extensions: [{ name: 'subjectAltName', altNames: [{ type: 2, value: 'localhost' }] }],
+    })
+    const ports = await freePorts(2)
+    const cluster = [...args, '--join', ports.map(({ peer }) => `127.0.0.1:${peer}`).join(), '--expect', '2']
+    const nodes = ports.map((pair, index) => start(directory, index, pair, cluster))
+    await Promise.all(nodes.map(ready))
+    const url = `https://localhost:${ports[0]!.client}`
+    await untilLinks(url, env, [null, false])
+    await using db = await connect(url, { ca, token: admin })
+    const isDiscovered = async (): Promise<boolean> =>
+      (await db.request('GET', '/healthz')).url.endsWith(`:${ports[1]!.client}`)
+    await until('the client uses the other node', isDiscovered, WITHIN_MS)
+    expect((await runCli(['cluster', 'leave', 'node-1', '--url', url], { env })).stderr).not.toContain(
+      'does not answer',
+    )
+  },
+)

@@ -1,0 +1,36 @@
+// The upgrade guide, followed to tokens, TLS and encrypted links, with a rollback on the way. It starts from the latest
+// recorded release, and in `npm run test:release` from each.
+
+import { releases } from '../../../scripts/release/releases.ts'
+import { upgrade } from '../../../scripts/torture/scenarios/upgrade.ts'
+import { GATED } from '../../../scripts/torture/upgrade/features.ts'
+import { MODES } from '../../../scripts/torture/upgrade/modes.ts'
+import { FEATURE_LEVEL } from '../../../src/dynamo/cluster/feature-levels.ts'
+import { IS_RELEASE } from '../../suites.ts'
+import { testScenario } from './short-scenario.ts'
+
+for (const { version, featureLevel } of releases().slice(IS_RELEASE ? 0 : -1)) {
+  const modes = MODES.filter(({ level }) => level <= featureLevel)
+  // Each feature is tried five times, the last time with every node upgraded.
+  const refused = 4 * GATED.filter(({ level }) => level > featureLevel).length
+  testScenario(`a cluster of ${version} is upgraded and secured node by node under load, as the guide says`, {
+    scenario: upgrade,
+    from: version,
+    atLeast: {
+      upgrade: 4,
+      rollback: 1,
+      restart: 3,
+      'nodes secured': 3,
+      'feature level after': FEATURE_LEVEL,
+      'features refused': refused,
+      'features used': 5 * GATED.length - refused,
+      ...(featureLevel === 2 && { 'whole cursors as event ids': 4, 'short event ids': 1 }),
+      ...(featureLevel >= 3 && { 'short event ids': 5, 'crossings in Redis sets': 8 }),
+      ...Object.fromEntries(modes.map(({ name }) => [`client writes: ${name}`, 80])),
+      'crossings between versions': 8,
+      ...(featureLevel >= 1 && { 'crossings in other modes': 8 }),
+      'acknowledged writes': 400,
+      'strict reads': 100,
+    },
+  })
+}

@@ -1,0 +1,352 @@
+// Opens copies of the data directories that each release wrote. The nodes' clocks are set relative to the time of the
+// recording, so the result does not depend on today's date.
+
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import {
+  type Content,
+  contentOf,
+  type Fixture,
+  FIXTURE_KINDS,
+  type Page,
+  storageStats,
+} from '../../../scripts/release/fixture.ts'
+import { follow, mirrorOnce } from '../../../scripts/release/follower-samples.ts'
+import { LOCKED } from '../../../scripts/release/lock-samples.ts'
+import { recordingOf, releaseOf, releases } from '../../../scripts/release/releases.ts'
+import { runCommand } from '../../../scripts/release/surface/probe.ts'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
+import { type Answer, type CallOptions, jsonBody } from '../../../scripts/harness/http-client.ts'
+import { MAIN } from '../../../scripts/harness/node-process.ts'
+import { until } from '../../../scripts/harness/waiting.ts'
+import { RawClient } from '../../server/resp/raw-client.ts'
+
+const HOUR_MS = 3_600_000
+const YEAR_MS = 365 * 24 * HOUR_MS
+const WITHIN_MS = 180_000
+const NOT_FOUND: Content = { status: 404, headers: {}, body: null }
+const EVERY_PRIMARY = { 'quorate-r': 'all', 'quorate-sloppy': '?0', 'quorate-timeout': '15000' }
+/**
+ * The cache keys that may miss once the last node of a cluster is back. It drops a value whose touch it has missed at the
+ * first expiry, and what it receives for the full bucket evicts other keys.
+ */
+const MAY_MISS = /^\/v1\/kv\/(cache\/hinted%2Ftouched|crowded)/
+
+const recordings = releases().flatMap(({ version, commit }) =>
+  FIXTURE_KINDS.map(({ name }) => {
+    const base = join(recordingOf(commit), name)
+    const fixture = JSON.parse(readFileSync(`${base}.json`, 'utf8')) as Fixture
+    return [
+      `${name} of ${version}`,
+      { ...fixture, keys: fixture.keys.filter(({ path }) => fixture.nodes === 1 || !MAY_MISS.test(path)) },
+      `${base}.tar.gz`,
+    ] as const
+  }),
+)
+
+const isIn = (path: string, ...buckets: string[]): boolean => buckets.includes(path.split('/')[3] ?? '')
+/** These keys take no PUT. */
+const isDataType = (path: string): boolean => isIn(path, 'counter', 'set', 'map')
+
+/** The flag for Node that sets its clock to this long after the recording. */
+function clockFlag(fixture: Fixture, ageMs: number): string {
+  const shiftClock = `const now = Date.now; Date.now = () => now() + ${fixture.recordedAtMs + ageMs - Date.now()}`
+  return `--import=data:text/javascript,${encodeURIComponent(shiftClock)}`
+}
+
+/** Unpacks the directories for nodes on free ports. No node is started yet. */
+async function unpack(fixture: Fixture, archive: string, ageMs: number): Promise<Cluster> {
+  const flag = clockFlag(fixture, ageMs)
+  const args = [...fixture.args, ...SLOW_FAILURE_DETECTION]
+  const cluster = await Cluster.prepare({ nodes: fixture.nodes, args, runtimeFlags: () => [flag] })
+  execFileSync('tar', ['-xzf', archive, '--no-same-owner', '-C', cluster.folder])
+  return cluster
+}
+
+async function hintsDelivered(cluster: Cluster): Promise<void> {
+  await cluster.whole(WITHIN_MS)
+  for (const node of cluster.nodes) {
+    const isEmpty = async () => (await cluster.json<{ hints: number }>(node, '/v1/hints')).hints === 0
+    await until(`${node.name} has delivered its hints`, isEmpty, WITHIN_MS)
+  }
+}
+
+/** The keys that transactions had locked must have their final values, and be free for the next transaction. */
+async function expectResolved(cluster: Cluster, { lockedKeys = [] }: Fixture): Promise<void> {
+  const node = cluster.node(cluster.nodes.length - 1)
+  for (const { path, text } of lockedKeys) {
+    const { status, body } = await cluster.http.call(node.url, 'GET', path, { headers: EVERY_PRIMARY })
+    expect([status, status === 404 ? null : body.toString()], path).toEqual([text === null ? 404 : 200, text])
+    const ops = [{ op: 'delete', key: decodeURIComponent(path.split('/')[4]!) }]
+    await cluster.call(node, 'POST', `/v1/transactions/${LOCKED}?timeout=15s`, jsonBody({ ops }))
+  }
+}
+
+describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, fixture, archive) => {
+  let cluster: Cluster
+  let requests = 0
+  const call = (
+    method: 'GET' | 'PUT' | 'POST',
+    path: string,
+    headers: CallOptions['headers'],
+    body?: string,
+  ): Promise<Answer> =>
+    cluster.http.call(cluster.node(requests++ % fixture.nodes).url, method, path, {
+      headers: { ...(method === 'GET' ? EVERY_PRIMARY : { 'quorate-w': 'all' }), ...headers },
+      ...(body !== undefined && { body }),
+    })
+  const heldHints: number[] = []
+
+  beforeAll(async () => {
+    cluster = await unpack(fixture, archive, HOUR_MS)
+    // The last node is the target of the hints.
+    await cluster.startNodes(cluster.nodes.slice(0, -1))
+    for (const node of cluster.serving) heldHints.push((await cluster.json<{ hints: number }>(node, '/v1/hints')).hints)
+    const last = cluster.node(fixture.nodes - 1)
+    await cluster.startNodes([last], ...(fixture.retries ? ['--resp-port', String(last.respPort)] : []))
+    await hintsDelivered(cluster)
+  }, 2 * WITHIN_MS)
+  afterAll(() => cluster.stop())
+
+  test('each directory is read whole', async () => {
+    for (const [index, node] of cluster.nodes.entries()) {
+      const { recovery } = await cluster.json<{ recovery: object }>(node, '/v1/stats')
+      expect(recovery, node.name).toMatchObject({ isNew: false, damaged: [], ...fixture.stored[index] })
+      expect(await cluster.repair(node), node.name).toMatchObject({ filling: 0 })
+    }
+    expect(heldHints).toEqual(fixture.stored.slice(0, -1).map(({ hints }) => hints))
+    expect(heldHints.some((count) => count > 0)).toBe(fixture.nodes > 1)
+  })
+
+  test('the cluster keeps its identity, placement and bucket settings', async () => {
+    for (const node of cluster.nodes) {
+      expect(await cluster.json(node, '/v1/cluster')).toMatchObject({ id: fixture.clusterId, change: null })
+      expect(await cluster.json(node, '/v1/ring')).toMatchObject({ preferenceLists: fixture.preferenceLists })
+      expect(await cluster.json(node, '/v1/buckets')).toMatchObject(fixture.buckets as object)
+    }
+  })
+
+  test('every key reads as it did, and hints alone have brought the last node up to date', async () => {
+    for (const { path, content } of fixture.keys) {
+      const answer = await call('GET', `${path}?explain=1`, {})
+      expect(contentOf(answer), path).toMatchObject(content)
+      // Replicas purge tombstones and expired versions independently.
+      if (content.status === 404 || path.endsWith('partly-deleted')) continue
+      // These leave no hints.
+      if (isIn(path, 'atomic', 'redis-0') || path.includes('/cleared-') || path.includes('hinted%2Ftouched')) continue
+      const versions = answer.headers['quorate-explain']?.match(/versions="[^"]*"/g) ?? []
+      expect(new Set(versions).size, `${path}: ${answer.headers['quorate-explain']}`).toBe(1)
+    }
+  })
+
+  if (fixture.followers && fixture.nodes > 1)
+    test('each node has read its own value files', async () => {
+      for (const index of cluster.nodes.keys()) {
+        const { values } = await storageStats(cluster, index)
+        expect(values).toMatchObject({ corrupt: 0, repaired: 0 })
+        expect(values?.reads).toBeGreaterThan(0)
+      }
+    })
+
+  // Older recordings have no samples of later features.
+  if (fixture.followers) {
+    test('its feed cursors deliver what their consumers have missed', async () => {
+      for (const [index, recorded] of fixture.followers!.entries()) {
+        const { follower, delivered } = await follow(cluster, recorded)
+        expect(follower.copy).toEqual((await follow(cluster, { query: recorded.query, copy: {} })).follower.copy)
+        if (index === 0) expect(new Set(delivered)).toEqual(new Set(['key-0', 'key-1', 'key-12']))
+      }
+    })
+
+    test('its feed cursor resumes an event stream', async () => {
+      const headers = { accept: 'text/event-stream', 'last-event-id': fixture.followers![0]!.cursor! }
+      const { body } = await fetch(`${cluster.node(0).url}/v1/changes/followed`, { headers })
+      const deletion = '{"key":"key-1","deleted":true}'
+      let text = ''
+      for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
+        text += chunk
+        if (text.includes(deletion)) break
+      }
+      expect(text).toContain(deletion)
+    })
+
+    test('a mirror continues from the state in its standby', async () => {
+      await using standby = await unpack({ ...fixture, nodes: 1 }, archive.replace(/tar\.gz$/, 'standby.$&'), HOUR_MS)
+      await standby.startNodes(standby.nodes)
+      const { status, stdout } = await mirrorOnce(cluster, standby, { NODE_OPTIONS: clockFlag(fixture, HOUR_MS) })
+      expect(status, stdout).toBe(0)
+      expect(JSON.parse(stdout)).toMatchObject({ written: 2, deleted: 1, unchanged: 0 })
+      const copyOf = async (side: Cluster) => (await follow(side, { query: {}, copy: {} })).follower.copy
+      expect(await copyOf(standby)).toEqual(await copyOf(cluster))
+    })
+
+    test('the Redis port serves its hashes', async () => {
+      using redis = await RawClient.connect(cluster.node(fixture.nodes - 1).respPort)
+      expect(await redis.pipeline('HGETALL checkpoint/hash', 'HGETALL wal/binary-hash')).toEqual([
+        ['*4', '$name', '$alice', '$visits', '$1'],
+        ['*2', '$\u00FF', '$\0\u0080'],
+      ])
+    })
+  }
+
+  if (fixture.lockedKeys) {
+    test('its committed transaction is completed, and its undecided one is undone', async () => {
+      await expectResolved(cluster, fixture)
+      const resolved = cluster.nodes.map((node) => cluster.metric(node, 'quorate_transaction_locks_resolved_total'))
+      expect((await Promise.all(resolved)).reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(2)
+    })
+
+    test('the Redis port serves its sets, sorted sets and binary keys', async () => {
+      using redis = await RawClient.connect(cluster.node(fixture.nodes - 1).respPort)
+      for (const prefix of ['checkpoint', 'wal', ...(fixture.nodes > 1 ? ['hinted'] : [])]) {
+        const replies = await redis.pipeline(
+          'SELECT 0',
+          `SMISMEMBER ${prefix}/set admin guest gone`,
+          `SMEMBERS ${prefix}/binary-set`,
+          `ZRANGE ${prefix}/sorted-set 0 -1 WITHSCORES`,
+          `ZRANGE ${prefix}/binary-sorted-set 0 -1`,
+          'SELECT 1',
+          ['GET', Buffer.from(`${prefix}/\u00FF`, 'latin1')],
+        )
+        expect(replies, prefix).toEqual([
+          '+OK',
+          ['*3', ':1', ':1', ':0'],
+          ['*1', '$\u00FF\0'],
+          ['*6', '$alice', '$-inf', '$bob', '$2.5', '$carol', '$2.5'],
+          ['*1', '$\u00FF\0'],
+          '+OK',
+          '$binary key',
+        ])
+      }
+    })
+  }
+
+  test('its cursors continue the same listings', async () => {
+    for (const { path, pages } of fixture.listings) {
+      expect(pages.length).toBeGreaterThan(1)
+      for (const [index, { cursor }] of pages.slice(0, -1).entries()) {
+        const rest: string[] = []
+        for (let page: Page = { keys: [], cursor, more: true }; page.more; rest.push(...page.keys))
+          page = await cluster.json<Page>(cluster.node(index % fixture.nodes), `${path}&cursor=${page.cursor}`)
+        expect(rest).toEqual(pages.slice(index + 1).flatMap(({ keys }) => keys))
+      }
+    }
+  })
+
+  test('its ETags and contexts work in reads', async () => {
+    for (const { path, content, context } of fixture.keys) {
+      const { etag = '' } = content.headers
+      if (content.status === 200) expect((await call('GET', path, { 'if-none-match': etag })).status, path).toBe(304)
+      if (context !== null)
+        expect((await call('GET', path, { 'quorate-context': context })).status, path).toBe(content.status)
+    }
+  })
+
+  test('a retry with one of its idempotency keys is the same write', async () => {
+    for (const { path, headers, body, version } of fixture.idempotentPuts) {
+      expect((await call('PUT', path, headers, body)).headers['quorate-version'], path).toBe(version)
+      expect((await call('PUT', path, headers, '"another body"')).status, path).toBe(422)
+      const before = fixture.keys.find((key) => key.path === path)?.content
+      expect(contentOf(await call('GET', path, {})), path).toEqual(before)
+    }
+  })
+
+  if (fixture.retries) {
+    test('a retry in a counter, set or map changes nothing, and a new write does', async () => {
+      for (const { path, operation, headers, body } of fixture.retries ?? []) {
+        const read = async () => (await call('GET', path, {})).body.toString()
+        const before = await read()
+        expect((await call('POST', `${path}/${operation}`, headers, body)).status, path).toBe(200)
+        expect(await read(), path).toBe(before)
+        await call('POST', `${path}/${operation}`, { ...headers, 'idempotency-key': 'another' }, body)
+        expect(await read(), path).not.toBe(before)
+      }
+    })
+
+    test('the Redis port serves the keys that were written through it', async () => {
+      using redis = await RawClient.connect(cluster.node(fixture.nodes - 1).respPort)
+      const replies = await redis.pipeline('GET checkpoint/text', 'GET wal/number', 'TTL wal/text', 'DBSIZE')
+      expect(replies).toEqual([
+        '$good day',
+        '$42',
+        ':-1',
+        `:${fixture.keys.filter(({ path }) => isIn(path, 'redis-0')).length}`,
+      ])
+    })
+  }
+
+  test('a write with one of its contexts replaces exactly what that context had seen', async () => {
+    for (const { path, context, unseen } of fixture.partialContexts) {
+      await call('PUT', path, { 'quorate-context': context }, 'new')
+      const siblings = contentOf(await call('GET', path, {})).body as readonly { text: string }[]
+      expect(siblings.map(({ text }) => text).sort(), path).toEqual([unseen, 'new'].sort())
+    }
+    for (const { path, content, context } of fixture.keys) {
+      if (context === null || isDataType(path) || fixture.partialContexts.some((partial) => partial.path === path))
+        continue
+      const { etag, 'quorate-revision': revision } = content.headers
+      const written = await call('PUT', path, { 'quorate-context': context, ...(etag && { 'if-match': etag }) }, 'new')
+      expect(written.status, `${path}: ${written.body.toString()}`).toBeLessThan(300)
+      if (revision) expect(Number(written.headers['quorate-revision']), path).toBeGreaterThan(Number(revision))
+      expect((await call('GET', path, {})).body.toString(), path).toBe('new')
+    }
+  })
+})
+
+// Every release's files age on a single node, and only the latest release's hints do in a cluster.
+test.each(recordings.filter(([name, { nodes }]) => nodes === 1 || name.endsWith(releaseOf().version)))(
+  '%s has lost only expired values after twenty years',
+  { timeout: 2 * WITHIN_MS },
+  async (_name, fixture, archive) => {
+    await using cluster = await unpack(fixture, archive, 20 * YEAR_MS)
+    await cluster.startNodes(cluster.nodes)
+    await hintsDelivered(cluster)
+    await expectResolved(cluster, fixture)
+    const { url } = cluster.node(fixture.nodes - 1)
+    for (const { path, content, context } of fixture.keys) {
+      const answer = await cluster.http.call(url, 'GET', path, { headers: EVERY_PRIMARY })
+      expect(contentOf(answer), path).toMatchObject(path.endsWith('expires-in-a-week') ? NOT_FOUND : content)
+      if (context === null || isDataType(path)) continue
+      await cluster.http.call(url, 'PUT', path, {
+        body: 'new',
+        headers: { 'quorate-context': context, 'quorate-w': 'all' },
+      })
+      expect((await cluster.http.call(url, 'GET', path, { headers: EVERY_PRIMARY })).body.toString(), path).toBe('new')
+    }
+  },
+)
+
+/** What a backup keeps of a read: restored values get new versions and timestamps. */
+function restorable({ status, headers, body }: Content): object {
+  const isKept = (name: string): boolean => /^(content|quorate-(siblings|expires|meta))/.test(name)
+  const siblings = Array.isArray(body) ? (body as Record<string, unknown>[]) : null
+  return {
+    status,
+    headers: Object.entries(headers)
+      .filter(([name]) => isKept(name))
+      .sort(),
+    body: siblings?.map(({ text, contentType, meta }) => JSON.stringify([text, contentType, meta])).sort() ?? body,
+  }
+}
+
+test.each(recordings.filter(([, { retries }]) => retries))(
+  'the backup of %s restores every value and bucket',
+  { timeout: 2 * WITHIN_MS },
+  async (_name, fixture, archive) => {
+    const flag = clockFlag(fixture, HOUR_MS)
+    await using cluster = await Cluster.start({ nodes: 1, args: fixture.args, runtimeFlags: () => [flag] })
+    const { url } = cluster.node(0)
+    const file = archive.replace(/tar\.gz$/, 'backup')
+    const { status, stdout } = await runCommand(MAIN, ['restore', file, '--url', url, '--json'], { NODE_OPTIONS: flag })
+    expect(status, stdout).toBe(0)
+    expect(await cluster.json(cluster.node(0), '/v1/buckets')).toMatchObject(fixture.buckets as object)
+    for (const { path, content } of fixture.keys) {
+      const read = contentOf(await cluster.http.call(url, 'GET', path))
+      // The new node evicts other keys than the old ones did.
+      if (isIn(path, 'crowded') && [read.status, content.status].includes(404)) continue
+      expect(restorable(read), path).toEqual(restorable(content))
+    }
+  },
+)

@@ -1,0 +1,87 @@
+// Listings of whole nodes: how often members are asked, and what slow and older members change.
+
+import { expect, test } from 'vitest'
+import type { ListOptions, ListOutcome } from '../../../../src/dynamo/coordinator/operations.ts'
+import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
+import { configure, nodeOf, Scenario } from './scenario.ts'
+
+const KEYS = Array.from({ length: 40 }, (_, i) => `key-${i}`).sort()
+const TIMEOUT_MS = 1500
+
+async function begin(): Promise<Scenario> {
+  const scenario = await Scenario.begin({ partitions: 64 })
+  for (const key of KEYS) await scenario.write(scenario.r0, 'value', { w: 'all' }, key)
+  return scenario
+}
+
+function list({ cluster }: Scenario, through: Host, options: Partial<ListOptions> = {}): Promise<ListOutcome> {
+  const asked = { bucket: 'kitchen', prefix: '', limit: 100, cursor: null, timeoutMs: TIMEOUT_MS, ...options }
+  return cluster.time.runToCompletion(nodeOf(through).coordinator.list(asked))
+}
+
+const keysOf = (outcome: ListOutcome): readonly string[] =>
+  outcome.type === 'page' ? outcome.keys.toSorted() : [outcome.type]
+const requestsTo = (host: Host): number =>
+  host.node?.components?.links.counters.received.get('request.list')?.frames ?? 0
+
+/** The links stay open until the failure timeout. */
+function silence({ cluster }: Scenario, from: Host, to: Host): void {
+  cluster.network.cut(from.name, to.name)
+}
+
+test('a page asks each other member once', async () => {
+  const scenario = await begin()
+  const { r0, cluster } = scenario
+  expect(keysOf(await list(scenario, r0))).toEqual(KEYS)
+  for (const host of cluster.hosts) expect(requestsTo(host)).toBe(host === r0 ? 0 : 1)
+})
+
+test('an older member is asked about each partition, and a cursor continues through any node', async () => {
+  const scenario = await begin()
+  const { r0, r1, cluster } = scenario
+  await scenario.kill(r1)
+  configure(r1, { featureLevel: 1 })
+  await scenario.restart(r1)
+  expect(keysOf(await list(scenario, r0, { r: 'all' }))).toEqual(KEYS)
+  expect(requestsTo(r1)).toBe(
+    nodeOf(r1)
+      .ring()
+      .members.find(({ name }) => name === r1.name)?.owned,
+  )
+  const seen: string[] = []
+  for (let page = 0, cursor: string | null = null; page === 0 || cursor !== null; page++) {
+    const outcome = await list(scenario, cluster.hosts[page % cluster.hosts.length]!, { limit: 7, cursor })
+    seen.push(...keysOf(outcome))
+    cursor = outcome.type === 'page' ? outcome.cursor : null
+  }
+  expect(seen.sort()).toEqual(KEYS)
+})
+
+test('the partitions of a silent member go to other replicas', async () => {
+  const scenario = await begin()
+  silence(scenario, scenario.r1, scenario.r0)
+  const outcome = await list(scenario, scenario.r0)
+  expect([keysOf(outcome), outcome]).toMatchObject([KEYS, { more: false }])
+})
+
+test('if a partition needs a silent member, the keys before it are listed, and the next page fails there', async () => {
+  const scenario = await begin()
+  const { r0, cluster } = scenario
+  const node = nodeOf(r0)
+  const { members, preferenceLists } = node.ring()
+  const firstOf = ({ name }: Host): number =>
+    preferenceLists.findIndex((all) => all.some((i) => members[i]?.name === name))
+  const silent = cluster.hosts.filter((host) => host !== r0).reduce((a, b) => (firstOf(b) > firstOf(a) ? b : a))
+  const partition = firstOf(silent)
+  const early = Array.from({ length: 500 }, (_, i) => `early-${i}`)
+    .filter((key) => node.place('kitchen', key).partition < partition)
+    .sort()
+  expect(early).not.toEqual([])
+  for (const key of early) await scenario.write(r0, 'value', { w: 'all' }, key)
+  silence(scenario, silent, r0)
+  const asked = { prefix: 'early-', r: 'all' } as const
+  const first = await list(scenario, r0, asked)
+  expect(keysOf(first)).toEqual(early)
+  const next = await list(scenario, r0, { ...asked, cursor: first.type === 'page' ? first.cursor : null })
+  expect(next).toMatchObject({ type: 'quorum-not-met', partition, required: 3, acknowledged: 2 })
+})

@@ -1,0 +1,311 @@
+// A removal can take effect long after it was requested. It must be safe then, and a replacement can be cancelled before.
+
+import { expect, test } from 'vitest'
+import type { Change } from '../../../../src/core/membership/changes.ts'
+import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
+import { configure, nodeOf, Scenario } from './scenario.ts'
+
+const SPARE = 'node-3'
+const KEYS = Array.from({ length: 12 }, (_, i) => `key ${i}`)
+
+const replacementOf = ({ name }: Host, isForced = false) =>
+  ({ type: 'remove', name, isForced, replacement: SPARE }) as const
+const weightOf = ({ name }: Host) => ({ type: 'set', name, weight: 2, zone: '' }) as const
+const namesAt = (host: Host) =>
+  nodeOf(host)
+    .cluster()
+    .members.map(({ name }) => name)
+
+function ask({ cluster }: Scenario, through: Host, change: Change, isMade = true) {
+  return cluster.time.runToCompletion(nodeOf(through).changeMembers([change], isMade))
+}
+
+function cancel({ cluster }: Scenario, through: Host, { name }: Pick<Host, 'name'>) {
+  return cluster.time.runToCompletion(nodeOf(through).cancelReplacement(name))
+}
+
+/** `r2` is down, and its replacement has not been started. */
+async function withPendingReplacement(isForced = false): Promise<Scenario> {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2 } = scenario
+  await scenario.kill(r2)
+  expect((await ask(scenario, r0, replacementOf(r2, isForced))).type).toBe('ok')
+  await scenario.until(() => nodeOf(r1).cluster().replacements.length === 1)
+  return scenario
+}
+
+/** Brings `r2` back, and gives it the only copies of some keys. */
+async function returnWithOnlyCopies(scenario: Scenario): Promise<void> {
+  const { r0, r2, cluster } = scenario
+  await scenario.restart(r2)
+  expect((await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { n: 1 }))).type).toBe('ok')
+  for (const key of KEYS) await scenario.write(r0, key, {}, key)
+  expect(scenario.records(r2)).toBeGreaterThan(0)
+}
+
+async function expectAllKeys(scenario: Scenario): Promise<void> {
+  for (const key of KEYS) expect(await scenario.shows(scenario.r0, {}, key)).toEqual([key])
+}
+
+test('a plan shows the removal that a change of weight sets off, and the change goes ahead if that is safe', async () => {
+  const scenario = await withPendingReplacement()
+  const { r0, r2, cluster } = scenario
+  expect(await ask(scenario, r0, weightOf(r0), false)).toMatchObject({
+    plan: {
+      needsForce: false,
+      setsOff: [{ member: r2.name, with: SPARE, change: 'remove' }],
+      members: expect.arrayContaining([{ name: r2.name, before: 8, after: 0 }]) as unknown,
+    },
+  })
+  cluster.destroy(r2)
+  expect((await ask(scenario, r0, weightOf(r0))).type).toBe('ok')
+  await scenario.until(() => !namesAt(r0).includes(r2.name))
+})
+
+test('the plan of a join shows the leave that waits for it', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r2 } = scenario
+  await ask(scenario, r0, { type: 'leave', name: r2.name, replacement: SPARE })
+  expect(await ask(scenario, r0, weightOf(r0), false)).toMatchObject({ plan: { setsOff: [] } })
+  expect(await ask(scenario, r0, { type: 'join', name: SPARE, weight: 1, zone: '' }, false)).toMatchObject({
+    plan: { homesMoved: 8, setsOff: [{ member: r2.name, with: SPARE, change: 'leave' }] },
+  })
+})
+
+test.each([false, true])('no request sets off a removal that has become unsafe (forced: %s)', async (isForced) => {
+  const scenario = await withPendingReplacement(isForced)
+  const { r0, r1, r2 } = scenario
+  await returnWithOnlyCopies(scenario)
+  await scenario.kill(r2)
+  for (const change of [weightOf(r0), { type: 'leave', name: r1.name } as const]) {
+    expect(await ask(scenario, r1, change, false)).toMatchObject({ plan: { needsForce: true } })
+    expect(await ask(scenario, r1, change)).toMatchObject({ type: 'quorum-at-risk', pending: [r2.name] })
+  }
+  await scenario.restart(r2)
+  await expectAllKeys(scenario)
+})
+
+test('a forced replacement goes ahead if its member stays away', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { n: 1 } })
+  const { r0, r2, cluster } = scenario
+  await scenario.kill(r2)
+  await ask(scenario, r0, replacementOf(r2, true))
+  cluster.destroy(r2)
+  cluster.start(cluster.add())
+  await scenario.until(() => !cluster.isChanging && !namesAt(r0).includes(r2.name))
+})
+
+test('a join and a restart with another weight wait, say why, and go on once the replacement is cancelled', async () => {
+  const scenario = await withPendingReplacement()
+  const { r0, r1, r2, cluster } = scenario
+  await returnWithOnlyCopies(scenario)
+  await scenario.kill(r1)
+  configure(r1, { weight: 3 })
+  await scenario.restart(r1)
+  cluster.destroy(cluster.add())
+  const stranger = cluster.add()
+  cluster.start(stranger)
+  await cluster.time.runFor(10_000)
+  const { change, warnings } = await cluster.time.runToCompletion(nodeOf(r0).pollCluster())
+  expect([change, stranger.serving]).toEqual([null, false])
+  expect(warnings.toSorted()).toEqual([
+    expect.stringContaining(`The join of ${stranger.name} is waiting, because it would carry out the pending removal`),
+    expect.stringContaining(`The new weight or zone of ${r1.name} is waiting`),
+  ])
+
+  expect(await cancel(scenario, r0, r2)).toEqual({ type: 'cancelled' })
+  const weightOfR1 = () => r0.node?.components?.membership.table?.transitions.next.ringMembers.map((one) => one.weight)
+  await scenario.until(() => stranger.serving && !cluster.isChanging && weightOfR1()?.includes(3) === true)
+  expect(namesAt(r0)).toContain(r2.name)
+  await expectAllKeys(scenario)
+})
+
+test.each([false, true])('a member that has returned hands its keys to its replacement (forced: %s)', async (force) => {
+  const scenario = await withPendingReplacement(force)
+  const { r0, r2, cluster } = scenario
+  await returnWithOnlyCopies(scenario)
+  await scenario.kill(r2)
+  const spare = cluster.add()
+  cluster.start(spare)
+  await cluster.time.runFor(10_000)
+  expect(spare.serving).toBe(false)
+  cluster.start(r2)
+  await scenario.until(() => !namesAt(r0).includes(r2.name))
+  await expectAllKeys(scenario)
+})
+
+test.each(['returns', 'is removed by force'])(
+  'a removal that comes late waits for the member with the only copies, until it %s',
+  async (remedy) => {
+    const scenario = await Scenario.begin({ nodes: 3 })
+    const { r0, r1, r2, cluster } = scenario
+    await scenario.kill(r2)
+    await returnWithOnlyCopies(scenario)
+    await scenario.kill(r2)
+    // As if the guard had approved it before the bucket existed.
+    const removal = { type: 'remove', name: r2.name, isForced: false } as const
+    await cluster.time.runToCompletion(r1.node!.components!.membership.propose(removal))
+    await cluster.time.runFor(10_000)
+    const { warnings } = await cluster.time.runToCompletion(nodeOf(r0).pollCluster())
+    expect(warnings).toEqual([expect.stringContaining(`A removal that could lose writes is waiting for ${r2.name}.`)])
+
+    // With another weight, the member has a table of its own, which the others must take over.
+    configure(r2, { weight: 2 })
+    if (remedy === 'returns') cluster.start(r2)
+    else expect((await ask(scenario, r0, { ...removal, isForced: true })).type).toBe('ok')
+    await scenario.until(() => !namesAt(r0).includes(r2.name))
+    if (remedy === 'returns') await expectAllKeys(scenario)
+  },
+)
+
+test('a bucket with w=1 that is created while a removal streams does not hold it up', async () => {
+  const scenario = await Scenario.begin({ nodes: 4 })
+  const { r0, r2, cluster } = scenario
+  await scenario.kill(r2)
+  cluster.destroy(r2)
+  await ask(scenario, r0, { type: 'remove', name: r2.name, isForced: false })
+  cluster.start(cluster.add())
+  await cluster.time.runFor(20)
+  expect((await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { w: 'one' }))).type).toBe('ok')
+  expect(namesAt(r0)).toContain(r2.name)
+  await scenario.kill(r0)
+  cluster.start(cluster.add())
+  await scenario.restart(r0)
+  await scenario.until(() => !namesAt(r0).includes(r2.name))
+})
+
+test('the force of a replacement ends on all members, also on those that missed the return', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { n: 1 } })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.kill(r2)
+  await ask(scenario, r0, replacementOf(r2, true))
+  await scenario.kill(r1)
+  await scenario.restart(r2)
+  const stored = []
+  for (const key of KEYS) if ((await scenario.put(r0, key, { sloppy: false }, key)).type === 'stored') stored.push(key)
+  expect(scenario.records(r2)).toBeGreaterThan(0)
+  await scenario.kill(r2)
+  await scenario.restart(r1)
+  cluster.start(cluster.add())
+  await cluster.time.runFor(10_000)
+  cluster.start(r2)
+  await scenario.until(() => !namesAt(r0).includes(r2.name))
+  for (const key of stored) expect(await scenario.shows(r0, {}, key)).toEqual([key])
+})
+
+test('a forced removal that sets off an unforced one waits for the member that may have the last copy', async () => {
+  const scenario = await Scenario.begin({ repairOptions: { handoff: false } })
+  const { r0, r1, r2, f, cluster } = scenario
+  await scenario.kill(r2)
+  await ask(scenario, r0, { ...replacementOf(r2), replacement: 'spare' })
+  await scenario.restart(r2)
+  await scenario.kill(r1)
+  await scenario.write(r0, 'paid', { sloppy: false })
+  await scenario.kill(r0, r2)
+  cluster.destroy(r0)
+  await scenario.restart(r1)
+  expect((await ask(scenario, f, { type: 'remove', name: r0.name, isForced: true })).type).toBe('ok')
+  await cluster.time.runFor(10_000)
+  cluster.start(r2)
+  await scenario.until(() => namesAt(f).length === 3)
+  expect(await scenario.shows(f)).toEqual(['paid'])
+})
+
+test('a cancelled replacement stays cancelled through restarts, and can be requested again', async () => {
+  const scenario = await withPendingReplacement()
+  const { r0, r1, r2, cluster } = scenario
+  // The member learns of the request, and is down during the cancellation.
+  await scenario.restart(r2)
+  await scenario.kill(r2)
+  expect(await cancel(scenario, r1, r2)).toEqual({ type: 'cancelled' })
+  expect(await cancel(scenario, r0, r2)).toEqual({ type: 'no-replacement', name: r2.name })
+  await scenario.kill(r0, r1)
+  await scenario.restart(r2, r0, r1)
+  await ask(scenario, r0, weightOf(r0))
+  await scenario.until(() => !cluster.isChanging)
+  for (const host of cluster.hosts) expect(nodeOf(host).cluster()).toMatchObject({ replacements: [], change: null })
+  expect(namesAt(r0)).toHaveLength(3)
+
+  await scenario.kill(r2)
+  cluster.destroy(r2)
+  await ask(scenario, r0, replacementOf(r2))
+  expect(nodeOf(r0).cluster().replacements).toEqual([{ member: r2.name, with: SPARE }])
+  cluster.start(cluster.add())
+  await scenario.until(() => !cluster.isChanging && !namesAt(r0).includes(r2.name))
+  expect(await cancel(scenario, r0, r2)).toEqual({ type: 'unknown-member', name: r2.name })
+})
+
+test('the member that is to be replaced takes the cancellation too', async () => {
+  const scenario = await withPendingReplacement()
+  const { r2, cluster } = scenario
+  await scenario.restart(r2)
+  expect(await cancel(scenario, r2, r2)).toEqual({ type: 'cancelled' })
+  for (const host of cluster.hosts) expect(nodeOf(host).cluster().replacements).toEqual([])
+})
+
+test('a cancellation needs all other members and feature level 4, and comes too late once data moves', async () => {
+  const scenario = await withPendingReplacement()
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.kill(r1)
+  expect(await cancel(scenario, r0, r2)).toEqual({
+    type: 'members-unreachable',
+    members: [r1.name],
+    outcome: 'not-applied',
+  })
+  configure(r1, { featureLevel: 3 })
+  await scenario.restart(r1)
+  expect(await cancel(scenario, r0, r2)).toMatchObject({ type: 'upgrade-required', members: [r1.name] })
+  cluster.start(cluster.add())
+  await scenario.until(() => nodeOf(r1).cluster().change !== null)
+  expect(await cancel(scenario, r0, r2)).toEqual({ type: 'replacement-begun', name: r2.name })
+})
+
+test('after a cancellation, a node of feature level 3 is told to upgrade', async () => {
+  const scenario = await withPendingReplacement()
+  const { r0, r2, cluster } = scenario
+  await cancel(scenario, r0, r2)
+  configure(r2, { featureLevel: 3 })
+  cluster.start(r2)
+  await scenario.until(() => r2.fatal !== null)
+  expect(r2.fatal).toContain('needs feature level 4; upgrade this node')
+})
+
+test.each([0, 60, 120, 180, 240, 300, 360, 420])(
+  'a cancellation %i ms after the start of the replacement has the effect that it reports',
+  async (delayMs) => {
+    const scenario = await withPendingReplacement()
+    const { r1, r2, cluster } = scenario
+    await scenario.restart(r2)
+    for (const { name } of cluster.hosts) if (name !== r1.name) cluster.network.setDelay(name, r1.name, 40)
+    const spare = cluster.add()
+    cluster.start(spare)
+    await cluster.time.runFor(delayMs)
+    const { type } = await cancel(scenario, r1, r2)
+    await scenario.until(() => spare.serving && nodeOf(spare).cluster().change === null)
+    expect(type).toBe(namesAt(spare).includes(r2.name) ? 'cancelled' : 'replacement-begun')
+  },
+)
+
+test('a replacement that dies while it joins can be removed, although the only member was to leave', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.write(r0, 'kept')
+  for (const { name } of [r1, r2]) await ask(scenario, r0, { type: 'leave', name })
+  await scenario.until(() => cluster.hosts.length === 1 && !cluster.isChanging)
+  await ask(scenario, r0, { type: 'leave', name: r0.name, replacement: SPARE })
+  const spare = cluster.add()
+  cluster.start(spare)
+  await scenario.until(() => nodeOf(r0).cluster().change !== null)
+  cluster.destroy(spare)
+  expect((await ask(scenario, r0, { type: 'remove', name: SPARE, isForced: false })).type).toBe('ok')
+  await scenario.until(() => !cluster.isChanging)
+  expect([namesAt(r0), await scenario.shows(r0)]).toEqual([[r0.name], ['kept']])
+})
+
+test('a member that is being removed takes no request for a change, which the others would ignore', async () => {
+  const scenario = await Scenario.begin({ nodes: 4 })
+  const { r0, r2 } = scenario
+  await ask(scenario, r0, { type: 'remove', name: r2.name, isForced: false })
+  await scenario.until(() => nodeOf(r2).cluster().change !== null)
+  expect(await ask(scenario, r2, weightOf(r0))).toMatchObject({ type: 'not-serving' })
+})

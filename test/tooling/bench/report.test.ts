@@ -1,0 +1,105 @@
+// The requests benchmark turns its measurements into the right tables and chart, and replaces only its own parts of the manual.
+
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { latencyChart } from '../../../scripts/bench/requests/chart.ts'
+import type { Result, Side, Turn } from '../../../scripts/bench/requests/measure.ts'
+import { excerptsOf, withBlock } from '../../../scripts/bench/requests/publish.ts'
+import { type Row, selected, STAGES } from '../../../scripts/bench/requests/rows.ts'
+import { loadedStore } from '../../../scripts/bench/requests/store.ts'
+import { rowsTable } from '../../../scripts/bench/requests/tables.ts'
+import { MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts'
+
+const rowsNamed = (name: string): Row[] => STAGES.flatMap((stage) => selected(stage, [name]))
+const TURN: Turn = { cpuMicroseconds: 100, perSecond: 1000, p50Ms: 1, p99Ms: 10, clientBytes: 0, peerBytes: 0 }
+
+function sideOf(name: string, ...turns: Partial<Turn>[]): Side {
+  const store = { name, pids: [], run: () => Promise.reject(new Error('this store does not run')) }
+  return { store, turns: turns.map((turn) => ({ ...TURN, ...turn })), failures: [] }
+}
+
+test('a table has spreads, gains over the release, and the clearly better figure in bold', () => {
+  const cpu = (...all: number[]): Partial<Turn>[] => all.map((cpuMicroseconds) => ({ cpuMicroseconds }))
+  const etcd = { cpuMicroseconds: 50, perSecond: 500, p50Ms: 1.05 }
+  const sides = [
+    sideOf('Quorate', ...cpu(80, 100, 120)),
+    sideOf('0.3.0', ...cpu(160, 200, 240).map((turn) => ({ ...turn, perSecond: 800 }))),
+    sideOf('etcd', etcd, etcd, etcd),
+  ]
+  const table = rowsTable([{ row: rowsNamed('resp-put-1')[0]!, sides }], '0.3.0')
+  expect(table.split('\n').slice(2, 4)).toEqual([
+    '| `resp-put-1` | 100 ±10% | **1,000 ±0%** | 1.00 ±0% | 10.0 ±0% | 2.00 ±0% | 1.25 ±0% |',
+    '| ↳ etcd | **50.0 ±0%** | 500 ±0% | 1.05 ±0% | 10.0 ±0% |  |  |',
+  ])
+})
+
+test('a row in which an operation failed is marked', () => {
+  const sides = [{ ...sideOf('Quorate', {}), failures: ['refused'] }]
+  expect(rowsTable([{ row: rowsNamed('hot-get')[0]!, sides }], 'none')).toContain('| `hot-get` FAILED |')
+})
+
+test('the chart draws a point hollow if the store fell behind the rate', () => {
+  const results = rowsNamed('latency-put').map((row): Result => ({ row, sides: [sideOf('Quorate', {})] }))
+  const chart = latencyChart(results)
+  expect(chart).not.toContain('NaN')
+  // The store serves 1,000 a second, so it keeps up with three rates. Each rate has two points, and the legend has one.
+  expect(chart.match(/<circle [^>]*fill="#/g)).toHaveLength(6)
+  expect(chart.match(/<circle [^>]*fill="none"/g)).toHaveLength(5)
+})
+
+test.each([
+  ['resp-get-1', 3],
+  ['resp-get-16', 16],
+])('the row %s uses the first %i callers', async (name, count) => {
+  const [row] = rowsNamed(name) as [Row]
+  const used = new Set<number>()
+  const callers = Array.from({ length: 64 }, (_, at) => ({
+    depth: 1,
+    call: () => Promise.resolve(used.add(at)).then(() => [null]),
+  }))
+  const store = await loadedStore('Quorate', [1, 2, 3], callers, { ...row.scenario, keys: 100 })
+  used.clear()
+  expect(await store.run(row, 60, 200)).toMatchObject({ operations: 200 })
+  expect([...used]).toEqual([...Array(count).keys()])
+})
+
+test('loading repeats a failed write once, and gives up if it fails again', async () => {
+  const { scenario } = rowsNamed('resp-put-1')[0]!
+  const load = (failures: string[]): Promise<unknown> => {
+    const caller = { depth: 1, call: () => Promise.resolve([failures.pop() ?? null]) }
+    return loadedStore('Quorate', [1], [caller], { ...scenario, keys: 1 })
+  }
+  await expect(load(['timeout'])).resolves.toBeDefined()
+  await expect(load(['timeout', 'timeout'])).rejects.toThrow('loading the keys into Quorate: 1 of 1 tasks failed')
+})
+
+test('a run at a fixed rate sends what is due, and does not count the wait of its idle callers', async () => {
+  const [row] = rowsNamed('latency-put-250') as [Row]
+  let calledAt = 0
+  const call = (): Promise<null[]> => Promise.resolve([null]).finally(() => (calledAt = performance.now()))
+  const store = await loadedStore('Quorate', [1], Array(64).fill({ depth: 1, call }), { ...row.scenario, keys: 100 })
+  const from = performance.now()
+  const { operations, seconds } = await store.run(row, 0.1)
+  expect(operations).toBe(25)
+  // The idle callers wait for another 64 calls, which is 256 ms.
+  expect(from + seconds * 1000).toBeLessThan(calledAt + 128)
+})
+
+test('the manual has a block for each table, and the benchmark a row for each cost of the planner', () => {
+  const page = readFileSync(new URL('../../../docs/reference/performance.md', import.meta.url), 'utf8')
+  const tables = new Set(STAGES.flatMap(({ scenarios }) => scenarios.map(({ table = '' }) => table)))
+  expect([...tables].filter((table) => withBlock(page, table, 'new') === page)).toEqual(['latency'])
+  expect(rowsNamed('all').map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(MEASURED_ROWS)))
+})
+
+test('a block is replaced without changing the rest of its page', () => {
+  const page = (a: string): string => `<!-- bench a -->\n${a}<!-- end -->\ntext\n<!-- bench b -->\nold\n<!-- end -->\n`
+  expect(withBlock(page('old\n'), 'a', 'new $&')).toBe(page('\nnew $&\n\n'))
+})
+
+test("a planner's example keeps its excerpts and gets the new figures", () => {
+  const report = 'nodes   7\ncopies  3\n\nEviction\nbudget  2 GiB …\nfits    9 %\n'
+  expect(excerptsOf(report, 'nodes  5\n…\nEviction\nbudget  1 GiB …\n…\n')).toBe(
+    'nodes   7\n…\nEviction\nbudget  2 GiB …\n…\n',
+  )
+})

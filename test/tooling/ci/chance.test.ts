@@ -1,0 +1,75 @@
+// A commit gets the same verdict in every run: all random choices follow one seed, which is fixed by default.
+
+import { execFile } from 'node:child_process'
+import { globSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { PROJECT } from '../../../scripts/check/process.ts'
+import { parseSource, report } from '../../../scripts/check/source.ts'
+import { chanceViolations } from '../../../scripts/ci/chance.ts'
+import { testSeed } from '../../../scripts/ci/seed.ts'
+import { seededBytes } from '../../helpers/seeded-bytes.ts'
+
+const drawnAtLoad = Math.random()
+
+test('fast-check follows the seed of the run', () => {
+  expect(fc.check(fc.property(fc.nat(), () => true)).seed).toBe(testSeed())
+  // The next test starts runs of this one, and compares what they print.
+  const draws = [drawnAtLoad, Math.random(), seededBytes(8).toString('hex'), fc.sample(fc.uuid(), 1)]
+  if (process.env['QUORATE_TEST_PRINT_DRAWS']) process.stdout.write(`draws: ${draws.join(' ')}\n`)
+})
+
+test('a run with a fresh seed draws other values, and prints what repeats them', { timeout: 300_000 }, async () => {
+  const run = async (seed: string): Promise<{ draws: string[]; advice: string | undefined }> => {
+    const vitest = [join(PROJECT, 'node_modules/vitest/vitest.mjs'), 'run', '--config', 'test/vitest.config.ts']
+    const args = [...vitest, 'test/tooling/ci/chance.test.ts', '-t', '^fast-check follows']
+    const env = { QUORATE_TEST_SEED: seed, QUORATE_TEST_PRINT_DRAWS: '1', NO_COLOR: '1' }
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: PROJECT, env })
+    const draws = /draws: (.*)/.exec(stdout)?.[1]?.split(' ') ?? []
+    return { draws, advice: /QUORATE_TEST_SEED=(\d+) repeats/.exec(stdout)?.[1] }
+  }
+  const fixed = await run('')
+  const fresh = await run('fresh')
+  expect(fixed.advice).toBeUndefined()
+  expect(new Set([...fixed.draws, ...fresh.draws]).size).toBe(8)
+  expect(await run(fresh.advice ?? 'missing')).toEqual(fresh)
+})
+
+test('the seed is fixed without the variable, and a fresh one is drawn only once', () => {
+  expect([testSeed({}), testSeed({ QUORATE_TEST_SEED: '' }), testSeed({ QUORATE_TEST_SEED: '7' })]).toEqual([1, 1, 7])
+  const env = { QUORATE_TEST_SEED: 'fresh' }
+  expect(String(testSeed(env))).toBe(env.QUORATE_TEST_SEED)
+})
+
+test.for(['random', '-1', '1.5', '2147483648'])('the seed %s is refused', (text) => {
+  expect(() => testSeed({ QUORATE_TEST_SEED: text })).toThrow('must be "fresh" or a whole number')
+})
+
+test('no test or tool makes a choice that the seed does not reach', () => {
+  const violations = globSync('{test,scripts}/**/*.ts', { cwd: PROJECT }).flatMap((path) =>
+    chanceViolations(parseSource(path, readFileSync(join(PROJECT, path), 'utf8'))),
+  )
+  expect(report(violations)).toBe('')
+})
+
+test.for([
+  ['test/a.ts', "import { randomBytes as bytes } from 'node:crypto'", 1],
+  ['test/a.ts', 'const key = crypto.randomUUID()', 1],
+  ['test/a.ts', 'fc.configureGlobal({ numRuns: 5 })', 1],
+  ['test/a.ts', 'fc.assert(property, { seed: Date.now() })', 1],
+  ['test/a.ts', 'const SEED = process.pid', 1],
+  ['test/a.ts', 'new SeededRandom(performance.now())', 1],
+  ['scripts/a.ts', 'const share = Math.random()', 1],
+  ['test/a.ts', 'const share = Math.random()', 0],
+  ['test/a.ts', "const seed = 7, text = 'randomBytes', at = Date.now()", 0],
+  ['scripts/bench/a.ts', 'const share = Math.random()', 0],
+] as const)('in %s, the line %j has %i violations', ([path, text, count]) => {
+  expect(chanceViolations(parseSource(path, text))).toHaveLength(count)
+})
+
+test('CI does not set the seed', () => {
+  for (const file of ['.ci/run', '.github/workflows/ci.yml', 'package.json'])
+    expect(readFileSync(join(PROJECT, file), 'utf8'), file).not.toContain('QUORATE_TEST_SEED')
+})

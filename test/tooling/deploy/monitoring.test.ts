@@ -1,0 +1,179 @@
+// Checks the metrics of a real node against the alerts, the dashboard, the reference page and promtool. The promtool
+// tests are skipped where it is not installed.
+
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { parse } from 'yaml'
+import { Cluster } from '../../../scripts/harness/cluster.ts'
+import { STATS_METRICS } from '../../../src/support/telemetry/stats-table.ts'
+import { runCli } from '../../tools/cli/fake-node.ts'
+
+const DEPLOY = fileURLToPath(new URL('../../../scripts/deploy/', import.meta.url))
+const DOCS = fileURLToPath(new URL('../../../docs/', import.meta.url))
+const ALERTS = `${DEPLOY}monitoring/alerts.yml`
+
+interface Rule {
+  readonly record?: string
+  readonly alert?: string
+  readonly expr: string
+  readonly annotations?: { readonly summary: string; readonly do: string }
+}
+
+const { groups } = parse(readFileSync(ALERTS, 'utf8')) as { groups: { rules: Rule[] }[] } // promtool checks the form
+const rules = groups.flatMap((group) => group.rules)
+const dashboard = JSON.parse(readFileSync(`${DEPLOY}monitoring/grafana/dashboard.json`, 'utf8')) as {
+  panels: { title: string; targets?: { expr: string }[] }[]
+}
+
+/** The metric and recording rule names that a query uses. */
+function seriesIn(query: string): readonly string[] {
+  return [...query.replace(/"[^"]*"/g, '').matchAll(/\b(?:quorate|process|nodejs)[a-z_]*(?::[\w:]+)?\b/g)].map(
+    ([name]) => name,
+  )
+}
+
+const queries = [
+  ...rules.map(({ record, alert, expr }) => [record ?? alert ?? '', expr] as const),
+  ...dashboard.panels.flatMap(({ title, targets = [] }) => targets.map(({ expr }) => [title, expr] as const)),
+].flatMap(([owner, expr]) => seriesIn(expr).map((name) => [owner, name] as const))
+
+/** The first scrape of a node that has served no key request. */
+let scrape = ''
+let types: (readonly [name: string, type: string])[] = []
+let deprecated = new Map<string, string>()
+let operations: string[] = []
+
+beforeAll(async () => {
+  await using cluster = await Cluster.start({ nodes: 2 })
+  const get = async (path: string): Promise<string> =>
+    (await cluster.http.call(cluster.node(0).url, 'GET', path)).body.toString()
+  scrape = await get('/metrics')
+  types = [...scrape.matchAll(/^# TYPE (\S+) (\S+)$/gm)].map(([, name = '', type = '']) => [name, type])
+  deprecated = new Map(
+    [...scrape.matchAll(/^# HELP (\S+) Deprecated: use (\w+)\.$/gm)].map(([, name = '', next = '']) => [name, next]),
+  )
+  const { paths } = JSON.parse(await get('/openapi.json')) as { paths: Record<string, object> }
+  operations = Object.entries(paths).flatMap(([path, methods]) =>
+    Object.keys(methods).map(
+      (method) => `method="${method.toUpperCase()}",route="${path.replace(/\{(\w+)\}/g, ':$1')}"`,
+    ),
+  )
+}, 120_000)
+
+describe('the first scrape of a node', () => {
+  test('has a 5xx series for every operation and for requests that match no route', () => {
+    expect(operations.length).toBeGreaterThan(20)
+    const isMissing = (labels: string): boolean =>
+      !scrape.includes(`\nquorate_http_request_duration_seconds_count{${labels},class="5xx"} `)
+    expect([...operations, 'method="*",route="none"'].filter(isMissing)).toEqual([])
+  })
+
+  test('has a sample of every counter', () => {
+    const counters = types.filter(([, type]) => type === 'counter').map(([name]) => name)
+    expect(counters.length).toBeGreaterThan(20)
+    expect(counters.filter((name) => !new RegExp(`^${name}[ {]`, 'm').test(scrape))).toEqual([])
+  })
+
+  test('has every metric of the stats table, so no field was renamed without it', () => {
+    expect(types).toEqual(expect.arrayContaining(STATS_METRICS.map(({ name, type }) => [name, type])))
+  })
+
+  test('declares each name once, and has the replacement of each deprecated one', () => {
+    const names = new Set(types.map(([name]) => name))
+    expect(names.size).toBe(types.length)
+    expect(deprecated.size).toBeGreaterThan(10)
+    expect([...deprecated.values()].filter((name) => !names.has(name))).toEqual([])
+  })
+
+  test('has no metric of its own that the reference page omits', () => {
+    const page = readFileSync(new URL('../../../docs/reference/metrics.md', import.meta.url), 'utf8')
+    const own = types.map(([name]) => name).filter((name) => name.startsWith('quorate_') && !deprecated.has(name))
+    expect(own.filter((name) => !page.includes(`\`${name}\``))).toEqual([])
+  })
+})
+
+describe('the manual', () => {
+  const runbooks = readFileSync(`${DOCS}operations/runbooks.md`, 'utf8')
+
+  test('names only metrics that a node exports', () => {
+    // `quorate_version` is a field of the Redis protocol's INFO reply.
+    const known = new Set([...types.map(([name]) => name), 'quorate_version'])
+    // The mirror exports its own, and its test compares them with its page.
+    for (const name of readFileSync(`${DOCS}../src/tools/cli/mirror-command.ts`, 'utf8').match(/quorate_mirror_\w+/g) ??
+      [])
+      known.add(name)
+    // A name that ends in an underscore is the start of a pattern.
+    const named = readdirSync(DOCS, { recursive: true, encoding: 'utf8' })
+      .filter((page) => page.endsWith('.md'))
+      .flatMap((page) => readFileSync(DOCS + page, 'utf8').match(/\bquorate_\w*[a-z]\b/g) ?? [])
+    expect(named.length).toBeGreaterThan(100)
+    expect(named.filter((name) => !known.has(name) && !known.has(name.replace(/_(?:bucket|sum|count)$/, '')))).toEqual(
+      [],
+    )
+  })
+
+  test('names only alerts that exist in its runbooks', () => {
+    const named = runbooks.match(/\bQuorate[A-Z]\w+/g) ?? []
+    expect(named.length).toBeGreaterThan(2)
+    expect(named.filter((name) => !rules.some(({ alert }) => alert === name))).toEqual([])
+  })
+
+  test('names only commands and options that exist in its runbooks', { timeout: 120_000 }, async () => {
+    const commands = [...runbooks.matchAll(/`quorate ([a-z][a-z-]*(?: [a-z]+\b)?)([^`]*)`/g)]
+    expect(commands.length).toBeGreaterThan(10)
+    for (const [, command = '', rest = ''] of commands) {
+      const { stdout } = await runCli([...command.split(' '), '--help'])
+      expect(stdout).toContain(`Usage: quorate ${command}`)
+      // A bare `cluster` runs `cluster status`.
+      const help = stdout + (command === 'cluster' ? (await runCli(['cluster', 'status', '--help'])).stdout : '')
+      for (const option of rest.match(/--[a-z-]+/g) ?? []) expect(help).toContain(`${option} `)
+    }
+  })
+})
+
+describe('the dashboard and the alerts', () => {
+  test('use only metrics that a node exports and that are not deprecated', () => {
+    const known = new Set([
+      ...rules.map(({ record }) => record),
+      ...types.flatMap(([name, type]) =>
+        type === 'histogram' ? ['bucket', 'sum', 'count'].map((part) => `${name}_${part}`) : name,
+      ),
+    ])
+    expect(queries.length).toBeGreaterThan(80)
+    expect(queries.filter(([, name]) => !known.has(name) || deprecated.has(name))).toEqual([])
+  })
+
+  test('say what is wrong and what to do', () => {
+    const alerts = rules.filter(({ alert }) => alert !== undefined)
+    expect(alerts.length).toBeGreaterThan(10)
+    for (const { alert, annotations } of alerts)
+      expect([alert, (annotations?.summary ?? '') !== '' && (annotations?.do ?? '') !== '']).toEqual([alert, true])
+  })
+})
+
+describe('promtool', { timeout: 120_000 }, () => {
+  const isInstalled = spawnSync('promtool', ['--version']).status === 0
+  const notInstalled = 'promtool is not installed (Debian, Ubuntu: package prometheus)'
+  for (const args of [
+    ['check', 'config', `${DEPLOY}monitoring/prometheus.yml`],
+    ['test', 'rules', fileURLToPath(new URL('alerts.yml', import.meta.url))],
+  ]) {
+    test(args.slice(0, 2).join(' '), (ctx) => {
+      if (!isInstalled) ctx.skip(notInstalled)
+      const { status, stdout, stderr } = spawnSync('promtool', args, { encoding: 'utf8' })
+      expect(status, stdout + stderr).toBe(0)
+    })
+  }
+
+  test('check metrics flags only names that have a replacement', (ctx) => {
+    if (!isInstalled) ctx.skip(notInstalled)
+    const { stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input: scrape, encoding: 'utf8' })
+    // The Prometheus client exports these three sums beside the same gauges without the suffix.
+    const fromClient = /^nodejs_active_(?:handles|requests|resources)_total /
+    const findings = (stdout + stderr).trim().split('\n')
+    expect(findings).toContainEqual(expect.stringMatching(/^quorate_clock_offset_ms /))
+    expect(findings.filter((line) => !fromClient.test(line) && !deprecated.has(line.split(' ')[0] ?? ''))).toEqual([])
+  })
+})

@@ -1,0 +1,23 @@
+// Catches a mutant that no longer applies, without the cost of running the mutants.
+
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { MUTANTS } from '../../../scripts/mutants/list.ts'
+import { shareOf } from '../../../scripts/mutants/selection.ts'
+
+test.each(MUTANTS)('$name still fits the sources', ({ edits }) => {
+  for (const { file, find } of edits)
+    expect(readFileSync(file, 'utf8').split(find).length - 1, `${file}: ${find}`).toBe(1)
+})
+
+test('twenty seeds cover every mutant once, and none has an empty share', () => {
+  const shares = Array.from({ length: 20 }, (_, seed) => shareOf(MUTANTS, 20, seed))
+  expect(shares).not.toContainEqual([])
+  expect(shares.flat()).toHaveLength(MUTANTS.length)
+  expect(new Set(shares.flat()).size).toBe(MUTANTS.length)
+})
+
+test('a new mutant moves no other into or out of a share', () => {
+  const added = { name: 'added', guarantee: 'G1', edits: [] }
+  expect(shareOf([added, ...MUTANTS], 20, 1).filter((one) => one !== added)).toEqual(shareOf(MUTANTS, 20, 1))
+})

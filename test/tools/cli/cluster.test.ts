@@ -1,0 +1,420 @@
+// `quorate cluster` and its subcommands: the requests that they send, their warnings, and when `--wait` ends.
+
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
+import { fingerprintOf } from '../../../src/clients/client/probes.ts'
+import { type FakeNode, fakeNode, problem, type Reply, runCli, saying } from './fake-node.ts'
+
+let node: FakeNode | null = null
+afterEach(async () => await node?.close())
+
+const plan = {
+  replicationFactors: [3],
+  homesMoved: 7,
+  homes: 24,
+  quorumsAtRisk: 0,
+  away: [],
+  needsForce: false,
+  members: ['a', 'b', 'c', 'd'].map((name) => ({ name, before: 8, after: 6 })),
+}
+const change = { step: 'gathering', joining: ['d'], leaving: [], waitingFor: ['d'] }
+const progress = (open: number, done: number): object => ({ open, done, keys: 10, bytes: 2048, leaving: 0 })
+const settled = { change: null, replacements: [], nodes: [{ node: 'd', progress: progress(0, 8) }] }
+
+test('replace --wait polls until the replacement has joined', async () => {
+  const states = [
+    { ...settled, replacements: [{ member: 'a', with: 'd' }] },
+    {
+      change: { ...change, leaving: ['a'] },
+      replacements: [],
+      nodes: [
+        { node: 'a', progress: null },
+        { node: 'd', progress: progress(6, 2) },
+      ],
+    },
+    settled,
+  ]
+  node = await fakeNode(({ method }, count): Reply => ({
+    status: 200,
+    body: method === 'POST' ? plan : (states[count - 3] ?? { members: [] }),
+  }))
+  const { status, stdout, stderr } = await runCli([
+    'cluster',
+    'replace',
+    'a',
+    '--with',
+    'd',
+    '--wait',
+    '--url',
+    node.url,
+  ])
+  expect([status, stdout.includes('a'), stderr]).toEqual([
+    0,
+    true,
+    expect.stringContaining('7 of 24 partition replicas'),
+  ])
+  expect(stderr).toContain('done: all data has moved')
+  expect(node.seen.map(({ method, url }) => `${method} ${url}`)).toEqual([
+    'GET /v1/cluster',
+    'POST /v1/cluster/members/a/replace',
+    ...states.map(() => 'GET /v1/transfers'),
+  ])
+  expect(JSON.parse(node.seen[1]!.body.toString())).toEqual({ with: 'd', force: false })
+})
+
+test('--wait prints once what a member lacks space for', async () => {
+  const stalled = { ...settled, change, warnings: ['d has no disk space.'] }
+  const states = [stalled, stalled]
+  node = await fakeNode(({ url }) => ({
+    status: 200,
+    body: url === '/v1/cluster' ? { ...settled, id: 'x', members: [], change } : (states.pop() ?? settled),
+  }))
+  const { status, stderr } = await runCli(['cluster', '--wait', '--url', node.url])
+  expect([status, stderr.match(/d has no disk space/g)?.length]).toEqual([0, 1])
+})
+
+describe('--wait', { timeout: 60_000 }, () => {
+  /** An answer to `GET /v1/transfers`. A name in brackets stands for a member that does not answer. */
+  const view = (names: string, more: object = {}): Reply => {
+    const nodes = names.split(' ').map((name) => ({
+      node: name.replace(/[()]/g, ''),
+      progress: name.startsWith('(') ? null : progress(0, 8),
+    }))
+    return { status: 200, body: { ...settled, nodes, ...more } }
+  }
+  const departure = (step: string, ...waitingFor: string[]): object => ({
+    change: { step, joining: [], leaving: ['a'], waitingFor },
+  })
+  const pending = { replacements: [{ member: 'a', with: 'd' }] }
+  const GATEWAY_DOWN = { status: 503, body: 'no upstream' }
+
+  /** The members a and b, of which a exits once it has taken a request. b gives the views in turn, and repeats the last. */
+  async function twoMembers(views: Reply[], fingerprint = fingerprintOf('id')): Promise<{ a: FakeNode; b: FakeNode }> {
+    const answerOf =
+      (self: string) =>
+      (request: { method: string; url: string }): Reply => {
+        const { method, url } = request
+        if (self === 'a' && method !== 'GET') setImmediate(() => void a.close())
+        if (method !== 'GET') return { status: 200, body: { ...plan, members: [{ name: 'a', before: 8, after: 0 }] } }
+        if (url === '/healthz') return { status: 200, body: { node: self, clusterFingerprint: fingerprint } }
+        if (url === '/v1/transfers') return views.length > 1 ? views.shift()! : views[0]!
+        const members = Object.entries({ a, b }).map(([name, { url: clientUrl }]) => {
+          return { name, clientUrl, weight: 1, zone: null, status: name === self ? 'self' : 'alive' }
+        })
+        return { status: 200, body: { id: 'id', members } }
+      }
+    const a: FakeNode = await fakeNode(answerOf('a'))
+    const b: FakeNode = await fakeNode(answerOf('b'))
+    onTestFinished(async () => void (await Promise.all([a.close(), b.close()])))
+    return { a, b }
+  }
+
+  const streaming = view('a b', departure('gathering', 'b'))
+  const stranded = view('(a) b', departure('gathering', 'a'))
+  test.for<[string, string, 'a' | 'b', Reply[], number, string]>([
+    ['the node at --url leaves', 'leave', 'a', [streaming, view('b')], 0, 'done'],
+    ['the named node at --url leaves', 'leave a', 'a', [streaming, view('b')], 0, 'done'],
+    ['the node at --url is replaced', 'replace a --with d', 'a', [view('a b', pending), view('b d')], 0, 'done'],
+    ['a member hears late of a leave', 'leave a', 'b', [view('a b'), streaming, view('b')], 0, 'done'],
+    ['a leaving member restarts', 'leave', 'a', [stranded, streaming, view('b')], 0, 'done'],
+    [
+      'a member exits after its last step',
+      'leave',
+      'a',
+      [view('(a) b', departure('switching', 'b')), view('b')],
+      0,
+      'done',
+    ],
+    ['a name joins again', 'remove a -y', 'b', [view('b', { change }), view('a b')], 0, 'done'],
+    ['a leaving member dies and is removed', 'leave', 'a', [stranded, view('b')], 1, 'not seen to hand over'],
+    ['a leave is lost', 'leave a', 'b', [view('a b')], 1, 'still has a'],
+    ['a removal is lost', 'remove a -y', 'b', [view('a b')], 1, 'still has a'],
+    ['a weight is lost', 'set a --weight 2', 'b', [view('a b')], 1, 'has the weight 1, not 2'],
+    ['a zone is lost', 'set a --zone z', 'b', [view('a b')], 1, 'has the zone "", not "z"'],
+    ['a weight is rounded', 'set a --weight 1.004', 'b', [view('a b')], 0, 'done'],
+    ['a replacement is cancelled', 'replace a --with d', 'b', [view('a b', pending), view('a b')], 1, 'cancelled'],
+    ['a replacement never joins', 'replace a --with d', 'b', [view('a b', pending), view('b')], 1, 'd is not a member'],
+    ['the cluster is replaced', 'remove a -y', 'b', [stranded, problem(409, 'wrong-cluster')], 1, 'wrong-cluster'],
+    ['a proxy has no node left', 'status', 'b', [stranded, GATEWAY_DOWN], 1, 'may be unfinished'],
+    ['the node restarts', 'status', 'b', [...Array<Reply>(4).fill(problem(503, 'not-ready')), view('b')], 0, 'done'],
+  ])('when %s', async ([, line, asked, views, status, message]) => {
+    const members = await twoMembers([...views])
+    const ran = await runCli(['cluster', ...line.split(' '), '--wait', '--url', members[asked].url])
+    expect(ran).toMatchObject({ status, stderr: saying(message) })
+    expect(ran.stderr.match(/^done/gm) ?? []).toHaveLength(status === 0 ? 1 : 0)
+    const polls = members.b.seen.filter(({ url }) => url === '/v1/transfers')
+    expect(polls.length).toBeGreaterThanOrEqual(views.length)
+    expect(polls.every(({ headers }) => headers['expect-cluster'] === 'id')).toBe(true)
+  })
+
+  test('the silence of a leaving node is no success, and a stranger at a member’s address gets no token', async () => {
+    const { a, b } = await twoMembers([view('b')], fingerprintOf('another'))
+    const ran = await runCli(['cluster', 'leave', '--wait', '--token', 'secret', '--url', a.url])
+    expect(ran).toMatchObject({ status: 1, stderr: saying('may be unfinished') })
+    expect(new Set(b.seen.map(({ url, headers }) => `${url} ${headers.authorization}`))).toEqual(
+      new Set(['/healthz undefined']),
+    )
+  })
+})
+
+test.for([['leave'], ['remove'], ['set', '--weight=2']])('%s of a first member names its siblings', async (command) => {
+  const server = await fakeNode(({ method }) => {
+    const members = ['a', 'a.p2', 'b'].map((name) => ({ name, host: name[0], clientUrl: server.url }))
+    return { status: 200, body: method === 'GET' ? { ...settled, members } : plan }
+  })
+  node = server
+  expect((await runCli(['cluster', ...command, 'a', '--url', server.url])).stderr).toContain('also runs a.p2, which')
+  expect((await runCli(['cluster', ...command, 'a.p2', '--url', server.url])).stderr).not.toContain('also runs')
+})
+
+test('remove sends all removals before it waits, and leave takes no similar name for a sibling', async () => {
+  const members = ['eu', 'eu.p2', 'us'].map((name) => ({
+    name,
+    host: name,
+    status: name === 'eu' ? 'self' : 'unreachable',
+  }))
+  node = await fakeNode(({ method }) => ({ status: 200, body: method === 'GET' ? { ...settled, members } : plan }))
+  await runCli(['cluster', 'remove', 'eu.p2', 'us', '--wait', '--url', node.url])
+  await runCli(['cluster', 'leave', '--url', node.url])
+  expect(node.seen.map(({ url }) => url.replace('/v1/cluster', ''))).toEqual([
+    '',
+    '/members/eu.p2/remove',
+    '/members/us/remove',
+    '/v1/transfers',
+    '',
+    '/leave',
+  ])
+})
+
+test('leave --wait fails if the node at --url goes down and is not the leaving member', async () => {
+  const leaver = await fakeNode(({ method, url }) => {
+    if (url === '/v1/transfers') setImmediate(() => void leaver.close())
+    return { status: 200, body: method === 'GET' ? { ...settled, change } : plan }
+  })
+  const members = [{ name: 'b', status: 'leaving', clientAddress: leaver.url.replace('http://', '') }]
+  const asked = await fakeNode(({ url }) => {
+    if (url === '/v1/transfers') setImmediate(() => void asked.close())
+    return { status: 200, body: { ...settled, change, members } }
+  })
+  expect((await runCli(['cluster', 'leave', 'b', '--wait', '--url', asked.url])).status).toBe(1)
+})
+
+test("leave looks up the named member's address through the node at --url", async () => {
+  const leaver = await fakeNode(() => ({ status: 200, body: plan }))
+  const members = [{ name: 'b', clientAddress: leaver.url.replace('http://', '') }]
+  node = await fakeNode(() => ({ status: 200, body: { members } }))
+  expect((await runCli(['cluster', 'leave', 'b', '--url', node.url])).status).toBe(0)
+  expect(leaver.seen.map(({ method, url }) => `${method} ${url}`)).toEqual(['POST /v1/cluster/leave'])
+  expect((await runCli(['cluster', 'leave', 'c', '--url', node.url])).status).toBe(3)
+  await leaver.close()
+})
+
+test('replace fails if the replacement is already a member', async () => {
+  node = await fakeNode(() => problem(409, 'member-exists'))
+  const { status, stderr } = await runCli(['cluster', 'replace', 'a', '--with', 'b', '--url', node.url])
+  expect([status, stderr]).toEqual([1, expect.stringContaining('member-exists')])
+})
+
+test('status names the command that cancels a replacement, and a plan names what it sets off', async () => {
+  const replacements = [{ member: 'a', with: 'd' }]
+  const setsOff = [{ member: 'a', with: 'd', change: 'remove' }]
+  node = await fakeNode(() => ({ status: 200, body: { ...plan, replacements, setsOff } }))
+  expect((await runCli(['cluster', '--url', node.url])).stderr).toContain('"quorate cluster cancel a"')
+  for (const line of ['plan --weigh b=2', 'set b --weight 2'])
+    expect((await runCli(['cluster', ...line.split(' '), '--url', node.url])).stderr).toContain(
+      'sets off the pending replacement of a by d: a is removed without a handover',
+    )
+})
+
+test.for<[Reply, number, string]>([
+  [{ status: 200, body: plan }, 0, 'is cancelled'],
+  [problem(404, 'no-replacement'), 3, 'no-replacement'],
+  [problem(409, 'replacement-begun'), 1, 'replacement-begun'],
+])('cancel ends with the status that its answer calls for (%#)', async ([reply, status, message]) => {
+  node = await fakeNode(() => reply)
+  expect(await runCli(['cluster', 'cancel', 'a', '--url', node.url])).toEqual({
+    status,
+    stdout: '',
+    stderr: saying(message),
+  })
+  expect(node.seen).toMatchObject([{ method: 'DELETE', url: '/v1/cluster/members/a/replace' }])
+})
+
+test('status --wait shows the change in progress and waits for it', async () => {
+  node = await fakeNode(({ url }) => ({
+    status: 200,
+    body:
+      url === '/v1/cluster' ? { id: 'x', name: 'c', partitions: 8, members: [], change, replacements: [] } : settled,
+  }))
+  const { status, stderr } = await runCli(['cluster', '--wait', '--url', node.url])
+  expect([status, stderr]).toEqual([0, expect.stringContaining('d joins; waiting for d')])
+})
+
+test('status shows the countdown or the obstacle of an automatic removal', async () => {
+  const removals = [
+    { host: 'a', state: 'waiting', remainingMs: 600_000, obstacle: null },
+    { host: 'b', state: 'blocked', remainingMs: 0, obstacle: 'Why.' },
+  ]
+  node = await fakeNode(() => ({ status: 200, body: { id: 'x', members: [], removals } }))
+  const { stderr } = await runCli(['cluster', '--url', node.url])
+  expect(stderr).toMatch(/a will be removed automatically in 10\.0 min.*b cannot be removed automatically\. Why\./s)
+})
+
+test('plan names the members whose absence risks quorums, and accepts weights and zones', async () => {
+  const seen: unknown[] = []
+  node = await fakeNode(({ body }) => {
+    seen.push(JSON.parse(body.toString()))
+    return { status: 200, body: { ...plan, quorumsAtRisk: 12, away: ['b', 'c'] } }
+  })
+  const { stderr } = await runCli([
+    'cluster',
+    'plan',
+    '--weigh',
+    'a=2',
+    'b=1',
+    '--zone',
+    'a=west',
+    'c=east',
+    '--url',
+    node.url,
+  ])
+  expect(stderr).toContain('12 partitions would lose their quorum without b, c')
+  expect(seen).toMatchObject([
+    {
+      set: [
+        { name: 'a', weight: 2, zone: 'west' },
+        { name: 'b', weight: 1 },
+        { name: 'c', zone: 'east' },
+      ],
+    },
+  ])
+})
+
+test('the table of members marks a slow one', async () => {
+  const members = ['a', 'b'].map((name) => ({ name, status: 'alive', slow: name === 'b' }))
+  node = await fakeNode(() => ({ status: 200, body: { members } }))
+  const { stdout } = await runCli(['cluster', '--url', node.url])
+  expect(stdout.match(/alive(?: \(slow\))?/g)).toEqual(['alive', 'alive (slow)'])
+})
+
+test('remove asks on a terminal before it drops a reachable member, and only warns elsewhere', async () => {
+  const members = [
+    { name: 'up', status: 'alive', reachableFrom: 'here' },
+    { name: 'far', status: 'unreachable', reachableFrom: 'others' },
+    { name: 'down', status: 'unreachable', reachableFrom: 'nowhere' },
+  ]
+  node = await fakeNode(({ method }) => ({ status: 200, body: method === 'GET' ? { members } : plan }))
+  for (const [words, terminal, stdin, expected] of [
+    [['up'], true, 'y\n', { status: 0, asked: true, warned: true, removed: true }],
+    [['up'], true, '\n', { status: 1, asked: true, warned: true, removed: false }],
+    [['up', '--force'], true, '', { status: 1, asked: true, warned: true, removed: false }],
+    [['far'], true, 'no\n', { status: 1, asked: true, warned: true, removed: false }],
+    [['up', '--yes'], true, '', { status: 0, asked: false, warned: true, removed: true }],
+    [['up'], false, '', { status: 0, asked: false, warned: true, removed: true }],
+    [['down'], true, '', { status: 0, asked: false, warned: false, removed: true }],
+  ] as const) {
+    const { status, stderr } = await runCli(['cluster', 'remove', ...words, '--url', node.url], { terminal, stdin })
+    const [asked, warned] = ['[y/N]', `quorate cluster leave ${words[0]}`].map((text) => stderr.includes(text))
+    expect({ status, asked, warned, removed: node.seen.at(-1)?.method === 'POST' }, words.join(' ')).toEqual(expected)
+  }
+})
+
+test('every change that leaves fewer members than the n of a bucket warns', async () => {
+  let left = 2
+  const buckets = [2, 5].map((n) => ({ name: `of-${n}`, n }))
+  node = await fakeNode(({ method, url }) => {
+    const members = Array.from({ length: 6 }, (_, i) => ({ name: `m${i}`, before: 8, after: i < left ? 8 : 0 }))
+    if (method !== 'GET') return { status: 200, body: { ...plan, replicationFactors: [2, 3, 5], members } }
+    return { status: 200, body: url === '/v1/buckets' ? { buckets } : { members: [] } }
+  })
+  const url = node.url
+  const stderrOf = async (line: string): Promise<string> =>
+    (await runCli(['cluster', ...line.split(' '), '--url', url])).stderr
+  for (const line of ['leave', 'remove m5', 'plan --leave m5', 'plan --remove m5 --json', 'set m0 --weight 2'])
+    expect(await stderrOf(line)).toContain(
+      'leaves 2 members, fewer than the n of bucket "of-5" (n=5), buckets with the default settings (n=3)',
+    )
+  left = 4
+  expect(await stderrOf('leave')).toContain('leaves 4 members, fewer than the n of bucket "of-5" (n=5): ')
+  left = 5
+  expect(await stderrOf('leave')).not.toContain('warning')
+})
+
+test('configuring a bucket with an n above the number of members warns', async () => {
+  const cluster = { members: [{ name: 'a' }, { name: 'b' }, { name: 'c' }], change: { leaving: ['c'] } }
+  node = await fakeNode(({ method, body }) => ({ status: 200, body: method === 'PUT' ? body : cluster }))
+  expect(await runCli(['bucket', 'b', 'n=3', '--url', node.url])).toMatchObject({
+    status: 0,
+    stderr: saying('2 members, fewer than the n of bucket "b" (n=3)'),
+  })
+  expect((await runCli(['bucket', 'b', 'n=2', '--url', node.url])).stderr).toBe('')
+})
+
+test('a member that is down cannot leave, and the error points to remove', async () => {
+  const gone = await fakeNode(() => ({ status: 200 }))
+  const members = [{ name: 'b', status: 'unreachable', clientAddress: gone.url.replace('http://', '') }]
+  node = await fakeNode(() => ({ status: 200, body: { members } }))
+  await gone.close()
+  const { status, stderr } = await runCli(['cluster', 'leave', 'b', '--url', node.url])
+  expect([status, stderr]).toEqual([1, expect.stringContaining('quorate cluster remove b')])
+})
+
+test.for<[string, string[], (number | null)[][], number, RegExp]>([
+  ['reaches no peer', ['unreachable', 'unreachable'], [[null, 60_000]], 1, /no peer is reachable .*m1, m2/],
+  ['reaches one of two peers', ['alive', 'unreachable'], [[0, null]], 0, /warning: not compared with m2/],
+  ['has no peer', [], [[]], 0, /only member/],
+  ['reaches all peers', ['alive'], [[0]], 0, /^$/],
+  ['loses a peer after its sync', ['unreachable'], [[0]], 0, /^$/],
+  ['joins a round that has passed a peer', ['alive'], [[60_000], [0]], 0, /^$/],
+  ['lists a peer as alive and syncs with none', ['alive'], [[60_000], [60_000]], 1, /nothing was repaired/],
+])('repair tells what was compared when the node %s', async ([, statuses, rounds, status, message]) => {
+  const left = [...rounds]
+  const members = ['self', ...statuses].map((one, i) => ({ name: `m${i}`, status: one }))
+  node = await fakeNode(({ url }) => {
+    if (url === '/v1/cluster') return { status: 200, body: { members } }
+    const ages = left.shift() ?? []
+    const peers = ages.map((lastRoundMs, i) => ({ node: `m${i + 1}`, lastRoundMs }))
+    const oldestComparisonMs = ages.length === 0 ? null : Math.max(...ages.map((age) => age ?? 60_000))
+    return { status: 200, body: { rounds: 1, failed: [], peers, oldestComparisonMs } }
+  })
+  expect(await runCli(['repair', '--url', node.url])).toMatchObject({ status, stderr: saying(message) })
+  expect(left).toEqual([])
+})
+
+test('an empty plan is a usage error, before any node is contacted', async () => {
+  const { status, stderr } = await runCli(['cluster', 'plan', '--json', '--url', 'http://127.0.0.1:1'])
+  expect([status, stderr]).toEqual([2, expect.stringContaining('nothing to plan')])
+})
+
+test('plan accepts any number of joining nodes, with their zones', async () => {
+  const seen: unknown[] = []
+  node = await fakeNode(({ body }) => {
+    seen.push(JSON.parse(body.toString()))
+    return { status: 200, body: { ...plan, needsForce: true } }
+  })
+  const { stderr } = await runCli(['cluster', 'plan', '--join', 'd', '--url', node.url])
+  await runCli(['cluster', 'plan', '--join', 'd=b', 'e', '--url', node.url])
+  expect(stderr).toContain('needs --force')
+  expect(stderr).toContain('--join d has no effect: it is a member already')
+  expect(seen).toMatchObject([
+    { join: [{ name: 'd', zone: '' }] },
+    {
+      join: [
+        { name: 'd', zone: 'b' },
+        { name: 'e', zone: '' },
+      ],
+    },
+  ])
+})
+
+test.for([
+  ['hints', { hints: 1, targets: [] }, '1 hint,'],
+  ['cluster', { members: [{ name: 'a' }], partitions: 1 }, '1 member, 1 partition\n'],
+  [
+    'cluster plan --remove a',
+    { ...plan, homesMoved: 1, homes: 1, quorumsAtRisk: 1 },
+    '1 of 1 partition replica moves; 1 partition would lose its quorum',
+  ],
+] as const)('%s uses the singular for a count of 1', async ([line, body, text]) => {
+  node = await fakeNode(() => ({ status: 200, body }))
+  expect((await runCli([...line.split(' '), '--url', node.url])).stderr).toContain(text)
+})

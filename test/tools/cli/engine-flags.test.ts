@@ -1,0 +1,56 @@
+// Buffers do not cause a major garbage collection every few megabytes. The collections are counted in a real process,
+// because a release of Node may change what a flag of V8 does.
+
+import { spawnSync } from 'node:child_process'
+import { resolve } from 'node:path'
+import { expect, it } from 'vitest'
+import { garbageFlags } from '../../../src/tools/cli/engine-flags.ts'
+import { serverFlags } from '../../../src/tools/cli/runtime.ts'
+
+const MIB = 1 << 20
+const ENGINE_FLAGS = resolve(import.meta.dirname, '../../../src/tools/cli/engine-flags.ts')
+
+/** Allocates 400 MiB in buffers of 512 KiB, of which the latest `kept` stay alive. */
+function majorCollections(setUp: string, kept: number): number {
+  const program = `
+    import { setImmediate as turn } from 'node:timers/promises'
+    import { allowGarbage, collectGarbage, tuneEngine } from ${JSON.stringify(ENGINE_FLAGS)}
+    ${setUp}
+    collectGarbage()
+    const values = []
+    for (let count = 0; count < 800; count++) {
+      values[count % ${kept}] = Buffer.allocUnsafeSlow(512 << 10)
+      // A collection advances in each turn, so it ends before many more buffers are allocated.
+      for (let turns = 0; turns < 50; turns++) await turn()
+    }`
+  // Without helper threads, the counts hardly depend on the machine's load.
+  const flags = [...serverFlags({}), '--single-threaded-gc', '--trace-gc', '--input-type=module']
+  const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, '--eval', program], { encoding: 'utf8' })
+  expect([status, stderr]).toEqual([0, ''])
+  return stdout.split('\n').filter((line) => line.includes('Mark-Compact') && !line.includes('(reduce)')).length
+}
+
+it('frees buffers that die young without major collections', () => {
+  expect(majorCollections('', 1)).toBeGreaterThan(3)
+  expect(majorCollections('tuneEngine()', 1)).toBeLessThanOrEqual(1)
+})
+
+it('collects buffers that die old less often with a larger allowance', () => {
+  const withAllowance = (mib: number): string => `
+    globalThis.heap = Array.from({ length: 30 }, () => new Array(${MIB / 8}).fill(0.5))
+    tuneEngine()
+    allowGarbage(${mib * MIB}, ${32 * MIB})`
+  expect(majorCollections(withAllowance(64), 64)).toBeLessThan(majorCollections(withAllowance(8), 64) / 2)
+})
+
+it.each([
+  [0, 0, 2],
+  [19, 0, 2],
+  [40, 50, 5],
+  [4000, 200, 8],
+])('lets a heap of 80 MiB with an allowance of %i MiB grow by %i percent', (mib, percent, capacity) => {
+  expect(garbageFlags(mib * MIB, 80 * MIB)).toEqual([
+    `--heap-growing-percent=${percent}`,
+    `--scavenger-max-new-space-capacity-mb=${capacity}`,
+  ])
+})

@@ -1,0 +1,129 @@
+// A fake of a node's HTTP API, and a way to run the command line that records what it prints and returns.
+
+import { createServer, type IncomingMessage } from 'node:http'
+import { PassThrough, Writable } from 'node:stream'
+import { expect } from 'vitest'
+import { run } from '../../../src/tools/cli/program.ts'
+
+export interface Seen {
+  readonly method: string
+  readonly url: string
+  readonly headers: IncomingMessage['headers']
+  readonly body: Buffer
+}
+
+export interface Reply {
+  readonly status: number
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body?: string | Buffer | object
+}
+
+export interface FakeNode {
+  readonly url: string
+  readonly seen: readonly Seen[]
+  close(): Promise<void>
+}
+
+/** Like a node, it adds a receipt to each successful answer on a key. */
+export function fakeNode(answer: (request: Seen, count: number) => Reply): Promise<FakeNode> {
+  return httpServer((request, count) => {
+    const reply = answer(request, count)
+    const hasReceipt = reply.status < 400 && /^\/v1\/kv\/[^/]+\//.test(request.url)
+    return hasReceipt
+      ? { ...reply, headers: { 'quorate-receipt': 'guarantee="strict", ring=1', ...reply.headers } }
+      : reply
+  })
+}
+
+/** A one-node cluster without batches, as the transfer commands see it. `answer` gets the requests on keys. */
+export function fakeCluster(answer: (request: Seen) => Reply): Promise<FakeNode> {
+  return fakeNode((request) => {
+    const { url } = request
+    if (url.startsWith('/v1/kv/')) return answer(request)
+    if (url.startsWith('/v1/batch')) return problem(404, 'unknown-route')
+    const settings = { n: 1, r: 1, w: 1, conflict: 'siblings' }
+    return { status: 200, body: { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], buckets: [], ...settings } }
+  })
+}
+
+export async function httpServer(answer: (request: Seen, count: number) => Reply): Promise<FakeNode> {
+  const seen: Seen[] = []
+  const server = createServer((request, response) => {
+    const chunks: Buffer[] = []
+    request.on('data', (chunk: Buffer) => chunks.push(chunk))
+    request.on('end', () => {
+      const { method = '', url = '', headers } = request
+      const one: Seen = { method, url, headers, body: Buffer.concat(chunks) }
+      seen.push(one)
+      const { status, headers: more = {}, body = '' } = answer(one, seen.length)
+      const isData = typeof body === 'string' || Buffer.isBuffer(body)
+      response.writeHead(status, isData ? more : { 'content-type': 'application/json', ...more })
+      response.end(isData ? body : JSON.stringify(body))
+    })
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  const address = server.address()
+  const port = address !== null && typeof address === 'object' ? address.port : 0
+  return {
+    url: `http://127.0.0.1:${port}`,
+    seen,
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve())
+        server.closeAllConnections()
+      }),
+  }
+}
+
+export interface Ran {
+  readonly status: number
+  readonly stdout: string
+  readonly stderr: string
+}
+
+export interface RunOptions {
+  readonly env?: Readonly<Record<string, string>>
+  readonly stdin?: string
+  /** Whether the input stays open after `stdin`. */
+  readonly stdinStaysOpen?: boolean
+  /** Whether all three streams are terminals. */
+  readonly terminal?: boolean
+  /** Whether the reader of stdout has closed the pipe. */
+  readonly stdoutIsClosed?: boolean
+}
+
+export async function runCli(
+  argv: readonly string[],
+  { env = {}, stdin = '', stdinStaysOpen = false, terminal = false, stdoutIsClosed = false }: RunOptions = {},
+): Promise<Ran> {
+  const stream = (): PassThrough => Object.assign(new PassThrough(), { isTTY: terminal, getColorDepth: () => 1 })
+  const output = { stdout: stream(), stderr: stream() }
+  const input = stream()
+  if (stdinStaysOpen) input.write(stdin)
+  else input.end(stdin)
+  const collected = { stdout: '', stderr: '' }
+  output.stdout.on('data', (chunk: Buffer) => (collected.stdout += chunk.toString()))
+  output.stderr.on('data', (chunk: Buffer) => (collected.stderr += chunk.toString()))
+  const status = await run(argv, { env, stdin: input, ...output, ...(stdoutIsClosed && { stdout: closedPipe() }) })
+  return { status, ...collected }
+}
+
+function closedPipe(): Writable {
+  const error = Object.assign(new Error('write EPIPE'), { code: 'EPIPE' })
+  // A stream that has failed holds back later writes, whereas stdout fails each of them.
+  const write = (_data: unknown, done: (error: Error) => void): boolean => {
+    done(error)
+    return false
+  }
+  return Object.assign(new Writable(), { write })
+}
+
+/** A matcher for a field of `Ran`. */
+export function saying(text: string | RegExp): unknown {
+  return typeof text === 'string' ? expect.stringContaining(text) : expect.stringMatching(text)
+}
+
+export function problem(status: number, code: string, more: object = {}): Reply {
+  const body = { type: `urn:quorate:error:${code}`, title: code, status, detail: `about ${code}`, code, ...more }
+  return { status, headers: { 'content-type': 'application/problem+json' }, body }
+}

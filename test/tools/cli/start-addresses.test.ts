@@ -1,0 +1,106 @@
+// The addresses that a node listens on and advertises, and its warnings and errors about them.
+
+import { once } from 'node:events'
+import { request } from 'node:http'
+import { createServer } from 'node:net'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { freeBasePort } from '../../../scripts/harness/ports.ts'
+import { warnOfWeakSecret } from '../../../src/tools/cli/start-warnings.ts'
+import { explainingListen, isLoopback, isWildcard } from '../../../src/server/io/listen-address.ts'
+import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
+import { IPV6_LOOPBACK } from '../../server/io/ipv6.ts'
+import { put, StartedNode, WITHIN_MS } from './started-node.ts'
+
+vi.setConfig({ testTimeout: 2 * WITHIN_MS })
+
+test.skipIf(IPV6_LOOPBACK === undefined)('nodes form a cluster over IPv6, with or without brackets', async () => {
+  const base = await freeBasePort(3)
+  const common = (index: number): Record<string, string | number | true> => ({
+    ...{ name: `n${index}`, memory: true, port: base + 10 * index, 'peer-port': base + 10 * index + 1 },
+    ...{ expect: 3, join: [1, 11, 21].map((offset) => `[::1]:${base + offset}`).join() },
+  })
+  const nodes = [
+    new StartedNode({ ...common(0), host: '::1', 'peer-host': '::1', advertise: '::1' }),
+    new StartedNode({ ...common(1), host: '[::1]', 'peer-host': '[::1]', advertise: `[::1]:${base + 11}` }),
+    new StartedNode({ ...common(2), host: '[::1]', 'peer-host': '::1' }),
+  ]
+  const urls = await Promise.all(nodes.map((node) => node.ready()))
+  expect(urls).toEqual([0, 10, 20].map((offset) => `http://[::1]:${base + offset}`))
+  // An attempt that misses its quorum may still create the key.
+  await vi.waitUntil(async () => (await put(urls[0] ?? '', 'k', 'v', { 'quorate-w': 'all' })) < 300, WITHIN_MS)
+  const cluster = await (await fetch(`${urls[2]}/v1/cluster`)).text()
+  for (const offset of [0, 1, 10, 11, 20, 21]) expect(cluster).toContain(`"[::1]:${base + offset}"`)
+  for (const node of nodes) expect(node.stderr).not.toContain('beyond loopback')
+})
+
+/** Returns the status of a browser's request that has `name` as its Host. */
+function statusAs(url: string, name: string): Promise<number | undefined> {
+  const headers = { host: name, origin: `http://${name}`, 'user-agent': 'Mozilla/5.0', 'sec-fetch-site': 'same-origin' }
+  return new Promise((resolve, reject) => {
+    const target = { host: '127.0.0.1', port: new URL(url).port, path: '/v1/cluster', headers, agent: false }
+    request(target, (response) => resolve(response.resume().statusCode))
+      .on('error', reject)
+      .end()
+  })
+}
+
+test('a browser may use the advertised host and the allowed hosts of a node on loopback', async () => {
+  const url = await new StartedNode({ memory: true, advertise: 'db.test', 'allowed-hosts': 'proxy.test' }).ready()
+  const statuses = await Promise.all(['db.test', 'proxy.test', 'other.test'].map((name) => statusAs(url, name)))
+  expect(statuses).toEqual([200, 200, 403])
+})
+
+test('a node beyond loopback warns that it has no secret, and answers under any name', async () => {
+  const node = new StartedNode({ memory: true, host: '0.0.0.0', advertise: 'db.test' })
+  expect(await statusAs(await node.ready(), 'other.test')).toBe(200)
+  expect(node.stderr).toMatch(/"level":"warn".*0\.0\.0\.0.*beyond loopback without a secret/)
+})
+
+test.each([
+  [['hunter2'], false, 1],
+  [['0123456789abcdef', 'hunter2'], false, 1],
+  [['0123456789abcdef'], false, 0],
+  [['hunter2'], true, 0],
+])('the secrets %j with loopback = %s cause %i warnings', (secrets, loopback, warnings) => {
+  const warn = vi.fn<(fields: object, message: string) => void>()
+  warnOfWeakSecret({ ...SILENT_LOGGER, warn }, secrets, [{ listening: 'host:1', isLoopback: loopback }])
+  expect(warn).toHaveBeenCalledTimes(warnings)
+  expect(JSON.stringify(warn.mock.calls)).not.toContain('hunter2')
+})
+
+test('loopback and wildcard addresses are recognized in any spelling', async () => {
+  const loopback = ['localhost', '127.0.0.1', '127.8.9.10', '::1', '0:0:0:0:0:0:0:1', '::ffff:127.0.0.1']
+  const wildcards = ['0.0.0.0', '::', '::0', '0:0:0:0:0:0:0:0']
+  for (const host of [...loopback, ...wildcards, '198.51.100.7'])
+    expect([await isLoopback(host), isWildcard(host)], host).toEqual([
+      loopback.includes(host),
+      wildcards.includes(host),
+    ])
+})
+
+describe('an address that cannot be bound', () => {
+  test.each(['port', 'peer-port'])('a --%s that is taken', async (flag) => {
+    const port = await freeBasePort(1)
+    const server = createServer().listen(port, '127.0.0.1')
+    onTestFinished(() => void server.close())
+    await once(server, 'listening')
+    const node = new StartedNode({ memory: true, [flag]: port })
+    expect(await node.ended).toBe(1)
+    expect(node.stderr).toMatch(new RegExp(`^cannot listen on 127.0.0.1:${port}: the port is in use.* --${flag}$`, 'm'))
+  })
+
+  test.each(['host', 'peer-host'])('a --%s that this machine does not have', async (flag) => {
+    const node = new StartedNode({ memory: true, [flag]: '198.51.100.7' })
+    expect(await node.ended).toBe(1)
+    expect(node.stderr).toContain(`198.51.100.7 is not an address of this machine (EADDRNOTAVAIL). Give --${flag} `)
+  })
+
+  test.each([
+    ['getaddrinfo', 'EAI_AGAIN', 'the name db does not resolve (EAI_AGAIN). Give --host'],
+    ['listen', 'EACCES', 'ports below 1024 need privileges. Choose another with --port'],
+  ])('%s fails with %s', async (syscall, code, message) => {
+    const failure = Promise.reject(Object.assign(new Error(code), { syscall, code }))
+    const address = { host: 'db', port: 80, hostFlag: '--host', portFlag: '--port' }
+    await expect(explainingListen(address, failure)).rejects.toThrow(message)
+  })
+})
