@@ -41,7 +41,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'removal-ignores-rebuild',
     guarantee: 'G1, G9',
-    edits: [edit('server/node/change-guard.ts', ' || reply.bootstrapping)', ')')],
+    edits: [edit('server/node/membership/change-guard.ts', ' || reply.bootstrapping)', ')')],
   },
   {
     name: 'coalesced-read-joins-older-fan-out',

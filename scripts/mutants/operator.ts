@@ -37,7 +37,7 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
     name: 'waiting-removal-is-unguarded',
     guarantee: 'G24',
     edits: [
-      edit('server/node/change-guard.ts', "setOff.filter(({ type }) => type === 'remove')", '[]'),
+      edit('server/node/membership/change-guard.ts', "setOff.filter(({ type }) => type === 'remove')", '[]'),
       NO_SYNC_WITH_REMOVED,
     ],
   },
@@ -46,13 +46,17 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
     name: 'removed-host-blocks-removal',
     guarantee: 'G5',
     edits: [
-      edit('server/node/removal-obstacles.ts', 'transitions.removed.has(name) || isJoining(name)', 'isJoining(name)'),
+      edit(
+        'server/node/membership/removal-obstacles.ts',
+        'transitions.removed.has(name) || isJoining(name)',
+        'isJoining(name)',
+      ),
     ],
   },
   {
     name: 'dead-joining-host-blocks-removal',
     guarantee: 'G5',
-    edits: [edit('server/node/removal-obstacles.ts', ' || isJoining(name))', ')')],
+    edits: [edit('server/node/membership/removal-obstacles.ts', ' || isJoining(name))', ')')],
   },
   {
     name: 'cut-off-node-creates-bucket',

@@ -1,6 +1,6 @@
 // The changes that no operator requests: joins, and the weight or zone of a restarted node. Any change sets off the
 // removals that wait for a replacement (core/membership/changes.ts), so while there is one, these changes are held here
-// until the guard has approved them (node/held-change-review.ts).
+// until the guard has approved them (node/membership/held-change-review.ts).
 
 import type { Change } from '../../core/membership/changes.ts'
 

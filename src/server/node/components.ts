@@ -6,7 +6,7 @@ import { buildControlPlane, type ControlPlane } from './control-plane.ts'
 import { buildDataPlane, type DataPlane } from './data-plane.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
-import { ownVitals } from './vitals.ts'
+import { ownVitals } from './status/vitals.ts'
 import { buildRepairLayer, type RepairLayer } from './repair-layer.ts'
 import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
 

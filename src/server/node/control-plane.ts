@@ -29,7 +29,7 @@ import { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import { SetAside } from '../../dynamo/repair/set-aside.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
-import { type SharedHosts, watchSharedHosts } from './shared-hosts.ts'
+import { type SharedHosts, watchSharedHosts } from './status/shared-hosts.ts'
 import { tracedHandler } from './spans.ts'
 import type { StorageLayer } from './storage-layer.ts'
 

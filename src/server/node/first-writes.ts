@@ -9,7 +9,7 @@ import { storedNameOf } from '../../core/bucket-generation.ts'
 import { readersOverlapWrites } from '../../core/quorum/cover.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { BucketOutcome, FirstWriteOutcome, NewBucketMode, NodeApi } from './api.ts'
-import { type HeldBuckets, pollHeldBuckets } from './bucket-listing.ts'
+import { type HeldBuckets, pollHeldBuckets } from './status/bucket-listing.ts'
 import type { Components } from './components.ts'
 
 /** Members exchange the bucket table whole, and a first write needs no `admin` scope. */

@@ -51,28 +51,34 @@ import type {
   RevisionFloorOutcome,
   WatchListener,
 } from './api.ts'
-import { listAllBuckets } from './bucket-listing.ts'
-import { bucketSize } from './bucket-size.ts'
-import { guardedChange } from './change-guard.ts'
-import { EventLog } from './event-log.ts'
+import { listAllBuckets } from './status/bucket-listing.ts'
+import { bucketSize } from './status/bucket-size.ts'
+import { guardedChange } from './membership/change-guard.ts'
+import { EventLog } from './status/event-log.ts'
 import { FirstWrites } from './first-writes.ts'
-import { hotKeyReport } from './hot-key-report.ts'
-import { estimateKeys } from './key-estimate.ts'
+import { hotKeyReport } from './status/hot-key-report.ts'
+import { estimateKeys } from './status/key-estimate.ts'
 import { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
-import { overviewOf } from './overview.ts'
-import { publicStats } from './public-stats.ts'
-import { FirstQuorum, whyIncomplete, whyNoQuorum } from './readiness.ts'
-import { cancelReplacement } from './replacement-cancel.ts'
+import { overviewOf } from './status/overview.ts'
+import { publicStats } from './status/public-stats.ts'
+import { FirstQuorum, whyIncomplete, whyNoQuorum } from './status/readiness.ts'
+import { cancelReplacement } from './membership/replacement-cancel.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
-import { clusterStatus, keyPlacement, ringStatus } from './status.ts'
-import { askAboutScript, pollStalls, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
+import { clusterStatus, keyPlacement, ringStatus } from './status/status.ts'
+import {
+  askAboutScript,
+  pollStalls,
+  progressOf,
+  withBootstrapping,
+  withBootstrappingReplicas,
+} from './status/member-poll.ts'
 import type { ScriptRequest } from '../../support/protocol/messages.ts'
 import type { Components } from './components.ts'
 import { MERGE_POLICIES } from '../../core/causality/merge-policy.ts'
-import { hintStatus } from './hint-status.ts'
-import { waitsOf } from './waits.ts'
+import { hintStatus } from './status/hint-status.ts'
+import { waitsOf } from './status/waits.ts'
 
 /** How long an operator's request waits for this node to become eligible to propose a membership change. */
 const PROPOSE_WITHIN_MS = 5000

@@ -24,9 +24,9 @@ import type { Background } from './background.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
 import type { NodeOptions } from './options.ts'
-import type { RepairReports } from './repair-reports.ts'
+import type { RepairReports } from './status/repair-reports.ts'
 import type { RepairSwitches } from './repair-switches.ts'
-import { stallsOf } from './stalls.ts'
+import { stallsOf } from './status/stalls.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 export interface RepairSchedulerDeps extends StorageLayer, ControlPlane, DataPlane {

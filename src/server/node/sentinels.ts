@@ -13,8 +13,8 @@ import type { SentinelRequest } from '../../support/protocol/messages.ts'
 import type { Components } from './components.ts'
 import type { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
-import { poll } from './poll.ts'
-import { whyNoQuorum } from './readiness.ts'
+import { poll } from './status/poll.ts'
+import { whyNoQuorum } from './status/readiness.ts'
 
 export type RedisAddress = Pick<SentinelRequest, 'host' | 'respPort' | 'sentinelPort'>
 

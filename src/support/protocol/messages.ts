@@ -403,7 +403,7 @@ export interface SizeReply {
 
 export interface BucketsReply {
   readonly type: 'buckets'
-  /** Stored names, in order. A node that has too many sends only the first (node/bucket-listing.ts). */
+  /** Stored names, in order. A node that has too many sends only the first (node/status/bucket-listing.ts). */
   readonly names: readonly string[]
   /** Whether the replying node is still rebuilding the data of the storage that it replaced. */
   readonly bootstrapping: boolean

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { Change } from '../../../../src/core/membership/changes.ts'
-import { EVENTS_MAX } from '../../../../src/server/node/event-log.ts'
+import { EVENTS_MAX } from '../../../../src/server/node/status/event-log.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 

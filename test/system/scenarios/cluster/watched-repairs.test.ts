@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest'
 import type { DevRepair } from '../../../../src/server/node/api.ts'
-import { REPAIR_EVENTS_MAX } from '../../../../src/server/node/event-log.ts'
-import { REPORT_INTERVAL_MS, REPORTS_BURST } from '../../../../src/server/node/repair-reports.ts'
+import { REPAIR_EVENTS_MAX } from '../../../../src/server/node/status/event-log.ts'
+import { REPORT_INTERVAL_MS, REPORTS_BURST } from '../../../../src/server/node/status/repair-reports.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { SILENT_LOGGER } from '../../../../src/support/telemetry/log.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'

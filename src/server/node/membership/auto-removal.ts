@@ -1,0 +1,114 @@
+// Carries out `--remove-after`: removes a host that no member has reached for that long.
+//
+// There is no election. Every ring member with the setting surveys the others while it misses a member, and announces
+// the result. It stops when it hears the announcements of a member with a lower name. Safety does not depend on that:
+// a removal needs a reply from every member of every other host, and passes the same guard as an operator's, unforced.
+
+import type { Change } from '../../../core/membership/changes.ts'
+import type { MemberTable } from '../../../core/membership/member-table.ts'
+import { Ring } from '../../../core/ring/ring.ts'
+import type { MemberPlan, Removal } from '../../../support/schemas/status.ts'
+import { REMOVALS_LEVEL } from './absences.ts'
+import { guardedChange, pollConditions } from './change-guard.ts'
+import type { Components } from '../components.ts'
+import { planOf, type Prediction, withSetOff } from './member-changes.ts'
+import type { NodeOptions } from '../options.ts'
+import { poll } from '../status/poll.ts'
+import { hostsDespite, obstacleAmongMembers, obstacleInPlan, type Survey } from './removal-obstacles.ts'
+import { pollAbsence, silenceIn, unsyncedWithout } from './survivor-sync.ts'
+import { named } from '../status/waits.ts'
+
+type Policy = NonNullable<NodeOptions['autoRemoval']>
+
+const SHORT_PERIOD_MS = 60_000
+
+export class AutoRemoval {
+  readonly #parts: Components
+  readonly #options: NodeOptions
+  readonly #policy: Policy
+  #announced: readonly Removal[] = []
+  /** A plan visits every partition, so it is kept for as long as its inputs stay the same. */
+  #planned: { readonly inputs: string; readonly plan: Prediction; readonly ring: Ring } | null = null
+
+  constructor(parts: Components, options: NodeOptions, policy: Policy) {
+    this.#parts = parts
+    this.#options = options
+    this.#policy = policy
+    if (policy.afterMs < SHORT_PERIOD_MS)
+      options.logger.warn(
+        {},
+        `--remove-after is only ${policy.afterMs} ms, so a host that restarts may be removed; use a period such as 30m`,
+      )
+  }
+
+  async pass(): Promise<void> {
+    const { membership, links, featureLevels, removalNotices } = this.#parts
+    const { name: self, timings } = this.#options
+    const { table } = membership
+    if (!table?.transitions.mayPropose(self) || removalNotices.outranks(self)) return
+    const gone = table.names.filter((name) => name !== self && !links.reachable(name))
+    const removals = gone.length > 0 ? await this.#attend(table, gone) : []
+    if (removals.length + this.#announced.length === 0) return
+    this.#announced = removals
+    removalNotices.receive(self, removals)
+    for (const name of table.names)
+      if (links.reachable(name) && featureLevels.of(name) >= REMOVALS_LEVEL)
+        void poll(links, name, { type: 'removals', removals }, timings.failureTimeoutMs)
+  }
+
+  async #attend(table: MemberTable, gone: readonly string[]): Promise<Removal[]> {
+    const { removed } = table.transitions
+    const removals = this.#announced.filter(({ state, host }) => state === 'removing' && removed.has(host))
+    if (gone.every((name) => removed.has(name))) return removals
+    const survey = await this.#survey(table, gone)
+    const remainingMs = Math.max(0, Math.ceil(this.#policy.afterMs - silenceIn(survey.replies)))
+    for (const members of Map.groupBy(gone, (name) => survey.hosts.get(name)).values()) {
+      const changes = members
+        .filter((name) => !removed.has(name))
+        .map((name) => ({ type: 'remove', name, isForced: false }) as const)
+      if (changes.length === 0) continue
+      let obstacle = obstacleAmongMembers(survey, members) ?? (await this.#obstacleInPlan(survey, changes))
+      if (remainingMs === 0) obstacle ??= await this.#remove(survey, changes)
+      const state = obstacle !== null ? 'blocked' : remainingMs > 0 ? 'waiting' : 'removing'
+      removals.push({ host: members[0] ?? '', members, state, remainingMs, obstacle })
+    }
+    return removals
+  }
+
+  async #survey(table: MemberTable, gone: readonly string[]): Promise<Survey> {
+    const [replies, conditions] = await Promise.all([
+      pollAbsence(this.#parts, this.#options, gone, false),
+      pollConditions(this.#parts, this.#options, table),
+    ])
+    const hosts = hostsDespite(gone, table.members)
+    const outdated = this.#parts.featureLevels.membersBelow(REMOVALS_LEVEL)
+    const nMax = Math.max(...this.#parts.buckets.replicationFactors)
+    return { table, hosts, gone, outdated, replies, conditions, hostsMin: this.#policy.hostsMin, nMax }
+  }
+
+  async #obstacleInPlan(survey: Survey, changes: readonly Change[]): Promise<string | null> {
+    const { table, conditions } = survey
+    const settings = this.#parts.buckets.settingsInUse
+    const inputs = JSON.stringify([table.revision, changes, settings, [...conditions]])
+    if (this.#planned?.inputs !== inputs) {
+      const plan = await planOf(table, withSetOff(table, changes), settings, conditions, this.#options.clock)
+      this.#planned = { inputs, plan, ring: new Ring(table.transitions.layouts, table.params.partitions) }
+    }
+    const { plan, ring } = this.#planned
+    return obstacleInPlan(survey, plan, (member) =>
+      plan.replicationFactors.reduce((sum, n) => sum + ring.ownedPartitions(member, n).length, 0),
+    )
+  }
+
+  /** Resolves with null once the removal has begun, or else with the obstacle. */
+  async #remove({ table, gone }: Survey, changes: readonly Change[]): Promise<string | null> {
+    const unsynced = await unsyncedWithout(this.#parts, this.#options, gone, this.#options.timings.failureTimeoutMs)
+    if (unsynced.length > 0)
+      return `Some members have yet to sync with the others: ${named(unsynced)}. If this lasts, "quorate repair" on them shows why.`
+    // During the guard's polls, the host may return or this process may be paused.
+    const isStillDue = (plan: MemberPlan): boolean =>
+      plan.unsynced.length === 0 && this.#parts.absences.silentMs(gone) >= this.#policy.afterMs
+    const outcome = await guardedChange(this.#parts, this.#options, table, changes, true, { isStillWanted: isStillDue })
+    return outcome?.type === 'ok' ? null : 'The members changed during the last check. It is repeated in a moment.'
+  }
+}

@@ -1,0 +1,197 @@
+// Predicts the effect of the membership changes that an operator requests, and checks whether they are allowed.
+// `cluster` carries them out.
+//
+// Invariant: unless something else changes meanwhile, the plan matches what will happen, because it uses the ring's own
+// placement code.
+
+import type { BucketSettings, Level } from '../../../core/membership/bucket-settings.ts'
+import { type Change, type Departure, replacementOf, removedBy, layoutAfter } from '../../../core/membership/changes.ts'
+import type { MemberTable } from '../../../core/membership/member-table.ts'
+import { effectiveQuorum } from '../../../core/quorum/level.ts'
+import { partitionId } from '../../../core/ring/partition.ts'
+import { Ring } from '../../../core/ring/ring.ts'
+import { type Clock, sleep } from '../../../support/ports/clock.ts'
+import type { MemberPlan } from '../../../support/schemas/status.ts'
+
+/** A member is `away` if it does not answer or is rebuilding a lost storage, but not if it only receives partitions. */
+export type MemberCondition = 'complete' | 'resyncing' | 'away' | 'removed'
+
+export type Prediction = Omit<MemberPlan, 'unsynced' | 'setsOff'>
+
+/** Sums the plans for all replication factors in use, yielding to the event loop between them. */
+export async function planOf(
+  table: MemberTable,
+  changes: readonly Change[],
+  buckets: readonly BucketSettings[],
+  conditions: ReadonlyMap<string, MemberCondition>,
+  clock: Clock,
+): Promise<Prediction> {
+  const plans: Prediction[] = []
+  for (const [n, alike] of [...Map.groupBy(buckets, (bucket) => bucket.n)].sort(([a], [b]) => a - b)) {
+    if (plans.length > 0) await sleep(clock, 0)
+    plans.push(planOfFactor(table, changes, n, alike, conditions))
+  }
+  return plans.reduce(together)
+}
+
+/** Adds two plans that list the same members in the same order. */
+function together(a: Prediction, b: Prediction): Prediction {
+  return {
+    replicationFactors: [...a.replicationFactors, ...b.replicationFactors],
+    homesMoved: a.homesMoved + b.homesMoved,
+    homes: a.homes + b.homes,
+    quorumsAtRisk: a.quorumsAtRisk + b.quorumsAtRisk,
+    away: [...new Set([...a.away, ...b.away])].sort(),
+    needsForce: a.needsForce || b.needsForce,
+    members: a.members.map(({ name, before, after }, i) => ({
+      name,
+      before: before + (b.members[i]?.before ?? 0),
+      after: after + (b.members[i]?.after ?? 0),
+    })),
+  }
+}
+
+/** `buckets` are those with this N. */
+function planOfFactor(
+  table: MemberTable,
+  changes: readonly Change[],
+  n: number,
+  buckets: readonly BucketSettings[],
+  conditions: ReadonlyMap<string, MemberCondition>,
+): Prediction {
+  const { transitions, params } = table
+  const { layouts, next, step } = transitions
+  const levels = [...new Set(buckets.map(({ w }) => w))]
+  // Assume that the change in progress has completed by then.
+  const history = step === 'committed' ? layouts : [...layouts, next]
+  const before = new Ring(history, params.partitions)
+  const after = new Ring([...history, layoutAfter(next, withReplacements(table, changes))], params.partitions)
+  // Include pending removals: two removals in a row are as risky as two at once.
+  const gone = new Set([
+    ...transitions.removed,
+    ...changes.flatMap(({ type, name }) => (type === 'remove' ? [name] : [])),
+  ])
+  // A joining node that has not received all its data holds no only copy, so its absence is no risk.
+  const isNeeded = (primary: string): boolean =>
+    step !== 'streaming' || transitions.mayPropose(primary) || transitions.hasAllData(primary)
+  // A crash loses acknowledged writes only with `memory` durability, and a cache may lose any value.
+  const needsResync = buckets.some(({ durability, eviction }) => durability === 'memory' && !eviction)
+  const isAway = (primary: string): boolean => {
+    const condition = conditions.get(primary)
+    if (!isNeeded(primary)) return false
+    if (gone.has(primary) || condition === 'removed') return true
+    return condition === 'resyncing' ? needsResync : condition !== 'complete'
+  }
+  const partitions = Array.from({ length: params.partitions }, (_, partition) => partitionId(partition, n))
+  const moved = partitions.reduce((sum, partition) => {
+    const primaries = before.primaries(partition)
+    return sum + after.primaries(partition).filter((primary) => !primaries.includes(primary)).length
+  }, 0)
+  // Until the change in progress completes, the old primaries count as well.
+  const effective = step === 'committed' ? [before] : [before, new Ring(layouts, params.partitions)]
+  const atRisk = partitions.filter((partition) =>
+    effective.some((ring) => {
+      const primaries = ring.primaries(partition)
+      return primaries.filter(isAway).length >= riskThreshold(levels, primaries.length)
+    }),
+  )
+  const isRemoval = changes.some(({ type }) => type === 'remove')
+  const away = new Set(
+    atRisk.flatMap((partition) => effective.flatMap((ring) => ring.primaries(partition).filter(isAway))),
+  )
+  const names = [...new Set([...before.members, ...after.members])].sort()
+  const owned = (ring: Ring, name: string): number => ring.ownedPartitions(name, n).length
+  return {
+    replicationFactors: [n],
+    homesMoved: moved,
+    homes: params.partitions * after.effectiveN(n),
+    quorumsAtRisk: atRisk.length,
+    away: [...away].sort(),
+    needsForce: (isRemoval && atRisk.length > 0) || memberThatMustStay(table, changes.map(unforced)) !== null,
+    members: names.map((name) => ({ name, before: owned(before, name), after: owned(after, name) })),
+  }
+}
+
+/**
+ * The fewest missing primaries that put a partition at risk: enough to hold the only copies of a write, or a majority.
+ */
+function riskThreshold(levels: readonly Level[], primaries: number): number {
+  return levels.reduce<number>(
+    (least, w) => Math.min(least, effectiveQuorum(w, primaries)),
+    Math.floor(primaries / 2) + 1,
+  )
+}
+
+/**
+ * The pending replacements that the changes carry out although they do not name them: every removal, and each leave whose
+ * replacement joins (see `readyChanges`).
+ */
+export function setOffBy(table: MemberTable, changes: readonly Change[]): readonly Departure[] {
+  if (changes.length === 0) return []
+  const isRequested = ({ name }: Change): boolean => changes.some((one) => one.type === 'remove' && one.name === name)
+  return table.transitions.pendingReplacements.filter((pending) =>
+    pending.type === 'remove' ? !isRequested(pending) : joins(withReplacements(table, changes), pending.replacement),
+  )
+}
+
+/** Adds the departures that the changes set off. A member whose replacement does not join departs without one. */
+export function withSetOff(table: MemberTable, changes: readonly Change[]): readonly Change[] {
+  const setOff = setOffBy(table, changes).map((pending): Change => {
+    const { replacement, round: _, ...alone } = pending
+    return joins(withReplacements(table, changes), replacement) ? pending : alone
+  })
+  return [...changes, ...setOff]
+}
+
+function joins(changes: readonly Change[], node: string | null | undefined): boolean {
+  return changes.some(({ type, name }) => type === 'join' && name === node)
+}
+
+/** Adds a join for each replacement node, with the attributes of the member that it replaces. */
+function withReplacements({ transitions: { next } }: MemberTable, changes: readonly Change[]): readonly Change[] {
+  const joining = changes.flatMap((change) => {
+    const [name, place] = [
+      replacementOf(change),
+      next.ringMembers.find((ringMember) => ringMember.name === change.name),
+    ]
+    return name !== null && place && !joins(changes, name) ? [{ ...place, type: 'join', name } as const] : []
+  })
+  return [...joining, ...changes]
+}
+
+function unforced(change: Change): Change {
+  return change.type === 'remove' ? { ...change, isForced: false } : change
+}
+
+/**
+ * Returns a member that would stay in the ring although a change removes it or lets it leave, or null if there is none.
+ */
+export function memberThatMustStay(table: MemberTable, changes: readonly Change[]): string | null {
+  const { transitions } = table
+  const { next, changes: inProgress, layouts } = transitions
+  // A joining node that died before it had its data can always be removed, or the change would wait for ever. If all ring
+  // members were to leave, one of them then stays.
+  const removesJoiningNode = ({ type, name }: Change): boolean =>
+    type === 'remove' &&
+    transitions.step === 'streaming' &&
+    !transitions.mayPropose(name) &&
+    !transitions.hasAllData(name)
+  if (changes.every(removesJoiningNode)) return null
+  // Whether a member may be removed depends on which others are removed with it.
+  const [now, all] = [layouts.at(-1) ?? next, [...inProgress, ...withReplacements(table, changes)]]
+  const { ringMembers } = layoutAfter(now, all)
+  // The removal may take effect in the current transition or in the next.
+  const [removed, removedLater] = [removedBy(all, now), removedBy(changes, next)]
+  const isStaying = (change: Change): boolean =>
+    change.type === 'remove'
+      ? !removed.has(change.name) || (changes.includes(change) && !removedLater.has(change.name))
+      : change.type === 'leave' && ringMembers.some(({ name }) => name === change.name)
+  // A new removal can invalidate an earlier one, so check those in progress too.
+  const isRemoval = changes.some(({ type }) => type === 'remove')
+  return (isRemoval ? all : changes).find(isStaying)?.name ?? null
+}
+
+/** Returns the first name in `changes` that should be a member and is not, or null. */
+export function unknownIn({ names }: MemberTable, changes: readonly Change[]): string | null {
+  return changes.find(({ type, name }) => type !== 'join' && !names.includes(name))?.name ?? null
+}

@@ -1,0 +1,56 @@
+// Makes the remaining replicas sync with each other before a member is removed. A strict write may be on that member and
+// only one other, so without the sync a single lost disk during the removal would take its last copy.
+
+import { sleep } from '../../../support/ports/clock.ts'
+import type { AbsenceReply } from '../../../support/protocol/removal-messages.ts'
+import { REMOVALS_LEVEL } from './absences.ts'
+import type { Components } from '../components.ts'
+import type { NodeOptions } from '../options.ts'
+import { poll } from '../status/poll.ts'
+
+/** The replies of this node and the reachable members, except `gone`. Null if a member cannot or does not answer. */
+export async function pollAbsence(
+  { links, membership, featureLevels, absences }: Components,
+  { name: self, timings }: NodeOptions,
+  gone: readonly string[],
+  sync: boolean,
+): Promise<ReadonlyMap<string, AbsenceReply | null>> {
+  const request = { type: 'absence', members: gone, sync } as const
+  const replyOf = async (name: string): Promise<AbsenceReply | null> => {
+    if (name === self) return absences.answer(request)
+    return featureLevels.of(name) < REMOVALS_LEVEL ? null : poll(links, name, request, timings.failureTimeoutMs)
+  }
+  const asked = membership.peers.filter(({ name }) => !gone.includes(name) && (name === self || links.reachable(name)))
+  return new Map(await Promise.all(asked.map(async ({ name }) => [name, await replyOf(name)] as const)))
+}
+
+/** For how long none of the members that replied has heard from the absent ones. */
+export function silenceIn(replies: ReadonlyMap<string, AbsenceReply | null>): number {
+  return Math.min(...replies.values().map((reply) => reply?.silentMs ?? Infinity))
+}
+
+/**
+ * Resolves with the reachable members that are not known to have synced with all others since `gone` were last heard
+ * from. For up to `waitMs`, it asks for syncs and waits for them.
+ */
+export async function unsyncedWithout(
+  components: Components,
+  options: NodeOptions,
+  gone: readonly string[],
+  waitMs: number,
+): Promise<string[]> {
+  const { clock, timings } = options
+  const startedAt = clock.monotonic()
+  let heardAt = startedAt
+  for (let sync = false; ; sync = true) {
+    const askedAt = clock.monotonic()
+    const replies = await pollAbsence(components, options, gone, sync)
+    heardAt = Math.min(heardAt, clock.monotonic() - silenceIn(replies))
+    const isBehind = (reply: AbsenceReply | null): boolean => reply !== null && askedAt - reply.syncedMs < heardAt
+    if (!replies.values().some(isBehind) || clock.monotonic() - startedAt >= waitMs)
+      return [...replies]
+        .filter(([, reply]) => !reply || isBehind(reply) || reply.unreachable.some((name) => replies.has(name)))
+        .map(([name]) => name)
+    if (sync) await sleep(clock, timings.heartbeatMs / 5)
+  }
+}

@@ -1,0 +1,85 @@
+// Lists the buckets that hold keys anywhere in the cluster. Nothing records that a bucket is in use, so every member is
+// asked for the buckets of its records and hints.
+//
+// Invariant: a listing succeeds only if, in every partition, the members that answered intersect every write quorum of
+// an unconfigured bucket. A salvage listing makes no such promise.
+
+import { bucketNameOf, parseStoredName } from '../../../core/bucket-generation.ts'
+import { compareText } from '../../../core/membership/identity.ts'
+import { readersOverlapWrites } from '../../../core/quorum/cover.ts'
+import { bucketDefaults } from '../../../dynamo/cluster/cluster-view.ts'
+import type { BucketsReply } from '../../../support/protocol/messages.ts'
+import type { AllBuckets } from '../api.ts'
+import type { ControlPlane } from '../control-plane.ts'
+import { poll } from './poll.ts'
+import type { StorageLayer } from '../storage-layer.ts'
+
+/** The most unconfigured buckets in one listing. Any client can create one, so their number has no bound. */
+export const UNCONFIGURED_LISTED_MAX = 10_000
+
+type BucketListingDeps = StorageLayer & ControlPlane
+
+/**
+ * The unconfigured buckets that have records or hints here. It returns at most one more than a listing holds, so that
+ * the caller can tell that there are more.
+ */
+export function bucketsHeldHere({ storage, buckets, bootstrap }: BucketListingDeps): BucketsReply {
+  const stored = new Set([...storage.memtable.buckets(), ...storage.hints.buckets()])
+  const held = [...stored].filter((name) => isUnconfigured(buckets, name))
+  const names = held.sort(compareText).slice(0, UNCONFIGURED_LISTED_MAX + 1)
+  return { type: 'buckets', names, bootstrapping: bootstrap.isOfStorage }
+}
+
+export interface HeldBuckets {
+  /** The stored names that the members have reported. */
+  readonly stored: ReadonlySet<string>
+  /** The other members that have answered. */
+  readonly answered: readonly string[]
+  /** The members that have not answered, or are bootstrapping. */
+  readonly missing: readonly string[]
+}
+
+export async function pollHeldBuckets(deps: BucketListingDeps, budgetMs: number): Promise<HeldBuckets> {
+  const { links, featureLevels, membership, clusterView } = deps
+  const { self } = clusterView()
+  const members = membership.table?.names ?? []
+  const ask = async (member: string): Promise<BucketsReply | null> => {
+    if (member === self) return bucketsHeldHere(deps)
+    if (!links.reachable(member) || featureLevels.of(member) < 1) return null
+    return poll(links, member, { type: 'buckets' }, budgetMs)
+  }
+  const replies = await Promise.all(members.map(ask))
+  return {
+    stored: new Set(replies.flatMap((reply) => reply?.names ?? [])),
+    answered: members.filter((member, i) => member !== self && replies[i] !== null),
+    missing: members.filter((_, i) => replies[i]?.bootstrapping !== false),
+  }
+}
+
+export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number, salvage: boolean): Promise<AllBuckets> {
+  const { links, featureLevels, membership, buckets, clusterView } = deps
+  const { self, ring } = clusterView()
+  const older = featureLevels.membersBelow(1).filter((member) => member === self || links.reachable(member))
+  if (older.length > 0) return { type: 'upgrade-required', feature: 'listing all buckets', members: older }
+  const { stored, missing } = await pollHeldBuckets(deps, budgetMs)
+  const defaults = bucketDefaults(membership)
+  if (!salvage && !readersOverlapWrites(ring, defaults, missing))
+    return { type: 'members-unreachable', members: missing }
+  const partial = !readersOverlapWrites(ring, { ...defaults, w: 'all' }, missing)
+
+  const held = new Set([...stored].filter((name) => isUnconfigured(buckets, name)).map(bucketNameOf))
+  const unconfigured = [...held].sort(compareText).slice(0, UNCONFIGURED_LISTED_MAX)
+  const names = [...buckets.configured.keys(), ...unconfigured].sort(compareText)
+  return {
+    type: 'ok',
+    buckets: names.map((name) => ({ name, ...buckets.stateOf(name) })),
+    more: held.size > UNCONFIGURED_LISTED_MAX,
+    ...(salvage && { partial }),
+  }
+}
+
+/** False also for what remains of a deleted bucket. */
+function isUnconfigured(buckets: ControlPlane['buckets'], stored: string): boolean {
+  const { bucket, generation } = parseStoredName(stored)
+  return generation >= buckets.generationOf(bucket) && !buckets.configured.has(bucket)
+}

@@ -1,0 +1,157 @@
+// The recent events of the cluster as this node saw them, so that an operator who opens the console after an incident
+// can read what happened. The log is in memory and begins when the node starts to serve.
+//
+// Links, members, buckets and repairs announce their changes. Alerts are conditions that only the affected member knows, so the
+// node reads its own vital signs and those of one other member at each check. That costs one request per check, however
+// large the cluster is.
+
+import type { BucketEntry } from '../../../core/membership/bucket-entries.ts'
+import { fixedSettingChanged, FREE_SETTINGS } from '../../../core/membership/bucket-settings.ts'
+import type { Clock } from '../../../support/ports/clock.ts'
+import type { ClusterEvent, ClusterStatus, Vitals } from '../../../support/schemas/status.ts'
+import type { Components } from '../components.ts'
+import { reportOf } from './overview.ts'
+
+export const EVENTS_MAX = 200
+/** A busy cluster repairs something every minute, which must not push its failures out of the log. */
+export const REPAIR_EVENTS_MAX = 20
+/** An alert is cleared once its condition has been absent for this long, so that one that flaps cannot flood the log. */
+const CLEAR_AFTER_MS = 5000
+const NEARLY_FULL = 0.9
+
+export class EventLog {
+  /** Oldest first. */
+  events: readonly ClusterEvent[] = []
+  readonly #parts: Components
+  readonly #clock: Clock
+  readonly #status: () => ClusterStatus
+  #cluster: ClusterStatus
+  readonly #down = new Set<string>()
+  readonly #removed = new Set<string>()
+  readonly #traffic = new Map<string, Vitals['traffic']>()
+  #alerts: { readonly member: string | null; readonly text: string; seenAtMs: number }[] = []
+  #checks = 0
+
+  constructor(parts: Components, clock: Clock, status: () => ClusterStatus) {
+    this.#parts = parts
+    this.#clock = clock
+    this.#status = status
+    this.#cluster = status()
+    const { self } = parts.clusterView()
+    const wasUnclean = !parts.storage.recovery.isNew && !parts.storage.recovery.wasClean
+    this.#add('started', self, `${self} started${wasUnclean ? ' after an unclean shutdown' : ''}.`)
+    for (const { name, status: state } of this.#cluster.members) this.#noteLink(name, state !== 'unreachable')
+    parts.links.onChange((name, isReachable) => this.#noteLink(name, isReachable))
+    parts.membershipChanges.subscribe(() => this.#noteMembers())
+    parts.removalNotices.onNews((host, text) => this.#add('membership', host, text))
+    parts.setAside.onSaved(({ text }) => this.#add('bucket', self, `${self} ${text}.`))
+    parts.repairReports.onReport((text) => this.#addRepair(self, text))
+    parts.buckets.onChange((bucket, before, after) => {
+      const change = bucketChange(before, after)
+      if (change !== null) this.#add('bucket', null, `The bucket "${bucket}" ${change}.`)
+    })
+  }
+
+  /** Raises and clears the alerts of the cluster, of this node and of the next member in turn. */
+  async check(): Promise<void> {
+    const { self } = this.#parts.clusterView()
+    this.#noteAlerts(null, this.#parts.sharedHosts().warnings)
+    const others = this.#cluster.members.map(({ name }) => name).filter((name) => name !== self)
+    for (const name of [self, ...others.splice(this.#checks++ % others.length, 1)]) {
+      const { vitals } = await reportOf(this.#parts, name)
+      if (vitals === null) continue
+      this.#noteAlerts(name, alertsOf(name, vitals, this.#traffic.get(name)))
+      this.#traffic.set(name, vitals.traffic)
+    }
+  }
+
+  #add(kind: ClusterEvent['kind'], member: string | null, text: string): void {
+    this.events = [...this.events.slice(1 - EVENTS_MAX), { atMs: Math.round(this.#clock.now()), kind, member, text }]
+  }
+
+  #addRepair(member: string, text: string): void {
+    const repairs = this.events.filter(({ kind }) => kind === 'repair')
+    if (repairs.length >= REPAIR_EVENTS_MAX) this.events = this.events.filter((event) => event !== repairs[0])
+    this.#add('repair', member, text)
+  }
+
+  #noteLink(name: string, isReachable: boolean): void {
+    if (isReachable) {
+      if (this.#down.delete(name)) this.#add('up', name, `${name} is reachable again.`)
+    } else if (this.#cluster.members.some((member) => member.name === name)) {
+      this.#down.add(name)
+      this.#add('down', name, `${name} became unreachable.`)
+    }
+  }
+
+  #noteMembers(): void {
+    const { table } = this.#parts.membership
+    if (!table) return
+    const [before, after] = [this.#cluster, this.#status()]
+    this.#cluster = after
+    for (const name of table.transitions.removed) this.#removed.add(name)
+    for (const { name, weight, zone, storage } of after.members) {
+      const note = (what: string): void => this.#add('membership', name, `${name} ${what}.`)
+      const old = before.members.find((member) => member.name === name)
+      const [wasJoining, isJoining] = [before, after].map(({ change }) => change?.joining.includes(name))
+      if (!old && isJoining) note('began to join')
+      if ((!old || wasJoining) && !isJoining) note('joined the cluster')
+      if (old && old.storage !== storage) note('returned with a new data directory')
+      if (old && old.weight !== weight) note(`changed its weight from ${old.weight} to ${weight}`)
+      if (old && old.zone !== zone) note(zone === null ? 'left its zone' : `moved to the zone ${zone}`)
+      if (after.change?.leaving.includes(name) && !before.change?.leaving.includes(name))
+        note(this.#removed.has(name) ? 'is being removed' : 'began to leave')
+    }
+    for (const { name } of before.members.filter((member) => !table.names.includes(member.name))) {
+      this.#add('membership', name, `${name} ${this.#removed.delete(name) ? 'was removed from' : 'left'} the cluster.`)
+      this.#down.delete(name)
+      this.#traffic.delete(name)
+      this.#alerts = this.#alerts.filter(({ member }) => member !== name)
+    }
+  }
+
+  /** Texts that differ only in a measurement, such as a clock's offset, are one alert. A setting such as `n=3` counts. */
+  #noteAlerts(member: string | null, texts: readonly string[]): void {
+    const nowMs = this.#clock.monotonic()
+    const keyOf = (text: string): string => text.replace(/(?<![=\d])\d+/g, '')
+    for (const text of texts) {
+      const known = this.#alerts.find((alert) => alert.member === member && keyOf(alert.text) === keyOf(text))
+      if (known) known.seenAtMs = nowMs
+      else {
+        this.#alerts.push({ member, text, seenAtMs: nowMs })
+        this.#add('alert', member, text)
+      }
+    }
+    const cleared = this.#alerts.filter((alert) => alert.member === member && nowMs - alert.seenAtMs >= CLEAR_AFTER_MS)
+    for (const { text } of cleared) this.#add('cleared', member, text)
+    this.#alerts = this.#alerts.filter((alert) => !cleared.includes(alert))
+  }
+}
+
+function alertsOf(name: string, vitals: Vitals, earlier: Vitals['traffic'] = vitals.traffic): string[] {
+  const { notReady, full, memory, evictableBytes, disk, traffic } = vitals
+  const isTight = (usedBytes = 0, bytesMax = 0): boolean => bytesMax > 0 && usedBytes >= NEARLY_FULL * bytesMax
+  const isPlanned = /^starting$|^this node (?:is shutting down|is leaving|has left)/.test(notReady ?? '')
+  return [
+    notReady !== null && !isPlanned && `does not serve clients: ${notReady.replaceAll('this node', name)}`,
+    full !== null && `refuses writes, because its storage is full (${full})`,
+    isTight(memory.usedBytes - evictableBytes, memory.bytesMax) && 'has used over 90% of its memory',
+    isTight(disk?.usedBytes, disk?.bytesMax) && 'has used over 90% of its disk',
+    traffic.failed > earlier.failed && 'answers some requests with errors',
+    traffic.shed > earlier.shed && 'is overloaded and refuses some requests',
+  ].flatMap((what) => (what ? [`${name} ${what}.`] : []))
+}
+
+/** Null if only a reservation changed. */
+function bucketChange(before: BucketEntry | undefined, after: BucketEntry): string | null {
+  const { settings, generation, revision } = after
+  const hasEnded = generation > (before?.generation ?? 0)
+  if (revision === 0) return hasEnded ? 'was deleted' : null
+  if (!before?.revision || fixedSettingChanged(before.settings, settings))
+    return `was configured with n=${settings.n} and conflict=${settings.conflict}`
+  if (hasEnded) return 'was cleared'
+  const changes = FREE_SETTINGS.filter((name) => settings[name] !== before.settings[name]).map(
+    (name) => `${name} from ${before.settings[name]} to ${settings[name]}`,
+  )
+  return changes.length > 0 ? `changed ${changes.join(', ')}` : null
+}

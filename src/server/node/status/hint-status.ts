@@ -1,0 +1,42 @@
+// Reports the hints that this node holds, and asks other members for theirs.
+
+import type { HintReport } from '../../../dynamo/repair/hint-horizon.ts'
+import type { HintStatus } from '../../../support/schemas/status.ts'
+import type { ControlPlane } from '../control-plane.ts'
+import type { NodeOptions } from '../options.ts'
+import { poll } from './poll.ts'
+import type { StorageLayer } from '../storage-layer.ts'
+
+export function hintStatus(
+  { storage, links }: Pick<StorageLayer & ControlPlane, 'storage' | 'links'>,
+  { clock, limits }: NodeOptions,
+): HintStatus {
+  const stats = storage.hints.stats()
+  return {
+    hints: stats.count,
+    bytes: stats.bytes,
+    bytesMax: Math.floor(Math.min(limits.hintBytesMax, storage.hints.cap())),
+    targets: stats.perTarget.map(({ target, count, bytes, oldestMs }) => ({
+      node: target,
+      hints: count,
+      bytes,
+      // The store's `oldestMs` is a point in time; the API reports an age.
+      oldestMs: Math.max(0, Math.round(clock.now() - oldestMs)),
+      reachable: links.reachable(target),
+    })),
+  }
+}
+
+/** Resolves with null if the member does not answer. A member of feature level 0 cannot, and is taken to have no hints. */
+export async function hintReportOf(
+  parts: StorageLayer & ControlPlane,
+  options: NodeOptions,
+  member: string,
+): Promise<HintReport | null> {
+  const { storage, links, featureLevels } = parts
+  if (member === options.name)
+    return { hints: hintStatus(parts, options).targets, full: storage.isFull ? storage.capacity.fullReason : null }
+  if (!links.reachable(member)) return null
+  if (featureLevels.of(member) < 1) return { hints: [], full: null }
+  return (await poll(links, member, { type: 'vitals' }, options.timings.failureTimeoutMs))?.vitals ?? null
+}

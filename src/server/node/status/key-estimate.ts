@@ -1,0 +1,63 @@
+// Estimates the number of a bucket's keys in the whole cluster from this node's counters and a small sample of its records.
+// Records are stored in hash order, so the first ones are a random sample.
+
+import { storedNameOf } from '../../../core/bucket-generation.ts'
+import { decodeRecord } from '../../../core/causality/record.ts'
+import { isLive } from '../../../core/causality/version.ts'
+import { EVERY_HASH } from '../../../core/ring/key-hash.ts'
+import { partitionId } from '../../../core/ring/partition.ts'
+import type { KeyEstimate } from '../api.ts'
+import type { ControlPlane } from '../control-plane.ts'
+import type { StorageLayer } from '../storage-layer.ts'
+
+type EstimateDeps = StorageLayer & ControlPlane
+
+const SAMPLE_MAX = 200
+/** The most records that one estimate visits, including those of other buckets. */
+const VISITED_MAX = 4000
+
+/** What this node holds of a bucket, as a primary replica of so many partitions. The counts may be fractions. */
+interface Held extends KeyEstimate {
+  readonly bytes: number
+  readonly partitions: number
+}
+
+export function estimateKeys(deps: EstimateDeps, bucket: string, nowMs: number): KeyEstimate {
+  const { keys, withTtl, meanTtlMs, partitions } = estimateHeld(deps, bucket, nowMs)
+  const scale = deps.clusterView().ring.partitions / Math.max(1, partitions)
+  return { keys: Math.round(keys * scale), withTtl: Math.round(withTtl * scale), meanTtlMs }
+}
+
+export function estimateHeld({ storage, buckets, clusterView }: EstimateDeps, bucket: string, nowMs: number): Held {
+  const { memtable } = storage
+  const { ring, self } = clusterView()
+  const stored = storedNameOf(bucket, buckets.generationOf(bucket))
+  const { n } = buckets.stateOf(bucket).settings
+  const own = Array.from({ length: ring.partitions }, (_, at) => partitionId(at, n)).filter((id) =>
+    ring.isPrimary(id, self),
+  )
+  const { keys: records, bytes, diskBytes } = memtable.usageOf(stored)
+  let [visited, sampled, live, withTtl, ttlMs] = [0, 0, 0, 0, 0]
+  const isWanted = (_buffer: Buffer, _at: number, _bytes: number, name: string): boolean =>
+    ++visited > 0 && name === stored
+  const isEnough = (): boolean => sampled >= Math.min(records, SAMPLE_MAX) || visited >= VISITED_MAX
+  for (const partition of own) {
+    if (isEnough()) break
+    for (const entry of memtable.scanMatching(partition, EVERY_HASH, isWanted)) {
+      if (isEnough()) break
+      if (entry === null) continue
+      const version = decodeRecord(entry.bytes).versions.find((one) => isLive(one, nowMs))
+      sampled++
+      if (version) live++
+      if (version?.expiresAtMs) [withTtl, ttlMs] = [withTtl + 1, ttlMs + version.expiresAtMs - nowMs]
+    }
+  }
+  const scaled = (count: number): number => (records * count) / Math.max(1, sampled)
+  return {
+    keys: scaled(sampled === 0 ? 1 : live),
+    withTtl: scaled(withTtl),
+    meanTtlMs: Math.round(ttlMs / Math.max(1, withTtl)),
+    bytes: bytes + diskBytes,
+    partitions: own.length,
+  }
+}

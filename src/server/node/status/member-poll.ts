@@ -1,0 +1,97 @@
+// Asks the members for status that only they know: their transfer progress, what they lack space for, and whether they
+// are bootstrapping. A member that does not answer in time is shown as this node last saw it.
+
+import { PROGRAM_LEVEL } from '../../../core/atomic/steps.ts'
+import { storedNameOf } from '../../../core/bucket-generation.ts'
+import { partitionId } from '../../../core/ring/partition.ts'
+import { QuorateError, reportIfBug } from '../../../errors.ts'
+import type { PeerLinks } from '../../../dynamo/link/links.ts'
+import type { ScriptRequest } from '../../../support/protocol/messages.ts'
+import type { ClusterStatus, KeyPlacement, Progress } from '../../../support/schemas/status.ts'
+import type { Components } from '../components.ts'
+import { poll } from './poll.ts'
+import { STALLS_LEVEL } from './stalls.ts'
+
+export async function progressOf(
+  { links, clusterView, repairScheduler }: Components,
+  member: string,
+  budgetMs: number,
+): Promise<Progress | null> {
+  if (member === clusterView().self) return repairScheduler.progress
+  const reply = await poll(links, member, { type: 'progress' }, budgetMs)
+  if (!reply) return null
+  const { type: _, ...progress } = reply
+  return progress
+}
+
+/** What this node and the reachable members cannot finish for lack of space or of a member. */
+export async function pollStalls(
+  { links, featureLevels, membership, repairScheduler }: Components,
+  budgetMs: number,
+): Promise<string[]> {
+  const members = membership.peers.filter(({ name }) => links.reachable(name) && featureLevels.of(name) >= STALLS_LEVEL)
+  const replies = await Promise.all(members.map(({ name }) => poll(links, name, { type: 'stalls' }, budgetMs)))
+  return [...new Set([...repairScheduler.stalls, ...replies.flatMap((reply) => reply?.warnings ?? [])])]
+}
+
+/** Marks the reachable members that are bootstrapping with the public status `filling`. */
+export async function withBootstrapping(
+  links: PeerLinks,
+  status: ClusterStatus,
+  budgetMs: number,
+): Promise<ClusterStatus> {
+  const members = status.members.map(async (member) => {
+    if (member.status !== 'alive') return member
+    const reply = await poll(links, member.name, { type: 'probe', member: member.name }, budgetMs)
+    return reply?.bootstrapping ? ({ ...member, status: 'filling' } as const) : member
+  })
+  return { ...status, members: await Promise.all(members) }
+}
+
+/**
+ * Marks the bootstrapping replicas of a key. It sends a minimal list request, because every list reply carries that
+ * flag.
+ */
+export async function withBootstrappingReplicas(
+  { links, buckets, clusterView }: Components,
+  placement: KeyPlacement,
+  bucket: string,
+  budgetMs: number,
+): Promise<KeyPlacement> {
+  const { self, settingsOf, membersDigest } = clusterView()
+  const storedName = storedNameOf(bucket, buckets.generationOf(bucket))
+  const { settings, version } = settingsOf(storedName)
+  const question = {
+    type: 'list',
+    bucket: storedName,
+    partition: partitionId(placement.partition, settings.n),
+    prefix: '',
+    after: null,
+    limit: 1,
+    membersDigest,
+    settingsVersion: version,
+  } as const
+  const replicas = placement.replicas.map(async (replica) => {
+    if (replica.node === self || replica.state !== 'reachable') return replica
+    const reply = await poll(links, replica.node, question, budgetMs)
+    return reply?.bootstrapping ? ({ ...replica, state: 'filling' } as const) : replica
+  })
+  return { ...placement, replicas: await Promise.all(replicas) }
+}
+
+export function askAboutScript(
+  { links, featureLevels, membership }: Components,
+  request: ScriptRequest,
+  budgetMs: number,
+): Promise<Uint8Array | null> {
+  const members = membership.peers.filter(
+    ({ name }) => links.reachable(name) && featureLevels.of(name) >= PROGRAM_LEVEL,
+  )
+  const sourceAt = async (member: string): Promise<Uint8Array> =>
+    (await poll(links, member, request, budgetMs))?.source ??
+    Promise.reject(new QuorateError('refused', 'no such script'))
+  return Promise.any(members.map(({ name }) => sourceAt(name))).catch(({ errors }: AggregateError) => {
+    errors.forEach(reportIfBug)
+    return null
+  })
+}

@@ -1,0 +1,44 @@
+// Estimates how much memory a node would free by moving values to disk. A node fills its memory before it moves any, so
+// without this figure every node that has values on disk would look nearly full.
+//
+// Sampling the values would be unreliable, because a sample could miss the few records that still hold a large one. So it
+// samples the part of a record that stays in memory, which varies little, and subtracts that from the buckets' exact size.
+
+import { decodeRecord } from '../../../core/causality/record.ts'
+import { isReferenced, valueLengthOf } from '../../../core/causality/value-ref.ts'
+import { placeOfValues } from '../../../core/membership/bucket-settings.ts'
+import { DEFAULT_VALUE_LIMITS } from '../../../dynamo/storage/value-store.ts'
+import type { ControlPlane } from '../control-plane.ts'
+import type { StorageLayer } from '../storage-layer.ts'
+import { VALUE_FILES_LEVEL } from '../value-sources.ts'
+
+const SAMPLE = { partitions: 32, recordsEach: 8 }
+/**
+ * Approximate sizes of a memtable item's header, of a reference, and of what stays in memory of a record if the sample
+ * is empty.
+ */
+const BYTES = { head: 12, reference: 12, record: 64 }
+
+export function movableBytesOf(
+  parts: Pick<StorageLayer & ControlPlane, 'storage' | 'buckets' | 'featureLevels'>,
+): number {
+  const { storage, buckets, featureLevels } = parts
+  const { memtable } = storage
+  if (!storage.durable || featureLevels.cluster < VALUE_FILES_LEVEL) return 0
+  const movable = new Set(memtable.buckets().filter((one) => placeOfValues(buckets.resolve(one).settings) !== 'memory'))
+  if (movable.size === 0) return 0
+  let [records, staying] = [0, 0]
+  for (const partition of memtable.partitions().slice(0, SAMPLE.partitions))
+    for (const { bucket, key, bytes } of Iterator.from(memtable.scan(partition, null)).take(SAMPLE.recordsEach)) {
+      if (!movable.has(bucket)) continue
+      records++
+      staying += BYTES.head + Buffer.byteLength(key) + bytes.length
+      for (const version of decodeRecord(bytes).versions) {
+        const length = isReferenced(version) ? 0 : valueLengthOf(version.content)
+        if (length >= DEFAULT_VALUE_LIMITS.diskValueBytesMin) staying -= length - BYTES.reference
+      }
+    }
+  const each = records === 0 ? BYTES.record : staying / records
+  const usages = movable.values().map((bucket) => memtable.usageOf(bucket))
+  return Math.max(0, Math.round(usages.reduce((sum, { keys, bytes }) => sum + bytes - keys * each, 0)))
+}

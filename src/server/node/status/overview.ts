@@ -1,0 +1,32 @@
+// Collects the vital signs of every member with one peer request each. A member that is known to be unreachable is not
+// asked, and one that has just gone silent delays the report by at most `BUDGET_MS`.
+
+import type { MemberReport } from '../../../support/schemas/status.ts'
+import { REFUSED_LEVEL, type VitalsReply } from '../../../support/protocol/vitals-messages.ts'
+import type { MembersOverview } from '../api.ts'
+import type { Components } from '../components.ts'
+import { progressOf } from './member-poll.ts'
+import { poll } from './poll.ts'
+
+const BUDGET_MS = 750
+
+/** `own` is read after the replies, so that it is the newest part of the report. */
+export async function overviewOf(
+  components: Components,
+  own: () => Omit<MembersOverview, 'reports'>,
+): Promise<MembersOverview> {
+  const names = components.membership.table?.names ?? []
+  const reports = await Promise.all(names.map((name) => reportOf(components, name)))
+  return { ...own(), reports }
+}
+
+export async function reportOf(components: Components, name: string): Promise<MemberReport> {
+  const { links, featureLevels } = components
+  const reported = ({ type: _, ...report }: VitalsReply): MemberReport => ({ name, ...report })
+  if (name === components.clusterView().self) return reported(components.vitals(true))
+  if (!links.reachable(name)) return { name, vitals: null, progress: null }
+  if (featureLevels.of(name) < 1) return { name, vitals: null, progress: await progressOf(components, name, BUDGET_MS) }
+  const withRefused = featureLevels.of(name) >= REFUSED_LEVEL
+  const reply = await poll(links, name, { type: 'vitals', withRefused }, BUDGET_MS)
+  return reply ? reported(reply) : { name, vitals: null, progress: null }
+}

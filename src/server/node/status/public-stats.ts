@@ -1,0 +1,104 @@
+// The JSON of `/v1/stats`. Its field names are public, and metrics are looked up by them, so each one is written out
+// here: renaming an internal property must not change the response. The other public JSON shapes are in
+// `schemas/status.ts`.
+
+import { storedNameOf } from '../../../core/bucket-generation.ts'
+import { pick } from '../../../core/pick.ts'
+import type { LinkCounters, Traffic } from '../../../dynamo/link/counters.ts'
+import type { LinkStatus } from '../../../dynamo/link/links.ts'
+import { INDEX_BYTES_PER_KEY } from '../../../dynamo/storage/index-page.ts'
+import type { RecoveryReport, Storage } from '../../../dynamo/storage/storage.ts'
+import type { Components } from '../components.ts'
+import type { LifecycleState } from '../lifecycle-state.ts'
+import { movableBytesOf } from './movable-bytes.ts'
+
+type Json = Record<string, unknown>
+
+export function publicStats(components: Components, lifecycle: LifecycleState, bytesMax: number): Json {
+  const { storage, links, repairScheduler } = components
+  const [hotKeys, leases] = [components.hotKeys.stats, components.leases.stats]
+  return {
+    storage: { ...storageJson(storage, bytesMax), values: valuesJson(components) },
+    buckets: bucketsJson(components),
+    recovery: recoveryJson(storage.recovery),
+    links: links.status().map(linkJson),
+    traffic: trafficJson(links.counters),
+    writes: { toLastHomeSeconds: pick(lifecycle.replicationLatency, 'bounds', 'counts', 'count', 'sum') },
+    repair: repairScheduler.status(),
+    hotKeys: pick(hotKeys, 'keys', 'hottestPerSecond', 'coalescedReads', 'localCacheHits', 'localCacheBytes'),
+    leases: pick(leases, 'granted', 'early', 'lost', 'staleReads', 'negativeReads', 'waits', 'waitsRefused', 'waiters'),
+    transactions: { locks: components.atomic.sweeper.countLocks(), resolved: components.atomic.locks.resolved },
+    clock: { offsetMs: lifecycle.clockWatch.offsetMs },
+    partitionsSharingHost: components.sharedHosts().partitions,
+    requestsInFlight: lifecycle.inFlight,
+  }
+}
+
+function storageJson(storage: Storage, bytesMax: number): Json {
+  const { stats, capacity } = storage
+  const { exceeded, memory, disk } = capacity
+  return {
+    ...pick(stats, 'batches', 'entries', 'batchEntriesMax', 'bytesWritten', 'syncMsTotal', 'syncMsMax'),
+    ...pick(stats, 'keys', 'bytes', 'addressesUsed', 'hints', 'hintBytes'),
+    logBytes: stats.walBytes,
+    ...pick(stats, 'segments', 'pendingBytes', 'checkpoints', 'checkpointBytes'),
+    bytesMax,
+    ...pick(capacity, 'full', 'fullReason'),
+    lacks: pick(exceeded, 'memory', 'disk', 'log', 'checkpoint', 'pace'),
+    memory: pick(memory, 'bytesMax', 'residentBytes', 'dataBytes', 'overheadBytes', 'keptBytes'),
+    disk: disk && pick(disk, 'bytesMax', 'usedBytes', 'reserveBytes', 'freeBytes', 'totalBytes'),
+  }
+}
+
+function valuesJson(components: Components): Json {
+  const stats = components.storage.valueStats
+  return {
+    movableBytes: movableBytesOf(components),
+    onDisk: stats.values,
+    ...pick(stats, 'liveBytes', 'deadBytes', 'files', 'unreadable', 'reads'),
+    ...pick(stats, 'spilledBytes', 'compactedBytes', 'scrubbedBytes', 'corrupt', 'repaired'),
+    ...pick(stats, 'damagedFiles', 'scrubsRequested', 'scrubsFinished'),
+  }
+}
+
+/** Only configured buckets are listed, because any client can create others without limit. */
+function bucketsJson({ storage, buckets: { configured }, replica }: Components): Json[] {
+  return [...configured.keys()].sort().map((name) => {
+    const stored = storedNameOf(name, configured.get(name)?.generation ?? 0)
+    const { keys, bytes, diskBytes } = storage.memtable.usageOf(stored)
+    const cache = replica.evictor.of(stored)
+    if (!cache)
+      return { name, keys, bytes: bytes + keys * INDEX_BYTES_PER_KEY + storage.hints.bytesOf(stored), diskBytes }
+    const removals = pick(cache.removals, 'evicted', 'expired', 'invalidated')
+    const reads = pick(cache.reads, 'hits', 'misses')
+    return { name, keys, bytes: cache.bytes, maxBytes: cache.settings.maxBytes, ...removals, ...reads }
+  })
+}
+
+function recoveryJson(recovery: RecoveryReport): Json {
+  return {
+    ...pick(recovery, 'isNew', 'wasClean'),
+    damaged: recovery.corrupted.map((range) => pick(range, 'file', 'offset', 'bytes', 'what')),
+    ...pick(recovery, 'tornBytes', 'keys', 'hints', 'elapsedMs'),
+  }
+}
+
+function linkJson(link: LinkStatus): Json {
+  return {
+    ...pick(link, 'member', 'storage', 'remote', 'initiatedHere', 'encrypted', 'slow'),
+    ...pick(link, 'heardAt', 'rttMs', 'offsetMs', 'inFlight', 'inbound', 'pendingBytes'),
+  }
+}
+
+function trafficJson(counters: LinkCounters): Json {
+  return {
+    ...pick(counters, 'opened', 'dials', 'timeouts', 'overloads', 'handlerErrors'),
+    closed: Object.fromEntries(counters.closed),
+    sent: framesJson(counters.sent),
+    received: framesJson(counters.received),
+  }
+}
+
+function framesJson(byType: ReadonlyMap<string, Traffic>): Json {
+  return Object.fromEntries([...byType].map(([type, traffic]) => [type, pick(traffic, 'frames', 'bytes')]))
+}

@@ -1,0 +1,42 @@
+// Describes the work that this node cannot finish for lack of space or of a member. The texts go to its log, and to the
+// `warnings` of `/v1/cluster` and `/v1/transfers` on every member. The first sentence says what is wrong, and the rest
+// what to do.
+
+import { bucketNameOf } from '../../../core/bucket-generation.ts'
+import type { AntiEntropy } from '../../../dynamo/repair/anti-entropy.ts'
+import type { ControlPlane } from '../control-plane.ts'
+import type { StorageLayer } from '../storage-layer.ts'
+import { waitsOf } from './waits.ts'
+
+/** The feature level from which a member answers the `stalls` request. */
+export const STALLS_LEVEL = 3
+/** The most buckets that one member names. */
+const BUCKETS_MAX = 8
+
+const LACKS = {
+  disk: ['disk space', 'Free disk space, raise --disk-bytes-max if it is set, or delete data.'],
+  memory: ['memory', 'Raise --memory-bytes-max, delete data, or set values=auto.'],
+} as const
+
+export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEntropy: AntiEntropy }): string[] {
+  const { storage, bootstrap, antiEntropy, clusterViewCache } = parts
+  const clusterView = clusterViewCache.current()
+  if (!clusterView) return []
+  const { self, ring } = clusterView
+  const stall = (lacks: keyof typeof LACKS, purpose: string): string =>
+    `${self} has no ${LACKS[lacks][0]} ${purpose}. ${LACKS[lacks][1]}`
+  const stalls = (storage.values?.stalled ?? [])
+    .slice(0, BUCKETS_MAX)
+    .map(({ bucket, to, lacks }) => stall(lacks, `to move the values of ${bucketNameOf(bucket)} to ${to}`))
+  for (const bucket of parts.setAside.stalled.slice(0, BUCKETS_MAX))
+    stalls.push(stall('disk', `to set aside the writes that the creation of ${bucket} left behind`))
+  const isAnotherLeaving = clusterViewCache.table?.transitions.leaving.some((member) => member !== self)
+  if (antiEntropy.lacksSpace) {
+    const work = !bootstrap.isActive ? 'repair' : ring.pending ? 'the membership change' : 'its rebuild'
+    stalls.push(stall('disk', `for the data that it lacks, so ${work} cannot finish`))
+  } else if (isAnotherLeaving && storage.capacity.exceeded.disk)
+    stalls.push(stall('disk', 'for the hints of a leaving member, which can hold up the membership change'))
+  if (ring.pending && storage.capacity.exceeded.log)
+    stalls.push(stall('disk', 'for its write-ahead log, so the membership change cannot finish'))
+  return [...stalls, ...waitsOf(parts)]
+}

@@ -1,0 +1,112 @@
+// Builds the cluster, ring and key placement status for operators from this node's own state.
+
+import { bucketDefaults } from '../../../dynamo/cluster/cluster-view.ts'
+import { hexOf } from '../../../core/hash64.ts'
+import { LEGACY_STEP_NAMES } from '../../../core/membership/layout-history.ts'
+import { keyHash, partitionOfHash } from '../../../core/ring/key-hash.ts'
+import { partitionId } from '../../../core/ring/partition.ts'
+import { QuorateError } from '../../../errors.ts'
+import type { ClusterStatus, KeyPlacement, MemberStatus, RingStatus } from '../../../support/schemas/status.ts'
+import type { Components } from '../components.ts'
+import type { NodeOptions } from '../options.ts'
+import { hostsOf } from './shared-hosts.ts'
+
+export function clusterStatus(components: Components, self: NodeOptions): ClusterStatus {
+  const { membership, featureLevels, links, reachability, bootstrap } = components
+  const { table, ring } = membership
+  if (!table || !ring) throw new QuorateError('cluster', 'not part of a cluster yet')
+  const { transitions } = table
+  const { n } = bucketDefaults(membership)
+  const ringMembers = new Set(transitions.layouts.at(-1)?.ringMembers.map(({ name }) => name))
+  // Include the weights and zones of pending and queued changes, so that an operator sees a requested change at once.
+  const attributes = [...transitions.next.ringMembers, ...transitions.awaitedAttributes]
+  const statusOf = (name: string): MemberStatus['status'] => {
+    if (name !== self.name && !links.reachable(name)) return 'unreachable'
+    if (!ringMembers.has(name)) return 'joining'
+    if (transitions.leaving.includes(name)) return 'leaving'
+    if (name !== self.name) return 'alive'
+    return bootstrap.isOfStorage ? 'filling' : 'self'
+  }
+  const hosts = hostsOf(table.members)
+  const members = table.members.map((member): MemberStatus => {
+    const isSelf = member.name === self.name
+    const heardAt = links.lastHeardAt(member.name)
+    const { weight, zone } = attributes.findLast(({ name }) => name === member.name) ?? member
+    return {
+      name: member.name,
+      host: hosts.get(member.name) ?? member.name,
+      storage: member.storage,
+      peerAddress: member.peerAddress,
+      clientAddress: member.clientAddress,
+      clientUrl: `${(links.clientTlsOf(member.name) ?? self.clientTls) ? 'https' : 'http'}://${member.clientAddress}`,
+      linkEncrypted: links.isEncrypted(member.name),
+      zone: zone === '' ? null : zone,
+      weight,
+      status: statusOf(member.name),
+      reachableFrom: reachability.from(member.name),
+      slow: isSelf ? links.declaredSlow.has(self.name) : links.slow.has(member.name) && links.reachable(member.name),
+      lastHeartbeatMs: isSelf ? 0 : heardAt === null ? null : Math.round(self.clock.monotonic() - heardAt),
+      ownedPartitions: ring.ownedPartitions(member.name, n).length,
+      version: isSelf ? self.version : links.softwareOf(member.name),
+      featureLevel: featureLevels.of(member.name),
+    }
+  })
+  const { step } = transitions
+  const change =
+    step === 'committed'
+      ? null
+      : {
+          step: LEGACY_STEP_NAMES[step],
+          joining: table.names.filter((name) => !ringMembers.has(name)),
+          leaving: transitions.leaving,
+          waitingFor: transitions.waitingFor,
+        }
+  return {
+    id: table.clusterId,
+    name: table.params.clusterName,
+    partitions: table.params.partitions,
+    featureLevel: featureLevels.cluster,
+    members,
+    warnings: components.sharedHosts().warnings,
+    removals: components.removalNotices.current.filter(({ host }) => table.member(host)),
+    change,
+    replacements: [...transitions.awaitedReplacements].map(([member, replacement]) => ({ member, with: replacement })),
+  }
+}
+
+export function ringStatus({ clusterView, membership }: Components, n = bucketDefaults(membership).n): RingStatus {
+  const { ring } = clusterView()
+  const index = new Map(ring.members.map((name, i) => [name, i] as const))
+  return {
+    partitions: ring.partitions,
+    n: ring.effectiveN(n),
+    members: ring.members.map((name) => ({
+      name,
+      primary: ring.ownedPartitions(name, 1).length,
+      owned: ring.ownedPartitions(name, n).length,
+    })),
+    preferenceLists: Array.from({ length: ring.partitions }, (_, partition) =>
+      ring.quorumsOf(partitionId(partition, n)).readers.map((name) => index.get(name) as number),
+    ),
+  }
+}
+
+export function keyPlacement({ clusterView, links, replica }: Components, bucket: string, key: string): KeyPlacement {
+  const { ring, self, settingsOf } = clusterView()
+  const hash = keyHash(bucket, key)
+  const partition = partitionOfHash(hash, ring.partitions)
+  const id = partitionId(partition, settingsOf(bucket).settings.n)
+  const { readers: primaries } = ring.quorumsOf(id)
+  const stateOf = (node: string): 'reachable' | 'unreachable' | 'filling' => {
+    if (node === self) return replica.isBootstrapping(id) ? 'filling' : 'reachable'
+    return links.reachable(node) ? 'reachable' : 'unreachable'
+  }
+  return {
+    hash: hexOf(hash),
+    partition,
+    ring: ring.version,
+    preferenceList: primaries,
+    fallbacks: ring.fallbacks(id),
+    replicas: primaries.map((node) => ({ node, state: stateOf(node) })),
+  }
+}

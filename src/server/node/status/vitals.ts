@@ -1,0 +1,57 @@
+// Builds the report that this node gives about itself: its vital signs.
+
+import { nodeNameOf } from '../../../core/ring/hosts.ts'
+import { REASON_CHARS_MAX, type VitalsReply } from '../../../support/protocol/vitals-messages.ts'
+import type { Vitals } from '../../../support/schemas/status.ts'
+import { TrafficMeter } from '../../../support/telemetry/traffic.ts'
+import type { ControlPlane } from '../control-plane.ts'
+import { hintStatus } from './hint-status.ts'
+import type { LifecycleState } from '../lifecycle-state.ts'
+import type { NodeOptions } from '../options.ts'
+import type { RepairLayer } from '../repair-layer.ts'
+import { diskBytesMax, evictableBytesOf } from './room.ts'
+import type { StorageLayer } from '../storage-layer.ts'
+
+const REFUSED_COMMANDS_MAX = 50
+
+/** The node must be a member of a cluster. */
+export function ownVitals(
+  options: NodeOptions,
+  lifecycle: LifecycleState,
+  parts: StorageLayer & ControlPlane & RepairLayer,
+  withRefused: boolean,
+): VitalsReply {
+  const { storage, links, membership, repairScheduler } = parts
+  const { clock, name } = options
+  const { full, fullReason, memory, disk } = storage.capacity
+  const repair = repairScheduler.status()
+  const failed = repair.peers.find(({ node, error }) => error !== null && links.reachable(node))
+  const { targets } = hintStatus({ storage, links }, options)
+  const others = (membership.table?.names ?? []).filter((member) => member !== name)
+  const processes = 1 + others.filter((member) => nodeNameOf(member) === nodeNameOf(name)).length
+  const vitals: Vitals = {
+    atMs: Math.round(clock.monotonic()),
+    notReady: bounded(lifecycle.whyNotServing()),
+    full: full ? fullReason : null,
+    keys: storage.memtable.totalKeys,
+    memory: { usedBytes: Math.max(memory.residentBytes, memory.dataBytes), bytesMax: memory.bytesMax },
+    evictableBytes: evictableBytesOf(parts),
+    disk: disk && { usedBytes: disk.usedBytes, bytesMax: diskBytesMax(disk, processes) },
+    unreachable: others.filter((member) => !links.reachable(member)),
+    hints: targets.map(({ node, hints, bytes, oldestMs }) => ({ node, hints, bytes, oldestMs })),
+    repair: {
+      running: repair.running,
+      keysRepaired: repair.keysRepaired,
+      readRepairs: repair.readRepairs,
+      oldestSyncMs: repair.oldestComparisonMs,
+      error: bounded(failed ? `${failed.node}: ${failed.error}` : null),
+    },
+    traffic: (options.traffic ?? new TrafficMeter()).totals(),
+  }
+  const refused = [...(options.traffic?.redis.refused.values() ?? [])].slice(-REFUSED_COMMANDS_MAX)
+  return { type: 'vitals', vitals, progress: repairScheduler.progress, ...(withRefused && { refused }) }
+}
+
+function bounded(reason: string | null): string | null {
+  return reason?.slice(0, REASON_CHARS_MAX).toWellFormed() ?? null
+}

@@ -1,0 +1,53 @@
+// Describes the work on this node that waits for an unreachable member or for the operator. As in `stalls.ts`, the first sentence says what
+// is wrong, and the rest what to do.
+
+import type { Change } from '../../../core/membership/changes.ts'
+import type { ControlPlane } from '../control-plane.ts'
+import type { StorageLayer } from '../storage-layer.ts'
+
+const NAMES_MAX = 3
+
+export function waitsOf(parts: StorageLayer & ControlPlane): string[] {
+  const { clusterViewCache, links, reachability, bootstrap, resync, buckets, membership, removedMembers } = parts
+  const self = clusterViewCache.current()?.self
+  if (self === undefined || !clusterViewCache.table) return []
+  const { step, participants, waitingFor, pendingReplacements } = clusterViewCache.table.transitions
+  const wait = (work: string, awaited: readonly string[], removal: string): string[] => {
+    const away = awaited.filter((name) => name !== self && !links.reachable(name))
+    const dead = away.filter((name) => reachability.from(name) !== 'others')
+    if (away.length === 0) return []
+    if (dead.length === 0)
+      return [`${work} is waiting for the link from ${self} to ${named(away)}. Repair the network between them.`]
+    const [them, one, member] = dead.length === 1 ? ['it', 'it', dead[0]] : ['them', 'one', '<member>']
+    const advice = `If ${one} is gone for good, run "quorate cluster remove ${member}"${removal}.`
+    return [`${work} is waiting for ${named(dead)}. Start ${them} or repair the network. ${advice}`]
+  }
+  const risky = ', which may need --force and then loses the writes that no other member has'
+  const needsResync =
+    resync.isActive && buckets.configured.values().some(({ settings }) => settings.durability === 'memory')
+  return [
+    // Before it acknowledges, a member syncs with every participant, also with one that has acknowledged.
+    ...wait('A membership change', step === 'streaming' && bootstrap.isActive ? participants : waitingFor, ''),
+    ...wait('A removal that could lose writes', bootstrap.isActive ? removedMembers.needed : [], ' with --force'),
+    ...membership.held.refused.flatMap((change) => describeHeld(change, pendingReplacements)),
+    ...wait(`The rebuild of ${self}`, bootstrap.isOfStorage ? participants : [], risky),
+    ...wait(`The resync of ${self}`, needsResync ? resync.awaited : [], risky),
+  ]
+}
+
+function describeHeld({ type, name }: Change, pendingReplacements: readonly Change[]): string[] {
+  const removed = pendingReplacements.find((change) => change.type === 'remove')?.name
+  if (removed === undefined) return []
+  const what = type === 'join' ? `The join of ${name}` : `The new weight or zone of ${name}`
+  return [
+    `${what} is waiting, because it would carry out the pending removal of ${removed}, which could lose writes. ` +
+      'Start the replacement with all members up, or run "quorate cluster cancel". If the member is gone for good, run "quorate cluster remove --force".',
+  ]
+}
+
+/** Lists the first few names, so that a text stays within the limit of a peer message. */
+export function named(names: readonly string[]): string {
+  const more = names.length - NAMES_MAX
+  const shown = more > 0 ? [...names.slice(0, NAMES_MAX), `${more} more`] : names
+  return shown.length > 1 ? `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}` : shown.join('')
+}
