@@ -1,7 +1,7 @@
 // Bundles the `quorate` command with its libraries. Unbundled, most of a start goes into finding and loading more than
 // a thousand modules. It is plain JavaScript for the same reason as `run.js`.
 //
-// In the package, the bundle replaces `dist/main.js` and adds `dist/server`. The other files in `dist` stay, for the
+// In the package, the bundle replaces `dist/main.js` and adds `dist/bundle`. The other files in `dist` stay, for the
 // entry points that applications import. A process runs either the bundle or those files, since `quorate/testing` starts
 // its nodes as child processes, and `simulate` passes only streams to its files, so no object meets a second copy of
 // its class.
@@ -25,7 +25,7 @@ const EXTERNAL = [
 ]
 
 /**
- * Writes the command to `entry` in `folder`, and everything that it loads to `server` beside that.
+ * Writes the command to `entry` in `folder`, and everything that it loads to `bundle` beside that.
  * @param {string} folder
  * @param {string} entry
  * @param {(source: string) => string} locationOf Takes a path below `src`, and returns the URL that this module sees as
@@ -43,7 +43,7 @@ export async function bundleServer(folder, entry, locationOf) {
     output: {
       dir: folder,
       entryFileNames: entry,
-      chunkFileNames: 'server/[name]-[hash].js',
+      chunkFileNames: 'bundle/[name]-[hash].js',
       sourcemap: true,
       sourcemapExcludeSources: true,
       keepNames: true,
@@ -119,7 +119,7 @@ function licences() {
       const modules = Object.values(files).flatMap((file) => (file.type === 'chunk' ? file.moduleIds : []))
       const folders = modules.flatMap((file) => /^.*node_modules[/\\](?:@[^/\\]+[/\\])?[^/\\]+/.exec(file) ?? [])
       const source = [...new Set(folders)].sort().map(noticeOf).join('\n\n')
-      this.emitFile({ type: 'asset', fileName: 'server/licences.txt', source })
+      this.emitFile({ type: 'asset', fileName: 'bundle/licences.txt', source })
     },
   }
 }

@@ -12,8 +12,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
 import { createInterface } from 'node:readline'
 
-const BUNDLE = new URL('../../dist/server/', import.meta.url)
-const POSITION = /file:\/\/[^\s"]*\/server\/([\w.-]+\.js):(\d+):(\d+)/g
+const BUNDLE = new URL('../../dist/bundle/', import.meta.url)
+const POSITION = /file:\/\/[^\s"]*\/bundle\/([\w.-]+\.js):(\d+):(\d+)/g
 
 /** @type {Map<string, SourceMap | null>} */
 const maps = new Map()

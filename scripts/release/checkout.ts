@@ -51,6 +51,16 @@ export function featureLevelOf(main: string): number {
   return existsSync(file) ? Number(/FEATURE_LEVEL = (\d+)/.exec(readFileSync(file, 'utf8'))?.[1]) : 0
 }
 
+/** The source file of an entry point, such as `./client`, in the checkout at `root`. Its place differs between releases. */
+export function sourceOfEntryPoint(root: string, entryPoint: string): string {
+  const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+    readonly exports?: Readonly<Record<string, { readonly 'quorate-source'?: string }>>
+  }
+  const source = exports?.[entryPoint]?.['quorate-source']
+  if (source === undefined) throw new Error(`the checkout in ${root} has no entry point ${entryPoint}`)
+  return join(root, source)
+}
+
 /** With `buildPaths`, which are extracted too, the checkout also gets the development tools and can be built. */
 export function checkOut(commit: string, buildPaths: readonly string[] = []): Checkout {
   const why = whyUnavailable(commit)

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type * as Unstorage from '../../../src/clients/adapters/unstorage.ts'
 import type * as Client from '../../../src/clients/client/index.ts'
+import { sourceOfEntryPoint } from '../checkout.ts'
 import type { Facts } from './facts.ts'
 
 const load = (file: string): Promise<unknown> => import(pathToFileURL(file).href)
@@ -35,8 +36,9 @@ export async function observePackage(facts: Facts, root: string): Promise<void> 
 
 /** `url` is that of a running node. */
 export async function observeClient(facts: Facts, main: string, url: string): Promise<void> {
-  const { connect } = (await load(join(dirname(main), 'client/index.ts'))) as typeof Client
-  const unstorage = (await load(join(dirname(main), 'adapters/unstorage.ts'))) as typeof Unstorage
+  const root = join(dirname(main), '..')
+  const { connect } = (await load(sourceOfEntryPoint(root, './client'))) as typeof Client
+  const unstorage = (await load(sourceOfEntryPoint(root, './unstorage'))) as typeof Unstorage
   await using client = await connect(url, { timeout: '60s' })
   const driver = unstorage.default(url)
   for (const [name, object] of Object.entries({ client, bucket: client.bucket('lww'), driver }))

@@ -232,7 +232,7 @@ describe('the bundled server', { timeout: TIMEOUT_MS }, () => {
   })
 
   it('comes with the licences of its libraries', () => {
-    const notices = readFileSync(installed('dist/server/licences.txt'), 'utf8')
+    const notices = readFileSync(installed('dist/bundle/licences.txt'), 'utf8')
     expect(notices).toMatch(/^fastify \S+ \(MIT\)\n\nMIT License/m)
     expect(notices).toMatch(/^@prometheus-io\/client \S+ \(Apache-2.0\)\s+Apache License/m)
   })

@@ -98,7 +98,7 @@ describe('the import check', () => {
       'src/dynamo/replica/two.ts': "import { three } from '../link/three.ts'",
       'src/dynamo/link/three.ts': "import type { One } from '../repair/one.ts'",
     }
-    expect(check(files, modules)).toEqual(['src/dynamo/link/three.ts:1 import cycle: repair → replica → link → repair'])
+    expect(check(files, modules)).toEqual(['src/dynamo/replica/two.ts:1 import cycle: link → repair → replica → link'])
   })
 
   test('a cycle between the files of one module is reported, also through a type import or a subfolder', () => {
