@@ -1,7 +1,6 @@
 // The Quorate nodes of one source tree as stores under test, with a bucket for each. The tree's own client, command line
 // and V8 flags are used with its nodes, so that a release is measured as it was shipped.
 
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Cluster } from '../../harness/cluster.ts'
@@ -12,6 +11,7 @@ import { keyOf, VALUE_BYTES, valueOf } from '../../harness/load/key-space.ts'
 import { socketCallers } from '../../harness/load/socket-caller.ts'
 import { startCluster } from '../parts/cluster.ts'
 import type { Session } from '../parts/session.ts'
+import { sourceOfEntryPoint } from '../../release/checkout.ts'
 import type { Scenario } from './rows.ts'
 import { loadedStore, type Store, type Traffic } from './store.ts'
 import type * as Client from '../../../src/clients/client/index.ts'
@@ -79,7 +79,7 @@ export async function clientCallers(
   scenario: Scenario,
   root: string,
 ): Promise<Caller[]> {
-  const { connect } = (await import(clientOf(root))) as typeof Client
+  const { connect } = (await import(pathToFileURL(sourceOfEntryPoint(root, './client')).href)) as typeof Client
   const db = await connect(urls, { timeout: '30s' })
   session.onEnd(() => db.close())
   const bucket = db.bucket(name, { codec: 'bytes' })
@@ -115,10 +115,4 @@ async function trafficOf(cluster: Cluster, callers: readonly Caller[]): Promise<
     for (const { bytes } of Object.values(traffic.sent)) peerBytes += bytes
   }
   return { clientBytes: callers.reduce((sum, { bytes = Number.NaN }) => sum + bytes, 0), peerBytes }
-}
-
-/** The URL of the client's source in a checkout. Its place differs between releases. */
-function clientOf(root: string): string {
-  const file = join(root, 'src/clients/client/index.ts')
-  return pathToFileURL(existsSync(file) ? file : join(root, 'src/client/index.ts')).href
 }
