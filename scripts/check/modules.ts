@@ -62,7 +62,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   protocol: { values: ['core', 'message-pack'], types: ['schemas'] },
   config: { values: [] },
   telemetry: { values: [], types: ['schemas'] },
-  link: { values: ['protocol', 'ports'], types: ['telemetry'] },
+  link: { values: LOWER, types: ['telemetry'] },
   storage: { values: ['ports', 'core'], types: ['telemetry'] },
   replica: { values: ['storage', ...LOWER] },
   cluster: { values: ['link', 'storage', ...LOWER], types: ['telemetry'] },

@@ -72,7 +72,11 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
     name: 'creation-without-promises',
     guarantee: 'G24',
     edits: [
-      edit('dynamo/cluster/bucket-registry.ts', 'this.#deps.membersBelow(SAME_GENERATION_LEVEL).length > 0', 'true'),
+      edit(
+        'dynamo/cluster/bucket-registry.ts',
+        'this.#deps.membersBelow(LEVEL_OF.sameGenerationRollovers).length > 0',
+        'true',
+      ),
     ],
   },
 ]

@@ -47,8 +47,9 @@ export function resolveCommit(name: string): string {
 
 /** The feature level of the build with this entry point, which says what probes and fixtures may use. */
 export function featureLevelOf(main: string): number {
-  const file = join(dirname(main), 'cluster/feature-levels.ts')
-  return existsSync(file) ? Number(/FEATURE_LEVEL = (\d+)/.exec(readFileSync(file, 'utf8'))?.[1]) : 0
+  // The constant is in `cluster` up to release 0.4.0, and 0.1.0 has none.
+  const file = ['core', 'cluster'].map((folder) => join(dirname(main), folder, 'feature-levels.ts')).find(existsSync)
+  return file !== undefined ? Number(/FEATURE_LEVEL = (\d+)/.exec(readFileSync(file, 'utf8'))?.[1]) : 0
 }
 
 /** The source file of an entry point, such as `./client`, in the checkout at `root`. Its place differs between releases. */

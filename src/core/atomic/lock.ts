@@ -8,11 +8,6 @@
 
 import type { Cell } from './steps.ts'
 
-/** The feature level of transactions. */
-export const TRANSACTION_LEVEL = 3
-/** The feature level of a register's decisions, of the read that `atomic/optimistic-read.ts` sends, and of early refusals. */
-export const CONTENTION_LEVEL = 4
-
 /** The state in which a transaction leaves a key. */
 export interface Write extends Cell {
   /** Whether only the expiry changes. The content is then left out, and the key keeps its own. */

@@ -35,8 +35,6 @@ export const CONDITIONS = [
 ] as const
 /** Every status but `done` means that the step changed nothing. Only commands on a lock get `decided` (`lock.ts`). */
 export const STATUSES = ['done', 'unmet', 'absent', 'not-an-integer', 'overflow', 'wrong-type', 'decided'] as const
-/** The feature level of `program`, `clear`, `revision`, `needsString` and commands in caches. */
-export const PROGRAM_LEVEL = 2
 
 export type Op = (typeof OPS)[number]
 export type Condition = (typeof CONDITIONS)[number]

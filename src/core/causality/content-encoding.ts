@@ -6,9 +6,6 @@ import type { Content } from './version.ts'
 
 export const CONTENT_ENCODING_NAME = 'Content-Encoding'
 
-/** A node of a lower level would return the encoded bytes without saying that they are encoded. */
-export const CONTENT_ENCODING_LEVEL = 1
-
 export function withContentEncoding(content: Content, encoding: string): Content {
   return { ...content, meta: [...content.meta, [CONTENT_ENCODING_NAME, encoding]] }
 }

@@ -31,9 +31,6 @@ interface Succession {
   readonly round?: number
 }
 
-/** From this feature level on, a member table may hold cancellations. */
-export const CANCELLATION_LEVEL = 4
-
 export function isDeparture(change: Change): change is Departure {
   return change.type === 'leave' || change.type === 'remove'
 }

@@ -3,7 +3,7 @@
 // Invariant: of two processes under one name at most one is admitted, the one that is already known.
 
 import { MalformedBytes } from '../../core/bytes.ts'
-import { CANCELLATION_LEVEL } from '../../core/membership/changes.ts'
+import { LEVEL_OF, NO_FEATURE_LEVEL } from '../../core/feature-levels.ts'
 import type { Identity } from '../../core/membership/identity.ts'
 import type { MemberTable } from '../../core/membership/member-table.ts'
 import type { PeerAdmission } from '../link/settings.ts'
@@ -51,18 +51,21 @@ export function admission(hello: HelloFrame, known: Known): PeerAdmission {
  * level than it has. The reason is `unknown-member` because that makes such a node print the detail and exit.
  */
 export function refusalOfOlderNode(
-  { clusterId, featureLevel = 0 }: HelloFrame,
+  { clusterId, featureLevel = NO_FEATURE_LEVEL }: HelloFrame,
   buckets: { readonly newerFeature: string | undefined },
   table: MemberTable | null,
 ): PeerAdmission | null {
-  if (featureLevel < CANCELLATION_LEVEL && table?.transitions.hasCancellations)
+  if (featureLevel < LEVEL_OF.cancellations && table?.transitions.hasCancellations)
     return refused(
       'unknown-member',
-      'the cluster has cancelled a replacement, which needs feature level 4; upgrade this node',
+      `the cluster has cancelled a replacement, which needs feature level ${LEVEL_OF.cancellations}; upgrade this node`,
     )
-  const feature = clusterId === null && featureLevel === 0 ? buckets.newerFeature : undefined
+  const feature = clusterId === null && featureLevel < LEVEL_OF.bucketModes ? buckets.newerFeature : undefined
   if (feature === undefined) return null
-  return refused('unknown-member', `the cluster has ${feature}, which needs feature level 1; upgrade this node`)
+  return refused(
+    'unknown-member',
+    `the cluster has ${feature}, which needs feature level ${LEVEL_OF.bucketModes}; upgrade this node`,
+  )
 }
 
 /**

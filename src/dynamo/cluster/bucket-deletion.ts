@@ -9,9 +9,10 @@
 // Invariant: success is reported only once the new generation is durable on every member or, on request, on a cover.
 
 import { GENERATION_MAX } from '../../core/bucket-generation.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { BucketEntry } from '../../core/membership/bucket-entries.ts'
 import { type BucketCatalog, type BucketPrecondition, type BucketState, wasDeleted } from './bucket-catalog.ts'
-import { type BucketFinalizer, type FinalizationRefusal, ROLLOVER_LEVEL } from './bucket-finalizer.ts'
+import type { BucketFinalizer, FinalizationRefusal } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'
 import type { BucketReservation } from './bucket-reservation.ts'
 import { invariant } from '../../errors.ts'
@@ -21,9 +22,9 @@ export const DELETED_NAMES_MAX = 10_000
 
 /** Nodes below level 2 raise the generation by one when they delete. */
 const FEATURES = {
-  delete: { level: 1, feature: 'deleting a bucket' },
-  clear: { level: 2, feature: 'clearing a bucket' },
-  withoutAbsent: { level: ROLLOVER_LEVEL, feature: 'leaving out absent members' },
+  delete: { level: LEVEL_OF.bucketDeletion, feature: 'deleting a bucket' },
+  clear: { level: LEVEL_OF.bucketClearing, feature: 'clearing a bucket' },
+  withoutAbsent: { level: LEVEL_OF.rollovers, feature: 'leaving out absent members' },
 } as const
 
 export interface DeletionOptions {
@@ -64,7 +65,7 @@ export async function deleteBucket(
   if (older.length > 0) return { type: 'upgrade-required', feature, members: older }
   const [entry, current] = [catalog.entryOf(bucket), catalog.stateOf(bucket)]
   if (precondition?.(current) === false) return { type: 'precondition-failed', current }
-  const isRollover = membersBelow(ROLLOVER_LEVEL).length === 0
+  const isRollover = membersBelow(LEVEL_OF.rollovers).length === 0
   // Clearing a bucket that is not configured is deleting it.
   const keepsSettings = kind === 'clear' && current.configured
   const next = keepsSettings ? { ...entry, generation: entry.generation + 1 } : afterDeletion(deps, bucket, isRollover)

@@ -30,8 +30,6 @@ import {
 } from './bucket-messages.ts'
 import type { BucketVoter, BucketVoterDeps } from './bucket-voter.ts'
 
-export const ROLLOVER_LEVEL = 3
-
 export type FinalizationRefusal =
   | { readonly type: 'holds-keys' }
   | { readonly type: 'members-unreachable'; readonly members: readonly string[] }

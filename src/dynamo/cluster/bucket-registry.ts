@@ -6,6 +6,7 @@
 
 import { GENERATION_MAX } from '../../core/bucket-generation.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { hash64 } from '../../core/hash64.ts'
 import { type BucketEntry, editsAfter, encodeEntry, isReserved } from '../../core/membership/bucket-entries.ts'
 import {
@@ -22,7 +23,7 @@ import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BucketCatalog, type BucketPrecondition, type BucketState } from './bucket-catalog.ts'
 import { type BucketDeletion, deleteBucket, type DeletionOptions } from './bucket-deletion.ts'
-import { BucketFinalizer, type FinalizationRefusal, ROLLOVER_LEVEL } from './bucket-finalizer.ts'
+import { BucketFinalizer, type FinalizationRefusal } from './bucket-finalizer.ts'
 import { type Asker, TABLE } from './bucket-messages.ts'
 import { BucketPeers, type BucketPeersDeps } from './bucket-peers.ts'
 import { BucketPromises } from './bucket-promises.ts'
@@ -52,10 +53,6 @@ export interface BucketRegistryDeps
   readonly membersBelow: (level: number) => readonly string[]
 }
 
-/** From this feature level on, concurrent changes merge by setting. */
-const EDITS_LEVEL = 3
-/** From this feature level on, members take part in a rollover that keeps the generation. */
-const SAME_GENERATION_LEVEL = 4
 const ATTEMPTS_MAX = 16
 const PAUSE_MS_MAX = 400
 const YIELD_MS_MAX = 1500
@@ -261,7 +258,7 @@ export class BucketRegistry extends BucketCatalog {
   #edited(entry: BucketEntry, changes: Partial<BucketSettings>): BucketEntry {
     const { clock, membersBelow } = this.#deps
     const { settings, generation, revision } = entry
-    const edited = membersBelow(EDITS_LEVEL).length === 0 && { edits: editsAfter(entry, changes, clock.now()) }
+    const edited = membersBelow(LEVEL_OF.bucketEdits).length === 0 && { edits: editsAfter(entry, changes, clock.now()) }
     return { settings: { ...settings, ...changes }, generation, revision: revision + 1, ...edited }
   }
 
@@ -279,7 +276,7 @@ export class BucketRegistry extends BucketCatalog {
     if (!peers.isCoverWithout(base.settings, absent)) return { type: 'no-cover', members: absent }
     // A first write on another member may claim a reserved mode as revision 1, and this change must outrank that.
     const created = this.#edited(isReserved(base) ? { ...base, revision: 1 } : base, changes)
-    if (this.#deps.membersBelow(SAME_GENERATION_LEVEL).length > 0) {
+    if (this.#deps.membersBelow(LEVEL_OF.sameGenerationRollovers).length > 0) {
       this.mergeEntry(bucket, created)
       return null
     }
@@ -295,7 +292,7 @@ export class BucketRegistry extends BucketCatalog {
     next: BucketEntry,
   ): Promise<FinalizationRefusal | null> {
     const peers = this.#peers
-    if (this.#deps.membersBelow(ROLLOVER_LEVEL).length > 0 || next.generation === GENERATION_MAX) return silent
+    if (this.#deps.membersBelow(LEVEL_OF.rollovers).length > 0 || next.generation === GENERATION_MAX) return silent
     const present = peers.others.filter((member) => !silent.members.includes(member))
     const absent = [...silent.members, ...(await peers.exchangeTables(present))]
     const base = this.entryOf(bucket)

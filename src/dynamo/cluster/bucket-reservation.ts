@@ -12,13 +12,12 @@
 // Invariant: no write starts while its bucket's mode is only reserved.
 
 import { parseStoredName } from '../../core/bucket-generation.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type BucketEntry, isReserved } from '../../core/membership/bucket-entries.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 import type { BucketFinalizer } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'
 import type { BucketPromises } from './bucket-promises.ts'
-
-const FEATURE_LEVEL = 2
 
 export interface ReservedMode {
   readonly bucket: string
@@ -55,7 +54,7 @@ export class BucketReservation {
     const entry = catalog.entryOf(bucket)
     const { generation, revision } = entry
     if (revision > 0 || isReserved(entry) || generation === this.#generationInUse) return false
-    if (peers.unreachable.length > 0 || membersBelow(FEATURE_LEVEL).length > 0) return false
+    if (peers.unreachable.length > 0 || membersBelow(LEVEL_OF.bucketReservation).length > 0) return false
     const refusal = await finalizer.finalize(bucket, reserving(entry, reservedMode))
     if (refusal?.type === 'holds-keys') this.#generationInUse = generation
     if (refusal === null) await peers.exchangeTables(peers.others)
@@ -65,7 +64,7 @@ export class BucketReservation {
   /** The first entry of a new generation, if this node reserves the mode. An empty generation needs no vote. */
   afterDeletion(bucket: string, generation: number): BucketEntry | undefined {
     const { catalog, reservedMode, membersBelow } = this.#deps
-    if (bucket !== reservedMode?.bucket || membersBelow(FEATURE_LEVEL).length > 0) return undefined
+    if (bucket !== reservedMode?.bucket || membersBelow(LEVEL_OF.bucketReservation).length > 0) return undefined
     return reserving(catalog.unconfigured(generation), reservedMode)
   }
 
@@ -83,7 +82,9 @@ export class BucketReservation {
   withdrawBroken(): void {
     const { catalog, peers, advertisedLevel } = this.#deps
     for (const [bucket, { generation, reservation = 0 }] of catalog.reserved) {
-      const hasOlder = peers.others.some((one) => peers.reachable(one) && advertisedLevel(one) < FEATURE_LEVEL)
+      const hasOlder = peers.others.some(
+        (one) => peers.reachable(one) && advertisedLevel(one) < LEVEL_OF.bucketReservation,
+      )
       if (hasOlder || catalog.holdsKeys(bucket))
         catalog.mergeEntry(bucket, { ...catalog.unconfigured(generation), reservation: reservation + 1 })
     }

@@ -17,8 +17,6 @@ import type { DiskVerdict, RunPosition } from '../../support/protocol/history-me
 import type { HelloFrame } from '../../support/protocol/messages.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
 
-export const DISK_HISTORY_LEVEL = 4
-
 /** Followed by the member's name; the value is the verdict as JSON. */
 const CATALOG_PREFIX = 'disk-verdict/'
 /** The run number of a process that keeps no history. */

@@ -1,35 +1,16 @@
 // Tracks the feature level of each member, so that nothing is sent or stored that a member cannot read during a rolling
-// upgrade or after a rollback. A level travels as a trailing field of the hello frame, which nodes of level 0 ignore.
+// upgrade or after a rollback. `core/feature-levels.ts` lists the features of each level.
+//
+// A level travels as a trailing field of the hello frame, which nodes of level 0 ignore.
 // The last known levels are kept in catalog entries, which those nodes also ignore. Invariant: a level belongs to one
 // storage of a member and is replaced, never merged, so a rollback lowers it.
 
+import { LEVEL_OF, NO_FEATURE_LEVEL } from '../../core/feature-levels.ts'
 import type { MemberTable } from '../../core/membership/member-table.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { HelloFrame } from '../../support/protocol/messages.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
-
-/**
- * The level of this build. Raise it with any message, field or disk format that the previous level cannot read, and use
- * that only while `FeatureLevels.cluster` has reached the new level.
- *
- * - 0: advertises no level.
- * - 1: advertises its level, and accepts frames that hold the siblings of more than three replicas.
- *   It returns the content encoding of a value.
- *   It knows the cache settings of buckets, and eviction.
- *   It reports its hot keys and its vital signs.
- *   It takes reads and writes in batches.
- *   It knows atomic buckets.
- *   It knows counter, set and map buckets.
- *   It grants leases and checks lease writes.
- *   It orders touches by the write that they extend.
- *   It can delete buckets, and list the buckets that it holds keys of.
- *   Its hello says whether it encrypts links and serves HTTPS; encryption is negotiated for each link, at any level.
- * - 2: is release 0.3.0. `scripts/release/README.md` lists what this level adds.
- * - 3: is release 0.4.0.
- * - 4: is release 0.5.0 or later. `docs/operations/upgrading.md` lists what these two levels add.
- */
-export const FEATURE_LEVEL = 4
 
 export interface FeatureLevelsDeps {
   readonly storage: Pick<Storage, 'catalogText' | 'catalogNames' | 'setCatalog'>
@@ -46,7 +27,6 @@ interface Advertised {
 
 /** Followed by the member's name; the value is `<storage> <level>`. Level 0 has no entry. */
 const CATALOG_PREFIX = 'feature-level/'
-const LEVEL_QUERY_LEVEL = 3
 
 export class FeatureLevels {
   readonly #deps: FeatureLevelsDeps
@@ -65,18 +45,20 @@ export class FeatureLevels {
     const { self, ownLevel, table } = this.#deps
     if (member === self) return ownLevel
     const advertised = this.#advertised.get(member)
-    return advertised !== undefined && advertised.storage === table()?.storageOf(member) ? advertised.level : 0
+    return advertised !== undefined && advertised.storage === table()?.storageOf(member)
+      ? advertised.level
+      : NO_FEATURE_LEVEL
   }
 
   /** The level in the member's latest hello, even if the member table does not know that storage yet. */
   advertisedBy(member: string): number {
-    return this.#advertised.get(member)?.level ?? 0
+    return this.#advertised.get(member)?.level ?? NO_FEATURE_LEVEL
   }
 
   /** The lowest level of all members, joining and leaving ones included; 0 until the members are known. */
   get cluster(): number {
     const members = this.#deps.table()?.members
-    return members ? Math.min(...members.map(({ name }) => this.of(name))) : 0
+    return members ? Math.min(...members.map(({ name }) => this.of(name))) : NO_FEATURE_LEVEL
   }
 
   /** The members to upgrade before a feature of this level can be used, in name order. */
@@ -87,12 +69,12 @@ export class FeatureLevels {
    * The same for a feature of atomic buckets or caches. Those need level 1, so level 0 only means that the member's level is
    * not known yet, as after it has lost its disk. Such a member gets no requests, and is left out.
    */
-  readonly olderMembers = (level: number): readonly string[] =>
-    this.membersBelow(level).filter((name) => this.of(name) > 0)
+  readonly knownMembersBelow = (level: number): readonly string[] =>
+    this.membersBelow(level).filter((name) => this.of(name) > NO_FEATURE_LEVEL)
 
   /** Records the level in the hello of an authenticated and admitted peer. */
   observe({ name, storage, featureLevel }: HelloFrame): void {
-    this.#advertised.set(name, { storage, level: featureLevel ?? 0 })
+    this.#advertised.set(name, { storage, level: featureLevel ?? NO_FEATURE_LEVEL })
     this.persist()
   }
 
@@ -107,7 +89,7 @@ export class FeatureLevels {
    */
   async askAboutUnheard(peers: Peers, budgetMs: number): Promise<void> {
     const others = this.#deps.table()?.members.filter(({ name }) => name !== this.#deps.self) ?? []
-    const witnesses = others.filter(({ name }) => peers.reachable(name) && this.of(name) >= LEVEL_QUERY_LEVEL)
+    const witnesses = others.filter(({ name }) => peers.reachable(name) && this.of(name) >= LEVEL_OF.levelQuery)
     const asked = others.map(async ({ name, storage }) => {
       const isUnheard = (): boolean => !peers.reachable(name) && this.ofStorage(storage) === null
       if (!isUnheard()) return
@@ -131,8 +113,8 @@ export class FeatureLevels {
     if (table === null) return
     const wanted = new Map<string, string>()
     for (const member of table.members) {
-      const level = member.name === self ? 0 : this.of(member.name)
-      if (level > 0) wanted.set(CATALOG_PREFIX + member.name, `${member.storage} ${level}`)
+      const level = member.name === self ? NO_FEATURE_LEVEL : this.of(member.name)
+      if (level > NO_FEATURE_LEVEL) wanted.set(CATALOG_PREFIX + member.name, `${member.storage} ${level}`)
     }
     tryToStore(() => {
       for (const key of storage.catalogNames(CATALOG_PREFIX)) if (!wanted.has(key)) storage.setCatalog(key, null)

@@ -4,12 +4,12 @@
 //
 // Announcements are kept in memory, and only until the change itself has had time to spread.
 
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { IntentRequest } from '../../support/protocol/messages.ts'
 import type { BucketPeersDeps } from './bucket-peers.ts'
 
-export const INTENTS_LEVEL = 3
 const KEPT_MS = 30_000
 
 export interface IntentsDeps extends Omit<BucketPeersDeps, 'clusterView'> {
@@ -56,7 +56,7 @@ export class Intents {
   async #tell(member: string, request: IntentRequest): Promise<readonly string[]> {
     const { self, peers, levelOf, budgetMs } = this.#deps
     if (member === self) return this.answer(self, request)
-    if (!peers.reachable(member) || levelOf(member) < INTENTS_LEVEL) return []
+    if (!peers.reachable(member) || levelOf(member) < LEVEL_OF.intents) return []
     const answer = await peers.request(member, request, { budgetMs }).catch(reportIfBug)
     return answer?.reply.type === 'intent' ? answer.reply.others : []
   }

@@ -1,11 +1,10 @@
 // Answers the control-plane requests of peers. They are answered before the node serves, because cluster formation
 // depends on them.
 
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import type { ClusterParts } from './parts.ts'
 import { decodeTable } from './tables.ts'
-
-const PROBE_RESYNC_LEVEL = 3
 
 export interface ReplicaCondition {
   /** Whether this storage still lacks data that its predecessor held. */
@@ -35,7 +34,7 @@ export function registerClusterHandlers(
     type: 'probe',
     storage: await reachability.answer(member, budgetMs),
     bootstrapping: isRebuilding(),
-    resyncing: isResyncing() && featureLevels.of(from.name) >= PROBE_RESYNC_LEVEL,
+    resyncing: isResyncing() && featureLevels.of(from.name) >= LEVEL_OF.resyncingInProbes,
   }))
   requests.register('level', (_from, { storage }) => ({ type: 'level', level: featureLevels.ofStorage(storage) }))
   requests.register('intent', (from, request) => ({ type: 'intent', others: intents.answer(from.name, request) }))

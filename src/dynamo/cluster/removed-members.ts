@@ -13,6 +13,7 @@
 // - The member of a forced replacement has *returned*. The operator forced it for a member that was gone, so the force
 //   no longer counts.
 
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type Change, type MemberRemoval, textOf } from '../../core/membership/changes.ts'
 import type { Transitions } from '../../core/membership/transitions.ts'
 import { holdersOfOnlyCopies } from '../../core/quorum/cover.ts'
@@ -23,9 +24,6 @@ import { type Storage, tryToStore } from '../storage/storage.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
 import type { Membership } from './membership.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
-
-/** From this feature level on, a member makes this check. */
-export const REMOVED_SYNC_LEVEL = 4
 
 /** Followed by a note. */
 const CATALOG_PREFIX = 'removal-note/'
@@ -91,7 +89,7 @@ export class RemovedMembers {
   /** Adopts the notes of these members. Resolves with whether all that keep notes have answered. */
   async collectNotes(members: readonly string[]): Promise<boolean> {
     const { peers, advertisedLevel, budgetMs } = this.#deps
-    const asked = members.filter((member) => advertisedLevel(member) >= REMOVED_SYNC_LEVEL)
+    const asked = members.filter((member) => advertisedLevel(member) >= LEVEL_OF.removalChecks)
     const answers = await Promise.all(
       asked.map((member) => peers.request(member, { type: 'removal-notes' }, { budgetMs }).catch(reportIfBug)),
     )

@@ -1,11 +1,12 @@
 // Spreads the verdicts on old copies (`disk-watermarks.ts`). A member sends all that it has to each peer that links, and
 // to all peers whenever one changes. Verdicts are rare and there is at most one for each member, so that costs little.
 
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { DiskVerdict } from '../../support/protocol/history-messages.ts'
 import type { DiskHistory } from './disk-history.ts'
-import { DISK_HISTORY_LEVEL, type DiskClaim, type DiskWatermarks } from './disk-watermarks.ts'
+import type { DiskClaim, DiskWatermarks } from './disk-watermarks.ts'
 
 export interface VerdictGossipDeps {
   readonly peers: Peers
@@ -29,7 +30,7 @@ export class VerdictGossip {
     const { verdicts } = watermarks
     if (verdicts.length === 0) return
     for (const member of members)
-      if (advertisedLevel(member) >= DISK_HISTORY_LEVEL)
+      if (advertisedLevel(member) >= LEVEL_OF.diskHistory)
         peers.request(member, { type: 'verdicts', verdicts }, { budgetMs }).catch(reportIfBug)
   }
 

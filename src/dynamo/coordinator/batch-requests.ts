@@ -10,7 +10,7 @@ import { expectedDigest, type OutgoingWrite, type ReplicaRead } from './replica-
 
 const scratch = new ByteWriter()
 
-/** `isExtended` says whether the member understands the fields of `BATCH_EXTENSION_LEVEL`. */
+/** `isExtended` says whether the member understands the fields of `LEVEL_OF.batchExtension`. */
 export function readBatchOf(
   reads: readonly ReplicaRead[],
   configVersion: ConfigVersion,

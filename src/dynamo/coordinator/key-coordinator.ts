@@ -7,13 +7,14 @@
 // Invariant: the dot is allocated before anything is sent.
 
 import { areDuplicateAttempts, isObsoleteAttempt, isTouchOfAttempt } from '../../core/causality/attempts.ts'
-import { CONTENT_ENCODING_LEVEL, contentEncodingOf } from '../../core/causality/content-encoding.ts'
+import { contentEncodingOf } from '../../core/causality/content-encoding.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { Lease } from '../../core/causality/lease-token.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import { isLive, originOf } from '../../core/causality/version.ts'
 import { entityTag } from '../../core/causality/key-state-digest.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import {
   contextOf,
   lost,
@@ -175,7 +176,7 @@ export class KeyCoordinator {
     if ('type' in started) return started
     const { content, context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
     if (contentEncodingOf(content) !== undefined) {
-      const members = this.#deps.membersBelow(CONTENT_ENCODING_LEVEL)
+      const members = this.#deps.membersBelow(LEVEL_OF.contentEncoding)
       const refusal = { type: 'upgrade-required', feature: 'storing a content encoding', members } as const
       if (members.length > 0) return { ...refusal, ...emptyResult(started.plan, started.plan.w) }
     }

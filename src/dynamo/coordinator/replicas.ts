@@ -8,15 +8,11 @@
 import { encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import { splitKeyState } from '../../core/causality/key-state.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import type { Peers, RequestOptions } from '../link/peers.ts'
-import {
-  type AtomicReply,
-  type AtomicRequest,
-  BATCH_EXTENSION_LEVEL,
-  BATCH_LEVEL,
-} from '../../support/protocol/batch-messages.ts'
-import { type ReadRequest, RELAXED_LIMITS_LEVEL, type WriteRequest } from '../../support/protocol/key-messages.ts'
+import type { AtomicReply, AtomicRequest } from '../../support/protocol/batch-messages.ts'
+import type { ReadRequest, WriteRequest } from '../../support/protocol/key-messages.ts'
 import type { RefusalReason, ReplyOf, Request } from '../../support/protocol/messages.ts'
 import type { ConfigVersion, Reader, ReaderOptions, ReplicaService } from '../replica/replica-service.ts'
 import type { Refused } from '../replica/replica.ts'
@@ -88,25 +84,25 @@ export class Replicas {
   constructor(deps: ReplicasDeps) {
     this.#deps = deps
     this.#reads = new ReplicaBatches<ReplicaRead, ReadAnswer>(deps, {
-      level: BATCH_LEVEL,
+      level: LEVEL_OF.batches,
       sendAlone: (member, read) =>
         this.#readAlone(member, read.question, read.deadlineAt, (answer) => read.done(answer, member)),
       sendAll: (member, reads, budgetMs, done) => this.#readAll(member, reads, false, budgetMs, done),
     })
     this.#votes = new ReplicaBatches<ReplicaRead, ReadAnswer>(deps, {
-      level: BATCH_EXTENSION_LEVEL,
+      level: LEVEL_OF.batchExtension,
       keysMin: 1,
       sendAlone: (member, read) => read.done(NOT_SENT, member),
       sendAll: (member, reads, budgetMs, done) => this.#readAll(member, reads, true, budgetMs, done),
     })
     this.#writes = new ReplicaBatches<OutgoingWrite, WriteAnswer>(deps, {
-      level: BATCH_LEVEL,
+      level: LEVEL_OF.batches,
       sendAlone: (member, write) =>
         this.#writeAlone(member, write.question, null, write.deadlineAt, (answer) => write.done(answer, member)),
       sendAll: this.#writeAll,
     })
     this.#atomic = new ReplicaBatches(deps, {
-      level: BATCH_EXTENSION_LEVEL,
+      level: LEVEL_OF.batchExtension,
       sendAlone: (member, queued) => {
         const { request, trace } = queued.question
         const budgetMs = queued.deadlineAt - this.#deps.monotonic()
@@ -191,7 +187,7 @@ export class Replicas {
       const written = orLoss(() => this.#deps.service.writeAll(member, writes, configVersion, { durable }))
       return written instanceof Promise ? void written.then(done, failWith(done)) : done(written)
     }
-    const request = writeBatchOf(writes, configVersion, this.#deps.levelOf(member) >= BATCH_EXTENSION_LEVEL)
+    const request = writeBatchOf(writes, configVersion, this.#deps.levelOf(member) >= LEVEL_OF.batchExtension)
     this.call(member, request, { budgetMs }, (reply) => {
       if (reply.type !== 'write-batch') return done(reply)
       if (reply.results.length !== writes.length) return done(FAILED)
@@ -240,7 +236,7 @@ export class Replicas {
     const request = this.#writeRequest(write, hintFor, configVersion)
     this.call(
       member,
-      write.relaxesLimits && this.#deps.levelOf(member) >= RELAXED_LIMITS_LEVEL
+      write.relaxesLimits && this.#deps.levelOf(member) >= LEVEL_OF.relaxedLimits
         ? { ...request, relaxesLimits: true }
         : request,
       { budgetMs, trace: write.trace ?? null },
@@ -286,7 +282,7 @@ export class Replicas {
 
   /** Sends a plain read to a peer, batched with this turn's other reads. Returns false if the peer cannot be asked. */
   queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>, ofVotes: boolean): boolean {
-    if (!this.#deps.peers.reachable(member) || (ofVotes && this.#deps.levelOf(member) < BATCH_EXTENSION_LEVEL))
+    if (!this.#deps.peers.reachable(member) || (ofVotes && this.#deps.levelOf(member) < LEVEL_OF.batchExtension))
       return false
     const { bucket, key } = read.question.name
     ;(ofVotes ? this.#votes : this.#reads).add(member, bucket, key.length, read)
@@ -308,7 +304,7 @@ export class Replicas {
   ): void {
     const configVersion = this.#configVersionOf(reads[0]?.name.bucket ?? '')
     if (configVersion === null) return done(NOT_FINAL)
-    const request = readBatchOf(reads, configVersion, this.#deps.levelOf(member) >= BATCH_EXTENSION_LEVEL, ofVotes)
+    const request = readBatchOf(reads, configVersion, this.#deps.levelOf(member) >= LEVEL_OF.batchExtension, ofVotes)
     this.call(member, request, { budgetMs }, (reply, time = 0) => {
       if (reply.type !== 'read-batch') return done(reply)
       done(reply.results.map((one, at) => one && batchedReadAnswer(reads[at]?.expect ?? null, one, time)))

@@ -1,10 +1,11 @@
 // Reads a range of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first,
 // then in preference order, replacing any that fails or is slow. A member gets one request for all of its partitions;
-// below `SCAN_LEVEL` it gets one per partition. A listing in key order must hear from all partitions to list any key.
+// below `LEVEL_OF.scans` it gets one per partition. A listing in key order must hear from all partitions to list any key.
 //
 // Invariant: a reply says nothing about keys after its end, so the result ends at the earliest end of any reply.
 
 import { compareUtf8 } from '../../core/bytes.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { hash64FromHex, hexOf } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { compareText } from '../../core/membership/identity.ts'
@@ -15,8 +16,6 @@ import { type PartitionId, partitionId, partitionOf } from '../../core/ring/part
 import {
   type ListPosition,
   listRequestOf,
-  SALVAGE_LEVEL,
-  SCAN_LEVEL,
   scanReplyOf,
   type ScanReply,
   type ScanRequest,
@@ -114,7 +113,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
     this.#after = after
     this.#limit = limit
     this.#done = done
-    this.#older = deps.membersBelow(SCAN_LEVEL)
+    this.#older = deps.membersBelow(LEVEL_OF.scans)
     const { ring, settingsOf } = plan.view
     const { n, w } = settingsOf(plan.question.bucket).settings
     const effectiveN = ring.effectiveN(n)
@@ -250,7 +249,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
     }
     const count = this.#tallies.length
     for (const [member, ids] of wanted) {
-      const salvage = isSalvage && !this.#deps.membersBelow(SALVAGE_LEVEL).includes(member)
+      const salvage = isSalvage && !this.#deps.membersBelow(LEVEL_OF.salvageScans).includes(member)
       for (const partitions of this.#older.includes(member) ? ids.map((id) => [id]) : [ids]) {
         // Keys are spread evenly, so ask for fewer if the member has few of the partitions, or its first one is late.
         const skipped = this.#isRange ? 0 : partitionOf(partitions[0] as PartitionId) - this.#first

@@ -27,14 +27,13 @@ import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadingDeps, type ReadResult, readUnderCurrentSettings } from './reading.ts'
 import { type Started, write, type WritingDeps } from './writing.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 
 export interface TouchDeps extends ReadingDeps, WritingDeps {
   /** The members whose feature level is below the given one. */
   readonly membersBelow: (level: number) => readonly string[]
 }
 
-/** Nodes of level 0 would order a touch by its own dot. */
-const TOUCH_LEVEL = 1
 // A round is repeated only after an expiry, a delete or a lagging replica in the previous one.
 const ROUNDS_MAX = 4
 
@@ -96,7 +95,7 @@ export class Touching {
     const { conflict } = plan.settings
     if (!policyOf(plan.settings).ordersByTimestamp)
       return { type: 'touch-unsupported', conflict, ...emptyResult(plan, plan.w) }
-    const members = this.#deps.membersBelow(TOUCH_LEVEL)
+    const members = this.#deps.membersBelow(LEVEL_OF.touch)
     if (members.length === 0) return null
     return { type: 'upgrade-required', feature: 'touching a key', members, ...emptyResult(plan, plan.w) }
   }

@@ -2,6 +2,7 @@
 // `cluster` module decides through hooks which peers are admitted, and `dialing.ts` decides where to connect.
 // Invariant: at most one link per member carries new requests, and both ends choose the same one.
 
+import { LEVEL_OF, NO_FEATURE_LEVEL } from '../../core/feature-levels.ts'
 import { invariant, QuorateError, reportIfBug } from '../../errors.ts'
 import type { Connection, EncryptionRefusal, Listener, Transport } from '../../support/ports/transport.ts'
 import type { Clock, Timer } from '../../support/ports/clock.ts'
@@ -31,7 +32,7 @@ import { AdaptiveTimeout } from './adaptive-timeout.ts'
 import { isPreferred } from './duplicate-links.ts'
 import { ProbeOrder } from './probe-order.ts'
 import { LogRateLimiter } from './log-rate-limiter.ts'
-import { DEFAULT_LINK_SETTINGS, RENEWAL_LEVEL } from './settings.ts'
+import { DEFAULT_LINK_SETTINGS } from './settings.ts'
 import type { PeerAdmission, LinkEnvironment, LinkHooks, LinkSettings } from './settings.ts'
 import { PauseDetector } from './pause-detector.ts'
 import { SlowMembers } from './slow-members.ts'
@@ -332,7 +333,7 @@ export class PeerLinks implements Peers {
    * dialed it does this, because only then do both ends prefer the successor.
    */
   #renew(member: string, link: PeerLink): void {
-    if (link.role !== 'initiator' || (link.peer?.featureLevel ?? 0) < RENEWAL_LEVEL) return
+    if (link.role !== 'initiator' || (link.peer?.featureLevel ?? NO_FEATURE_LEVEL) < LEVEL_OF.linkRenewal) return
     const { logger, settings } = this.#environment
     if (link.records >= settings.recordsMax) {
       logger.warn({ peer: member }, "the link has reached its keys' limit, and no new connection to the peer succeeded")

@@ -2,6 +2,7 @@
 // closing goodbye.
 // Invariants: every request completes exactly once, and none is handled before both sides have admitted each other.
 
+import { LEVEL_OF, NO_FEATURE_LEVEL } from '../../core/feature-levels.ts'
 import { QuorateError } from '../../errors.ts'
 import type { Timer } from '../../support/ports/clock.ts'
 import type { Connection } from '../../support/ports/transport.ts'
@@ -16,7 +17,7 @@ import { Outbox } from './outbox.ts'
 import type { AnswerTo, RequestHandler, RequestOptions } from './peers.ts'
 import { InboundRequests } from './inbound-requests.ts'
 import { SendLimits } from './send-limits.ts'
-import { type LinkEnvironment, SLOWNESS_LEVEL, TRACESTATE_LEVEL } from './settings.ts'
+import type { LinkEnvironment } from './settings.ts'
 
 export type CloseReason = GoodbyeFrame['reason'] | 'broken' | 'silent' | 'greeting-timeout' | 'self'
 
@@ -105,7 +106,9 @@ export class PeerLink {
       paused: () => this.#paused && this.inbound > settings.inboundMax * RESUMED_AT,
       waiting: () => this.requests.count > 0,
       slowness: () =>
-        (this.#peer?.featureLevel ?? 0) < SLOWNESS_LEVEL ? 0 : environment.slowMembers.slownessFor(this.#from.name),
+        (this.#peer?.featureLevel ?? NO_FEATURE_LEVEL) < LEVEL_OF.slowness
+          ? 0
+          : environment.slowMembers.slownessFor(this.#from.name),
     })
     this.#greeting = clock.after(settings.greetingTimeoutMs, () => this.#end('greeting-timeout'))
     connection.onData = (bytes) => this.#receive(bytes)
@@ -207,7 +210,8 @@ export class PeerLink {
     const { clock, hooks } = this.#environment
     const { budgetMs, time = hooks.hybridTime() } = options
     let trace = options.trace ?? null
-    if (trace !== null && (this.#peer?.featureLevel ?? 0) < TRACESTATE_LEVEL) trace = trace.replace(/ .*/, '')
+    if (trace !== null && (this.#peer?.featureLevel ?? NO_FEATURE_LEVEL) < LEVEL_OF.tracestate)
+      trace = trace.replace(/ .*/, '')
     const now = clock.monotonic()
     const refused = this.#refusal(now)
     if (refused !== null) return done(refused)
@@ -335,7 +339,7 @@ export class PeerLink {
     if (!verdict.accept) return this.close(verdict.reason, verdict.detail)
     this.#stage = 'admitted'
     this.#reader.setLimit(settings.oversizeFrameBytesMax)
-    this.#limits.setPeerLevel(hello.featureLevel ?? 0)
+    this.#limits.setPeerLevel(hello.featureLevel ?? NO_FEATURE_LEVEL)
     hooks.onHello(hello)
     if (this.#is('closed')) return
     // The first heartbeat tells the peer that it is admitted.

@@ -4,7 +4,8 @@
 // ends from reading. Invariant: at most one oversize frame is queued, and none is sent to a peer that would close the
 // link on it.
 
-import { type LinkSettings, OVERSIZE_FRAMES_LEVEL } from './settings.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
+import type { LinkSettings } from './settings.ts'
 
 export class SendLimits {
   readonly #settings: LinkSettings
@@ -24,7 +25,7 @@ export class SendLimits {
   }
 
   setPeerLevel(featureLevel: number): void {
-    if (featureLevel >= OVERSIZE_FRAMES_LEVEL) this.frameBytesMax = this.#settings.oversizeFrameBytesMax
+    if (featureLevel >= LEVEL_OF.oversizeFrames) this.frameBytesMax = this.#settings.oversizeFrameBytesMax
   }
 
   /** The largest request that may be added to a queue of `pendingBytes`. */

@@ -68,18 +68,6 @@ const ORDINARY_REPLICAS = 3
 /** The allowance for keys, contexts and metadata, per `ORDINARY_REPLICAS` replicas. */
 const MARGIN_BYTES = 4 * 1024 * 1024
 
-/** Peers below this feature level close the link on a frame larger than `frameBytesMax`. */
-export const OVERSIZE_FRAMES_LEVEL = 1
-
-/** Peers below this feature level close a replaced link while requests are waiting on it. */
-export const RENEWAL_LEVEL = 2
-
-/** Peers below this feature level close the link on a long trace, so they get its `traceparent` alone. */
-export const TRACESTATE_LEVEL = 2
-
-/** Peers below this feature level close the link on a heartbeat with `slowness`. */
-export const SLOWNESS_LEVEL = 3
-
 type FrameBounds = Pick<LinkSettings, 'frameBytesMax' | 'oversizeFrameBytesMax' | 'pendingBytesMax'>
 
 /**

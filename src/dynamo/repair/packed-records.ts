@@ -22,9 +22,6 @@ import { decodeRecord, type KeyRecord } from '../../core/causality/record.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'
 import { KEY_BYTES_MAX, STORED_NAME_BYTES_MAX } from '../../support/protocol/fields.ts'
 
-/** From this feature level on, a member reads packed records and the load that a sync reply reports. */
-export const BULK_SYNC_LEVEL = 4
-
 export interface PackedRecord {
   readonly bucket: string
   readonly key: string

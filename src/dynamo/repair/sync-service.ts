@@ -8,6 +8,7 @@ import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import { contextOf, type KeyRecord } from '../../core/causality/record.ts'
 import { steadyDotAt } from '../../core/causality/steady-record.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { childDigests } from '../../core/merkle/diff.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
@@ -21,13 +22,11 @@ import type {
   TreeRequest,
 } from '../../support/protocol/messages.ts'
 import type { Sender } from '../../support/protocol/peer-requests.ts'
-import { WATCH_LEVEL } from '../../support/protocol/watch-messages.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
 import type { RecordTest } from '../storage/memtable.ts'
 import { ClientLoad } from './client-load.ts'
 import { encodeMarks, type Marks, marksMissedBy, type EvictedWritesDeps } from './evicted-writes.ts'
-import { BULK_SYNC_LEVEL } from './packed-records.ts'
 import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
 import { readPage } from './sync-page.ts'
 import type { ReportedClocks } from './reported-clocks.ts'
@@ -95,7 +94,7 @@ export class SyncService {
     // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
     const skipsRecords = bootstrapping && !request.bootstrapping
     const missed = (): Marks =>
-      leaves || bootstrapping || this.#levelOf(from.name) < 1
+      leaves || bootstrapping || this.#levelOf(from.name) < LEVEL_OF.eviction
         ? new Map()
         : marksMissedBy(replica.evictor, partition, theirs, !request.bootstrapping)
     // Send all records of these buckets, because the peer drops those that it does not receive (`evicted-writes.ts`).
@@ -108,7 +107,7 @@ export class SyncService {
     }
     const isWanted = (record: KeyRecord, live: DotSet, bucket: string): boolean =>
       leaves !== null || inDoubt.has(bucket) || peerIsMissing(record, live, theirs, request.bootstrapping)
-    const knowsBulk = this.#levelOf(from.name) >= BULK_SYNC_LEVEL
+    const knowsBulk = this.#levelOf(from.name) >= LEVEL_OF.bulkSync
     const mayPack = knowsBulk && request.bootstrapping && !bootstrapping && leaves === null
     const stable = mayPack ? reported.stableWithout(from.name, partition, this.#clusterViewWith(from), clock) : null
     const noteWork = (ms: number): void => this.#load.noteRepair(ms)
@@ -117,7 +116,7 @@ export class SyncService {
       : await readPage({ ...this.#deps, noteWork }, request, { mayBeWanted, isWanted, stable })
     // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
     const marks = page.next === null ? missed() : null
-    const floors = this.#levelOf(from.name) < WATCH_LEVEL ? undefined : this.#deps.floors?.encode(partition)
+    const floors = this.#levelOf(from.name) < LEVEL_OF.watches ? undefined : this.#deps.floors?.encode(partition)
     await replica.waits.synced(storage.lastLsn, null, budgetMs)
     return {
       type: 'exchange',

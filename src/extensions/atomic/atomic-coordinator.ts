@@ -33,13 +33,13 @@ import { heldSince, heldUpRefusal } from '../../dynamo/coordinator/held-up.ts'
 import type { Pauses } from '../../dynamo/coordinator/pauses.ts'
 import { idempotencyTokenOf } from '../../dynamo/coordinator/idempotency.ts'
 import { type KeyPlan, receiptOf, startPlan } from '../../dynamo/coordinator/plan.ts'
-import { TRANSACTION_LEVEL } from '../../core/atomic/lock.ts'
 import { majorityOf, newestOf } from '../../core/atomic/paxos.ts'
 import { isReadOnly } from '../../core/atomic/proposal.ts'
-import { PROGRAM_LEVEL, type Step, type StepResult } from '../../core/atomic/steps.ts'
+import type { Step, StepResult } from '../../core/atomic/steps.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { type Content, type IdempotencyToken, NO_META } from '../../core/causality/version.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
@@ -50,7 +50,7 @@ import { Transaction, type TransactionDeps } from './transaction.ts'
 
 export interface AtomicCoordinatorDeps extends ReadingDeps, TransactionDeps {
   readonly notServing: () => string | null
-  readonly olderMembers: (level: number) => readonly string[]
+  readonly knownMembersBelow: (level: number) => readonly string[]
   readonly pauses: Pauses
   readonly router: Router
   /** Configures a bucket whose mode is only reserved so far. It is called with the stored name before each write. */
@@ -164,7 +164,7 @@ export class AtomicCoordinator {
     const { random, claim } = this.#deps
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
-    const members = this.#deps.olderMembers(TRANSACTION_LEVEL)
+    const members = this.#deps.knownMembersBelow(LEVEL_OF.transactions)
     if (members.length > 0)
       return { type: 'upgrade-required', feature: 'a transaction', members, ...emptyResult(plan, majorityOf(plan.n)) }
     const body = bodyOf(options, plan.settings, random)
@@ -197,7 +197,7 @@ export class AtomicCoordinator {
   ): void {
     const options: KeyOptions & RetryOptions = plan.options
     const isNew = plan.settings.eviction || steps.some(needsProgramLevel)
-    const members = isNew ? this.#deps.olderMembers(PROGRAM_LEVEL) : NOBODY
+    const members = isNew ? this.#deps.knownMembersBelow(LEVEL_OF.programs) : NOBODY
     if (members.length > 0) {
       const nothing = emptyResult(plan, majorityOf(plan.n))
       return receiver.resolve({ type: 'upgrade-required', feature: 'this command', members, ...nothing }, at)

@@ -16,6 +16,7 @@ import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import type { Ballot } from '../../core/atomic/paxos.ts'
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { BucketEntry } from '../../core/membership/bucket-entries.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { hasMajorities } from '../../core/quorum/cover.ts'
@@ -42,8 +43,6 @@ export interface FloorDeps {
 const CATALOG_PREFIX = 'generation-floor/'
 /** Likewise. The value is a generation whose floor is not known, and then the `n` of the generations that it depends on. */
 const FACTORS_PREFIX = 'generation-factors/'
-export const FLOOR_LEVEL = 2
-const REBUILDING_LEVEL = 3
 
 export class GenerationFloors {
   readonly #deps: FloorDeps
@@ -108,7 +107,7 @@ export class GenerationFloors {
     const { storage, ballots, levelOf } = this.#deps
     if (floor !== null) this.#adopt(bucket, floor)
     const isKnown = bucket !== null && this.isKnown(bucket)
-    const isRebuilding = this.#deps.isRebuilding() && levelOf(from) >= REBUILDING_LEVEL
+    const isRebuilding = this.#deps.isRebuilding() && levelOf(from) >= LEVEL_OF.rebuildingInFloors
     const reply: FloorReply = { type: 'floor', highest: ballots.promises.highest, isKnown, isRebuilding }
     // The reply says that this node has stopped voting in earlier generations, which must still be true after a restart.
     await storage.synced(storage.lastLsn)
@@ -124,7 +123,8 @@ export class GenerationFloors {
     const isKnownElsewhere = replies.some(({ isKnown }) => isKnown)
     // A member of feature level 1 does not know this request, and the bucket must work without its answer. Level 0 means
     // that the member's level is unknown, so its answer is still required.
-    const isComplete = replies.length === answers.length || others().some((member) => levelOf(member) === 1)
+    const hasOlderMember = others().some((member) => levelOf(member) === LEVEL_OF.atomicBuckets)
+    const isComplete = replies.length === answers.length || hasOlderMember
     const absent = asked.filter((_, at) => answers[at]?.type !== 'floor' || answers[at].isRebuilding)
     if (isRebuilding()) absent.push(self)
     const isCovered = this.#factorsBefore(stored)?.every((n) => hasMajorities(ring, n, absent))
@@ -147,7 +147,7 @@ export class GenerationFloors {
   #askAll(bucket: string | null, floor: Ballot | null): Promise<(FloorReply | Loss)[]> {
     const { replicas, others, levelOf, budgetMs } = this.#deps
     const ask = (member: string): Promise<FloorReply | Loss> =>
-      levelOf(member) < FLOOR_LEVEL
+      levelOf(member) < LEVEL_OF.generationFloors
         ? Promise.resolve({ type: 'unreachable' })
         : replicas.request(member, { type: 'floor', bucket, floor }, { budgetMs })
     // A member that does not know the generation refuses. The refusal syncs the bucket settings, so ask it once more.

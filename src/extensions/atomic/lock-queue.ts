@@ -9,7 +9,8 @@
 //
 // Invariant: a command in the queue is in no proposal that may be chosen, so it can be refused as not applied.
 
-import { ageOf, CONTENTION_LEVEL, hidesValue, type Lock, takesLock } from '../../core/atomic/lock.ts'
+import { ageOf, hidesValue, type Lock, takesLock } from '../../core/atomic/lock.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Timer } from '../../support/ports/clock.ts'
 import type { Job, ProposalBatchDeps } from './batch.ts'
 
@@ -194,7 +195,7 @@ export class LockQueue {
 
   /** An older coordinator would ask again at once. */
   #pausesIfRefused(job: Waiter): boolean {
-    return this.#deps.levelOf(ownerOf(job)) >= CONTENTION_LEVEL
+    return this.#deps.levelOf(ownerOf(job)) >= LEVEL_OF.contention
   }
 }
 

@@ -3,11 +3,12 @@
 //
 // Invariant: a decided anchor is released only after every write in its lock has been stored.
 
-import { ageOf, type Lock, type Locking, NO_WRITES, TRANSACTION_LEVEL } from '../../core/atomic/lock.ts'
+import { ageOf, type Lock, type Locking, NO_WRITES } from '../../core/atomic/lock.ts'
 import { isQuorum } from '../../core/atomic/paxos.ts'
 import type { Command } from '../../core/atomic/proposal.ts'
 import { decodeLock } from '../../core/atomic/register.ts'
 import { STAT } from '../../core/atomic/steps.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
 import { groupsOf } from './key-groups.ts'
@@ -146,7 +147,7 @@ export class Locks {
   async #isRunning({ attempt, owner }: Lock): Promise<boolean> {
     const { clusterView, replicas, levelOf } = this.#deps
     if (owner === clusterView().self) return this.running.has(attempt)
-    if (levelOf(owner) < TRANSACTION_LEVEL) return false
+    if (levelOf(owner) < LEVEL_OF.transactions) return false
     const reply = await replicas.request(owner, { type: 'attempt', attempt }, { budgetMs: ASK_BUDGET_MS })
     return reply.type === 'attempt' && reply.isRunning
   }

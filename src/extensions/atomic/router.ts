@@ -11,12 +11,12 @@ import { heldSince } from '../../dynamo/coordinator/held-up.ts'
 import { FAILED, type Loss } from '../../dynamo/coordinator/replica-answers.ts'
 import { slowLast } from '../../dynamo/coordinator/read-targets.ts'
 import { contentBytesOf } from '../../dynamo/coordinator/batch-requests.ts'
-import { CONTENTION_LEVEL, type Locking, takesLock } from '../../core/atomic/lock.ts'
+import { type Locking, takesLock } from '../../core/atomic/lock.ts'
 import { NO_BALLOT } from '../../core/atomic/paxos.ts'
 import { aged, asRetry, type Command, isReadOnly, propose } from '../../core/atomic/proposal.ts'
 import { decodeRegister, type Register } from '../../core/atomic/register.ts'
-import { PROGRAM_LEVEL } from '../../core/atomic/steps.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Receiver } from '../../core/receiver.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import type { Primaries } from '../../core/ring/ring.ts'
@@ -162,8 +162,9 @@ export class Router {
       ask: (member, budgetMs, mayHaveApplied) => {
         const { bucket, key, partition, membersDigest, settingsVersion } = round.address
         const { steps: all, token, ageMs } = current(mayHaveApplied)
-        // A proposer below `PROGRAM_LEVEL` cannot decode `needsString`. It treats a hash as a string.
-        const steps = levelOf(member) >= PROGRAM_LEVEL ? all : all.map((step) => ({ ...step, needsString: undefined }))
+        // A proposer below `LEVEL_OF.programs` cannot decode `needsString`. It treats a hash as a string.
+        const steps =
+          levelOf(member) >= LEVEL_OF.programs ? all : all.map((step) => ({ ...step, needsString: undefined }))
         const request: CommandRequest = {
           type: 'command',
           bucket,
@@ -212,7 +213,7 @@ export class Router {
   async observe(name: KeyName, deadlineAt: number, trace: string | null): Promise<Observation | null> {
     const { clusterView, levelOf } = this.#deps
     const round = new PaxosRound(this.#deps, clusterView(), name, deadlineAt, trace)
-    const chosen = await round.read(false, (member) => levelOf(member) >= CONTENTION_LEVEL)
+    const chosen = await round.read(false, (member) => levelOf(member) >= LEVEL_OF.contention)
     if (chosen === null) return null
     const register = chosen.register && decodeRegister(chosen.register)
     return {

@@ -14,8 +14,8 @@ import { slowLast } from '../../dynamo/coordinator/read-targets.ts'
 import type { Actor } from '../../core/causality/dot.ts'
 import { type Counter, valueOf } from '../../core/data-types/counter.ts'
 import { isMarker } from '../../core/data-types/data-type.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type IncrementReply, type IncrementRequest, VERDICTS } from '../../support/protocol/increment-messages.ts'
-import { RELAXED_LIMITS_LEVEL } from '../../support/protocol/key-messages.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import { actorToRetire, incrementing } from './edits.ts'
 import { type KeyWriter, type KeyWriterDeps, unanswered } from './key-writer.ts'
@@ -27,7 +27,6 @@ export interface IncrementDeps extends KeyWriterDeps {
 
 /** An actor is retired after four epochs, so this many shares per primary replica cannot be avoided. */
 const SHARES_PER_PRIMARY = 4
-const HELD_UP_LEVEL = 2
 
 export class Increments {
   readonly #deps: IncrementDeps
@@ -113,11 +112,11 @@ export class Increments {
   ): Promise<IncrementOutcome | Loss> {
     const { clock, clusterView, replicas, pauses, membersBelow } = this.#deps
     const since = heldSince(pauses, options)
-    if (since !== null && membersBelow(HELD_UP_LEVEL).includes(member)) return { type: 'unreachable' }
+    if (since !== null && membersBelow(LEVEL_OF.heldUpIncrements).includes(member)) return { type: 'unreachable' }
     const request: IncrementRequest = {
       ...requestOf(options, clusterView()?.membersDigest ?? '', plan.settingsVersion),
       ...(since !== null && { heldMs: 1 + Math.ceil(clock.monotonic() - since) }),
-      ...(options.relaxesLimits && !membersBelow(RELAXED_LIMITS_LEVEL).includes(member) && { relaxesLimits: true }),
+      ...(options.relaxesLimits && !membersBelow(LEVEL_OF.relaxedLimits).includes(member) && { relaxesLimits: true }),
     }
     const answer = await replicas.request(member, request, { budgetMs, trace: options.trace ?? null })
     return answer.type === 'increment' ? outcomeOf(answer, plan) : answer

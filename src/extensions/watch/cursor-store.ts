@@ -8,16 +8,12 @@
 import { hash } from 'node:crypto'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { ByteReader, ByteWriter } from '../../core/bytes.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { hashOfFields } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { QuorateError, race, reportIfBug } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
-import {
-  type CursorReply,
-  type CursorRequest,
-  EVENT_ID_LEVEL,
-  type StoredCursor,
-} from '../../support/protocol/watch-messages.ts'
+import type { CursorReply, CursorRequest, StoredCursor } from '../../support/protocol/watch-messages.ts'
 
 /** The part of the node's storage that holds the cursors. */
 interface Catalog {
@@ -151,7 +147,7 @@ export class CursorStore {
 
   #mayAsk(member: string): boolean {
     const { signal, replicas, levelOf } = this.#deps
-    return !signal.aborted && replicas.reachable(member) && levelOf(member) >= EVENT_ID_LEVEL
+    return !signal.aborted && replicas.reachable(member) && levelOf(member) >= LEVEL_OF.eventIds
   }
 
   async #ask(member: string, request: CursorRequest, budgetMs = this.#deps.budgetMs): Promise<CursorReply | null> {

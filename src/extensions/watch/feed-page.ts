@@ -11,16 +11,16 @@ import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { parseStoredName } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import {
-  type ChangedKey,
-  type ChangedPartition,
-  type ChangesReply,
-  type ChangesRequest,
-  WATCH_LEVEL,
+import type {
+  ChangedKey,
+  ChangedPartition,
+  ChangesReply,
+  ChangesRequest,
 } from '../../support/protocol/watch-messages.ts'
 import { advance, type FeedCursor, type Progress } from './feed-cursor.ts'
 
@@ -155,7 +155,7 @@ export class FeedPage {
       !asked.includes(member) &&
       !this.#failed.has(member) &&
       replicas.reachable(member) &&
-      levelOf(member) >= WATCH_LEVEL
+      levelOf(member) >= LEVEL_OF.watches
     const member = readers.includes(self) && isUsable(self) ? self : readers.find(isUsable)
     if (member !== undefined) asked.push(member)
     return member

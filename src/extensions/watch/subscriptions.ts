@@ -4,11 +4,12 @@
 // Invariant: the subscribers are called after every period in which a reachable primary had no lease. If a member
 // refuses the lease or runs an older version, the watch thus degrades to polling.
 
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { idOf } from '../../core/ring/partition.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
-import { type Subject, WATCH_LEVEL, type WatchReply, type WatchRequest } from '../../support/protocol/watch-messages.ts'
+import type { Subject, WatchReply, WatchRequest } from '../../support/protocol/watch-messages.ts'
 import { LEASE_MS, SUBJECTS_PER_MESSAGE } from './interests.ts'
 
 export interface SubscriptionsDeps {
@@ -113,7 +114,7 @@ export class Subscriptions {
   async #ask(member: string, request: WatchRequest): Promise<readonly boolean[] | null> {
     const { clusterView, replicas, budgetMs, levelOf, registerHere } = this.#deps
     if (member === clusterView()?.self) return registerHere(request).areNew
-    if (levelOf(member) < WATCH_LEVEL) return null
+    if (levelOf(member) < LEVEL_OF.watches) return null
     const reply = await replicas.request(member, request, { budgetMs })
     return reply.type === 'watch' ? reply.areNew : null
   }

@@ -218,7 +218,7 @@ export interface NodeApi {
   /** The other known members, and whether each is reachable. */
   peers(): readonly { readonly name: string; readonly reachable: boolean }[]
   /** The members whose feature level is known to be lower, in name order. */
-  readonly membersBelow: (level: number) => readonly string[]
+  readonly knownMembersBelow: (level: number) => readonly string[]
   /** Gauges and counters for /v1/stats, as plain JSON grouped by area. */
   stats(): Record<string, unknown>
   /** Injects network faults. Null unless the node runs in dev mode. */

@@ -11,10 +11,10 @@ import { Proposer, type ProposerDeps } from '../../extensions/atomic/proposer.ts
 import { Router } from '../../extensions/atomic/router.ts'
 import { Sweeper } from '../../extensions/atomic/sweeper.ts'
 import type { KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
-import { CONTENTION_LEVEL } from '../../core/atomic/lock.ts'
 import { RUNS } from '../../core/atomic/register.ts'
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Refusal } from '../../support/protocol/messages.ts'
 import type { ReplicaService } from '../../dynamo/replica/replica-service.ts'
 import type { Refused } from '../../dynamo/replica/replica.ts'
@@ -73,10 +73,10 @@ export function buildAtomicPlane(
     takeover: { at: -Infinity },
     clusterView,
     levelOf,
-    olderMembers: featureLevels.olderMembers,
-    canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= 1,
+    knownMembersBelow: featureLevels.knownMembersBelow,
+    canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= LEVEL_OF.atomicBuckets,
     run,
-    mayKeepDecisions: () => featureLevels.cluster >= CONTENTION_LEVEL,
+    mayKeepDecisions: () => featureLevels.cluster >= LEVEL_OF.contention,
     nowMs: () => msFromHybrid(hybrid.read(clock.now())),
     background: lifecycle.background.own,
     beginWork: () => lifecycle.background.begin(),

@@ -1,13 +1,14 @@
 // Builds the second layer of a node: peer links, membership, failure detection and bucket settings. Components are
 // built in dependency order; the calls that go the other way are registered at the end.
 
+import { FEATURE_LEVEL } from '../../core/feature-levels.ts'
 import { BucketRegistry } from '../../dynamo/cluster/bucket-registry.ts'
 import { bucketDefaults } from '../../dynamo/cluster/cluster-view.ts'
 import type { ClusterParts } from '../../dynamo/cluster/parts.ts'
 import { PushPullSync } from '../../dynamo/cluster/push-pull-sync.ts'
 import { DiskHistory } from '../../dynamo/cluster/disk-history.ts'
 import { claimIn, DiskWatermarks } from '../../dynamo/cluster/disk-watermarks.ts'
-import { FEATURE_LEVEL, FeatureLevels } from '../../dynamo/cluster/feature-levels.ts'
+import { FeatureLevels } from '../../dynamo/cluster/feature-levels.ts'
 import { Gossip } from '../../dynamo/cluster/gossip.ts'
 import { Intents } from '../../dynamo/cluster/intents.ts'
 import { attachToLinks } from '../../dynamo/cluster/link-hooks.ts'

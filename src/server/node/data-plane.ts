@@ -4,7 +4,6 @@
 import { HotKeys, KEYS_PER_MEMBER_MAX } from '../../extensions/cache/hot-keys.ts'
 import { LeaseTable } from '../../extensions/cache/lease-table.ts'
 import { Leases } from '../../extensions/cache/leases.ts'
-import { FEATURE_LEVEL } from '../../dynamo/cluster/feature-levels.ts'
 import { type Coordinator, coordinatorOf } from '../../dynamo/coordinator/calls.ts'
 import { DotAllocator } from '../../dynamo/coordinator/dot-allocator.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
@@ -16,9 +15,9 @@ import type { Actor } from '../../core/causality/dot.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import { DataTypeCoordinator } from '../../extensions/data-types/data-type-coordinator.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { FEATURE_LEVEL, LEVEL_OF } from '../../core/feature-levels.ts'
 import { CoarseClock } from '../../dynamo/link/coarse-clock.ts'
 import { afterMicrotasks } from '../../dynamo/link/outbox.ts'
-import { RESYNC_LEVEL } from '../../support/protocol/key-messages.ts'
 import { KeyIndexes } from '../../dynamo/replica/key-indexes.ts'
 import { listKeys } from '../../dynamo/replica/list.ts'
 import { registerReplicaHandlers } from '../../dynamo/replica/peer-handlers.ts'
@@ -71,7 +70,7 @@ export function buildDataPlane(
   const keyIndexes = new KeyIndexes(storage.memtable, clock, lifecycle.background.signal)
   const listDeps = { memtable: storage.memtable, keyIndexes, bootstrap, service, clusterView, hybrid, clock }
   const listHere = listKeys.bind(null, listDeps)
-  const knowsResync = (member: string): boolean => below.featureLevels.of(member) >= RESYNC_LEVEL
+  const knowsResync = (member: string): boolean => below.featureLevels.of(member) >= LEVEL_OF.resync
   registerReplicaHandlers(below.requests, { service, listHere, knowsResync })
   below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
   below.requests.registerGuarded('size', (_from, { bucket }) => sizeHere(below, bucket, nowMs()))

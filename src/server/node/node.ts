@@ -2,7 +2,6 @@
 // and the lifecycle (`lifecycle.ts`). Until the node has joined a cluster, status calls fail with what it is waiting
 // for.
 
-import { FLOOR_LEVEL } from '../../extensions/atomic/generation-floors.ts'
 import type { BucketPrecondition } from '../../dynamo/cluster/bucket-catalog.ts'
 import type { DeletionOptions } from '../../dynamo/cluster/bucket-deletion.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
@@ -77,6 +76,7 @@ import {
 import type { ScriptRequest } from '../../support/protocol/messages.ts'
 import type { Components } from './components.ts'
 import { MERGE_POLICIES } from '../../core/causality/merge-policy.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { hintStatus } from './status/hint-status.ts'
 import { waitsOf } from './status/waits.ts'
 
@@ -162,8 +162,8 @@ export class QuorateNode implements NodeApi {
     return (this.#completenessPoll ??= whyIncomplete(this.#opened()).finally(() => (this.#completenessPoll = null)))
   }
 
-  readonly membersBelow = (level: number): readonly string[] =>
-    this.lifecycle.components?.featureLevels.olderMembers(level) ?? []
+  readonly knownMembersBelow = (level: number): readonly string[] =>
+    this.lifecycle.components?.featureLevels.knownMembersBelow(level) ?? []
 
   nowMs(): number {
     return this.#options.clock.now()
@@ -200,7 +200,9 @@ export class QuorateNode implements NodeApi {
     const feature = newest ?? (changes.conflict && MERGE_POLICIES[changes.conflict].feature) ?? cacheSettingIn(changes)
     const { settings, configured, reserved = false } = buckets.stateOf(bucket)
     const isKnown = changesNothing({ settings, configured: configured || reserved }, changes)
-    const members = isKnown ? [] : featureLevels.membersBelow(newest === undefined ? 1 : 2)
+    const members = isKnown
+      ? []
+      : featureLevels.membersBelow(newest === undefined ? LEVEL_OF.bucketModes : LEVEL_OF.storageSettings)
     if (feature !== undefined && members.length > 0) return { type: 'upgrade-required', feature, members }
     const outcome = await buckets.change(bucket, changes, precondition)
     if (outcome.type === 'ok' && outcome.settings.conflict === 'atomic') await atomic.learnFloor(bucket)
@@ -240,7 +242,7 @@ export class QuorateNode implements NodeApi {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { atomic, featureLevels } = this.#opened()
-    const members = raiseTo === undefined ? [] : featureLevels.membersBelow(FLOOR_LEVEL)
+    const members = raiseTo === undefined ? [] : featureLevels.membersBelow(LEVEL_OF.generationFloors)
     if (members.length > 0) return { type: 'upgrade-required', feature: 'raising revisions', members }
     const { highest, missed } = await atomic.floors.ofCluster(raiseTo ?? null)
     if (raiseTo !== undefined && missed.length > 0) return { type: 'members-unreachable', members: missed }

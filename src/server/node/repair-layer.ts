@@ -1,5 +1,6 @@
 // Builds the last layer of a node: anti-entropy, hinted handoff, tombstone GC and the scheduler that runs them.
 
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { LogRateLimiter } from '../../dynamo/link/log-rate-limiter.ts'
 import { AntiEntropy } from '../../dynamo/repair/anti-entropy.ts'
 import { ActorRetirement } from '../../dynamo/repair/actor-retirement.ts'
@@ -28,9 +29,6 @@ import { readForHint, sendHint } from './hint-writes.ts'
 import type { NodeOptions } from './options.ts'
 import type { StorageLayer } from './storage-layer.ts'
 import { valueSourcesOf } from './value-sources.ts'
-
-/** A node of feature level 1 would purge an expiry marker without waiting for touches, and would ignore its removals. */
-const EXPIRY_MARKERS_LEVEL = 2
 
 export interface RepairLayer {
   readonly repairScheduler: RepairScheduler
@@ -94,7 +92,7 @@ export function buildRepairLayer(
   // Replacing a value with an expiry marker cannot be undone, and no other replica checks it. So a majority of members must
   // agree with this node's clock.
   const mayMark = (): boolean =>
-    below.featureLevels.cluster >= EXPIRY_MARKERS_LEVEL &&
+    below.featureLevels.cluster >= LEVEL_OF.expiryMarkers &&
     2 * (lifecycle.clockWatch.agreeing + 1) > clusterView().ring.members.length
   const hintTrimming = new HintTrimming({
     ...repair,
@@ -148,7 +146,7 @@ export function buildRepairLayer(
     reclaim: (signal) => reclaim(repair, signal),
   })
 
-  const knowsEviction = (member: string): boolean => below.featureLevels.of(member) >= 1
+  const knowsEviction = (member: string): boolean => below.featureLevels.of(member) >= LEVEL_OF.eviction
   const useSharing = new UseSharing({ ...repair, peers: links, budgetMs, knowsEviction })
   replica.evictor.onUse = (bucket, hash, uses) => useSharing.note(bucket, hash, uses)
   below.requests.registerGuarded('uses', (_from, request) => useSharing.receive(request))
@@ -160,7 +158,8 @@ export function buildRepairLayer(
     syncService: new SyncService(repair, (member) => below.featureLevels.of(member)),
     storage,
     handoffBytesMax: limits.handoffBytesMax,
-    ballotFor: (member) => (below.featureLevels.of(member) >= 1 ? below.atomic.ballots.promises.highest : 0),
+    ballotFor: (member) =>
+      below.featureLevels.of(member) >= LEVEL_OF.atomicBuckets ? below.atomic.ballots.promises.highest : 0,
     progressFor: (member) => repairScheduler.progressFor(member),
   })
   below.requests.register('stalls', () => ({ type: 'stalls', warnings: repairScheduler.stalls }))

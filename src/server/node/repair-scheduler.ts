@@ -5,11 +5,11 @@
 // Invariant: at most one anti-entropy round runs at a time.
 
 import { MalformedBytes } from '../../core/bytes.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { QuorateError } from '../../errors.ts'
 import type { Traffic } from '../../dynamo/link/counters.ts'
 import { LogRateLimiter } from '../../dynamo/link/log-rate-limiter.ts'
 import { sleep } from '../../support/ports/clock.ts'
-import { PACE_LEVEL } from '../../support/protocol/vitals-messages.ts'
 import type { AntiEntropy } from '../../dynamo/repair/anti-entropy.ts'
 import type { ActorRetirement } from '../../dynamo/repair/actor-retirement.ts'
 import type { BucketSweeper } from '../../dynamo/repair/bucket-sweeper.ts'
@@ -341,7 +341,7 @@ export class RepairScheduler {
   /** The progress as this member can read it. */
   progressFor(member: string): Progress {
     const { progress } = this
-    if (this.#deps.featureLevels.of(member) >= PACE_LEVEL) return progress
+    if (this.#deps.featureLevels.of(member) >= LEVEL_OF.pace) return progress
     const { pace: _, ...counts } = progress
     return counts
   }

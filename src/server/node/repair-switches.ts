@@ -4,13 +4,12 @@
 // is to kill its node, which must then not mend itself when it returns. So a member tells its switches to each peer that
 // links, and the later setting wins.
 
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { RepairSwitchesRequest } from '../../support/protocol/dev-messages.ts'
 import type { DevRepair } from './api.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { NodeOptions } from './options.ts'
-
-const REPAIR_SWITCHES_LEVEL = 4
 
 type Peers = Pick<ControlPlane, 'links' | 'featureLevels'>
 
@@ -43,7 +42,7 @@ export class RepairSwitches {
 
   tell(member: string): void {
     const { links, featureLevels } = this.#peers
-    if (this.#setAtMs === 0 || featureLevels.of(member) < REPAIR_SWITCHES_LEVEL) return
+    if (this.#setAtMs === 0 || featureLevels.of(member) < LEVEL_OF.repairSwitches) return
     const request = { type: 'repair-switches', ...this.#current, setAtMs: this.#setAtMs } as const
     links.request(member, request, { budgetMs: this.#options.timings.repairBudgetMs }).catch(reportIfBug)
   }

@@ -9,6 +9,7 @@
 // stops serving, even though its own answer stays the same. It publishes no guess: a node that is cut off would send away
 // the clients of the members that it cannot reach.
 
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { SentinelRequest } from '../../support/protocol/messages.ts'
 import type { Components } from './components.ts'
 import type { NodeLifecycle } from './lifecycle.ts'
@@ -30,7 +31,6 @@ interface AddressInUse {
   switchAt: number | null
 }
 
-const SENTINEL_LEVEL = 3
 const CHECK_MS = 100
 /** The link of a member that restarts can replace its old one unnoticed. */
 const REPEAT_MS = 10_000
@@ -196,7 +196,7 @@ export class Sentinels {
       if (!links.reachable(member) && !membership.table?.storageOf(member)) this.#announced.delete(member)
     for (const member of links.members) {
       const state = `${announcement.isMaster} ${announcement.wasAsked}`
-      if (this.#told.get(member) === state || featureLevels.of(member) < SENTINEL_LEVEL) continue
+      if (this.#told.get(member) === state || featureLevels.of(member) < LEVEL_OF.sentinels) continue
       this.#told.set(member, state)
       const sent = poll(links, member, announcement, this.#options.timings.failureTimeoutMs).then((reply) => {
         if (reply === null) this.#told.delete(member)

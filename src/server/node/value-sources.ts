@@ -2,6 +2,7 @@
 // replicas.
 
 import { DotSet } from '../../core/causality/dot-set.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { placeOfValues } from '../../core/membership/bucket-settings.ts'
 import { NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import type { Clock } from '../../support/ports/clock.ts'
@@ -10,12 +11,6 @@ import type { ValueSources } from '../../dynamo/storage/value-store.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
 import type { StorageLayer } from './storage-layer.ts'
-
-/**
- * Values move to disk only from this feature level on. A member of level 1 may still be rolled back, and cannot decode
- * a reference to a lost value.
- */
-export const VALUE_FILES_LEVEL = 2
 
 /** A fetch takes at most a third of `budgetMs`, because a peer may be waiting for it within that budget. */
 export function valueSourcesOf(
@@ -27,7 +22,7 @@ export function valueSourcesOf(
   const read: ValueFetchDeps['read'] = (member, name, dot) =>
     new Promise((resolve) => {
       if (!replicas.reachable(member)) return resolve(null)
-      const ownCopyOnly = featureLevels.of(member) >= VALUE_FILES_LEVEL
+      const ownCopyOnly = featureLevels.of(member) >= LEVEL_OF.valueFiles
       const question = { name, expect: null, mustInclude: DotSet.of(dot), ownCopyOnly }
       replicas.read(member, question, clock.monotonic() + budgetMs / 3, (answer) =>
         resolve(answer.type === 'answered' ? { keyState: answer.keyState, hasSeen: answer.missing.isEmpty } : null),
@@ -38,7 +33,7 @@ export function valueSourcesOf(
       const inForce = clusterView()?.settingsOf(bucket)
       if (inForce === undefined || inForce.isDeleted || inForce.version === NOT_FINALIZED) return 'stay'
       const place = placeOfValues(inForce.settings)
-      return place === 'memory' || featureLevels.cluster >= VALUE_FILES_LEVEL ? place : 'stay'
+      return place === 'memory' || featureLevels.cluster >= LEVEL_OF.valueFiles ? place : 'stay'
     },
     fetchCopy: (value) => fetchValue({ clusterView, read }, value),
   }

@@ -4,7 +4,7 @@ import { setMaxListeners } from 'node:events'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
-import { EVENT_ID_LEVEL } from '../../support/protocol/watch-messages.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { changesHere } from '../../dynamo/replica/changes.ts'
 import type { ListDeps } from '../../dynamo/replica/list.ts'
 import { PurgeFloors } from '../../dynamo/replica/purge-floors.ts'
@@ -123,7 +123,7 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
       notServing: lifecycle.whyNotServing,
     },
     eventIds: new EventIds(clock, cursors),
-    eventIdCharsMax: () => (below.featureLevels.cluster >= EVENT_ID_LEVEL ? limits.eventIdCharsMax : Infinity),
+    eventIdCharsMax: () => (below.featureLevels.cluster >= LEVEL_OF.eventIds ? limits.eventIdCharsMax : Infinity),
     epoch: options.feedEpoch ?? 0,
     clusterId: () => below.membership.table?.clusterId ?? '',
     largestValueBytes: () => storage.memtable.largestValueBytes,

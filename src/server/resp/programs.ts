@@ -31,7 +31,7 @@ export class RedisPrograms implements Programs {
   readonly scripts: ScriptCache
   readonly random: () => number
   readonly #valueBytesMax: number
-  readonly #membersBelow: MembersBelow
+  readonly #knownMembersBelow: MembersBelow
   readonly #commandQueue = new ProgramQueue(null)
   readonly #largeValueQueue = new ProgramQueue(null)
   readonly #transactionQueue = new ProgramQueue(null)
@@ -39,7 +39,7 @@ export class RedisPrograms implements Programs {
     isUsable: () => this.#runner?.isUsable === true,
     // If Lua cannot be loaded, scripts fail and other commands still run.
     load: async () => {
-      this.#runner = await ScriptRunner.load(this.scripts, this.random(), this.#membersBelow).catch(() => null)
+      this.#runner = await ScriptRunner.load(this.scripts, this.random(), this.#knownMembersBelow).catch(() => null)
     },
     discard: () => {
       this.#runner = null
@@ -51,8 +51,8 @@ export class RedisPrograms implements Programs {
   /** Those of the script that is running or was just stopped. */
   #drafts: Drafts | null = null
 
-  constructor(valueBytesMax: number, ask: AskMembers, random: () => number, membersBelow: MembersBelow) {
-    this.#membersBelow = membersBelow
+  constructor(valueBytesMax: number, ask: AskMembers, random: () => number, knownMembersBelow: MembersBelow) {
+    this.#knownMembersBelow = knownMembersBelow
     this.random = random
     this.#valueBytesMax = valueBytesMax
     this.scripts = new ScriptCache(ask)

@@ -93,7 +93,7 @@ export class Session {
       return this.#refuse(NO_AUTH, name)
     }
     const needs = command.kind === 'script' ? levelOfScript(words) : command.kind === 'key' && command
-    const tooNew = needs && whyTooNew(needs, name, this.#shared.node.membersBelow)
+    const tooNew = needs && whyTooNew(needs, name, this.#shared.node.knownMembersBelow)
     if (tooNew) return this.#refuseSupport(new ReplyError(tooNew))
     const wordCount = heapWordsOf(command, words, bytes)
     try {

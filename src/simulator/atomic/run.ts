@@ -2,8 +2,8 @@
 // client sends pipelines on these and further keys. Afterwards every key is read and deleted through the recovered cluster.
 // Its history must be linearizable, and its memory must be freed.
 
-import { PROGRAM_LEVEL } from '../../core/atomic/steps.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { whyNotLinearizable } from '../checkers/linearizability.ts'
 import { withFollowers } from '../followers/plan.ts'
 import { checkHeldUpWrites } from '../held-up-writes.ts'
@@ -37,7 +37,7 @@ export async function runAtomicSeed(seed: number, options: RunOptions = {}): Pro
     plan: withFollowers(withStrain(atomicPlanOf(seed)), commands.hasOlderNode),
     onWorld: (world) => {
       const older = commands.hasOlderNode ? world.cluster.hosts.at(-1) : undefined
-      if (older) older.attributes = { ...older.attributes, featureLevel: PROGRAM_LEVEL - 1 }
+      if (older) older.attributes = { ...older.attributes, featureLevel: LEVEL_OF.programs - 1 }
       options.onWorld?.(world)
     },
     work: (stage) => workload.work(stage),

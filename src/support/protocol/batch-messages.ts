@@ -15,9 +15,6 @@ import type {
 } from './atomic-messages.ts'
 import type { ReadReply, WriteReply } from './key-messages.ts'
 
-export const BATCH_LEVEL = 1
-/** Members of this level also know `extension`, `USUAL_WRITES` and `atomic-batch`. */
-export const BATCH_EXTENSION_LEVEL = 2
 export const BATCH_KEYS_MAX = 256
 /** Once a reply has this size, no more key states or registers are added to it. */
 export const BATCH_REPLY_BYTES_MAX: number = 1 << 20

@@ -3,11 +3,6 @@
 import type { Split } from '../../core/bytes.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 
-/** The first feature level that understands `'resyncing'` in a reply. */
-export const RESYNC_LEVEL = 2
-/** The feature level at which writes and increments may have `relaxesLimits`. */
-export const RELAXED_LIMITS_LEVEL = 3
-
 /**
  * Whether the replica is bootstrapping. `'resyncing'` means that it is not, but that a crash may have lost writes to
  * this bucket that it had acknowledged (replica/resync-state.ts).

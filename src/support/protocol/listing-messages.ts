@@ -1,11 +1,8 @@
-// The messages with which a coordinator lists a replica's keys. `scan` covers many partitions. Members below `SCAN_LEVEL`
+// The messages with which a coordinator lists a replica's keys. `scan` covers many partitions. Members below `LEVEL_OF.scans`
 // know only `list`, which covers one, so both ends convert between a `list` and a `scan` of one partition.
 
 import type { PartitionId } from '../../core/ring/partition.ts'
 import type { Bootstrapping } from './key-messages.ts'
-
-export const SCAN_LEVEL = 2
-export const SALVAGE_LEVEL = 3
 
 /** A place in the (hash, key) order of a bucket. The hash is 16 hex digits, and the empty key precedes all others. */
 export interface ListPosition {

@@ -8,9 +8,6 @@ import { AMOUNT, BOOLEAN, type Field, type Layout, listOf, nullable, optional, t
 /** Explanations are cut to this many UTF-16 code units, each of which takes at most three bytes. */
 export const REASON_CHARS_MAX = 400
 
-/** Members below this level can read neither `withRefused` nor `refused`. */
-export const REFUSED_LEVEL = 3
-
 export interface VitalsRequest {
   readonly type: 'vitals'
   readonly withRefused?: boolean | undefined
@@ -27,8 +24,6 @@ const NAME = textOf(NAME_BYTES_MAX, 1)
 const REASON = nullable(textOf(3 * REASON_CHARS_MAX))
 const USAGE = tuple<Vitals['memory']>({ usedBytes: AMOUNT, bytesMax: AMOUNT })
 
-/** From this feature level on, a member reads the pace in a report of progress. */
-export const PACE_LEVEL = 4
 export const PACE: Field<Pace | undefined> = optional(
   tuple<Pace>({ keysPerSecond: AMOUNT, bytesPerSecond: AMOUNT, secondsLeft: nullable(AMOUNT) }),
 )

@@ -15,9 +15,6 @@ import {
   tuple,
 } from './layout.ts'
 
-export const WATCH_LEVEL = 2
-export const EVENT_ID_LEVEL = 3
-
 /** What is watched. The bucket has its plain name, without a generation, and the empty key stands for all keys. */
 export interface Subject {
   readonly bucket: string

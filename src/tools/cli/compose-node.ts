@@ -104,7 +104,7 @@ export async function composeNode(
       settings.valueBytesMax,
       (request) => node.askAboutScript(request),
       () => random.next(),
-      (level) => node.membersBelow(level),
+      (level) => node.knownMembersBelow(level),
     )
     const options: NodeOptions = {
       ...nodeSettings(settings, budget.openValueFilesMax),

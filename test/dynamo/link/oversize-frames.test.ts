@@ -1,12 +1,12 @@
 // Frames above the ordinary limit: which peers are sent one, and what else can be sent while one is queued.
 
 import { expect, test } from 'vitest'
+import { LEVEL_OF } from '../../../src/core/feature-levels.ts'
 import { QuorateError } from '../../../src/errors.ts'
-import { OVERSIZE_FRAMES_LEVEL } from '../../../src/dynamo/link/settings.ts'
 import { type TestNode, World, write } from './two-nodes.ts'
 
 const settings = { frameBytesMax: 200_000, pendingBytesMax: 250_000, oversizeFrameBytesMax: 1_000_000 }
-const CURRENT = { settings, featureLevel: OVERSIZE_FRAMES_LEVEL }
+const CURRENT = { settings, featureLevel: LEVEL_OF.oversizeFrames }
 
 /** The type of the reply, or the code of the error. */
 function send(from: TestNode, to: TestNode, bytes: number): Promise<string> {

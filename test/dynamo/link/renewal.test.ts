@@ -1,7 +1,7 @@
 // Links are replaced before they reach the limit on TLS records. A simulated connection counts each write as a record.
 
 import { expect, test } from 'vitest'
-import { RENEWAL_LEVEL } from '../../../src/dynamo/link/settings.ts'
+import { LEVEL_OF } from '../../../src/core/feature-levels.ts'
 import { type NodeOptions, stored, type TestNode, World, write } from './two-nodes.ts'
 
 const RECORDS_MAX = 1000
@@ -11,7 +11,7 @@ async function pair(seed: number, options: NodeOptions = {}) {
   const world = new World(seed)
   let handled = 0
   const node: NodeOptions = {
-    featureLevel: RENEWAL_LEVEL,
+    featureLevel: LEVEL_OF.linkRenewal,
     settings: { recordsMax: RECORDS_MAX },
     handler: () => {
       const delayMs = ++handled % 50 === 0 ? 20_000 : 1
@@ -57,7 +57,7 @@ test('a link that cannot be renewed serves until its limit, and is then closed',
 })
 
 test('a link with an older peer, which would close it under waiting requests, is not renewed', async () => {
-  const { a, load, openedBefore } = await pair(1, { featureLevel: RENEWAL_LEVEL - 1 })
+  const { a, load, openedBefore } = await pair(1, { featureLevel: LEVEL_OF.linkRenewal - 1 })
   expect(await load(500)).toEqual([])
   expect(a.links.counters.opened).toBe(openedBefore)
 })

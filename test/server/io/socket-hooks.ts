@@ -1,6 +1,6 @@
 // Link hooks for tests over real sockets: they admit every peer and answer a write with the size of its key state.
 
-import { FEATURE_LEVEL } from '../../../src/dynamo/cluster/feature-levels.ts'
+import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 import type { PeerLinks } from '../../../src/dynamo/link/links.ts'
 import type { LinkHooks } from '../../../src/dynamo/link/settings.ts'
 import { PROTOCOL_VERSION } from '../../../src/support/protocol/messages.ts'

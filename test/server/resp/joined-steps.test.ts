@@ -7,7 +7,10 @@ import { joinSteps } from '../../../src/server/resp/joined-steps.ts'
 import type { Words } from '../../../src/server/resp/parser.ts'
 
 function opsOf(lines: readonly string[], olderMembers: readonly string[] = []): string[] {
-  const shared = { node: { membersBelow: () => olderMembers }, limits: { valueBytesMax: 1 << 20 } } as unknown as Shared
+  const shared = {
+    node: { knownMembersBelow: () => olderMembers },
+    limits: { valueBytesMax: 1 << 20 },
+  } as unknown as Shared
   const operations = lines.flatMap((line) => {
     const words = line.split(' ').map((word) => Buffer.from(word)) as unknown as Words
     return (COMMANDS.get(String(words[0])) as KeyCommand).plan(words, shared).operations

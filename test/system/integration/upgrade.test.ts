@@ -1,11 +1,11 @@
 // The upgrade guide, followed to tokens, TLS and encrypted links, with a rollback on the way. It starts from the latest
 // recorded release, and in `npm run test:release` from each.
 
+import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 import { releases } from '../../../scripts/release/releases.ts'
 import { upgrade } from '../../../scripts/torture/scenarios/upgrade.ts'
 import { GATED } from '../../../scripts/torture/upgrade/features.ts'
 import { MODES } from '../../../scripts/torture/upgrade/modes.ts'
-import { FEATURE_LEVEL } from '../../../src/dynamo/cluster/feature-levels.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import { testScenario } from './short-scenario.ts'
 

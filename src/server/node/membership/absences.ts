@@ -12,8 +12,6 @@ import type { NodeOptions } from '../options.ts'
 import { roomOf } from '../status/room.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
-/** The feature level from which a member answers `absence` and `removals` requests. */
-export const REMOVALS_LEVEL = 3
 /** The age of something that has never happened. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER
 

@@ -2,7 +2,7 @@
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
 // that other members are making at the same moment, and those that waited for a replacement and that the change sets off.
 
-import { REMOVED_SYNC_LEVEL } from '../../../dynamo/cluster/removed-members.ts'
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { type Change, isChange, type MemberRemoval, replacementOf } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import type { MemberPlan } from '../../../support/schemas/status.ts'
@@ -109,8 +109,8 @@ function handsOver(
   const isAwaitedJoin = ({ type, name }: Change): boolean =>
     type === 'join' && removals.some((removal) => replacementOf(removal) === name)
   const isOlder = ({ name }: Change): boolean =>
-    links.reachable(name) && featureLevels.advertisedBy(name) < REMOVED_SYNC_LEVEL
-  const areUpgraded = featureLevels.cluster >= REMOVED_SYNC_LEVEL && !changes.some(isOlder)
+    links.reachable(name) && featureLevels.advertisedBy(name) < LEVEL_OF.removalChecks
+  const areUpgraded = featureLevels.cluster >= LEVEL_OF.removalChecks && !changes.some(isOlder)
   return changes.every(isAwaitedJoin) && areUpgraded && conditions.values().every((one) => one === 'complete')
 }
 

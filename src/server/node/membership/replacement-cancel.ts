@@ -5,8 +5,8 @@
 // acknowledgement the replacement would need, which keeps it from being agreed even if it begins meanwhile
 // (core/membership/transitions.ts). A last exchange of tables makes sure that every ring member knows.
 
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { decodeTable } from '../../../dynamo/cluster/tables.ts'
-import { CANCELLATION_LEVEL } from '../../../core/membership/changes.ts'
 import type { Transitions } from '../../../core/membership/transitions.ts'
 import type { CancelOutcome } from '../api.ts'
 import type { Components } from '../components.ts'
@@ -26,7 +26,7 @@ export async function cancelReplacement(
   if (silent.length > 0) return { type: 'members-unreachable', members: silent, outcome: 'not-applied' }
   const request = transitions.pendingReplacements.find((change) => change.name === name)
   if (!request) return { type: 'no-replacement', name }
-  const older = featureLevels.membersBelow(CANCELLATION_LEVEL)
+  const older = featureLevels.membersBelow(LEVEL_OF.cancellations)
   if (older.length > 0) return { type: 'upgrade-required', feature: 'cancelling a replacement', members: older }
 
   const { round = 0 } = request

@@ -1,9 +1,9 @@
 // Makes the remaining replicas sync with each other before a member is removed. A strict write may be on that member and
 // only one other, so without the sync a single lost disk during the removal would take its last copy.
 
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { sleep } from '../../../support/ports/clock.ts'
 import type { AbsenceReply } from '../../../support/protocol/removal-messages.ts'
-import { REMOVALS_LEVEL } from './absences.ts'
 import type { Components } from '../components.ts'
 import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'
@@ -18,7 +18,7 @@ export async function pollAbsence(
   const request = { type: 'absence', members: gone, sync } as const
   const replyOf = async (name: string): Promise<AbsenceReply | null> => {
     if (name === self) return absences.answer(request)
-    return featureLevels.of(name) < REMOVALS_LEVEL ? null : poll(links, name, request, timings.failureTimeoutMs)
+    return featureLevels.of(name) < LEVEL_OF.removals ? null : poll(links, name, request, timings.failureTimeoutMs)
   }
   const asked = membership.peers.filter(({ name }) => !gone.includes(name) && (name === self || links.reachable(name)))
   return new Map(await Promise.all(asked.map(async ({ name }) => [name, await replyOf(name)] as const)))

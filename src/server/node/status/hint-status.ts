@@ -1,5 +1,6 @@
 // Reports the hints that this node holds, and asks other members for theirs.
 
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { HintReport } from '../../../dynamo/repair/hint-horizon.ts'
 import type { HintStatus } from '../../../support/schemas/status.ts'
 import type { ControlPlane } from '../control-plane.ts'
@@ -37,6 +38,6 @@ export async function hintReportOf(
   if (member === options.name)
     return { hints: hintStatus(parts, options).targets, full: storage.isFull ? storage.capacity.fullReason : null }
   if (!links.reachable(member)) return null
-  if (featureLevels.of(member) < 1) return { hints: [], full: null }
+  if (featureLevels.of(member) < LEVEL_OF.vitals) return { hints: [], full: null }
   return (await poll(links, member, { type: 'vitals' }, options.timings.failureTimeoutMs))?.vitals ?? null
 }

@@ -1,8 +1,8 @@
 // Asks the members for status that only they know: their transfer progress, what they lack space for, and whether they
 // are bootstrapping. A member that does not answer in time is shown as this node last saw it.
 
-import { PROGRAM_LEVEL } from '../../../core/atomic/steps.ts'
 import { storedNameOf } from '../../../core/bucket-generation.ts'
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
 import { QuorateError, reportIfBug } from '../../../errors.ts'
 import type { PeerLinks } from '../../../dynamo/link/links.ts'
@@ -10,7 +10,6 @@ import type { ScriptRequest } from '../../../support/protocol/messages.ts'
 import type { ClusterStatus, KeyPlacement, Progress } from '../../../support/schemas/status.ts'
 import type { Components } from '../components.ts'
 import { poll } from './poll.ts'
-import { STALLS_LEVEL } from './stalls.ts'
 
 export async function progressOf(
   { links, clusterView, repairScheduler }: Components,
@@ -29,7 +28,9 @@ export async function pollStalls(
   { links, featureLevels, membership, repairScheduler }: Components,
   budgetMs: number,
 ): Promise<string[]> {
-  const members = membership.peers.filter(({ name }) => links.reachable(name) && featureLevels.of(name) >= STALLS_LEVEL)
+  const members = membership.peers.filter(
+    ({ name }) => links.reachable(name) && featureLevels.of(name) >= LEVEL_OF.stalls,
+  )
   const replies = await Promise.all(members.map(({ name }) => poll(links, name, { type: 'stalls' }, budgetMs)))
   return [...new Set([...repairScheduler.stalls, ...replies.flatMap((reply) => reply?.warnings ?? [])])]
 }
@@ -85,7 +86,7 @@ export function askAboutScript(
   budgetMs: number,
 ): Promise<Uint8Array | null> {
   const members = membership.peers.filter(
-    ({ name }) => links.reachable(name) && featureLevels.of(name) >= PROGRAM_LEVEL,
+    ({ name }) => links.reachable(name) && featureLevels.of(name) >= LEVEL_OF.programs,
   )
   const sourceAt = async (member: string): Promise<Uint8Array> =>
     (await poll(links, member, request, budgetMs))?.source ??

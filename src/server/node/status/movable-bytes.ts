@@ -6,11 +6,11 @@
 
 import { decodeRecord } from '../../../core/causality/record.ts'
 import { isReferenced, valueLengthOf } from '../../../core/causality/value-ref.ts'
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { placeOfValues } from '../../../core/membership/bucket-settings.ts'
 import { DEFAULT_VALUE_LIMITS } from '../../../dynamo/storage/value-store.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
-import { VALUE_FILES_LEVEL } from '../value-sources.ts'
 
 const SAMPLE = { partitions: 32, recordsEach: 8 }
 /**
@@ -24,7 +24,7 @@ export function movableBytesOf(
 ): number {
   const { storage, buckets, featureLevels } = parts
   const { memtable } = storage
-  if (!storage.durable || featureLevels.cluster < VALUE_FILES_LEVEL) return 0
+  if (!storage.durable || featureLevels.cluster < LEVEL_OF.valueFiles) return 0
   const movable = new Set(memtable.buckets().filter((one) => placeOfValues(buckets.resolve(one).settings) !== 'memory'))
   if (movable.size === 0) return 0
   let [records, staying] = [0, 0]

@@ -1,8 +1,9 @@
 // Collects the vital signs of every member with one peer request each. A member that is known to be unreachable is not
 // asked, and one that has just gone silent delays the report by at most `BUDGET_MS`.
 
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { MemberReport } from '../../../support/schemas/status.ts'
-import { REFUSED_LEVEL, type VitalsReply } from '../../../support/protocol/vitals-messages.ts'
+import type { VitalsReply } from '../../../support/protocol/vitals-messages.ts'
 import type { MembersOverview } from '../api.ts'
 import type { Components } from '../components.ts'
 import { progressOf } from './member-poll.ts'
@@ -25,8 +26,9 @@ export async function reportOf(components: Components, name: string): Promise<Me
   const reported = ({ type: _, ...report }: VitalsReply): MemberReport => ({ name, ...report })
   if (name === components.clusterView().self) return reported(components.vitals(true))
   if (!links.reachable(name)) return { name, vitals: null, progress: null }
-  if (featureLevels.of(name) < 1) return { name, vitals: null, progress: await progressOf(components, name, BUDGET_MS) }
-  const withRefused = featureLevels.of(name) >= REFUSED_LEVEL
+  if (featureLevels.of(name) < LEVEL_OF.vitals)
+    return { name, vitals: null, progress: await progressOf(components, name, BUDGET_MS) }
+  const withRefused = featureLevels.of(name) >= LEVEL_OF.refusedCommands
   const reply = await poll(links, name, { type: 'vitals', withRefused }, BUDGET_MS)
   return reply ? reported(reply) : { name, vitals: null, progress: null }
 }

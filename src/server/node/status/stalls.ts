@@ -8,8 +8,6 @@ import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 import { waitsOf } from './waits.ts'
 
-/** The feature level from which a member answers the `stalls` request. */
-export const STALLS_LEVEL = 3
 /** The most buckets that one member names. */
 const BUCKETS_MAX = 8
 

@@ -6,6 +6,7 @@ import { type Changes, Collection, type CollectionType } from '../../../core/ato
 import type { Member } from '../../../core/atomic/member-list.ts'
 import { GET } from '../../../core/atomic/steps.ts'
 import type { Content } from '../../../core/causality/version.ts'
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
 import { COSTLY_ELEMENTS_MIN, SHORT_READ_BYTES_MAX, SHORT_REPLY_ELEMENTS_MAX } from '../limits.ts'
@@ -16,9 +17,6 @@ import { cursorOf, keyOf, SYNTAX, WRONG_TYPE } from './arguments.ts'
 import type { CommandPlan, KeyCommand } from './command.ts'
 import { changing, DELETE, onKey, reading } from './plans.ts'
 import { scanOptionsOf } from './scans.ts'
-
-/** A member of level 2 has only hashes. It cannot run the other commands, and would take their values for strings. */
-export const SETS_LEVEL = 3
 
 /** The words after the key. */
 export function textsOf(words: Words): string[] {
@@ -161,7 +159,7 @@ export class Editor<Value> {
 
 /** A command that changes a set or a sorted set. */
 export function changingSet(arity: number, change: NonNullable<KeyCommand['change']>): KeyCommand {
-  return { ...changing(arity, change), level: SETS_LEVEL }
+  return { ...changing(arity, change), level: LEVEL_OF.sets }
 }
 
 /** The change of HDEL, SREM and ZREM. */

@@ -3,6 +3,7 @@
 import { SET } from '../../../core/atomic/collections.ts'
 import { Collection } from '../../../core/atomic/decoded-collection.ts'
 import { GET, STAT, type Step } from '../../../core/atomic/steps.ts'
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
 import { needsAtomic } from '../databases.ts'
 import type { Drafts } from '../draft.ts'
@@ -14,7 +15,7 @@ import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
 import { olderMembersOf, runAlone } from '../several-keys.ts'
 import { contentOf, keyOf, wordOf, wrongArity } from './arguments.ts'
-import { collectionIn, contentWith, SETS_LEVEL } from './collections.ts'
+import { collectionIn, contentWith } from './collections.ts'
 import type { Context, KeyCommand, Shared } from './command.ts'
 import { DELETE, keysOf, onKey, programPlan, TOO_MANY_MEMBERS, writing } from './plans.ts'
 
@@ -109,7 +110,7 @@ export const JOINT_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   sunionstore: {
     ...writing(-3, (words) => programPlan(keyOf(words[1]), words)),
     keyStep: 1,
-    level: SETS_LEVEL,
+    level: LEVEL_OF.sets,
     changeAll: sunionstore,
   },
 }

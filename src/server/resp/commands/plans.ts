@@ -65,9 +65,9 @@ export type MembersBelow = (level: number) => readonly string[]
 export function whyTooNew(
   { level }: Pick<KeyCommand, 'level'>,
   name: string,
-  membersBelow: MembersBelow,
+  knownMembersBelow: MembersBelow,
 ): string | null {
-  const older = level === undefined ? [] : membersBelow(level)
+  const older = level === undefined ? [] : knownMembersBelow(level)
   if (older.length === 0) return null
   return `UPGRADE '${name}' needs a newer version of Quorate on every member; upgrade these first: ${older.join(', ')}`
 }

@@ -57,18 +57,18 @@ interface Run {
 export class ScriptRunner {
   readonly #vm: LuaVm
   readonly #scripts: ScriptCache
-  readonly #membersBelow: MembersBelow
+  readonly #knownMembersBelow: MembersBelow
   #run!: Run
 
   /** `random` is from 0 to 1. It seeds `math.random`, or every new interpreter would repeat the same numbers. */
-  static async load(scripts: ScriptCache, random: number, membersBelow: MembersBelow): Promise<ScriptRunner> {
-    return new ScriptRunner(await LuaVm.load(), scripts, random, membersBelow)
+  static async load(scripts: ScriptCache, random: number, knownMembersBelow: MembersBelow): Promise<ScriptRunner> {
+    return new ScriptRunner(await LuaVm.load(), scripts, random, knownMembersBelow)
   }
 
-  private constructor(vm: LuaVm, scripts: ScriptCache, random: number, membersBelow: MembersBelow) {
+  private constructor(vm: LuaVm, scripts: ScriptCache, random: number, knownMembersBelow: MembersBelow) {
     this.#vm = vm
     this.#scripts = scripts
-    this.#membersBelow = membersBelow
+    this.#knownMembersBelow = knownMembersBelow
     vm.define('host_pcall', (...values) => luaOf(this.#command(values)))
     vm.define('host_call', (...values) => {
       const reply = this.#command(values)
@@ -149,7 +149,7 @@ export class ScriptRunner {
     if (name === 'ping' || name === 'echo') return attempt(() => ping(words))
     if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
     if (command.access === 'write' && run.readOnly) return run.readOnly
-    const tooNew = whyTooNew(command, name, this.#membersBelow)
+    const tooNew = whyTooNew(command, name, this.#knownMembersBelow)
     if (tooNew) return refuse(tooNew)
     try {
       for (const word of keysOf(command, words)) useKey(keyOf(word), run)

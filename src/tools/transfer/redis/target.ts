@@ -1,11 +1,11 @@
 // Finds the bucket that a Redis database is imported into, and creates it as the first write of a Redis client would.
 
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { bucketPath } from '../../../clients/client/http.ts'
 import { expectJson } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { flagAt, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
-import { SETS_LEVEL } from '../../../server/resp/commands/collections.ts'
 import { bucketsOf } from '../../../server/resp/databases.ts'
 import { holdsKeys } from '../bucket-reader.ts'
 import { type Bucket, configuredBuckets, lookUpBucket } from '../buckets.ts'
@@ -55,7 +55,7 @@ export async function targetOf(
     creation: isUsable ? null : creation,
     valueBytesMax: valueBytesMax && Math.min(valueBytesMax, Number(bucket.settings['maxBytes'] ?? Infinity)),
     // Level 0 means that a member's level is not known.
-    hasSets: levels.every((level) => !level || level >= SETS_LEVEL),
+    hasSets: levels.every((level) => !level || level >= LEVEL_OF.sets),
   }
 }
 

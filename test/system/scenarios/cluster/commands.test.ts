@@ -2,7 +2,8 @@
 
 import { describe, expect, test } from 'vitest'
 import type { ExecuteOutcome } from '../../../../src/dynamo/coordinator/operations.ts'
-import { GET, PROGRAM_LEVEL, type Step, type StepResult } from '../../../../src/core/atomic/steps.ts'
+import { GET, type Step, type StepResult } from '../../../../src/core/atomic/steps.ts'
+import { LEVEL_OF } from '../../../../src/core/feature-levels.ts'
 import { PRESETS } from '../../../../src/core/membership/bucket-settings.ts'
 import { invariant } from '../../../../src/errors.ts'
 import { contentOf } from '../../../../src/simulator/atomic/values.ts'
@@ -39,7 +40,7 @@ async function run(scenario: Scenario, through: Host, ...steps: Step[]): Promise
 
 async function restartOlder(scenario: Scenario, host: Host): Promise<void> {
   await scenario.kill(host)
-  configure(host, { featureLevel: PROGRAM_LEVEL - 1 })
+  configure(host, { featureLevel: LEVEL_OF.programs - 1 })
   await scenario.restart(host)
 }
 

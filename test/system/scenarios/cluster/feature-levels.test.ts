@@ -1,7 +1,7 @@
 // Feature levels through a rolling upgrade, a rollback, restarts and changes of members.
 
 import { expect, test, vi } from 'vitest'
-import { FEATURE_LEVEL } from '../../../../src/dynamo/cluster/feature-levels.ts'
+import { FEATURE_LEVEL } from '../../../../src/core/feature-levels.ts'
 import { type BucketSettings, PRESETS } from '../../../../src/core/membership/bucket-settings.ts'
 import type { BucketOutcome } from '../../../../src/server/node/api.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'

@@ -1,7 +1,7 @@
 // A reserved mode: the bucket works with a member down, and counts as unconfigured until its first write.
 
 import { expect, test } from 'vitest'
-import { FEATURE_LEVEL } from '../../../../src/dynamo/cluster/feature-levels.ts'
+import { FEATURE_LEVEL } from '../../../../src/core/feature-levels.ts'
 import { type BucketSettings, DEFAULT_BUCKET, PRESETS } from '../../../../src/core/membership/bucket-settings.ts'
 import type { BucketOutcome, BucketState } from '../../../../src/server/node/api.ts'
 import type { NodeOptions } from '../../../../src/server/node/options.ts'
