@@ -23,7 +23,7 @@ import type { Queued } from './replica-batches.ts'
 import type { TimestampDeps } from './timestamps.ts'
 import { storedOutcome } from './write-outcomes.ts'
 import { type Acknowledgement, acknowledgementOf, metBy } from './write-round.ts'
-import { type Attempt, finishInBackground } from './writing.ts'
+import { type WriteAttempt, finishInBackground } from './writing.ts'
 
 /** State shared by the writes of one call. `plan` is the plan of any one key whose partition is not moving. */
 export class WriteFastPath implements FastPath<Item> {
@@ -95,7 +95,7 @@ class FastWrite extends FastOperation<WriteAnswer> implements OutgoingWrite, Que
   encoded: Uint8Array | undefined = undefined
   readonly #fastPath: WriteFastPath
   readonly #draft: VersionDraft
-  readonly #attempt: Attempt
+  readonly #attempt: WriteAttempt
   #acknowledged = 0
   #hadLiveValue = false
   /** In monotonic time. Null until the caller has its outcome. */
@@ -107,7 +107,7 @@ class FastWrite extends FastOperation<WriteAnswer> implements OutgoingWrite, Que
     primaries: readonly string[],
     at: number,
     draft: VersionDraft,
-    attempt: Attempt,
+    attempt: WriteAttempt,
   ) {
     super(name, primaries, at)
     this.#fastPath = fastPath

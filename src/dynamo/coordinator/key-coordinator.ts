@@ -61,7 +61,7 @@ import type { TimestampDeps } from './timestamps.ts'
 import { type TouchDeps, Touching } from './touching.ts'
 import { WriteFastPath } from './fast-write.ts'
 import { deletedOutcome, storedOutcome } from './write-outcomes.ts'
-import { type Attempt, type Started, unknown, write } from './writing.ts'
+import { type WriteAttempt, type StartedRequest, unknown, write } from './writing.ts'
 
 export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps {
   /** How long to wait for links to come up before reporting that a quorum is unreachable. */
@@ -191,7 +191,7 @@ export class KeyCoordinator {
 
   /** The read determines which versions the PUT supersedes, or finds the earlier attempt that it retries. */
   async #putAfterRead(
-    first: Started,
+    first: StartedRequest,
     options: PutOptions,
     arrivedAt: HybridTime,
     inFlight: RequestsInFlight<ReadAnswer> | null,
@@ -217,7 +217,7 @@ export class KeyCoordinator {
   }
 
   #stored(
-    started: Started,
+    started: StartedRequest,
     options: PutOptions,
     written: WrittenVersion | 'context-too-large',
   ): Eventually<PutOutcome> {
@@ -230,7 +230,7 @@ export class KeyCoordinator {
     return writePlaceholder(this.#deps, this.#reach, plan, lease)
   }
 
-  async #putWithLease(started: Started, options: PutOptions, lease: Lease): Promise<PutOutcome> {
+  async #putWithLease(started: StartedRequest, options: PutOptions, lease: Lease): Promise<PutOutcome> {
     const lifetimeMs = this.#lifetimeMs(started.plan, options, this.#arrival())
     const written = await writeWithLease(this.#deps, this.#reach, started, {
       lease,
@@ -240,7 +240,7 @@ export class KeyCoordinator {
     return 'type' in written ? written : storedOutcome(this.#deps, started, options, written)
   }
 
-  async #deleteWithLease(started: Started, lease: Lease): Promise<DeleteOutcome> {
+  async #deleteWithLease(started: StartedRequest, lease: Lease): Promise<DeleteOutcome> {
     const lifetimeMs = started.plan.settings.negativeTtlSeconds * 1000 || null
     const written = await writeWithLease(this.#deps, this.#reach, started, { lease, content: null, lifetimeMs })
     return 'type' in written ? written : deletedOutcome(started, written, written.hadLiveValue ? 1 : 0)
@@ -298,7 +298,7 @@ export class KeyCoordinator {
       const made = recorded.keyState.versions.find((version) => !isLive(version, nowMs))
       if (made && (recorded.guarantee !== 'strict' || plan.w > plan.bucketW)) {
         // The existing tombstone may come from an attempt that missed W. Replicate it to W before reporting the delete.
-        const again: Attempt = { version: made, keyState: recorded.keyState, intent: 'repair' }
+        const again: WriteAttempt = { version: made, keyState: recorded.keyState, intent: 'repair' }
         const { result, effectivePlan } = await write(this.#deps, this.#reach, { plan, explanation }, again)
         if (result.verdict.state === 'lost') {
           const diagnostics = {
@@ -338,7 +338,7 @@ export class KeyCoordinator {
 
   // ── steps ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #start(options: KeyOptions, inFlight: RequestsInFlight<ReadAnswer> | null = null): Started | Failure {
+  #start(options: KeyOptions, inFlight: RequestsInFlight<ReadAnswer> | null = null): StartedRequest | Failure {
     const plan = inFlight?.batch.plan(options) ?? startPlan(this.#deps, options)
     return 'type' in plan ? plan : { plan, explanation: options.explain ? new Explanation(this.#deps.clock) : null }
   }

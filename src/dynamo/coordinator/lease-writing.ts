@@ -27,7 +27,7 @@ import { atBucketW, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type PrimariesRead, readAllPrimaries } from './read-primaries.ts'
 import { isProvenLatest, latestKnown, replicateIfInFuture, type TimestampDeps } from './timestamps.ts'
-import { type Started, write } from './writing.ts'
+import { type StartedRequest, write } from './writing.ts'
 
 export interface LeaseWriteDraft {
   readonly lease: Lease
@@ -67,7 +67,7 @@ export async function writePlaceholder(
 export async function writeWithLease(
   deps: TimestampDeps,
   reach: QuorumReachability,
-  started: Started,
+  started: StartedRequest,
   { lease, content, lifetimeMs }: LeaseWriteDraft,
 ): Promise<WrittenVersion | Failure> {
   const { plan } = started

@@ -25,7 +25,7 @@ import {
   replicateIfInFuture,
   type TimestampDeps,
 } from './timestamps.ts'
-import { type Attempt, type Started, unknown, write, type QuorumWriteResult } from './writing.ts'
+import { type WriteAttempt, type StartedRequest, unknown, write, type QuorumWriteResult } from './writing.ts'
 
 export interface VersionDraft {
   /** Null for a tombstone. */
@@ -42,7 +42,7 @@ export interface VersionDraft {
 
 export interface WrittenVersion extends QuorumWriteResult {
   /** The last attempt that was sent, and the context that it was written under. */
-  readonly attempt: Attempt
+  readonly attempt: WriteAttempt
   readonly context: CausalContext
   /**
    * The write must not be reported as strict, whichever replicas acknowledged it: it may have lost to an earlier strict
@@ -59,7 +59,7 @@ const REISSUE_MS_MAX = 1000
 export async function writeNewVersion(
   deps: TimestampDeps,
   reach: QuorumReachability,
-  started: Started,
+  started: StartedRequest,
   draft: VersionDraft,
 ): Promise<WrittenVersion | 'context-too-large'> {
   const { plan } = started
@@ -86,9 +86,9 @@ export async function writeNewVersion(
 export async function writeAllocated(
   deps: TimestampDeps,
   reach: QuorumReachability,
-  started: Started,
+  started: StartedRequest,
   draft: VersionDraft,
-  attempt: Attempt,
+  attempt: WriteAttempt,
   inFlight: RequestsInFlight<WriteAnswer>,
 ): Promise<WrittenVersion> {
   const written = await write(deps, reach, started, attempt, inFlight)
@@ -116,7 +116,7 @@ export function lifetimeOf(
 function inOrder(
   deps: TimestampDeps,
   reach: QuorumReachability,
-  started: Started,
+  started: StartedRequest,
   draft: VersionDraft,
   first: WrittenVersion,
   sentAt: number,
@@ -135,8 +135,8 @@ function inOrder(
 export async function writeAgain(
   deps: TimestampDeps,
   reach: QuorumReachability,
-  started: Started,
-  attempt: Attempt,
+  started: StartedRequest,
+  attempt: WriteAttempt,
   context: CausalContext,
 ): Promise<WrittenVersion> {
   const again = await write(deps, reach, started, attempt)
@@ -148,7 +148,7 @@ export async function writeAgain(
 async function reissueIfLost(
   deps: TimestampDeps,
   reach: QuorumReachability,
-  started: Started,
+  started: StartedRequest,
   draft: VersionDraft,
   first: WrittenVersion,
   sentAt: number,
@@ -214,7 +214,7 @@ export function allocate(
   draft: VersionDraft,
   context: CausalContext,
   predecessor: KeyState | undefined,
-): Attempt {
+): WriteAttempt {
   const { clock, clockBoundMs, hybrid, dotAllocator } = deps
   const { content, token, arrivedAt, lifetimeMs } = draft
   const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))

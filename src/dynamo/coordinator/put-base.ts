@@ -27,14 +27,14 @@ import { baseReadPlan, byPrimaries, withHalfTimeout, type KeyPlan } from './plan
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings, type ReadingDeps, type ReadResult } from './reading.ts'
 import type { ReadAnswer } from './replica-answers.ts'
-import type { Attempt, Started } from './writing.ts'
+import type { WriteAttempt, StartedRequest } from './writing.ts'
 
 export interface Base {
   /** Holds the plan under which the base was read. The write uses the same plan. */
-  readonly started: Started
+  readonly started: StartedRequest
   readonly context: CausalContext
   /** An earlier attempt of this write, if one was found. It only needs to be replicated to a quorum. */
-  readonly attempt: Attempt | null
+  readonly attempt: WriteAttempt | null
   readonly token: AttemptToken | null
   /** Null if the key was not read first. */
   readonly read: ReadResult | null
@@ -50,7 +50,7 @@ export interface BaseRequest {
 
 export async function readBase(
   deps: HeldUpDeps,
-  started: Started,
+  started: StartedRequest,
   request: BaseRequest,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
@@ -72,7 +72,7 @@ export async function readBase(
 
 async function findBase(
   deps: ReadingDeps,
-  { plan: first, explanation }: Started,
+  { plan: first, explanation }: StartedRequest,
   { given, precondition, idempotencyToken, inFlight }: BaseRequest,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
@@ -151,7 +151,7 @@ export async function readCurrent(
 
 /** The base for a new attempt. Its token records what the read found, however few replicas answered. */
 function baseForNewAttempt(
-  started: Started,
+  started: StartedRequest,
   context: CausalContext,
   idempotencyToken: IdempotencyToken | null,
   read: ReadResult | null,
@@ -168,11 +168,11 @@ function baseForNewAttempt(
 }
 
 /** The base for a retry whose earlier attempt `made` was found. */
-function baseForRetry(started: Started, keyState: KeyState, made: Version, context: CausalContext): Base {
+function baseForRetry(started: StartedRequest, keyState: KeyState, made: Version, context: CausalContext): Base {
   // The key state may not list the dot of a purged version, which remains only in the partition clocks.
   const seen = keyState.seen.clone()
   seen.add(made.dot)
-  const attempt: Attempt = { version: made, keyState: { ...keyState, seen }, intent: 'repair' }
+  const attempt: WriteAttempt = { version: made, keyState: { ...keyState, seen }, intent: 'repair' }
   return { started, context, attempt, token: made.token, read: null }
 }
 

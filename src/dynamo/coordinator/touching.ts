@@ -25,7 +25,7 @@ import type { Failure, TouchOptions, TouchOutcome } from './operations.ts'
 import { baseReadPlan, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadingDeps, type ReadResult, readUnderCurrentSettings } from './reading.ts'
-import { type Started, write, type WritingDeps } from './writing.ts'
+import { type StartedRequest, write, type WritingDeps } from './writing.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 
@@ -49,12 +49,16 @@ export class Touching {
   }
 
   /** The plan must not be sloppy. */
-  async touch(started: Started, options: TouchOptions, arrivedAt: HybridTime): Promise<TouchOutcome> {
+  async touch(started: StartedRequest, options: TouchOptions, arrivedAt: HybridTime): Promise<TouchOutcome> {
     const outcome = await this.#inRounds(started, options, arrivedAt)
     return started.explanation ? { ...outcome, explain: started.explanation.entries } : outcome
   }
 
-  async #inRounds({ plan: first, explanation }: Started, options: TouchOptions, at: HybridTime): Promise<TouchOutcome> {
+  async #inRounds(
+    { plan: first, explanation }: StartedRequest,
+    options: TouchOptions,
+    at: HybridTime,
+  ): Promise<TouchOutcome> {
     const refusal = this.#refusal(first)
     if (refusal) return refusal
     const { clock } = this.#deps
@@ -110,7 +114,7 @@ export class Touching {
   }
 
   async #write(
-    started: Started,
+    started: StartedRequest,
     found: ReadResult,
     held: Version,
     at: HybridTime,

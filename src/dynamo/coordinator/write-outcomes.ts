@@ -15,11 +15,11 @@ import { answerContext, contextOf, fits, isValueLost, lost, notStrict, shown, wr
 import type { WrittenVersion } from './new-version.ts'
 import type { DeleteOutcome, PutOptions, PutOutcome, Receipt, Stored } from './operations.ts'
 import { read, type ReadingDeps, type ReadResult } from './reading.ts'
-import { priorState, type Started, unknown } from './writing.ts'
+import { priorState, type StartedRequest, unknown } from './writing.ts'
 
 export function storedOutcome(
   deps: ReadingDeps,
-  { explanation }: Started,
+  { explanation }: StartedRequest,
   options: Pick<PutOptions, 'returnRepresentation'>,
   sent: WrittenVersion,
 ): PutOutcome | Promise<PutOutcome> {
@@ -76,7 +76,11 @@ function representationOf(
   }
 }
 
-export function deletedOutcome({ explanation }: Started, written: WrittenVersion, superseded: number): DeleteOutcome {
+export function deletedOutcome(
+  { explanation }: StartedRequest,
+  written: WrittenVersion,
+  superseded: number,
+): DeleteOutcome {
   const { result, effectivePlan } = written
   const { version } = written.attempt
   const receipt = receiptOfVersion(written)

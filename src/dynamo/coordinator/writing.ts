@@ -19,13 +19,13 @@ import type { QuorumReachability } from './quorum-reachability.ts'
 import type { WriteAnswer } from './replica-answers.ts'
 import { type RoundDeps, WriteRound, type WriteRoundResult } from './write-round.ts'
 
-export interface Started {
+export interface StartedRequest {
   readonly plan: KeyPlan
   readonly explanation: Explanation | null
 }
 
 /** A version to be sent to the replicas, with the key state that carries it. */
-export interface Attempt {
+export interface WriteAttempt {
   readonly version: Version
   readonly keyState: KeyState
   readonly intent: 'client' | 'repair'
@@ -67,8 +67,8 @@ const LINK_RETRIES_MAX = 2
 export function write(
   deps: WritingDeps,
   reach: QuorumReachability,
-  started: Started,
-  attempt: Attempt,
+  started: StartedRequest,
+  attempt: WriteAttempt,
   first: RequestsInFlight<WriteAnswer> | null = null,
 ): Promise<QuorumWriteResult> {
   // Count the write before its first round and between rounds too.
@@ -81,8 +81,8 @@ export function write(
 /** Continues a fast-path write that has met W, so that primaries that do not acknowledge it get hints. */
 export function finishInBackground(
   deps: WritingDeps,
-  started: Started,
-  attempt: Attempt,
+  started: StartedRequest,
+  attempt: WriteAttempt,
   inFlight: RequestsInFlight<WriteAnswer>,
 ): void {
   void writeRound(deps, started, attempt, attempt.keyState, false, inFlight)
@@ -90,8 +90,8 @@ export function finishInBackground(
 
 function writeRound(
   deps: WritingDeps,
-  { plan, explanation }: Started,
-  { version, intent, predecessor }: Attempt,
+  { plan, explanation }: StartedRequest,
+  { version, intent, predecessor }: WriteAttempt,
   keyState: KeyState,
   nothingToSend: boolean,
   inFlight: RequestsInFlight<WriteAnswer> | null,
@@ -114,8 +114,8 @@ function writeRound(
 async function writeInRounds(
   deps: WritingDeps,
   reach: QuorumReachability,
-  started: Started,
-  attempt: Attempt,
+  started: StartedRequest,
+  attempt: WriteAttempt,
   first: RequestsInFlight<WriteAnswer> | null,
 ): Promise<QuorumWriteResult> {
   let { plan } = started
@@ -193,7 +193,7 @@ const MISDIRECTED: ReadonlySet<RefusalReason> = new Set(['not-home', 'stale-memb
 const TOO_LATE: ReadonlySet<RefusalReason> = new Set(['too-late'])
 
 /** Whether this resends a write of a retired actor. Every primary has seen all writes of such an actor. */
-function isRetiredResend({ intent, version }: Attempt, clusterView: ClusterView | null): boolean {
+function isRetiredResend({ intent, version }: WriteAttempt, clusterView: ClusterView | null): boolean {
   return intent === 'repair' && clusterView !== null && version.dot.actor <= clusterView.epochBounds.retired
 }
 

@@ -22,7 +22,12 @@ import { baseReadPlan, defaultLifetimeMs, type KeyPlan, planAgain } from '../../
 import { readCurrent } from '../../dynamo/coordinator/put-base.ts'
 import type { QuorumReachability } from '../../dynamo/coordinator/quorum-reachability.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings } from '../../dynamo/coordinator/reading.ts'
-import { type Attempt, type Started, write, type QuorumWriteResult } from '../../dynamo/coordinator/writing.ts'
+import {
+  type WriteAttempt,
+  type StartedRequest,
+  write,
+  type QuorumWriteResult,
+} from '../../dynamo/coordinator/writing.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
@@ -288,7 +293,7 @@ export class KeyWriter<State> {
   }
 
   /** Sends the write again with a lower W if links were found broken while it was under way. */
-  async #write(job: Job<State>, started: Started, attempt: Attempt): Promise<QuorumWriteResult> {
+  async #write(job: Job<State>, started: StartedRequest, attempt: WriteAttempt): Promise<QuorumWriteResult> {
     const first = await write(this.#deps, this.#reach, started, attempt)
     const { verdict } = first.result
     if (verdict.state !== 'lost' || verdict.outcome !== 'unknown') return first
