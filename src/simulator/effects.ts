@@ -10,7 +10,7 @@ import type { DiskCounters } from './simulated-disk.ts'
 export function effectsIn({ everyHost, network }: SimulatedCluster): Record<string, number> {
   const hosts = [...everyHost]
   const disks = hosts.map(({ disk }) => disk.counters)
-  const runs = hosts.flatMap((host) => storagesSince(host, 0)).map(({ valueStats }) => valueStats)
+  const runs = hosts.flatMap((host) => storagesSince(host, 0)).map(({ status }) => status.valueStats)
   const ofValues = (what: keyof ValueStats): number => runs.reduce((sum, stats) => sum + stats[what], 0)
   const onDisks = (what: keyof DiskCounters): number => disks.reduce((sum, counters) => sum + counters[what], 0)
   return {

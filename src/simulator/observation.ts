@@ -97,7 +97,7 @@ export class Observation {
     host.disk.afterValueFault = () => this.valueCopies.check()
     const whenWritten = replica.whenWritten.bind(replica)
     replica.whenWritten = (bucket, lsn, result, options) => {
-      if (options.durable && storage.spillLag) tally(this.effects, 'writes that waited for spilling')
+      if (options.durable && storage.space.spillLag) tally(this.effects, 'writes that waited for spilling')
       return whenWritten(bucket, lsn, result, options)
     }
   }

@@ -99,7 +99,7 @@ export class AntiEntropy {
     this.#rebuildTracker.resetIfRestarted()
     const { syncDigest, membersDigest } = this.#clusterView()
     const startedAt = clock.monotonic()
-    if (startedAt < (this.#pausedUntil.get(peer) ?? -Infinity) && storage.isFull) throw noSpaceError()
+    if (startedAt < (this.#pausedUntil.get(peer) ?? -Infinity) && storage.space.isFull) throw noSpaceError()
     this.#throttle.notePeerLoad(0)
     this.#skips = new DiskSkips()
     this.#isPartial = bootstrap.isActive
@@ -405,9 +405,9 @@ export class AntiEntropy {
     this.#rebuildTracker.progress.sample(clock.monotonic())
     await this.#throttle.next()
     // Full memory does not stop repair, so it must not outrun the disk.
-    if (storage.spillLag) await storage.spillLag
-    if (storage.checkpointLag) await storage.checkpointLag
-    if (storage.isBacklogged) await storage.synced(storage.lastLsn)
+    if (storage.space.spillLag) await storage.space.spillLag
+    if (storage.space.checkpointLag) await storage.space.checkpointLag
+    if (storage.space.isBacklogged) await storage.synced(storage.lastLsn)
     const syncId = `${this.#rebuildTracker.syncId}.${partition}`
     const bootstrapping = replica.isBootstrapping(partition)
     const reply = await this.#ask(peer, {

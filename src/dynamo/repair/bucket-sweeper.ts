@@ -45,11 +45,11 @@ export class BucketSweeper {
       throttle.noteWork(turns.sliceMs)
       await throttle.next(signal)
       if (storage.lastLsn - storage.syncedLsn > UNSYNCED_MAX) await storage.synced(storage.lastLsn)
-      await storage.reclaimed()
+      await storage.space.reclaimed()
       await turns.next(signal)
       if (signal.aborted) return
     }
-    storage.reclaimDisk()
+    storage.space.reclaimDisk()
   }
 
   /** Yields the amount of work done wherever the caller may pause. */

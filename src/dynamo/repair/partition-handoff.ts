@@ -82,7 +82,7 @@ export class PartitionHandoff {
       if (turns.isOver(WORK.removed)) {
         throttle.noteWork(turns.sliceMs)
         await throttle.next(signal)
-        await storage.reclaimed()
+        await storage.space.reclaimed()
         await turns.next(signal)
       }
       if (signal.aborted) return
@@ -92,7 +92,7 @@ export class PartitionHandoff {
     bootstrap.left(partition)
     throttle.noteWork(turns.sliceMs)
     await throttle.next(signal)
-    await storage.reclaimed()
+    await storage.space.reclaimed()
     // Without a disk, nothing else yields between small partitions.
     await turns.next(signal)
   }
@@ -129,5 +129,5 @@ function forward(storage: Storage, { ring, participants }: ClusterView, hint: Hi
     )
   // The copies count as a removal, because only their delivery frees the space.
   const bytes = primaries.length * loggedBytesOf(hint.keyState.versions)
-  return storage.fitsOnDisk(bytes, bytes, true) && storage.hints.readdress(hint, primaries)
+  return storage.space.fitsOnDisk(bytes, bytes, true) && storage.hints.readdress(hint, primaries)
 }

@@ -31,7 +31,7 @@ export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandl
   requests.registerGuarded('exchange', (from, request, budgetMs) => syncService.sync(from, request, budgetMs))
   requests.registerGuarded('tree', (from, request) => syncService.tree(from, request))
   requests.registerGuarded('handoff', (_from, { pendingBytes }) => {
-    const bytesMax = storage.isFull ? Math.ceil(handoffBytesMax / FULL_GRANT_DIVISOR) : handoffBytesMax
+    const bytesMax = storage.space.isFull ? Math.ceil(handoffBytesMax / FULL_GRANT_DIVISOR) : handoffBytesMax
     return { type: 'handoff', bytesGranted: Math.min(pendingBytes, bytesMax) }
   })
   requests.register('progress', (from) => ({ type: 'progress', ...progressFor(from.name) }))

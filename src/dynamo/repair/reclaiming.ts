@@ -18,7 +18,7 @@ export async function reclaim({ clock, storage, replica }: SyncServiceDeps, sign
   const pause = async (): Promise<void> => {
     await turns.next(signal)
     if (storage.lastLsn - storage.syncedLsn > UNSYNCED_MAX) await storage.synced(storage.lastLsn)
-    await storage.reclaimed()
+    await storage.space.reclaimed()
   }
   const { evictor } = replica
   while (!signal.aborted && evictor.shrink()) if (turns.isOver(WORK.record)) await pause()

@@ -150,7 +150,7 @@ export class SetAside {
   #requireRoom(bytes: number): void {
     const { storage } = this.#deps
     // Asking whether the storage is full also measures the free space again.
-    if ((storage.isFull && storage.capacity.exceeded.disk) || bytes > storage.diskRoomBytes)
+    if ((storage.space.isFull && storage.status.capacity.exceeded.disk) || bytes > storage.space.diskRoomBytes)
       throw new QuorateError('storage-full', 'the disk has no room for the file')
   }
 

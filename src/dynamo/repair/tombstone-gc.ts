@@ -170,7 +170,7 @@ export class TombstoneGc {
       for (const work of this.#scan(partition, first, last, pass)) {
         if (!turns.isOver(work)) continue
         await turns.next(signal)
-        await storage.reclaimed()
+        await storage.space.reclaimed()
         pass.rules.clear()
         if (this.#isOutdated(partition, clusterView.membersDigest, signal)) return due.reset(first, last, -Infinity)
       }

@@ -98,7 +98,7 @@ export class ReplicaService {
   }
 
   get isFull(): boolean {
-    return this.#storage.isFull
+    return this.#storage.space.isFull
   }
 
   /**
@@ -194,7 +194,7 @@ export class ReplicaService {
     // delivered.
     if (intent === 'client' && this.#isTooLate(name, keyState, intent, admitted.clusterView))
       return { type: 'refused', reason: 'too-late' }
-    if (this.#storage.isFull && bringsValue(keyState)) return { type: 'refused', reason: 'storage-full' }
+    if (this.#storage.space.isFull && bringsValue(keyState)) return { type: 'refused', reason: 'storage-full' }
     const reason = this.#replica.whyNoHint(name, keyState)
     if (reason !== null) return { type: 'refused', reason }
     const { hints } = this.#storage

@@ -36,7 +36,8 @@ import type { RefusalReason } from '../../support/protocol/messages.ts'
 import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
 import { hasRefs } from '../storage/references.ts'
-import { type Lsn, REMOVAL_BYTES_MAX, type Storage } from '../storage/storage.ts'
+import type { Lsn, Storage } from '../storage/storage.ts'
+import { REMOVAL_BYTES_MAX } from '../storage/storage-space.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
@@ -93,7 +94,7 @@ export interface Moment {
   readonly wallMs: number
   readonly time: HybridTime
   readonly isFull: boolean
-  /** `Storage.diskRoomBytes`. Each write subtracts from it. */
+  /** `StorageSpace.diskRoomBytes`. Each write subtracts from it. */
   diskRoomBytes: number
 }
 
@@ -196,7 +197,7 @@ export class Replica {
 
   moment(): Moment {
     const wallMs = this.#clock.now()
-    const { isFull, diskRoomBytes } = this.#storage
+    const { isFull, diskRoomBytes } = this.#storage.space
     return { wallMs, time: this.#hybrid.read(wallMs), isFull, diskRoomBytes }
   }
 
@@ -255,11 +256,11 @@ export class Replica {
     result: T,
     options: Pick<WriteOptions, 'durable' | 'budgetMs'>,
   ): T | Promise<T> {
-    const lag = (options.durable ? this.#storage.spillLag : null) ?? this.#storage.checkpointLag
+    const lag = (options.durable ? this.#storage.space.spillLag : null) ?? this.#storage.space.checkpointLag
     if (lag)
       return this.waits.until(lag, null, options.budgetMs).then(() => this.waits.synced(lsn, result, options.budgetMs))
     // A cache is slowed down to the pace of the disk instead of being refused.
-    const mustWait = options.durable || (this.evictor.of(bucket) !== undefined && this.#storage.isBacklogged)
+    const mustWait = options.durable || (this.evictor.of(bucket) !== undefined && this.#storage.space.isBacklogged)
     return mustWait && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result
   }
 
@@ -297,7 +298,7 @@ export class Replica {
   whyNoHint(name: KeyName, keyState: KeyState): RefusalReason | null {
     const isRemoval = !bringsValue(keyState)
     const heldBytes = isRemoval && this.#storage.hints.get(name).length > 0 ? 0 : null
-    if (!this.#storage.fitsOnDisk(loggedBytesOf(keyState.versions), heldBytes, isRemoval)) return 'storage-full'
+    if (!this.#storage.space.fitsOnDisk(loggedBytesOf(keyState.versions), heldBytes, isRemoval)) return 'storage-full'
     return this.evictor.hasRoomForHint(name, keyState) ? null : 'hints-full'
   }
 
@@ -309,17 +310,17 @@ export class Replica {
   ): boolean {
     if (record === null || !changed) return true
     // Only the causal context changes, but the whole record is logged again.
-    if (!stored && record.versions.length === before?.versions.length) return !this.#storage.isReserveSpent
+    if (!stored && record.versions.length === before?.versions.length) return !this.#storage.space.isReserveSpent
     const bytes = loggedBytesOf(record.versions)
     // With its causal context, a tombstone can be larger than the small value that it replaces.
-    const isInDoubt = bytes < REMOVAL_BYTES_MAX && bytes > this.#storage.diskRoomBytes
+    const isInDoubt = bytes < REMOVAL_BYTES_MAX && bytes > this.#storage.space.diskRoomBytes
     const freed = isInDoubt && before ? storedBytesOf(before) - storedBytesOf(record) : Infinity
     // A late answer does not slow down a coordinator that has its quorum elsewhere, so only a refusal protects the WAL.
-    if (freed < REMOVAL_BYTES_MAX && this.#storage.isReserveSpent) return false
+    if (freed < REMOVAL_BYTES_MAX && this.#storage.space.isReserveSpent) return false
     const frees = before !== undefined && freed >= 0
     // The write of a committed transaction cannot be refused, so it may use the reserve as if it added nothing.
     const isRelease = isRemoval && before?.versions.some(isLockedVersion) === true
-    return this.#storage.fitsOnDisk(
+    return this.#storage.space.fitsOnDisk(
       bytes,
       isRelease ? bytes : frees ? loggedBytesOf(before.versions) : null,
       isRemoval || !stored,
@@ -328,8 +329,8 @@ export class Replica {
   }
 
   #isDiskFull(): boolean {
-    if (!this.#storage.isFull) return false
-    const { disk, log } = this.#storage.capacity.exceeded
+    if (!this.#storage.space.isFull) return false
+    const { disk, log } = this.#storage.status.capacity.exceeded
     return disk || log
   }
 
@@ -485,7 +486,7 @@ export class Replica {
     const clock = storage.clockOf(partition)
     const dots = record.versions.map(({ dot }) => dot)
     if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => clock.has(dot))) return false
-    if (this.evictor.of(bucket) !== undefined || bytes.length > storage.diskRoomBytes) return false
+    if (this.evictor.of(bucket) !== undefined || bytes.length > storage.space.diskRoomBytes) return false
     storage.putRecord(partition, bucket, key, bytes, dots)
     const position = { bucket, key, hash: keyHash(bucket, key) }
     this.#indexes.update(partition, position, EMPTY_RECORD, record, expiryOf(bytes, 0))
@@ -594,7 +595,7 @@ export class Replica {
       return pruned
     }
     // A rewrite that frees little would take more of the disk's last space than it gives back.
-    if (next && this.#storage.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
+    if (next && this.#storage.space.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
       return { purged: 0, isWaiting: true, againAtMs: -Infinity }
     if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
     this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [], true)

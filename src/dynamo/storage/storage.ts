@@ -1,5 +1,6 @@
 // The storage of one node, and the entry point of this module. All state is in memory, except for values that have
 // moved to files. Every change that must survive goes to the write-ahead log (WAL), and checkpoints bound its size.
+// A writer asks `space` whether its change fits, and `status` has the figures for metrics and operators.
 // Invariants: a change is visible immediately, and is durable once `synced` resolves for its LSN. After a failed write
 // or sync, no change is accepted or reported durable again.
 
@@ -28,18 +29,18 @@ import {
 } from './entries.ts'
 import { newKeys } from './file-header.ts'
 import { HintStore } from './hint-store.ts'
-import { INDEX_BYTES_PER_KEY } from './index-page.ts'
 import { WriteAheadLog } from './wal.ts'
 import { GarbageAllowance } from './garbage-allowance.ts'
 import { MemoryBudget, type ProcessMemory } from './memory-budget.ts'
 import type { Memtable, MemtableEntry } from './memtable.ts'
 import { MeteredDisk } from './metered-disk.ts'
 import { recover, type Recovered } from './recovery.ts'
-import { Capacity, type CapacityMetrics } from './capacity.ts'
+import { Capacity } from './capacity.ts'
+import { type FileWriters, StorageSpace } from './storage-space.ts'
 import { StorageState } from './storage-state.ts'
-import { statsOf, type StorageStats } from './storage-stats.ts'
+import { StorageStatus } from './storage-status.ts'
 import type { Recourse } from './value-reader.ts'
-import { DEFAULT_VALUE_LIMITS, NO_VALUE_STATS, type ValueLimits, type ValueStats, ValueStore } from './value-store.ts'
+import { DEFAULT_VALUE_LIMITS, type ValueLimits, ValueStore } from './value-store.ts'
 
 export type { Lsn } from './entries.ts'
 
@@ -92,15 +93,6 @@ const DEAD_SHARE_MAX = 1 / 32
 /** Caps `checkpointBytesMin` at this fraction of the disk, so that the WAL cannot fill a small one. */
 const WAL_SHARE_MAX = 1 / 16
 
-/** The memory allocated per byte of live items, including their share of dead items. */
-const ALLOCATED_PER_BYTE = 1.1
-/** Eviction keeps the data below this, which leaves a margin in the arena's address space. */
-const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
-
-/** What a removal may add to a record or hint, for its causal context and its idempotency token. */
-export const REMOVAL_BYTES_MAX = 1024
-
-const BACKLOG_BYTES = 8 << 20
 /**
  * Hints stay in memory, so a node with values on disk limits them to the share `beside` of its budget. Up to the share
  * `sampled`, they count among the process's other buffers.
@@ -111,6 +103,8 @@ export class Storage {
   /** A UUID. It changes when the directory is wiped, but a copy of the directory has the same one. */
   readonly identity: string
   readonly recovery: RecoveryReport
+  readonly space: StorageSpace
+  readonly status: StorageStatus
   /** Called after `putRecord`. A value that moves to or from disk is no change. */
   onRecord: RecordListener = () => {}
   readonly #options: StorageOptions
@@ -125,7 +119,6 @@ export class Storage {
   #closing: Promise<void> | null = null
   readonly #capacity: Capacity
   readonly #memory: MemoryBudget
-  readonly #disk: DiskBudget | null
 
   private constructor(
     options: StorageOptions,
@@ -135,20 +128,31 @@ export class Storage {
     memory: MemoryBudget,
     disk: DiskBudget | null,
   ) {
+    const { clock, logger } = options
+    this.identity = identity
+    this.recovery = recovery
     this.#options = options
+    this.#state = state
     this.#memory = memory
-    this.#disk = disk
-    this.#capacity = new Capacity({
-      ...{ clock: options.clock, logger: options.logger, memory, disk },
+    const capacity = new Capacity({
+      clock,
+      logger,
+      memory,
+      disk,
       isExhausted: () => state.memtable.addressesUsed >= 1,
       wal: () => this.#wal ?? NO_WAL,
       isStarved: () => this.#checkpoints?.starved === true,
       // Stale files may need a checkpoint to free them even though nothing is being written.
       onChecked: () => this.#checkpoints?.consider(),
     })
-    this.identity = identity
-    this.#state = state
-    this.recovery = recovery
+    this.#capacity = capacity
+    const writers: FileWriters = {
+      wal: () => this.#wal,
+      checkpoints: () => this.#checkpoints,
+      values: () => this.values,
+    }
+    this.space = new StorageSpace({ clock, state, capacity, memory, disk, writers })
+    this.status = new StorageStatus(state, capacity, writers)
     const nextLsn = (): Lsn => this.lastLsn + 1
     state.hints.attach({
       get nextLsn() {
@@ -203,7 +207,7 @@ export class Storage {
       ...{ disk, clock, bytesMax: options.diskBytesMax ?? null, sharers: options.diskSharers },
       owedBytes: () => storage.#checkpoints?.owedBytes ?? 0,
       rangeBytes: () => Math.max(storage.#checkpoints?.rangeBytes ?? 0, storage.values?.fileBytes ?? 0),
-      pendingBytes: () => storage.#pendingBytes,
+      pendingBytes: () => storage.#wal?.pendingBytes ?? 0,
     })
     const memory = memoryBudget(options, state)
     const storage: Storage = new Storage(options, keys.identity, state, report, memory, budget)
@@ -265,8 +269,8 @@ export class Storage {
       memory.isSampled ? Math.max(0, state.hints.bytes - bytesMax * HINT_SHARE.sampled) : 0
     const values = new ValueStore({
       ...{ clock, random, logger, state, memory, directory, disk, wal, limits },
-      liveBytes: () => this.#liveBytes + hintBytes(),
-      targetBytes: () => this.#targetBytes,
+      liveBytes: () => this.space.liveBytes + hintBytes(),
+      targetBytes: () => this.space.targetBytes,
       rewrite: ({ partition, bucket, key }, record, seen, durableAt) =>
         void this.#putRecord(partition, bucket, key, record, [], seen, durableAt ?? this.lastLsn + 1),
     })
@@ -454,106 +458,12 @@ export class Storage {
     else this.#listeners.push(listener)
   }
 
-  /** Whether new data must be refused: a budget is used up, or the disk is full or does not keep up. */
-  get isFull(): boolean {
-    return this.#capacity.check()
-  }
-
-  /** The most new data that the disk can take. Unlike `isFull` it binds every writer, repair included. */
-  get diskRoomBytes(): number {
-    return this.#disk?.roomBytes ?? Infinity
-  }
-
-  /**
-   * Whether the disk can take a record or hint that holds `bytes` of values in place of `heldBytes`, which is null if
-   * it frees nothing. Values in files count for neither. A delete that frees something always fits.
-   */
-  fitsOnDisk(bytes: number, heldBytes: number | null, isRemoval: boolean, isSynced: boolean = false): boolean {
-    const disk = this.#disk
-    // The check also renews what is known of the free space.
-    disk?.isFullAt(this.#options.clock.monotonic())
-    if (disk === null || bytes <= disk.roomBytes) return true
-    if (heldBytes !== null && bytes === 0) return true
-    if (bytes >= (heldBytes ?? 0) + (isRemoval ? REMOVAL_BYTES_MAX : 0)) {
-      disk.noteRefused(bytes)
-      return false
-    }
-    return (heldBytes !== null && bytes < REMOVAL_BYTES_MAX) || disk.hasRoomForRemoval(bytes, isSynced)
-  }
-
-  /** Whether checkpoints need all that is left of the reserve. */
-  get isReserveSpent(): boolean {
-    return this.#checkpoints?.isBusy === true && this.#disk?.hasRoomForRemoval(0, true) === false
-  }
-
-  /** Null unless changes outrun the checkpoints of a nearly full disk. Writers should then wait for the promise. */
-  get checkpointLag(): Promise<void> | null {
-    return this.#checkpoints?.lag ?? null
-  }
-
-  /** Work that removes records in bulk waits here between its slices, so that its WAL entries cannot fill the disk. */
-  async reclaimed(): Promise<void> {
-    if (this.diskRoomBytes < 0) await this.synced(this.lastLsn)
-    while (this.checkpointLag) await this.checkpointLag
-  }
-
-  /**
-   * How much the data may grow before eviction has to make room; negative if it is too large already. It follows the
-   * live data, since allocated memory shrinks only some time after a removal.
-   */
-  get spareBytes(): number {
-    return this.#targetBytes - this.#liveBytes
-  }
-
-  get #targetBytes(): number {
-    return Math.min(this.#memory.dataBytesTarget, EVICTABLE_BYTES_MAX)
-  }
-
-  get #liveBytes(): number {
-    const { memtable, hints } = this.#state
-    return this.#memory.isSampled
-      ? memtable.totalBytes * ALLOCATED_PER_BYTE + memtable.totalKeys * INDEX_BYTES_PER_KEY
-      : memtable.totalBytes + hints.bytes
-  }
-
-  /** Null unless values arrive faster than they move to disk. Writers should then wait for the promise. */
-  get spillLag(): Promise<void> | null {
-    return this.values?.spiller.lag ?? null
-  }
-
   /**
    * Loads the values of a stored record's versions from disk; one that cannot be loaded is marked as lost. Call it in
    * the same event loop turn in which the record was read.
    */
   load(name: KeyName, versions: readonly Version[], recourse: Recourse): Promise<readonly Version[]> {
     return this.values?.reader.load(name, versions, recourse) ?? Promise.resolve(versions)
-  }
-
-  /** Whether the WAL lags so far that even writes without an fsync must wait, or they would fill its queue. */
-  get isBacklogged(): boolean {
-    return this.#pendingBytes > BACKLOG_BYTES
-  }
-
-  /** While `canEvict` holds, memory does not make the storage full, and the caller must keep `spareBytes` positive. */
-  allowEviction(canEvict: () => boolean): void {
-    this.#memory.canEvict = canEvict
-  }
-
-  /** The usage of each budget, and which limits are exceeded. */
-  get capacity(): CapacityMetrics {
-    return this.#capacity.metrics
-  }
-
-  get #pendingBytes(): number {
-    return this.#wal?.pendingBytes ?? 0
-  }
-
-  get valueStats(): ValueStats {
-    return this.values?.stats ?? NO_VALUE_STATS
-  }
-
-  get stats(): StorageStats {
-    return statsOf(this.#state, this.#wal, this.#checkpoints)
   }
 
   /**
@@ -564,11 +474,6 @@ export class Storage {
   async quarantineDone(): Promise<void> {
     await this.#checkpoints?.replaceCorrupted()
     this.#state.forgetLosses()
-  }
-
-  /** Call after removing much data. Starts the checkpoints that give its disk space back, if they would free enough. */
-  reclaimDisk(): void {
-    this.#checkpoints?.reclaim()
   }
 
   /** Syncs everything and records a clean shutdown. A storage that has failed writes nothing more. */

@@ -118,13 +118,13 @@ export class Acceptor {
 
   /** Throws `MalformedBytes`. */
   accept(request: AcceptRequest, budgetMs: number): Answered<AcceptReply> {
-    const reply = this.#vote(request, request.addsData && this.#deps.storage.isFull)
+    const reply = this.#vote(request, request.addsData && this.#deps.storage.space.isFull)
     return reply.type === 'accept' && reply.isGranted ? this.#onceWritten(request.bucket, reply, budgetMs) : reply
   }
 
   /** Like `accept`, with one wait for the disk. A reply is null where the request was refused. */
   acceptAll(requests: readonly AcceptRequest[], budgetMs: number): Eventually<(AcceptReply | null)[]> {
-    const { isFull } = this.#deps.storage
+    const { isFull } = this.#deps.storage.space
     let voted: AcceptRequest | undefined
     const replies = requests.map((request) => {
       try {
@@ -187,7 +187,8 @@ export class Acceptor {
 
   #onceWritten<Reply>(bucket: string, reply: Reply, budgetMs: number): Eventually<Reply> {
     const { storage, replica } = this.#deps
-    if (storage.checkpointLag) return replica.whenWritten(bucket, storage.lastLsn, reply, { durable: true, budgetMs })
+    if (storage.space.checkpointLag)
+      return replica.whenWritten(bucket, storage.lastLsn, reply, { durable: true, budgetMs })
     return this.#onceSynced(storage.lastLsn, reply, budgetMs)
   }
 

@@ -17,7 +17,7 @@ import type { CursorReply, CursorRequest, StoredCursor } from '../../support/pro
 
 /** The part of the node's storage that holds the cursors. */
 interface Catalog {
-  readonly isFull: boolean
+  readonly space: { readonly isFull: boolean }
   readonly lastLsn: number
   catalog(name: string): Uint8Array | undefined
   catalogNames(prefix: string): string[]
@@ -111,7 +111,7 @@ export class CursorStore {
     if (save !== null) {
       this.#hold(name, save)
       // A failed storage stops the node through its own listener.
-      if (!storage.isFull) await storage.synced(storage.lastLsn).catch(reportIfBug)
+      if (!storage.space.isFull) await storage.synced(storage.lastLsn).catch(reportIfBug)
     }
     const { untilMs = 0, bytes = null } = this.#held.get(name) ?? {}
     return { type: 'cursor', untilMs, bytes: wantsBytes ? bytes : null }
@@ -164,7 +164,7 @@ export class CursorStore {
     writer.u8(Number(known.isShared || cursor.isShared))
     writer.bytes(cursor.bytes)
     const entry = writer.finish()
-    const stored = this.#deps.storage.isFull ? undefined : this.#write(name, entry)
+    const stored = this.#deps.storage.space.isFull ? undefined : this.#write(name, entry)
     this.#held.set(name, decode(stored ?? Buffer.from(entry)))
     this.#sweep()
     void this.#keepSweeping()

@@ -125,7 +125,7 @@ export function buildDataPlane(
     {
       ...deps,
       replica,
-      isFull: () => storage.isFull,
+      isFull: () => storage.space.isFull,
       background: lifecycle.background.own,
       wantRetired: (actor) => void (wantedRetired = actor > wantedRetired ? actor : wantedRetired),
     },

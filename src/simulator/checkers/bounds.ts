@@ -41,8 +41,8 @@ export function checkBounds(world: World): void {
     if (hints.bytes > plan.hintBytesMax && disk.corruptions === 0)
       violations.add('G14', `${name} holds ${hints.bytes} bytes of hints, ${plan.hintBytesMax} are allowed`)
     // Nodes apply their own limit before a client write, so one value can exceed it, and repair writes need space too.
-    if (components.storage.stats.pendingBytes > PENDING_BYTES_MAX)
-      violations.add('G14', `${name} has ${components.storage.stats.pendingBytes} bytes waiting for its disk`)
+    if (components.storage.status.stats.pendingBytes > PENDING_BYTES_MAX)
+      violations.add('G14', `${name} has ${components.storage.status.stats.pendingBytes} bytes waiting for its disk`)
     for (const link of components.links.status()) {
       if (link.pendingBytes > PENDING_BYTES_MAX)
         violations.add('G14', `${name} has ${link.pendingBytes} bytes waiting for ${link.member}`)

@@ -72,7 +72,8 @@ export class ValueFilesChecker {
 
   check(): void {
     const { disk } = this.#host
-    const { memtable, valueStats } = this.#storage
+    const { memtable } = this.#storage
+    const { valueStats } = this.#storage.status
     const [byFile, byBucket, onDisk] = [new Map<number, number>(), new Map<string, number>(), new Set<string>()]
     for (const { bucket, key, version } of versionsIn(this.#storage)) {
       const [ref, value] = [refOf(version), `${bucket}/${key} ${formatDot(version.dot)}`]

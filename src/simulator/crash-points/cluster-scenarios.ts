@@ -81,7 +81,7 @@ const bootstrapping: ClusterScenario = {
     await untilBootstrapped(stage, run, host)
     await write(stage, 40)
     // Restart once more, to recover the rebuilt data from disk.
-    run.metrics['checkpoints'] = host.node?.components?.storage.stats.checkpoints ?? 0
+    run.metrics['checkpoints'] = host.node?.components?.storage.status.stats.checkpoints ?? 0
     cluster.crash(host, 'reset', false)
     faults.operator.bringBack(host)
     await untilBootstrapped(stage, run, host)

@@ -102,7 +102,7 @@ export class ScenarioRun {
   unwatch(host: Host): void {
     this.metrics['checkpoints'] = Math.max(
       this.metrics['checkpoints'] ?? 0,
-      host.node?.components?.storage.stats.checkpoints ?? 0,
+      host.node?.components?.storage.status.stats.checkpoints ?? 0,
     )
     host.disk.beforeOperation = null
     host.disk.afterOperation = null

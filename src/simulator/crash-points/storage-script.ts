@@ -122,9 +122,9 @@ export class ScriptStage {
 
   #end(): void {
     this.#process?.kill()
-    this.checkpoints += this.#storage?.stats.checkpoints ?? 0
-    this.moved.spilled += this.#storage?.valueStats.spilledBytes ?? 0
-    this.moved.compacted += this.#storage?.valueStats.compactedBytes ?? 0
+    this.checkpoints += this.#storage?.status.stats.checkpoints ?? 0
+    this.moved.spilled += this.#storage?.status.valueStats.spilledBytes ?? 0
+    this.moved.compacted += this.#storage?.status.valueStats.compactedBytes ?? 0
     this.#storage = null
   }
 }

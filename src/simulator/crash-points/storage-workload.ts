@@ -144,8 +144,8 @@ function recoveryProblem({ disk }: ScriptStage, { recovery }: Storage): string |
 
 /** Writes, overwrites and deletes until there was a checkpoint. */
 async function work(storage: Storage): Promise<void> {
-  const before = storage.stats.checkpoints
-  for (let i = 0; i < 4 || storage.stats.checkpoints === before; i++) {
+  const before = storage.status.stats.checkpoints
+  for (let i = 0; i < 4 || storage.status.stats.checkpoints === before; i++) {
     if (i > 400) throw new Error('the storage no longer writes checkpoints')
     await storage.synced(storage.putRecord(PARTITION, 'after', `k${i % 3}`, Buffer.alloc(9000, i), []))
     if (i % 3 === 2) await storage.synced(storage.putRecord(PARTITION, 'after', 'k1', null, []))

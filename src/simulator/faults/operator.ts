@@ -48,7 +48,8 @@ export class Operator {
   /** A node that has reached its storage quota accepts few hints, so the operator restarts it with a larger quota. */
   enlarge(host: Host): void {
     const storage = host.node?.components?.storage
-    if (!host.serving || !storage?.isFull || storage.stats.bytes > BYTES_ENOUGH || this.#world.plan.memory) return
+    if (!host.serving || !storage?.space.isFull || storage.status.stats.bytes > BYTES_ENOUGH || this.#world.plan.memory)
+      return
     this.#world.trace(`enlarge ${host.name}`)
     this.#world.cluster.crash(host, 'reset', false)
     this.#world.cluster.start(host)

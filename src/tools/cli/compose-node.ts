@@ -201,7 +201,7 @@ export async function composeNode(
         await closeServers(closingMs / 2)
         return !finished.includes(false)
       },
-      isWaitingForSpace: () => node.lifecycle.components?.storage.capacity.exceeded.log === true,
+      isWaitingForSpace: () => node.lifecycle.components?.storage.status.capacity.exceeded.log === true,
       async stop() {
         security?.stop()
         await closeServers(LAST_ANSWERS_MS)

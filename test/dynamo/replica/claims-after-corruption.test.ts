@@ -44,7 +44,7 @@ describe('WAL entries lost from before the newest checkpoint range began', () =>
     expect(logEnd(disk).size).toBeGreaterThan(from)
     held.resolve()
     await turns(200)
-    expect(storage.stats.checkpoints).toBeGreaterThanOrEqual(2)
+    expect(storage.status.stats.checkpoints).toBeGreaterThanOrEqual(2)
     await bring(replica, named('later'), 5)
     await turns(50)
     return { image: disk.image(), name, from }
@@ -78,7 +78,7 @@ describe('WAL entries lost from before the newest checkpoint range began', () =>
       await replica.write(name, write(version(first, 'first')), REPAIR)
       await replica.write(name, write(version({ actor: B, counter: 2 }, 'second'), DotSet.of(first)), REPAIR)
     }
-    for (let i = 0; storage.stats.checkpoints < 2; i++) {
+    for (let i = 0; storage.status.stats.checkpoints < 2; i++) {
       await bring(replica, named(`big ${i}`, i % 2), 1000 + i, 500)
       await turns(50)
     }
@@ -112,7 +112,7 @@ describe('a corrupt checkpoint whose preceding WAL is gone', () => {
     const replica = replicaOn(storage)
     // Two checkpoint ranges: the catalog with partition 0, and partition 1.
     await bring(replica, named('k'), 2)
-    for (let i = 0; storage.stats.checkpoints < 2; i++) {
+    for (let i = 0; storage.status.stats.checkpoints < 2; i++) {
       await bring(replica, named(`big ${i}`, i % 2), 1000 + i, 700)
       await turns(20)
     }
@@ -150,7 +150,7 @@ describe('a corrupt checkpoint whose preceding WAL is gone', () => {
       await turns(5)
     }
     for (const [i, name] of keys.entries()) await bring(replica, name, 10 * i + 2)
-    while (storage.stats.checkpoints === 0) await overwrite()
+    while (storage.status.stats.checkpoints === 0) await overwrite()
     await turns(50)
     for (const [i, name] of keys.entries()) await bring(replica, name, 10 * i + 1)
     const [older, newer] = ['checkpoint-00000001', 'checkpoint-00000002'] as const
@@ -188,7 +188,7 @@ describe('a corrupt checkpoint whose preceding WAL is gone', () => {
     const first = { actor: B, counter: 1 }
     await replica.write(named('k'), write(version(first, 'first')), REPAIR)
     await replica.write(named('k'), write(version({ actor: B, counter: 2 }, 'second'), DotSet.of(first)), REPAIR)
-    for (let i = 0; storage.stats.checkpoints === 0; i++) {
+    for (let i = 0; storage.status.stats.checkpoints === 0; i++) {
       await bring(replica, named(`big ${i}`), 1000 + i, 8000)
       await turns(5)
     }

@@ -31,7 +31,7 @@ test('a rebuild fits on a half-full disk and needs little extra memory', async (
   const storage = await openStorage(disk, LIMITS)
   expect(storage.recovery.corrupted).not.toEqual([])
   const stable = replicaOn(storage).rebuildAfterCorruption('epoch')
-  expect(storage.stats.pendingBytes).toBeLessThan(10_000)
+  expect(storage.status.stats.pendingBytes).toBeLessThan(10_000)
   await stable
   expect((await openStorage(CrashDisk.of(disk.image()), LIMITS)).recovery.corrupted).toEqual([])
 })

@@ -16,8 +16,8 @@ describe('checkpoints', () => {
       if (i % 5 === 0) await storage.synced(lsn)
     }
     await storage.synced(storage.lastLsn)
-    expect(storage.stats.checkpoints).toBeGreaterThan(5)
-    expect(storage.stats.walBytes).toBeLessThan(300_000)
+    expect(storage.status.stats.checkpoints).toBeGreaterThan(5)
+    expect(storage.status.stats.walBytes).toBeLessThan(300_000)
     // The data is 36 kB in three partitions. Ranges are at least 12.5 kB, and one may be on disk twice.
     expect([...disk.names.keys()].filter((name) => name.startsWith('checkpoint-')).length).toBeLessThanOrEqual(4)
     const content = contentOf(storage)
@@ -65,11 +65,11 @@ describe('checkpoints', () => {
     }
     const put = (): Promise<void> => storage.synced(storage.putRecord(16, 'b', 'k', Buffer.alloc(500), []))
     for (let i = 0; i < 8; i++) await put()
-    expect(storage.isFull).toBe(true)
+    expect(storage.space.isFull).toBe(true)
     space = true
-    for (let i = 0; i < 100 && storage.isFull; i++) await put()
-    expect(storage.isFull).toBe(false)
-    expect(storage.stats.checkpoints).toBeGreaterThan(0)
+    for (let i = 0; i < 100 && storage.space.isFull; i++) await put()
+    expect(storage.space.isFull).toBe(false)
+    expect(storage.status.stats.checkpoints).toBeGreaterThan(0)
   })
 
   it('remove the segments left by many restarts', async () => {
@@ -80,9 +80,9 @@ describe('checkpoints', () => {
     }
     const storage = await openStorage(disk)
     expect(storage.recovery).toMatchObject({ isNew: false, corrupted: [], wasClean: true })
-    for (let i = 0; i < 1000 && storage.stats.segments > 1; i++) await Promise.resolve()
+    for (let i = 0; i < 1000 && storage.status.stats.segments > 1; i++) await Promise.resolve()
     expect(disk.names.size).toBeLessThan(6)
-    expect(storage.stats.segments).toBe(1)
+    expect(storage.status.stats.segments).toBe(1)
   })
 
   it('are abandoned when the storage closes', async () => {

@@ -40,7 +40,7 @@ async function make(how: { close: boolean; segmentBytesMax?: number; checkpoint?
   if (how.checkpoint) {
     storage.setCatalog('filler', Buffer.alloc(1000))
     storage.setCatalog('filler', null)
-    while (storage.stats.checkpoints === 0) await storage.synced(storage.lastLsn)
+    while (storage.status.stats.checkpoints === 0) await storage.synced(storage.lastLsn)
     await storage.synced(storage.putRecord(16, 'b', 'k9', Buffer.from('late'), [{ actor: ACTOR, counter: 3 }]))
     // Recovery may not go back to a state before the checkpoint.
     contents.splice(0, contents.length - 1)
@@ -205,11 +205,11 @@ describe('corruption', () => {
     const storage = await openStorage(disk, { checkpointBytesMin: 1 })
     expect(storage.recovery.corrupted).toMatchObject([{ file: 'log-00000002', offset: HEADER_BYTES }])
     for (let i = 0; i < 20; i++) await storage.synced(storage.putRecord(16, 'b', `k${i}`, Buffer.alloc(500), []))
-    expect(storage.stats.checkpoints).toBe(0)
+    expect(storage.status.stats.checkpoints).toBe(0)
     expect([...disk.names.keys()]).toContain('log-00000002')
     const content = contentOf(storage)
     await storage.quarantineDone()
-    expect(storage.stats.checkpoints).toBe(1)
+    expect(storage.status.stats.checkpoints).toBe(1)
     const names = [...disk.names.keys()]
     expect(names.some((name) => name.startsWith('quarantine-log-'))).toBe(true)
     expect(names).not.toContain('log-00000001')

@@ -38,7 +38,7 @@ const RUNS: Readonly<Record<string, () => Promise<Begun>>> = {
     const storage = await openStorage(disk, OPTIONS)
     await write(storage, ['a', 'b'], 1500)
     await turns(5)
-    expect(storage.stats.checkpoints).toBe(1)
+    expect(storage.status.stats.checkpoints).toBe(1)
     return { disk, contents: [contentOf(storage)] }
   },
   'after a checkpoint was renamed, before the directory was synced': async () => {
@@ -243,6 +243,9 @@ describe('a last segment that the manifest does not name', () => {
     const storage = await openStorage(disk)
     const logs = [...disk.names].filter(([name]) => name.startsWith('log-'))
     expect(logs.map(([name]) => name)).toEqual([FIRST, 'log-00000003'])
-    expect(storage.stats).toMatchObject({ segments: 2, walBytes: logs.reduce((sum, [, { size }]) => sum + size, 0) })
+    expect(storage.status.stats).toMatchObject({
+      segments: 2,
+      walBytes: logs.reduce((sum, [, { size }]) => sum + size, 0),
+    })
   })
 })

@@ -77,7 +77,7 @@ async function history(seed: number): Promise<{ crashes: number; checkpoints: nu
         void storage.close().then(() => alive && (synced = possible.length - 1))
         await complete(4000)
       } else await complete(random.pick([400, random.integer(0, 7), random.integer(0, 7)]))
-      totals.checkpoints += storage.stats.checkpoints
+      totals.checkpoints += storage.status.stats.checkpoints
     }
     alive = false
     disk.dieAt = 0

@@ -216,10 +216,10 @@ async function quiet(disk: CrashDisk): Promise<void> {
 
 /** Forces a checkpoint with a filler entry that is removed again, so that it never appears in the checkpoint. */
 async function checkpoint(storage: Storage, make: (batch: readonly Change[]) => Promise<void>): Promise<void> {
-  const before = storage.stats.checkpoints
+  const before = storage.status.stats.checkpoints
   await make([(changed) => changed.setCatalog('filler', Buffer.alloc(2500, 'f'))])
   await make([(changed) => changed.setCatalog('filler', null)])
-  for (let turn = 0; storage.stats.checkpoints === before; turn++) {
+  for (let turn = 0; storage.status.stats.checkpoints === before; turn++) {
     if (turn > 100) throw new Error('no checkpoint was written')
     await new Promise((resolve) => setImmediate(resolve))
   }

@@ -16,7 +16,7 @@ const record = (counter: number): Buffer =>
 it('a storage that is nearly out of segment numbers is full, but still accepts records such as tombstones', async () => {
   const storage = await openStorage(null)
   vi.spyOn(PackedMemtable.prototype, 'addressesUsed', 'get').mockReturnValue(1)
-  expect(storage.isFull).toBe(true)
+  expect(storage.space.isFull).toBe(true)
   storage.putRecord(19, 'b', 'k', record(1), [])
 })
 

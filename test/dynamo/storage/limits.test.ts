@@ -67,20 +67,20 @@ describe.each([
     const limit = kind === 'capacity' ? {} : { diskBytesMax: BYTES }
     const storage = await openStorage(disk, { ...SMALL, ...limit, clock, logger: remember(lines) })
     let count = 0
-    for (; !storage.isFull; count++) {
+    for (; !storage.space.isFull; count++) {
       await put(storage, count)
       await clock.pass(100)
       expect(disk.used).toBeLessThan(BYTES)
     }
     expect(count).toBeGreaterThan(60)
-    expect(storage.capacity).toMatchObject({ full: true, fullReason: 'disk' })
+    expect(storage.status.capacity).toMatchObject({ full: true, fullReason: 'disk' })
     expect(disk.used).toBeGreaterThan(0.5 * BYTES)
     for (let key = 0; key < count; key += 2) {
       await remove(storage, key)
       expect(disk.used).toBeLessThan(BYTES)
     }
     await clock.pass(10_000)
-    expect(storage.isFull).toBe(false)
+    expect(storage.space.isFull).toBe(false)
     const reported = lines.map(({ message }) => message.split(':')[0]).filter((message) => message?.includes('storage'))
     expect(reported).toEqual(['the storage is full', 'the storage has space again'])
     const content = contentOf(storage)
@@ -99,7 +99,7 @@ test.each([4, 1])('four storages on one disk keep a reserve, if each expects %i 
   for (const disk of disks) disk.space = async () => ({ free: free(), total: BYTES })
   const storages = await Promise.all(disks.map((disk) => openStorage(disk, { ...SMALL, clock, diskSharers })))
   for (let key = 0; key < 400; key++) {
-    await Promise.all(storages.filter(({ isFull }) => !isFull).map((storage) => put(storage, key)))
+    await Promise.all(storages.filter(({ space }) => !space.isFull).map((storage) => put(storage, key)))
     expect(free()).toBeGreaterThan(0.05 * BYTES)
   }
   expect(free()).toBeLessThan(0.5 * BYTES)
@@ -124,7 +124,7 @@ test('a storage without a reserve starts after a crash, and frees what is remove
   expect(contentOf(storage)).toBe(contentOf(crashed))
   for (let key = 0; key < 200; key++) if (key % 8 >= 4) await remove(storage, key)
   await clock.pass(10_000)
-  expect(storage.isFull).toBe(false)
+  expect(storage.space.isFull).toBe(false)
   await Promise.all([crashed.close(), storage.close()])
 })
 
@@ -153,11 +153,11 @@ describe('when an append fails with ENOSPC, the storage', () => {
       const afterCut = await openStorage(disk.powerCut(), SMALL)
       expect(afterCut.recovery.corrupted).toEqual([])
       for (const key of synced) expect(afterCut.memtable.has(16 + (key % 8), 'b', `k${key}`)).toBe(true)
-      if (isFull) expect(storage.isFull).toBe(true)
+      if (isFull) expect(storage.space.isFull).toBe(true)
       isFull = false
       appends = Infinity
       await clock.pass(40_000)
-      expect(storage.isFull).toBe(false)
+      expect(storage.space.isFull).toBe(false)
       expect(synced.size).toBe(24)
       await put(storage, 99)
       await storage.close()
@@ -195,7 +195,7 @@ describe('when an append fails with ENOSPC, the storage', () => {
     const lost = put(storage, 2)
     lost.catch(() => {})
     await clock.pass(2000)
-    expect(storage.capacity.exceeded).toMatchObject({ log: true, disk: true })
+    expect(storage.status.capacity.exceeded).toMatchObject({ log: true, disk: true })
     expect(lines.map(({ level }) => level)).toEqual(['warn'])
     const closed = storage.close()
     await expect(lost).rejects.toMatchObject({ code: 'storage-failed' })

@@ -96,7 +96,7 @@ describe('checkpoint ranges', () => {
     const { disk, storage } = await filled()
     await complete(4000)
     expect(checkpointsOf(disk).length).toBeGreaterThan(5)
-    expect(storage.stats.walBytes).toBeLessThan(12_000)
+    expect(storage.status.stats.walBytes).toBeLessThan(12_000)
     const before = checkpointsOf(disk)
     await storage.synced(storage.putRecord(16, 'b', 'k', Buffer.alloc(6000), []))
     await complete(4000)

@@ -90,7 +90,7 @@ describe('storage', () => {
       waits.push(storage.synced(storage.putRecord(16, 'b', `k${i}`, Buffer.from('burst'), [])))
     await Promise.all(waits)
     expect((disk.counts.sync ?? 0) - before).toBe(2)
-    expect(storage.stats).toMatchObject({ batches: 2, entries: 1001, batchEntriesMax: 1000, pendingBytes: 0 })
+    expect(storage.status.stats).toMatchObject({ batches: 2, entries: 1001, batchEntriesMax: 1000, pendingBytes: 0 })
     expect(storage.syncedLsn).toBe(storage.lastLsn)
   })
 
@@ -112,23 +112,23 @@ describe('storage', () => {
       await storage.synced(storage.lastLsn)
     }
     await burst()
-    expect(storage.stats).toMatchObject({ batches: 1, entries: 10 })
+    expect(storage.status.stats).toMatchObject({ batches: 1, entries: 10 })
 
     for (let i = 0; i < 9; i++) {
       put()
       await turn()
     }
-    expect(storage.stats.batches).toBe(1)
+    expect(storage.status.stats.batches).toBe(1)
     await storage.synced(put())
-    expect(storage.stats).toMatchObject({ batches: 2, entries: 20 })
+    expect(storage.status.stats).toMatchObject({ batches: 2, entries: 20 })
     expect(due).toEqual([])
 
     const fewer = storage.synced(put())
     await turn()
-    expect([storage.stats.batches, due.length]).toEqual([2, 1])
+    expect([storage.status.stats.batches, due.length]).toEqual([2, 1])
     due[0]?.()
     await fewer
-    expect(storage.stats).toMatchObject({ batches: 3, entries: 21 })
+    expect(storage.status.stats).toMatchObject({ batches: 3, entries: 21 })
     expect(due).toEqual([])
 
     // Nothing waits after a small batch, after a pause, or at close.
@@ -219,13 +219,13 @@ describe('storage', () => {
   it('is full at its budget until some of it is free again', async () => {
     const storage = await openStorage(null, { bytesMax: 1000 })
     storage.putRecord(16, 'b', 'k1', Buffer.alloc(900), [])
-    expect(storage.isFull).toBe(false)
+    expect(storage.space.isFull).toBe(false)
     storage.putRecord(16, 'b', 'k2', Buffer.alloc(100), [])
-    expect(storage.isFull).toBe(true)
+    expect(storage.space.isFull).toBe(true)
     storage.putRecord(16, 'b', 'k2', Buffer.alloc(70), [])
-    expect(storage.isFull).toBe(true)
+    expect(storage.space.isFull).toBe(true)
     storage.putRecord(16, 'b', 'k2', null, [])
-    expect(storage.isFull).toBe(false)
+    expect(storage.space.isFull).toBe(false)
   })
 
   it('logs once that it is full, and once that it has space again', async () => {
@@ -236,12 +236,12 @@ describe('storage', () => {
       for (const key of ['k1', 'k2', 'k3', 'k4']) {
         await storage.synced(storage.putRecord(16, 'b', key, Buffer.alloc(400), []))
         // With a WAL, every sync checks capacity. Without one, only `isFull` does.
-        if (disk === null) expect(storage.isFull).toBe(key > 'k2')
+        if (disk === null) expect(storage.space.isFull).toBe(key > 'k2')
       }
       expect(reported()).toEqual(['warn the storage is full'])
       expect(lines[0]?.fields).toMatchObject({ why: 'the memory budget is used up', memory: { bytesMax: 1000 } })
       for (const key of ['k1', 'k2', 'k3', 'k4']) await storage.synced(storage.putRecord(16, 'b', key, null, []))
-      if (disk === null) expect(storage.isFull).toBe(false)
+      if (disk === null) expect(storage.space.isFull).toBe(false)
       expect(reported()).toEqual(['warn the storage is full', 'info the storage has space again'])
       await storage.close()
     }

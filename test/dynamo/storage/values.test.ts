@@ -48,7 +48,7 @@ async function open(disk: CrashDisk, place: string, options = {}) {
       const versions = await storage.load(nameOf(key), versionsOf(key), recourse)
       return versions.map((version) => (isReferenced(version) ? 'lost' : Buffer.from(version.content.bytes).toString()))
     },
-    onDisk: (count: number) => eventually(() => expect(storage.valueStats.values).toBe(count)),
+    onDisk: (count: number) => eventually(() => expect(storage.status.valueStats.values).toBe(count)),
   }
 }
 
@@ -70,9 +70,9 @@ describe('values on disk', { timeout: 60_000 }, () => {
     const disk = new CrashDisk()
     const first = await open(disk, 'auto', { bytesMax: 200_000 })
     for (const key of range(1500)) {
-      expect(first.storage.isFull).toBe(false)
+      expect(first.storage.space.isFull).toBe(false)
       await first.storage.synced(first.put(key, bytesOf(key, 1)))
-      await first.storage.spillLag
+      await first.storage.space.spillLag
     }
     const after = disk.powerCut()
     const read: string[] = []
@@ -87,9 +87,9 @@ describe('values on disk', { timeout: 60_000 }, () => {
   it('fill the budget in the end with their keys', async () => {
     const { storage, put } = await open(new CrashDisk(), 'auto', { bytesMax: 50_000 })
     let keys = 0
-    for (; keys < 5000 && !storage.isFull; keys++)
-      await storage.synced(put(keys, bytesOf(keys, 1, 100))).then(() => storage.spillLag)
-    await eventually(() => expect(storage.valueStats.values).toBe(keys))
+    for (; keys < 5000 && !storage.space.isFull; keys++)
+      await storage.synced(put(keys, bytesOf(keys, 1, 100))).then(() => storage.space.spillLag)
+    await eventually(() => expect(storage.status.valueStats.values).toBe(keys))
     expect(keys).toBeLessThan(5000)
   })
 
@@ -131,12 +131,12 @@ describe('values on disk', { timeout: 60_000 }, () => {
     }
     for (const key of range(3)) put(key, bytesOf(key, 1))
     await reached.promise
-    expect(storage.valueStats.values).toBe(0)
+    expect(storage.status.valueStats.values).toBe(0)
     peer.place = 'stay'
     put(0, bytesOf(0, 2))
     remove(1)
     held.resolve()
-    await eventually(() => expect(storage.valueStats).toMatchObject({ values: 1, spilledBytes: 1000 }))
+    await eventually(() => expect(storage.status.valueStats).toMatchObject({ values: 1, spilledBytes: 1000 }))
     expect([await get(0), storage.memtable.has(PARTITION, 'b', '1')]).toEqual([[bytesOf(0, 2).toString()], false])
   })
 
@@ -166,7 +166,7 @@ describe('values on disk', { timeout: 60_000 }, () => {
     }
     put(0, bytesOf(0, 1))
     await onDisk(1)
-    expect([await get(0), storage.valueStats.corrupt]).toEqual([[bytesOf(0, 1).toString()], 0])
+    expect([await get(0), storage.status.valueStats.corrupt]).toEqual([[bytesOf(0, 1).toString()], 0])
   })
 
   it('are repaired by the time that a requested scrub counts as finished', async () => {
@@ -178,11 +178,11 @@ describe('values on disk', { timeout: 60_000 }, () => {
     const image = disk.image()
     image.get(valueFiles(disk)[0])[2500] ^= 1
     const { storage, peer } = await open(CrashDisk.of(image), 'disk')
-    peer.copy = (key) => (storage.valueStats.scrubsFinished === 0 ? bytesOf(Number(key), 1) : 'lost')
+    peer.copy = (key) => (storage.status.valueStats.scrubsFinished === 0 ? bytesOf(Number(key), 1) : 'lost')
     // The scrub that follows every start is under way, and does not count.
     storage.values?.repairSoon(true)
-    await eventually(() => expect(storage.valueStats.scrubsFinished).toBe(1))
-    expect(storage.valueStats).toMatchObject({ scrubbedBytes: 10_000, repaired: 1, damagedFiles: 0 })
+    await eventually(() => expect(storage.status.valueStats.scrubsFinished).toBe(1))
+    expect(storage.status.valueStats).toMatchObject({ scrubbedBytes: 10_000, repaired: 1, damagedFiles: 0 })
   })
 
   it.each(['a flipped byte', 'a missing file'])('are found and repaired after %s, without a read', async (damage) => {
@@ -197,7 +197,7 @@ describe('values on disk', { timeout: 60_000 }, () => {
     else image.get(name)[2500] ^= 1
     const damaged = CrashDisk.of(image)
     const { storage, peer, get, versionsOf, nameOf } = await open(damaged, 'disk')
-    await eventually(() => expect(storage.valueStats.unreadable).toBe(damage === 'a missing file' ? 5 : 1))
+    await eventually(() => expect(storage.status.valueStats.unreadable).toBe(damage === 'a missing file' ? 5 : 1))
     expect([await get(2, 'conclusive'), storage.memtable.totalKeys]).toEqual([['lost'], 5])
     peer.copy = () => 'replaced'
     expect(await get(2, 'exhaustive')).toEqual(['lost'])
@@ -210,7 +210,7 @@ describe('values on disk', { timeout: 60_000 }, () => {
     storage.values?.restore(nameOf(2), [withValue(versionsOf(2)[0], bytesOf(2, 1))])
     expect(await get(2)).toEqual([bytesOf(2, 1).toString()])
     peer.copy = (key) => bytesOf(Number(key), 1)
-    await eventually(() => expect([storage.valueStats.unreadable, damaged.names.has(name)]).toEqual([0, false]))
+    await eventually(() => expect([storage.status.valueStats.unreadable, damaged.names.has(name)]).toEqual([0, false]))
     for (const key of range(5)) expect(await get(key)).toEqual([bytesOf(key, 1).toString()])
   })
 })

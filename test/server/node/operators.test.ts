@@ -108,7 +108,7 @@ test('a full disk is logged as such, and the node waits for space', async () => 
   a.disk.faults = { ...NO_DISK_FAULTS, capacityBytes: 0 }
   const lsn = storage.setCatalog('more', Buffer.alloc(100))
   await cluster.time.runFor(5000)
-  expect([a.fatal, storage.isFull, storage.isSynced(lsn)]).toEqual([null, true, false])
+  expect([a.fatal, storage.space.isFull, storage.isSynced(lsn)]).toEqual([null, true, false])
   const reported = (): unknown[] => lines.get(a.name)!.filter(({ message }) => message.includes('the storage'))
   expect(reported()).toMatchObject([
     { level: 'warn', fields: { why: expect.stringContaining('no space for the WAL') as unknown } },
@@ -116,7 +116,7 @@ test('a full disk is logged as such, and the node waits for space', async () => 
   a.disk.faults = NO_DISK_FAULTS
   await cluster.time.runToCompletion(storage.synced(lsn))
   await cluster.time.runFor(2000)
-  expect(storage.isFull).toBe(false)
+  expect(storage.space.isFull).toBe(false)
   expect(reported()).toMatchObject([{ level: 'warn' }, { level: 'info' }])
 })
 

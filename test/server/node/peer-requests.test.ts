@@ -147,7 +147,10 @@ test('a full node grants a sixteenth of the usual handoff', async () => {
     [false, 1600],
     [true, 100],
   ] as const) {
-    const { handle } = routerOver({}, { storage: { isFull } as RepairHandlerDeps['storage'], handoffBytesMax: 1600 })
+    const { handle } = routerOver(
+      {},
+      { storage: { space: { isFull } } as RepairHandlerDeps['storage'], handoffBytesMax: 1600 },
+    )
     expect(await handle(FROM, { type: 'handoff', pendingBytes: 5000 }, CONTEXT)).toEqual({
       type: 'handoff',
       bytesGranted,

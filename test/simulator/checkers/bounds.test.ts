@@ -70,8 +70,8 @@ test('G14: too many bytes are waiting for the disk', async () =>
   expect(
     await runChecker((components) => {
       const { storage } = components
-      const stats = { ...storage.stats, pendingBytes: 1.5 * MEBIBYTE + 1 }
-      components.storage = Object.create(storage, { stats: { value: stats } }) as Components['storage']
+      const stats = { ...storage.status.stats, pendingBytes: 1.5 * MEBIBYTE + 1 }
+      components.storage = Object.create(storage, { status: { value: { stats } } }) as Components['storage']
       Object.defineProperties(components.storage, {
         hints: { value: storage.hints },
         partitions: { value: () => storage.partitions() },

@@ -40,7 +40,7 @@ export class Evictor {
 
   constructor(deps: EvictorDeps) {
     this.#deps = deps
-    deps.storage.allowEviction(() => this.#buckets.values().some(({ keys }) => keys > 0))
+    deps.storage.space.allowEviction(() => this.#buckets.values().some(({ keys }) => keys > 0))
   }
 
   /** `source` must return the same object until the settings change. */
@@ -88,7 +88,7 @@ export class Evictor {
     const bucket = this.of(address.bucket)
     if (bucket === undefined) return true
     const { storage } = this.#deps
-    const budget = bucket.settings.maxBytes ?? bucket.bytes + Math.max(0, storage.spareBytes)
+    const budget = bucket.settings.maxBytes ?? bucket.bytes + Math.max(0, storage.space.spareBytes)
     const bytesMax = Math.min(budget * HINT_SHARE.ofBucket, storage.hints.bytesMax * HINT_SHARE.ofHints)
     if (storage.hints.bytesOf(bucket.name) + sizeOf(address.key, keyState) <= bytesMax) return true
     // A DELETE frees the value that it replaces.
@@ -99,7 +99,7 @@ export class Evictor {
   makeRoom(target: CacheBucket | undefined, key: string, keyState: KeyState): void {
     if (this.#buckets.size === 0) return
     // While values are still moving to disk, do not evict from caches to make room for other buckets.
-    if (target === undefined && this.#deps.storage.spillLag !== null) return
+    if (target === undefined && this.#deps.storage.space.spillLag !== null) return
     const bytes = sizeOf(key, keyState)
     for (let left = 2 * bytes + CATCH_UP_BYTES; left > 0;) {
       const freed = this.#evictFor(target, bytes)
@@ -110,7 +110,7 @@ export class Evictor {
 
   /** Evicts one record if a budget requires it. Returns whether it did. */
   shrink(): boolean {
-    if (this.#deps.storage.spillLag !== null) return false
+    if (this.#deps.storage.space.spillLag !== null) return false
     for (const bucket of this.buckets) if (this.#evictFor(bucket, 0) > 0) return true
     return false
   }
@@ -120,7 +120,7 @@ export class Evictor {
     const { storage, nowMs } = this.#deps
     let candidates: CacheBucket[]
     if (target && target.bytes + bytes > (target.settings.maxBytes ?? Infinity)) candidates = [target]
-    else if (storage.spareBytes >= bytes) return 0
+    else if (storage.space.spareBytes >= bytes) return 0
     else candidates = [...this.#buckets.values()].sort((a, b) => b.recordBytes - a.recordBytes)
     const before = storage.memtable.totalBytes
     const now = nowMs()

@@ -36,7 +36,10 @@ export async function hintReportOf(
 ): Promise<HintReport | null> {
   const { storage, links, featureLevels } = parts
   if (member === options.name)
-    return { hints: hintStatus(parts, options).targets, full: storage.isFull ? storage.capacity.fullReason : null }
+    return {
+      hints: hintStatus(parts, options).targets,
+      full: storage.space.isFull ? storage.status.capacity.fullReason : null,
+    }
   if (!links.reachable(member)) return null
   if (featureLevels.of(member) < LEVEL_OF.vitals) return { hints: [], full: null }
   return (await poll(links, member, { type: 'vitals' }, options.timings.failureTimeoutMs))?.vitals ?? null

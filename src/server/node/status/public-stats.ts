@@ -35,7 +35,7 @@ export function publicStats(components: Components, lifecycle: LifecycleState, b
 }
 
 function storageJson(storage: Storage, bytesMax: number): Json {
-  const { stats, capacity } = storage
+  const { stats, capacity } = storage.status
   const { exceeded, memory, disk } = capacity
   return {
     ...pick(stats, 'batches', 'entries', 'batchEntriesMax', 'bytesWritten', 'syncMsTotal', 'syncMsMax'),
@@ -51,7 +51,7 @@ function storageJson(storage: Storage, bytesMax: number): Json {
 }
 
 function valuesJson(components: Components): Json {
-  const stats = components.storage.valueStats
+  const stats = components.storage.status.valueStats
   return {
     movableBytes: movableBytesOf(components),
     onDisk: stats.values,

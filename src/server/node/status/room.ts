@@ -12,7 +12,9 @@ export function roomOf(
   parts: StorageLayer & ControlPlane,
   { limits }: NodeOptions,
 ): Pick<AbsenceReply, 'memory' | 'disk'> {
-  const { memtable, valueStats, capacity, spareBytes } = parts.storage
+  const { memtable, space, status } = parts.storage
+  const { valueStats, capacity } = status
+  const { spareBytes } = space
   const { disk, exceeded } = capacity
   const evictableBytes = evictableBytesOf(parts)
   const memory = {

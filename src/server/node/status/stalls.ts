@@ -32,9 +32,9 @@ export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEnt
   if (antiEntropy.lacksSpace) {
     const work = !bootstrap.isActive ? 'repair' : ring.pending ? 'the membership change' : 'its rebuild'
     stalls.push(stall('disk', `for the data that it lacks, so ${work} cannot finish`))
-  } else if (isAnotherLeaving && storage.capacity.exceeded.disk)
+  } else if (isAnotherLeaving && storage.status.capacity.exceeded.disk)
     stalls.push(stall('disk', 'for the hints of a leaving member, which can hold up the membership change'))
-  if (ring.pending && storage.capacity.exceeded.log)
+  if (ring.pending && storage.status.capacity.exceeded.log)
     stalls.push(stall('disk', 'for its write-ahead log, so the membership change cannot finish'))
   return [...stalls, ...waitsOf(parts)]
 }

@@ -23,7 +23,7 @@ export function ownVitals(
 ): VitalsReply {
   const { storage, links, membership, repairScheduler } = parts
   const { clock, name } = options
-  const { full, fullReason, memory, disk } = storage.capacity
+  const { full, fullReason, memory, disk } = storage.status.capacity
   const repair = repairScheduler.status()
   const failed = repair.peers.find(({ node, error }) => error !== null && links.reachable(node))
   const { targets } = hintStatus({ storage, links }, options)

@@ -259,7 +259,7 @@ test.each(['memory', 'disk space'])('a host stays while another lacks the %s for
   const limits = { partBytes: 64 << 10, syncBytesMax: 64 << 10 }
   const { scenario, a, b, d } = await begin({ nodes: 4, bucket: { values: 'memory' }, limits })
   for (let i = 0; i < 80; i++) await scenario.write(a, 'v'.repeat(10_000), {}, `key ${i}`)
-  const { stats, capacity } = b.node!.components!.storage
+  const { stats, capacity } = b.node!.components!.storage.status
   if (lacks === 'memory') scenario.cluster.limits = { ...limits, bytesMax: 1.2 * stats.bytes }
   else b.disk.faults = { ...NO_DISK_FAULTS, capacityBytes: 1.5 * capacity.disk!.usedBytes }
   await restartWith(scenario, b, {})

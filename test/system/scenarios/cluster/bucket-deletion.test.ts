@@ -153,12 +153,12 @@ test('memory and disk are given back, also when the storage is full and the WAL 
   })
   const { r0 } = scenario
   const { storage } = componentsOf(r0)
-  for (let i = 0; !storage.isFull; i++) await scenario.put(r0, 'x'.repeat(20_000), {}, `key ${i}`)
-  const diskBytes = (): number => storage.stats.walBytes + storage.stats.checkpointBytes
+  for (let i = 0; !storage.space.isFull; i++) await scenario.put(r0, 'x'.repeat(20_000), {}, `key ${i}`)
+  const diskBytes = (): number => storage.status.stats.walBytes + storage.status.stats.checkpointBytes
   expect(diskBytes()).toBeGreaterThan(1_500_000)
   await removed(scenario, r0)
   await untilConverged(scenario, 0)
-  await scenario.until(() => diskBytes() < 400_000 && !storage.isFull)
+  await scenario.until(() => diskBytes() < 400_000 && !storage.space.isFull)
   await scenario.write(r0, 'fits again')
 })
 
@@ -194,11 +194,11 @@ test('hints that are outstanding at the deletion are dropped', async () => {
   await fill(scenario, r1, 40)
   // A full target takes no hints.
   const { storage } = componentsOf(r0)
-  Object.defineProperty(storage, 'isFull', { value: true, configurable: true })
+  Object.defineProperty(storage.space, 'isFull', { value: true, configurable: true })
   await scenario.reunite()
   expect(cluster.hosts.some((host) => scenario.hints(host) > 0)).toBe(true)
   await removed(scenario, r2)
-  Reflect.deleteProperty(storage, 'isFull')
+  Reflect.deleteProperty(storage.space, 'isFull')
   await create(scenario, r2, { conflict: 'lww' })
   await scenario.until(() => cluster.hosts.every((host) => scenario.hints(host) === 0), 5000)
   await untilConverged(scenario, 0)

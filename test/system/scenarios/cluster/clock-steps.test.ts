@@ -253,7 +253,7 @@ test('on full disks, a key with an expired sibling stays readable', async () => 
   await scenario.write(r0, 'brief', { ttlMs: 1000, w: 'all' })
   await scenario.write(r1, 'lasting', { w: 'all' })
   for (const { disk } of cluster.hosts) disk.faults = { ...NO_DISK_FAULTS, capacityBytes: disk.usedBytes }
-  await scenario.until(() => cluster.hosts.every(({ node }) => node?.components?.storage.isFull))
+  await scenario.until(() => cluster.hosts.every(({ node }) => node?.components?.storage.space.isFull))
   await cluster.time.runFor(2000)
   for (const host of [r0, r0, r1]) expect(await scenario.shows(host)).toEqual(['lasting'])
 })
@@ -284,7 +284,7 @@ describe.for(['siblings', 'lww'] as const)('in %s, a write that follows a future
     const { scenario, context, r0, r1 } = await writtenAhead(options)
     for (let i = 0; i < 40; i++) await scenario.write(r0, 'x'.repeat(200), { w: 'all' }, `ballast-${i}`)
     await scenario.fill(r1)
-    await scenario.until(() => r1.node?.components?.storage.isFull === true)
+    await scenario.until(() => r1.node?.components?.storage.space.isFull === true)
     expect(await scenario.put(r0, 'later', { context, w: 'all' })).toMatchObject({
       type: 'stored',
       receipt: { guarantee: 'sloppy', hinted: 1 },

@@ -68,7 +68,7 @@ describe('a replica with too small a disk', { timeout: 60_000 }, () => {
       for (const { node } of cluster.serving) node!.components!.storage.hints.dropTarget(r0.name)
       await scenario.restart(r0)
     }
-    await scenario.until(() => !storageOf(r0).isFull && r0.disk.usedBytes < DISK_BYTES / 2)
+    await scenario.until(() => !storageOf(r0).space.isFull && r0.disk.usedBytes < DISK_BYTES / 2)
     await untilWarned(scenario, /^$/)
     await scenario.until(() => scenario.records(r0) === scenario.records(r1))
     expect(r0.disk.counters.full).toBe(0)
@@ -80,7 +80,7 @@ describe('a replica with too small a disk', { timeout: 60_000 }, () => {
     await scenario.kill(r2)
     for (const key of KEYS) await scenario.write(r0, VALUE, { w: 1 }, key)
     for (const key of KEYS) expect(await scenario.delete(r0, key)).toMatchObject({ type: 'deleted' })
-    await scenario.until(() => !storageOf(r0).isFull && r0.disk.usedBytes < DISK_BYTES / 2)
+    await scenario.until(() => !storageOf(r0).space.isFull && r0.disk.usedBytes < DISK_BYTES / 2)
     expect(r0.disk.counters.full).toBe(0)
   })
 
@@ -91,9 +91,9 @@ describe('a replica with too small a disk', { timeout: 60_000 }, () => {
     await cluster.time.runFor(2000)
     const keys = Array.from({ length }, (_, i) => `k${i}`.padEnd(100, '-'))
     for (const key of keys) await scenario.write(r1, 'v', {}, key)
-    expect(storageOf(r0).isFull).toBe(true)
+    expect(storageOf(r0).space.isFull).toBe(true)
     for (const key of keys) await scenario.delete(r2, key)
-    await scenario.until(() => !storageOf(r0).isFull && scenario.records(r0) === 0)
+    await scenario.until(() => !storageOf(r0).space.isFull && scenario.records(r0) === 0)
     expect(r0.disk.counters.full).toBe(0)
   })
 
@@ -138,7 +138,7 @@ describe('a replica with too small a disk', { timeout: 60_000 }, () => {
     await untilWarned(scenario, new RegExp(`${r0.name} has no disk space to move the values of ${BUCKET} to ${to}`))
     // Even now the disk cannot hold the values twice.
     resize(r0)
-    await scenario.until(() => storageOf(r0).valueStats.values === (to === 'disk' ? 60 : 0))
+    await scenario.until(() => storageOf(r0).status.valueStats.values === (to === 'disk' ? 60 : 0))
     await untilWarned(scenario, /^$/)
     expect(r0.disk.counters.full).toBe(0)
   })

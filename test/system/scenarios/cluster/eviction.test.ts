@@ -129,7 +129,7 @@ test('writes that outrun the disk are slowed down instead of piling up', async (
   const value = 'v'.repeat(MIB)
   for (let i = 0; i < 20; i++) {
     await scenario.write(host, value, { timeoutMs: 60_000 })
-    expect(host.node?.components?.storage.stats.pendingBytes).toBeLessThan(10 * MIB)
+    expect(host.node?.components?.storage.status.stats.pendingBytes).toBeLessThan(10 * MIB)
   }
 })
 

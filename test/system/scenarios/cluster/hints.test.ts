@@ -99,7 +99,7 @@ test('fallbacks take writes for full primary replicas and deliver them when spac
   const full = [r0, r1]
   const context = await scenario.write(r0, 'x'.repeat(5000), { w: 3 })
   await scenario.fill(...full)
-  expect(full.every(({ node }) => node?.components?.storage.isFull)).toBe(true)
+  expect(full.every(({ node }) => node?.components?.storage.space.isFull)).toBe(true)
   const outcome = await scenario.put(f, 'yes', { context, sloppy: true })
   expect(outcome).toMatchObject({ type: 'stored', receipt: { guarantee: 'sloppy' } })
   cluster.limits = {}
@@ -137,7 +137,7 @@ test('fallbacks whose storage is full still accept a DELETE', async () => {
   const { r0, r2, f } = scenario
   await scenario.write(r0, 'v', { w: 3 })
   for (let i = 0; i < 60; i++) await scenario.put(f, 'x'.repeat(20_000), {}, `k${i}`)
-  expect(scenario.cluster.hosts.every(({ node }) => node?.components?.storage.isFull)).toBe(true)
+  expect(scenario.cluster.hosts.every(({ node }) => node?.components?.storage.space.isFull)).toBe(true)
   await scenario.kill(r2)
   const request = { bucket: 'kitchen', key: KEY, timeoutMs: 2000, w: 3 }
   expect((await scenario.cluster.time.runToCompletion(nodeOf(r0).coordinator.delete(request))).type).toBe('deleted')

@@ -13,7 +13,7 @@ const remove = (key: string): KeyOperation => ({ op: 'delete', key })
 const lost = (reply: CommandReply): CommandReply => ({ ...reply, verdict: 'no-quorum', mayApply: true, results: [] })
 
 function entriesOf({ cluster }: Scenario): number[] {
-  return cluster.serving.map(({ node }) => node!.components!.storage.stats.entries)
+  return cluster.serving.map(({ node }) => node!.components!.storage.status.stats.entries)
 }
 
 test('transactions that only read missing keys leave no records while a member is down', async () => {

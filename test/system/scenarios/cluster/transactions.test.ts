@@ -73,7 +73,7 @@ test('a retry repeats the verdict, whether it was a commit or a failure', async 
 
 test('a transaction on two keys writes five registers', async () => {
   const scenario = await beginAtomic({ nodes: 3 })
-  const accepts = () => scenario.cluster.hosts.map((host) => host.node!.components!.storage.stats.entries)
+  const accepts = () => scenario.cluster.hosts.map((host) => host.node!.components!.storage.status.stats.entries)
   await run(scenario, scenario.r0, [add('a', 1), add('b', 1)])
   await scenario.cluster.time.runFor(100)
   const before = accepts()
