@@ -49,7 +49,7 @@ export class FrontEnd {
       readiness: node.readiness.bind(node),
       nowMs: node.nowMs.bind(node),
       getBucket: node.getBucket.bind(node),
-      place: node.place.bind(node),
+      status: node.status,
       watch: (name, listener) => node.watch(name, listener),
       changes: (options) => node.changes(options),
     }

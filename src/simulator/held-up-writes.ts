@@ -105,7 +105,7 @@ export async function holdUpWrite(
   const { time, network } = cluster
   const node = cluster.serving[0]?.node
   invariant(node !== undefined && node !== null, 'a node serves')
-  const { preferenceList, fallbacks } = node.place(bucket, key)
+  const { preferenceList, fallbacks } = node.status.place(bucket, key)
   const [first, second, third] = preferenceList.map((name) => cluster.host(name))
   if (!first || !second || !third) return null
   const outsider = fallbacks[0] === undefined ? third : cluster.host(fallbacks[0])

@@ -51,7 +51,7 @@ export function explainOf(node: NodeApi, { bucket, key }: KeyParams, outcome: Fa
     ({ node, answer }) =>
       UNANSWERED.includes(answer) && !noted.some((entry) => entry.node === node && entry.answer === answer),
   )
-  const fallbacks = silent.length === 0 ? [] : node.place(bucket, key).fallbacks
+  const fallbacks = silent.length === 0 ? [] : node.status.place(bucket, key).fallbacks
   const rows = silent.map(({ node, answer }): ExplainEntry => {
     return { node, role: fallbacks.includes(node) ? 'fallback' : 'home', answer, versions: [], elapsedMs: null }
   })

@@ -34,8 +34,8 @@ export function refusalReceipt(node: NodeApi, names: KeyParams | null, code: Pro
   if (names === null || UNPLACEABLE.includes(code) || !areNames(names) || !node.readiness().ready)
     return emptyReceipt(node)
   const { bucket, key } = names
-  const n = Math.min(node.getBucket(bucket).settings.n, node.cluster().members.length)
-  return emptyReceipt(node, n, node.place(bucket, key).ring)
+  const n = Math.min(node.getBucket(bucket).settings.n, node.status.cluster().members.length)
+  return emptyReceipt(node, n, node.status.place(bucket, key).ring)
 }
 
 /** Without `n` and `ring`, it is the receipt for a key whose replicas are unknown. */

@@ -1,4 +1,5 @@
-// The interface that a running node offers to its HTTP server and to tests.
+// The interface that a running node offers to its front ends and to tests: `NodeApi` for what acts on the cluster, and
+// `StatusApi` for what reports on it.
 
 import type { BucketChange } from '../../dynamo/cluster/bucket-registry.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
@@ -127,17 +128,55 @@ export type Readiness =
   /** `finishes` is true if the node is shutting down but still serves requests that had begun to arrive. */
   | { readonly ready: false; readonly reason: string; readonly finishes?: boolean }
 
-/** The further checks of `/readyz`, which `readiness.ts` implements. */
+/** The further checks of `/readyz`, which `status/readiness.ts` implements. */
 export interface ReadinessChecks {
   readonly quorum: boolean
   readonly joined: boolean
   readonly complete: boolean
 }
 
+export interface PeerStatus {
+  readonly name: string
+  readonly reachable: boolean
+}
+
+export interface StatusApi {
+  /** Why the node is not ready, or fails one of these further checks. Null if it passes. */
+  whyNotReady(checks: ReadinessChecks): Promise<string | null>
+  /** The cluster status from this node's own knowledge. */
+  cluster(): ClusterStatus
+  /** Like `cluster`, but also asks each member whether it is bootstrapping. */
+  pollCluster(): Promise<ClusterStatus>
+  /** The other known members, and whether each is reachable. */
+  peers(): readonly PeerStatus[]
+  /** The work on this node that waits for an unreachable member, with advice. */
+  waits(): readonly string[]
+  /** Asks every member for its progress in the current membership change. */
+  transfers(): Promise<TransfersStatus>
+  /** Asks every reachable member for its vital signs. */
+  overview(): Promise<MembersOverview>
+  ring(n?: number): RingStatus
+  /** A key's placement from this node's own knowledge. */
+  place(bucket: string, key: string): KeyPlacement
+  /** Like `place`, but also asks each replica whether the key's partition is bootstrapping. */
+  pollPlacement(bucket: string, key: string): Promise<KeyPlacement>
+  hints(): HintStatus
+  repair(): RepairStatus
+  /** Asks every member for the keys that were requested most through it. */
+  hotKeys(): Promise<HotKeyReport>
+  /** Estimates a bucket's keys in the whole cluster from the records on this node. */
+  estimateKeys(bucket: string): KeyEstimate
+  /** Estimates a bucket's keys and size from the records on every reachable member. */
+  bucketSize(bucket: string): Promise<BucketSize>
+  /** Gauges and counters for /v1/stats, as plain JSON grouped by area. */
+  stats(): Record<string, unknown>
+}
+
 export interface NodeApi {
   readonly name: string
   readonly version: string
   readonly coordinator: Coordinator
+  readonly status: StatusApi
   /**
    * Watches a key until the returned function is called. The listener is never called synchronously. It gets the outcome of a
    * read that began after this call, and then each outcome that has another ETag or type than the last. Reads that fail are
@@ -160,8 +199,6 @@ export interface NodeApi {
    * readable reason.
    */
   readiness(): Readiness
-  /** Why the node is not ready, or fails one of these further checks. Null if it passes. */
-  whyNotReady(checks: ReadinessChecks): Promise<string | null>
   listBuckets(): readonly ListedBucket[]
   /** Like `listBuckets`, but also asks each member for the unconfigured buckets that it holds keys of. */
   listAllBuckets(salvage?: boolean): Promise<AllBuckets>
@@ -185,42 +222,15 @@ export interface NodeApi {
    * higher revisions than that, which needs every member.
    */
   revisionFloor(raiseTo?: number): Promise<RevisionFloorOutcome>
-  /** The cluster status from this node's own knowledge. */
-  cluster(): ClusterStatus
-  /** The work on this node that waits for an unreachable member, with advice. */
-  waits(): readonly string[]
-  /** Like `cluster`, but also asks each member whether it is bootstrapping. */
-  pollCluster(): Promise<ClusterStatus>
-  ring(n?: number): RingStatus
-  /** A key's placement from this node's own knowledge. */
-  place(bucket: string, key: string): KeyPlacement
-  /** Like `place`, but also asks each replica whether the key's partition is bootstrapping. */
-  pollPlacement(bucket: string, key: string): Promise<KeyPlacement>
-  /** Asks every member for its progress in the current membership change. */
-  transfers(): Promise<TransfersStatus>
-  hints(): HintStatus
-  /** Asks every member for the keys that were requested most through it. */
-  hotKeys(): Promise<HotKeyReport>
   /**
    * Sends a request about a Lua script to the other reachable members. Resolves with the first script source that one
    * returns.
    */
   askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
-  /** Estimates a bucket's keys in the whole cluster from the records on this node. */
-  estimateKeys(bucket: string): KeyEstimate
-  /** Estimates a bucket's keys and size from the records on every reachable member. */
-  bucketSize(bucket: string): Promise<BucketSize>
-  /** Asks every reachable member for its vital signs. */
-  overview(): Promise<MembersOverview>
-  repairStatus(): RepairStatus
   /** Runs an anti-entropy round with every reachable peer now, and resolves with the status afterwards. */
   repairNow(): Promise<RepairOutcome>
-  /** The other known members, and whether each is reachable. */
-  peers(): readonly { readonly name: string; readonly reachable: boolean }[]
   /** The members whose feature level is known to be lower, in name order. */
   readonly knownMembersBelow: (level: number) => readonly string[]
-  /** Gauges and counters for /v1/stats, as plain JSON grouped by area. */
-  stats(): Record<string, unknown>
   /** Injects network faults. Null unless the node runs in dev mode. */
   readonly devLinks: ((links: DevLinks) => void) | null
   /** Pauses repairs on this node. Null unless the node runs in dev mode. */

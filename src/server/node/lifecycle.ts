@@ -57,6 +57,12 @@ export class NodeLifecycle implements LifecycleState {
     return this.#components
   }
 
+  /** Like `components`, but throws `closed` instead of returning null. */
+  requireComponents(): Components {
+    if (!this.#components) throw new QuorateError('closed', 'this node has not started yet')
+    return this.#components
+  }
+
   /** Calls `listener` once if the node must stop, for example because its disk failed or the cluster refuses it. */
   onFatal(listener: (error: QuorateError) => void): void {
     this.#fatalListeners.push(listener)

@@ -13,7 +13,7 @@ const DEFAULT_DATABASES = 16
 /** A `cache` is an `lww` bucket with eviction. `absent`: the bucket is not configured yet. A read leaves it so. */
 export type Mode = 'atomic' | 'lww' | 'cache' | 'absent'
 
-type DatabaseNode = Pick<NodeApi, 'getBucket' | 'putBucket' | 'peers'>
+type DatabaseNode = Pick<NodeApi, 'getBucket' | 'putBucket' | 'status'>
 
 /** The bucket of each database, by number. Each entry of `mapping` is `number=bucket`. */
 export function bucketsOf(mapping: readonly string[]): ReadonlyMap<number, string> {
@@ -99,7 +99,7 @@ export class Databases {
         `the first write to a database creates its bucket, which needs a quorum for every key; these members are unreachable or rebuilding: ${outcome.members.join(', ')}`,
       )
     // A member that was never reached counts as feature level 0, so report it as unreachable instead of outdated.
-    const members = this.#node.peers().flatMap(({ name, reachable }) => (reachable ? [] : name))
+    const members = this.#node.status.peers().flatMap(({ name, reachable }) => (reachable ? [] : name))
     const isDown = outcome.type === 'upgrade-required' && outcome.members.every((name) => members.includes(name))
     throw errorOf(isDown ? { type: 'members-unreachable', members } : outcome)
   }

@@ -16,7 +16,7 @@ import { METHODS, type MethodDeps, type MethodRules, type RequestOf, type Result
 import type { NewBuckets } from './new-buckets.ts'
 import type { Caller, Rejected } from './requests.ts'
 
-export type IntakeNode = Pick<NodeApi, 'coordinator' | 'endOfTurn' | 'readiness' | 'nowMs' | 'getBucket' | 'place'>
+export type IntakeNode = Pick<NodeApi, 'coordinator' | 'endOfTurn' | 'readiness' | 'nowMs' | 'getBucket' | 'status'>
 
 /** The options that this file reads, from any kind of operation. */
 type Options = Pick<KeyOptions, 'bucket' | 'r' | 'w' | 'ignoresContext'> & {
@@ -207,7 +207,7 @@ class Operation implements Work, Call {
     if (!readiness.ready && readiness.finishes !== true) return 'not-ready'
     const { permission } = METHODS[this.method]
     const { settings } = node.getBucket(bucket)
-    const replicas = key === undefined ? 'any' : node.place(bucket, key).preferenceList.toSorted().join()
+    const replicas = key === undefined ? 'any' : node.status.place(bucket, key).preferenceList.toSorted().join()
     const quorum = permission === 'read' ? (r ?? settings.r) : `${w ?? settings.w} ${settings.durability}`
     return `${replicas} ${permission} ${quorum}`
   }

@@ -156,7 +156,9 @@ export class Ambushes {
   #primariesOf({ name }: AtomicKey): readonly Host[] {
     const { cluster } = this.#world
     return (
-      cluster.serving[0]?.node?.place(ATOMIC_BUCKET, name).preferenceList.map((primary) => cluster.host(primary)) ?? []
+      cluster.serving[0]?.node?.status
+        .place(ATOMIC_BUCKET, name)
+        .preferenceList.map((primary) => cluster.host(primary)) ?? []
     )
   }
 

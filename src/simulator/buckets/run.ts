@@ -120,7 +120,7 @@ class Workload {
       const outcome = await (operation === 'putBucket'
         ? node.putBucket(bucket, mode)
         : node[operation](bucket, { withoutAbsent: true }))
-      const isPartial = node.peers().some(({ reachable }) => !reachable)
+      const isPartial = node.status.peers().some(({ reachable }) => !reachable)
       tally(this.#stage.world.operations, `${operation} ${outcome.type}${isPartial ? ' with members absent' : ''}`)
       if (outcome.type === 'deleted') this.ledger.checkEnded(node, bucket, generation)
       return outcome

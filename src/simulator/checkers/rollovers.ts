@@ -114,7 +114,7 @@ export class RolloverLedger {
   checkEnded(node: QuorateNode, bucket: string, generation: number): void {
     const { cluster } = this.#world
     if (node.generationOf(bucket) !== generation + 1 || !this.#judges('acknowledgements', this.#loss)) return
-    const { members, preferenceLists } = node.ring(this.#settingsOf(bucket, generation).n)
+    const { members, preferenceLists } = node.status.ring(this.#settingsOf(bucket, generation).n)
     const isBehind = members.map(
       ({ name }) => (cluster.host(name).node?.components?.buckets.generationOf(bucket) ?? Infinity) <= generation,
     )

@@ -154,7 +154,7 @@ function change(name: string, victim: 'joiner' | 'leaver' | 'stayer', isDead: bo
       if (asked) await cluster.time.runToCompletion(asked)
       await write(stage, 30)
       const isOver = (): boolean =>
-        cluster.hosts.every(({ serving, node }) => serving && node?.cluster().members.length === 3) &&
+        cluster.hosts.every(({ serving, node }) => serving && node?.status.cluster().members.length === 3) &&
         !cluster.isChanging
       if (!(await cluster.time.runUntilCondition(isOver, STABLE_WITHIN_MS)))
         run.wrong.push(`the membership change did not complete: ${JSON.stringify(cluster.hosts.map(statusText))}`)

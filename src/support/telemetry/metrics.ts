@@ -16,11 +16,13 @@ export interface MetricsSource {
   readonly name: string
   readonly version: string
   readiness(): { readonly ready: boolean }
-  hints(): HintStatus
-  peers(): readonly { readonly name: string; readonly reachable: boolean }[]
-  repairStatus(): RepairStatus
-  ring(): RingStatus
-  stats(): Record<string, unknown>
+  readonly status: {
+    hints(): HintStatus
+    peers(): readonly { readonly name: string; readonly reachable: boolean }[]
+    repair(): RepairStatus
+    ring(): RingStatus
+    stats(): Record<string, unknown>
+  }
 }
 
 export interface AdmissionMetrics {
@@ -125,7 +127,7 @@ export function createMetrics(
       )
       if (readWatchers !== null) addWatchers(set, readWatchers(), watched)
       for (const add of [addHints, addPeers, addRepair, addPartitions]) ifStarted(() => add(set, source))
-      addStatsMetrics(set, { ...ifStarted(() => source.stats()), process: readProcess?.() })
+      addStatsMetrics(set, { ...ifStarted(() => source.status.stats()), process: readProcess?.() })
       return `${await runtimeText()}\n${await set.text()}`
     },
   }
@@ -227,7 +229,7 @@ function addAdmission(set: MetricSet, stats: AdmissionMetrics): void {
 }
 
 function addHints(set: MetricSet, source: MetricsSource): void {
-  const { hints, bytes, bytesMax, targets } = source.hints()
+  const { hints, bytes, bytesMax, targets } = source.status.hints()
   set.gauge('quorate_hints', 'Hints held for other members.', hints)
   set.gauge('quorate_hint_bytes', 'Size of the hints held.', bytes)
   set.gauge('quorate_hint_bytes_max', 'The quota for hints.', bytesMax)
@@ -249,12 +251,12 @@ function addPeers(set: MetricSet, source: MetricsSource): void {
   set.gauge(
     'quorate_peer_reachable',
     '1 while this node has a working link to the member.',
-    source.peers().map(({ name, reachable }) => [{ peer: name }, reachable ? 1 : 0]),
+    source.status.peers().map(({ name, reachable }) => [{ peer: name }, reachable ? 1 : 0]),
   )
 }
 
 function addRepair(set: MetricSet, source: MetricsSource): void {
-  const status = source.repairStatus()
+  const status = source.status.repair()
   set.counter('quorate_repair_rounds_total', 'Anti-entropy rounds.', status.rounds)
   set.counter('quorate_repair_round_failures_total', 'Anti-entropy rounds that failed.', status.roundFailures)
   set.counter('quorate_repair_comparisons_total', 'Partitions compared by anti-entropy.', status.comparisons)
@@ -287,8 +289,8 @@ function addRepair(set: MetricSet, source: MetricsSource): void {
  * replicas.
  */
 function addPartitions(set: MetricSet, source: MetricsSource): void {
-  const roundMs = new Map(source.repairStatus().peers.map(({ node, lastRoundMs }) => [node, lastRoundMs]))
-  const ring = ifStarted(() => source.ring())
+  const roundMs = new Map(source.status.repair().peers.map(({ node, lastRoundMs }) => [node, lastRoundMs]))
+  const ring = ifStarted(() => source.status.ring())
   const names = ring?.members.map(({ name }) => name) ?? []
   const self = names.indexOf(source.name)
   const samples: Sample[] = []

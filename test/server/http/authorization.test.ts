@@ -217,7 +217,7 @@ test('a token sees only the hot keys of buckets that it may read, and monitor se
     readsPerSecond: 1,
     writesPerSecond: 0,
   }))
-  vi.spyOn(node, 'hotKeys').mockResolvedValue({ keys, unreported: [] })
+  vi.spyOn(node.status, 'hotKeys').mockResolvedValue({ keys, unreported: [] })
   const seenBy = async (scope: string, query = ''): Promise<unknown> =>
     (JSON.parse((await ask('GET', `/v1/hot-keys${query}`, tokenOf(scope))).text) as { keys: unknown }).keys
   expect(await seenBy('admin')).toEqual(keys)

@@ -80,7 +80,7 @@ describe('PUT', () => {
     const first = await put('a')
     expect(first.statusCode).toBe(201)
     expect(first.headers['quorate-receipt']).toBe(
-      `n=1, required=1, replied=1, hinted=0, durable=0, guarantee="strict", node="node-0", ring=${node.place('b', 'k').ring}`,
+      `n=1, required=1, replied=1, hinted=0, durable=0, guarantee="strict", node="node-0", ring=${node.status.place('b', 'k').ring}`,
     )
     expect(first.headers['quorate-siblings']).toBe('1')
     expect(first.headers['quorate-version']).toMatch(/^[0-9a-f]{16}-1$/)
@@ -395,8 +395,8 @@ describe('GET', () => {
       receipt: RECEIPT,
       explain: [before, noted],
     })
-    const placement = node.place('b', 'k')
-    vi.spyOn(node, 'place').mockReturnValue({ ...placement, fallbacks: ['node-1'] })
+    const placement = node.status.place('b', 'k')
+    vi.spyOn(node.status, 'place').mockReturnValue({ ...placement, fallbacks: ['node-1'] })
     expect(header(await put('a', {}, `${URL}?explain=1`), 'quorate-explain')).toBe(
       [
         '"node-0";role="home";answer="same";versions="";ms=1',

@@ -239,14 +239,14 @@ test("the cluster, ring, hints, repair and stats routes return the node's status
   expect((await ask('GET', '/v1/ring')).body).toMatchObject({ partitions: 16, n: 3 })
   expect((await ask('GET', '/v1/ring?n=2')).body).toMatchObject({ n: 2 })
   expect((await ask('GET', '/v1/ring?n=16')).status).toBe(400)
-  const { hash, partition, preferenceList } = node.place('b', 'a/b')
+  const { hash, partition, preferenceList } = node.status.place('b', 'a/b')
   expect((await ask('GET', '/v1/ring/b/a%2Fb')).body).toMatchObject({ hash, partition, preferenceList })
   expect((await ask('GET', '/v1/hints')).body).toMatchObject({ hints: 0, targets: [] })
   const { rounds } = (await ask('GET', '/v1/repair')).body
   expect((await ask('POST', '/v1/repair')).body['rounds']).toBeGreaterThan(rounds as number)
   const { body: stats } = await ask('GET', '/v1/stats')
   expect(stats).toMatchObject({
-    ...Object.fromEntries(Object.keys(node.stats()).map((area) => [area, {}])),
+    ...Object.fromEntries(Object.keys(node.status.stats()).map((area) => [area, {}])),
     process: { eventLoopDelaySeconds: {} },
   })
   for (const name of ['heapUsedBytes', 'externalBytes', 'arrayBuffersBytes'])
@@ -259,7 +259,7 @@ test('dev links are set in dev, and absent elsewhere', async () => {
   const alone = { 'quorate-forwarded': '?1' }
   const set = await ask('PUT', '/v1/dev/links', { cut, dropRate: 0.5 }, alone)
   expect(set.body).toEqual({ cut, delayMs: 0, dropRate: 0.5, unreached: [] })
-  await expect.poll(() => node.peers()).toContainEqual({ name: 'node-1', reachable: false })
+  await expect.poll(() => node.status.peers()).toContainEqual({ name: 'node-1', reachable: false })
   for (const bad of [
     [['node-0']],
     [['node-0', 'node-1', 'node-2']],
@@ -300,10 +300,10 @@ test('the receiving node forwards dev links to every member', async () => {
     await Promise.all(servers.map((one) => one.close(0)))
   })
   const [second = '', third = '', outsideDevMode = ''] = servers.map(({ address }) => address)
-  const cluster = node.cluster()
+  const cluster = node.status.cluster()
   const advertise = (...urls: string[]): void => {
     const members = cluster.members.map((member, at) => ({ ...member, clientUrl: urls[at - 1] ?? '' }))
-    vi.spyOn(node, 'cluster').mockReturnValue({ ...cluster, members })
+    vi.spyOn(node.status, 'cluster').mockReturnValue({ ...cluster, members })
   }
   const links = async (): Promise<unknown> => {
     advertise(second, third)
@@ -331,9 +331,9 @@ test('dev repair pauses either repair on every member, and is absent outside dev
   )
   onTestFinished(async () => void (await Promise.all(servers.map((one) => one.close(0)))))
   vi.spyOn(AbortSignal, 'timeout').mockImplementation(() => new AbortController().signal)
-  const cluster = node.cluster()
+  const cluster = node.status.cluster()
   const members = cluster.members.map((member, at) => ({ ...member, clientUrl: servers[at - 1]?.address ?? '' }))
-  vi.spyOn(node, 'cluster').mockReturnValue({ ...cluster, members })
+  vi.spyOn(node.status, 'cluster').mockReturnValue({ ...cluster, members })
 
   const paused = { handoff: false, antiEntropy: true }
   expect((await ask('PUT', '/v1/dev/repair', { handoff: false })).body).toEqual({ ...paused, unreached: ['node-2'] })
@@ -353,7 +353,7 @@ test('dev repair pauses either repair on every member, and is absent outside dev
 test('health, readiness and metrics', async () => {
   expect(await ask('GET', '/healthz')).toMatchObject({ status: 200, body: { status: 'alive', recovered: true } })
   expect((await ask('GET', '/readyz')).status).toBe(200)
-  const whyNotReady = vi.spyOn(node, 'whyNotReady')
+  const whyNotReady = vi.spyOn(node.status, 'whyNotReady')
   for (const query of ['quorum=true', 'quorum=false&complete=true', 'joined=true'])
     expect((await ask('GET', `/readyz?${query}`)).status).toBe(200)
   expect(whyNotReady.mock.calls.flat()).toEqual([

@@ -239,7 +239,7 @@ describe('a change feed', () => {
     const all = [...first.changes, ...second.changes].sort((a, b) => a.key.localeCompare(b.key))
     expect(all).toMatchObject(['a', 'b', 'c'].map((key) => ({ key, siblings: [{ text: key }] })))
     expect((await json(ask(FEED, { method: 'POST' }))).changes).toHaveLength(3)
-    const [index, count] = [node.place('b', 'a').partition % 4, 4]
+    const [index, count] = [node.status.place('b', 'a').partition % 4, 4]
     const question = { prefix: 'a', shard: `${index}/${count}` }
     const { cursor } = await changes({ ...question, cursor: 'now' })
     const waiting = changes({ ...question, cursor, wait: '1m' })

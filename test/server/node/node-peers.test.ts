@@ -22,7 +22,7 @@ function nodeOf({ node }: Host): QuorateNode {
 const versions = (host: Host): unknown =>
   Object.fromEntries(
     nodeOf(host)
-      .cluster()
+      .status.cluster()
       .members.map(({ name, version }) => [name, version]),
   )
 

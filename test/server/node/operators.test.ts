@@ -50,17 +50,17 @@ test('oldestComparisonMs counts a member that was never synced from when this no
     await cluster.time.runUntilCondition(() => a.serving && nodeOf(a).components!.links.reachable(b.name), 10_000),
   ).toBe(true)
   await cluster.time.runFor(20_000)
-  const status = nodeOf(a).repairStatus()
+  const status = nodeOf(a).status.repair()
   expect(status.peers.map(({ node }) => node)).toEqual([b.name])
   expect(status.oldestComparisonMs).toBeGreaterThan(19_000)
-  expect(nodeOf(a).peers()).toEqual([
+  expect(nodeOf(a).status.peers()).toEqual([
     { name: b.name, reachable: true },
     { name: c.name, reachable: false },
   ])
   cluster.start(c)
   expect(await cluster.time.runUntilCondition(() => c.serving, 10_000)).toBe(true)
   await cluster.time.runFor(10_000)
-  expect(nodeOf(a).repairStatus().oldestComparisonMs).toBeLessThan(5000)
+  expect(nodeOf(a).status.repair().oldestComparisonMs).toBeLessThan(5000)
 })
 
 test('oldestComparisonMs is null without other members', async () => {
@@ -68,7 +68,7 @@ test('oldestComparisonMs is null without other members', async () => {
   cluster.startAll()
   invariant(await cluster.untilServing(), 'the node serves')
   await cluster.time.runFor(5000)
-  expect(nodeOf(cluster.hosts[0]!).repairStatus().oldestComparisonMs).toBeNull()
+  expect(nodeOf(cluster.hosts[0]!).status.repair().oldestComparisonMs).toBeNull()
 })
 
 test('failed rounds are counted, logged once, and cleared by a successful round', async () => {
@@ -79,8 +79,8 @@ test('failed rounds are counted, logged once, and cleared by a successful round'
   let why: string | null = 'it says nonsense'
   links.request = (member, ...given) =>
     why !== null && member === b.name ? Promise.reject(new QuorateError('refused', why)) : request(member, ...given)
-  expect(await cluster.time.runUntilCondition(() => node.repairStatus().roundFailures >= 3, 60_000)).toBe(true)
-  const status = node.repairStatus()
+  expect(await cluster.time.runUntilCondition(() => node.status.repair().roundFailures >= 3, 60_000)).toBe(true)
+  const status = node.status.repair()
   expect(status.lastError).toBe(`${b.name}: it says nonsense`)
   expect(status.peers.find((peer) => peer.node === b.name)?.error).toBe('it says nonsense')
   expect(status.peers.find((peer) => peer.node === c.name)?.error).toBeNull()
@@ -89,16 +89,16 @@ test('failed rounds are counted, logged once, and cleared by a successful round'
   expect(reported()).toEqual([{ peer: b.name, error: 'it says nonsense' }])
   expect((await cluster.time.runToCompletion(node.repairNow())).failed).toEqual([`${b.name}: it says nonsense`])
   why = 'something else'
-  const { roundFailures } = node.repairStatus()
+  const { roundFailures } = node.status.repair()
   expect(
-    await cluster.time.runUntilCondition(() => node.repairStatus().roundFailures >= roundFailures + 2, 60_000),
+    await cluster.time.runUntilCondition(() => node.status.repair().roundFailures >= roundFailures + 2, 60_000),
   ).toBe(true)
   expect(reported()).toHaveLength(2)
   // Let the running round end first: it has already failed, and `repairNow` would join it.
-  expect(await cluster.time.runUntilCondition(() => !node.repairStatus().running, 60_000)).toBe(true)
+  expect(await cluster.time.runUntilCondition(() => !node.status.repair().running, 60_000)).toBe(true)
   why = null
   expect((await cluster.time.runToCompletion(node.repairNow())).failed).toEqual([])
-  expect(node.repairStatus().lastError).toBeNull()
+  expect(node.status.repair().lastError).toBeNull()
 })
 
 test('a full disk is logged as such, and the node waits for space', async () => {
@@ -155,8 +155,8 @@ test('before it has joined, a node gives the same reason in readiness and status
   const readiness = node.readiness()
   const reason = readiness.ready ? '' : readiness.reason
   expect(reason).toContain('2 more members are expected')
-  expect(() => node.cluster()).toThrow(reason)
-  expect(() => node.ring()).toThrow(reason)
+  expect(() => node.status.cluster()).toThrow(reason)
+  expect(() => node.status.ring()).toThrow(reason)
 })
 
 test('a plan covers all replication factors in use, and yields between them', async () => {

@@ -7,7 +7,7 @@ import { createLogger } from '../../../src/support/telemetry/logger.ts'
 import { createMetrics, type MetricsSource } from '../../../src/support/telemetry/metrics.ts'
 import { delayRecorder, processMetrics } from '../../../src/support/telemetry/process-metrics.ts'
 
-const REPAIR: ReturnType<MetricsSource['repairStatus']> = {
+const REPAIR: ReturnType<MetricsSource['status']['repair']> = {
   rounds: 4,
   roundFailures: 3,
   filling: 1,
@@ -34,19 +34,21 @@ test('a scrape shows the current state of the source', async () => {
     name: 'node-0',
     version: '1.2.3',
     readiness: () => ({ ready: true }),
-    hints: () => ({ hints: 2, bytes: 30, bytesMax: 100, targets }),
-    peers: () => [
-      { name: 'node-1', reachable: false },
-      { name: 'node-2', reachable: true },
-    ],
-    repairStatus: () => ({ ...REPAIR, rounds, ...repair }),
-    ring: () => RING,
-    stats: () => ({
-      writes: { toLastHomeSeconds: { bounds: [1, 2], counts: [1, 1, 1], count: 3, sum: 6 } },
-      storage: { bytesMax: 100, full: true },
-      ready: false,
-      hints: 9,
-    }),
+    status: {
+      hints: () => ({ hints: 2, bytes: 30, bytesMax: 100, targets }),
+      peers: () => [
+        { name: 'node-1', reachable: false },
+        { name: 'node-2', reachable: true },
+      ],
+      repair: () => ({ ...REPAIR, rounds, ...repair }),
+      ring: () => RING,
+      stats: () => ({
+        writes: { toLastHomeSeconds: { bounds: [1, 2], counts: [1, 1, 1], count: 3, sum: 6 } },
+        storage: { bytesMax: 100, full: true },
+        ready: false,
+        hints: 9,
+      }),
+    },
   }
   const metrics = createMetrics(source)
   const route = metrics.route('GET', '/v1/kv/:bucket/:key')
@@ -102,11 +104,7 @@ test('a node that has not started still exports its process metrics', async () =
     name: 'n',
     version: '1',
     readiness: () => ({ ready: false }),
-    hints: closed,
-    peers: closed,
-    repairStatus: closed,
-    ring: closed,
-    stats: closed,
+    status: { hints: closed, peers: closed, repair: closed, ring: closed, stats: closed },
   }
   expect(await createMetrics(source).scrape()).toMatch(
     /quorate_ready 0\n[^]*process_cpu_seconds_total|process_cpu_seconds_total[^]*quorate_ready 0\n/,
@@ -123,8 +121,10 @@ test('memory and event loop delay are exported before the node has started', asy
     throw new QuorateError('closed', 'not started')
   }
   const source = {
-    ...{ name: 'n', version: '1', readiness: () => ({ ready: false }) },
-    ...{ hints: closed, peers: closed, repairStatus: closed, ring: closed, stats: closed },
+    name: 'n',
+    version: '1',
+    readiness: () => ({ ready: false }),
+    status: { hints: closed, peers: closed, repair: closed, ring: closed, stats: closed },
   }
   const text = await createMetrics(source, () => processMetrics(memory, delays)).scrape()
   for (const line of [
@@ -144,11 +144,13 @@ function sourceWith(stats: Record<string, unknown>): MetricsSource {
     name: 'n',
     version: '1',
     readiness: () => ({ ready: false }),
-    hints: () => ({ hints: 0, bytes: 0, bytesMax: 0, targets: [] }),
-    peers: () => [],
-    repairStatus: () => REPAIR,
-    ring: () => RING,
-    stats: () => stats,
+    status: {
+      hints: () => ({ hints: 0, bytes: 0, bytesMax: 0, targets: [] }),
+      peers: () => [],
+      repair: () => REPAIR,
+      ring: () => RING,
+      stats: () => stats,
+    },
   }
 }
 

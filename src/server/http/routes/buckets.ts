@@ -122,7 +122,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     problems: ['bad-key', 'key-too-long'],
     handler: ({ params: { bucket } }) => {
       throwIfRejected(service.admit(bucket))
-      return node.bucketSize(bucket)
+      return node.status.bucketSize(bucket)
     },
   })
   route<BucketRoute & { Body: BucketChangesShape }>('PUT', '/v1/buckets/:bucket', {

@@ -52,7 +52,7 @@ export function clusterRoutes(
     operationId: 'getCluster',
     summary: 'Shows the members',
     answer: jsonDoc('The cluster and its members, as this node knows them.', ClusterJson),
-    handler: () => node.pollCluster(),
+    handler: () => node.status.pollCluster(),
   })
   route<{ Querystring: Shape<typeof RingQuery> }>('GET', '/v1/ring', {
     permission: 'authenticated',
@@ -60,7 +60,7 @@ export function clusterRoutes(
     summary: 'Shows the ring',
     querystring: RingQuery,
     answer: jsonDoc('Each partition’s preference list, as indexes into members.', RingJson),
-    handler: (request) => node.ring(request.query.n),
+    handler: (request) => node.status.ring(request.query.n),
   })
   route<{ Params: KeyParams }>('GET', '/v1/ring/:bucket/:key', {
     permission: 'read',
@@ -72,7 +72,7 @@ export function clusterRoutes(
     handler: (request) => {
       const { bucket, key } = request.params
       throwIfRejected(checkNames(bucket, key))
-      return node.pollPlacement(bucket, key)
+      return node.status.pollPlacement(bucket, key)
     },
   })
   route('GET', '/v1/hints', {
@@ -80,14 +80,14 @@ export function clusterRoutes(
     operationId: 'getHints',
     summary: 'Shows the hints that this node holds',
     answer: jsonDoc('Hint counts and sizes, in total and by target node.', HintsJson),
-    handler: () => node.hints(),
+    handler: () => node.status.hints(),
   })
   route('GET', '/v1/transfers', {
     permission: 'monitor',
     operationId: 'getTransfers',
     summary: 'Shows partition transfers between members',
     answer: jsonDoc('Each member’s transfer progress, as reported by that member.', TransfersJson),
-    handler: () => node.transfers(),
+    handler: () => node.status.transfers(),
   })
   const repair =
     'Anti-entropy counters and the last round with each peer. The response to POST also lists the failures of the requested round.'
@@ -96,7 +96,7 @@ export function clusterRoutes(
     operationId: 'getRepair',
     summary: 'Shows anti-entropy status',
     answer: jsonDoc(repair, RepairJson),
-    handler: () => node.repairStatus(),
+    handler: () => node.status.repair(),
   })
   route('POST', '/v1/repair', {
     permission: 'admin',
@@ -111,7 +111,7 @@ export function clusterRoutes(
     operationId: 'getStats',
     summary: 'Shows statistics by area',
     answer: jsonDoc('The data of /metrics, as JSON.', StatsJson),
-    handler: () => ({ node: node.name, ...node.stats(), process: ofProcess() }),
+    handler: () => ({ node: node.name, ...node.status.stats(), process: ofProcess() }),
   })
 
   route('GET', '/v1/overview', {
@@ -125,7 +125,7 @@ export function clusterRoutes(
       node: node.name,
       dev: node.devLinks !== null,
       latencyBounds: TRAFFIC_BOUNDS,
-      ...(await node.overview()),
+      ...(await node.status.overview()),
     }),
   })
 
@@ -138,7 +138,7 @@ export function clusterRoutes(
     querystring: HotKeysQuery,
     answer: jsonDoc('Request rates over the last three to four seconds, summed over the members.', HotKeysJson),
     handler: async ({ principal, query }) => {
-      const { keys, unreported } = await node.hotKeys()
+      const { keys, unreported } = await node.status.hotKeys()
       const readable = keys.filter(({ bucket }) => access.allows(principal, 'read', bucket))
       return { keys: readable.slice(0, query.limit ?? HOT_KEYS_DEFAULT), unreported }
     },

@@ -49,7 +49,7 @@ export class DevForwarding {
 
   #recipientsOf(request: FastifyRequest): readonly MemberStatus[] {
     const isForwarded = readFlag(FORWARDED, request.headers[FORWARDED], 'bad-header')
-    return isForwarded ? [] : this.#node.cluster().members.filter(({ name }) => name !== this.#node.name)
+    return isForwarded ? [] : this.#node.status.cluster().members.filter(({ name }) => name !== this.#node.name)
   }
 
   #ask(

@@ -29,8 +29,8 @@ export function devLinksRoutes(
     cut: current.cut.flatMap(([a, b]) => (a === node.name ? [b] : b === node.name ? [a] : [])),
     delayMs: current.delayMs,
     dropRate: current.dropRate,
-    unreachable: node.peers().flatMap(({ name, reachable }) => (reachable ? [] : [name])),
-    hints: node.hints().targets.map(({ node, hints }) => ({ node, hints })),
+    unreachable: node.status.peers().flatMap(({ name, reachable }) => (reachable ? [] : [name])),
+    hints: node.status.hints().targets.map(({ node, hints }) => ({ node, hints })),
   })
 
   const route = jsonRoutes(app, 'dev')
@@ -74,7 +74,7 @@ export function devLinksRoutes(
 
 /** Throws unless every pair names two different members. */
 function checkPairs({ cut }: DevLinks, node: NodeApi): void {
-  const members = node.cluster().members.map(({ name }) => name)
+  const members = node.status.cluster().members.map(({ name }) => name)
   for (const pair of cut) {
     const nonMember = pair.find((name) => !members.includes(name))
     if (nonMember !== undefined)

@@ -57,7 +57,7 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
     handler: async ({ params, body, headers: { authorization } }) => {
       const { method, bucket, key, text: value, context, r, w, sloppy } = body
       throwIfRejected(checkNames(bucket, key))
-      const member = node.cluster().members.find(({ name }) => name === params.member)
+      const member = node.status.cluster().members.find(({ name }) => name === params.member)
       if (!member) throw unknownMember(params.member)
       if (running >= RELAYS_MAX)
         throw new Refusal('overloaded', `this node is already relaying ${RELAYS_MAX} requests; retry later`, {

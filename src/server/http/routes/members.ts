@@ -73,7 +73,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
 
   /** An omitted attribute keeps its current value, or its pending value if a change is in progress. */
   const setting = (member: string, { weight, zone }: Static<typeof attributesBody>): Change => {
-    const known = node.cluster().members.find((one) => one.name === member)
+    const known = node.status.cluster().members.find((one) => one.name === member)
     if (!known) throw unknownMember(member)
     return {
       type: 'set',
@@ -85,7 +85,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
 
   /** An unreachable member cannot hand off its data, so it is removed instead of leaving. */
   const replacing = (member: string, replacement: string, isForced: boolean): Change => {
-    const { members, change: inProgress } = node.cluster()
+    const { members, change: inProgress } = node.status.cluster()
     const place = members.find((one) => one.name === member)
     if (!place) throw unknownMember(member)
     if (members.some((one) => one.name === replacement) && inProgress?.joining.includes(replacement) !== true)
@@ -142,7 +142,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     body: orNull(only({})),
     handler: ({ params: { member } }, reply) => {
       // The leave would wait for the unreachable member, and block every later membership change.
-      if (node.cluster().members.some(({ name, status }) => name === member && status === 'unreachable'))
+      if (node.status.cluster().members.some(({ name, status }) => name === member && status === 'unreachable'))
         throw new Refusal(
           'members-unreachable',
           `${member} is unreachable, so it cannot hand off its data; start it again, or remove it if it is gone for good`,

@@ -75,13 +75,13 @@ export function processRoutes(
       ReadyJson,
     ),
     handler: async ({ query }, reply) => {
-      const reason = await node.whyNotReady({
+      const reason = await node.status.whyNotReady({
         quorum: readFlag('quorum', query.quorum, 'bad-query'),
         joined: readFlag('joined', query.joined, 'bad-query'),
         complete: readFlag('complete', query.complete, 'bad-query'),
       })
       if (reason === null) return { status: 'ready', node: node.name }
-      const waits = node.readiness().ready ? node.waits() : []
+      const waits = node.readiness().ready ? node.status.waits() : []
       const detail = waits.length > 0 ? `${reason}. ${waits.join(' ')}` : reason
       return sendProblem(reply, { ...notReady(reason), detail })
     },

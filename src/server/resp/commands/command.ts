@@ -50,7 +50,7 @@ export interface Run {
 export interface Shared extends Context {
   readonly node: Pick<
     NodeApi,
-    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'estimateKeys' | 'stats' | 'getBucket' | 'knownMembersBelow'
+    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'status' | 'getBucket' | 'knownMembersBelow'
   >
   /** The node's `RedisPrograms`. */
   readonly programs: {

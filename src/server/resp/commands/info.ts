@@ -17,7 +17,7 @@ interface Stats {
 }
 
 function statsOf({ node, service }: Shared): Stats | null {
-  return service.checkReady(true) === null ? (node.stats() as unknown as Stats) : null
+  return service.checkReady(true) === null ? (node.status.stats() as unknown as Stats) : null
 }
 
 function memoryOf({ target }: ClientState, shared: Shared): Fields & { maxmemory: number; maxmemory_policy: string } {
@@ -37,7 +37,7 @@ function memoryOf({ target }: ClientState, shared: Shared): Fields & { maxmemory
 function keyspaceOf({ target }: ClientState, { databases, service, node }: Shared): Fields {
   const lines = [...databases.buckets].flatMap(([number, bucket]) => {
     const isShown = databases.conflictOf(bucket) !== null && service.access.allows(target.principal, 'read', bucket)
-    const { keys = 0, withTtl, meanTtlMs } = isShown ? node.estimateKeys(bucket) : {}
+    const { keys = 0, withTtl, meanTtlMs } = isShown ? node.status.estimateKeys(bucket) : {}
     return keys === 0 ? [] : [[`db${number}`, `keys=${keys},expires=${withTtl},avg_ttl=${meanTtlMs}`] as const]
   })
   return Object.fromEntries(lines)

@@ -16,7 +16,7 @@ async function begin({ hostsMin = 3, ...options }: ScenarioOptions & { hostsMin?
   return { scenario, cluster: scenario.cluster, a, b, c, d, e }
 }
 
-const removalsAt = (host: Host) => nodeOf(host).cluster().removals
+const removalsAt = (host: Host) => nodeOf(host).status.cluster().removals
 
 async function restartWith(scenario: Scenario, host: Host, options: Partial<NodeOptions>): Promise<void> {
   await scenario.kill(host)
@@ -27,7 +27,7 @@ async function restartWith(scenario: Scenario, host: Host, options: Partial<Node
 async function expectNoRemoval({ cluster }: Scenario, forMs = 2 * AFTER_MS): Promise<void> {
   await cluster.time.runFor(forMs)
   for (const host of cluster.serving) {
-    const { members, change } = nodeOf(host).cluster()
+    const { members, change } = nodeOf(host).status.cluster()
     expect([members.length, change?.leaving ?? []]).toEqual([cluster.hosts.length, []])
   }
 }
@@ -46,7 +46,7 @@ async function expectRemoved(scenario: Scenario, ...dead: Host[]): Promise<void>
   cluster.hosts = cluster.hosts.filter((host) => !dead.includes(host))
   const isListed = ({ name }: Host) =>
     nodeOf(cluster.hosts[0])
-      .cluster()
+      .status.cluster()
       .members.some((one) => one.name === name)
   await scenario.until(() => !cluster.isChanging && !dead.some(isListed))
   expect(await scenario.shows(cluster.hosts[0]!, { r: 'all' })).toEqual(['kept'])
@@ -70,7 +70,7 @@ test('every member shows the countdown and logs the removal, and the host is ref
       },
     ])
   await expectRemoved(scenario, a)
-  const { events } = await cluster.time.runToCompletion(nodeOf(b).overview())
+  const { events } = await cluster.time.runToCompletion(nodeOf(b).status.overview())
   expect(events.map(({ text }) => text).filter((text) => text.includes('automatic'))).toEqual([
     'node-0 will be removed automatically in 5 s, unless it returns.',
     'The automatic removal of node-0 began, because --remove-after has passed.',
@@ -104,7 +104,7 @@ test.each(['before', 'after'])(
     if (when === 'after') await expectBlocked(scenario, '--hosts-min is 3')
     const unlucky = cluster.add()
     cluster.start(unlucky)
-    await scenario.until(() => nodeOf(a).cluster().change?.leaving.length === (when === 'after' ? 1 : 0))
+    await scenario.until(() => nodeOf(a).status.cluster().change?.leaving.length === (when === 'after' ? 1 : 0))
     cluster.destroy(unlucky)
     cluster.start(cluster.add())
     await expectRemoved(scenario, c, unlucky)
@@ -120,7 +120,7 @@ test('a new host may have the address of the dead one', async () => {
   await scenario.until(() => e.serving && !cluster.isChanging)
   expect(
     nodeOf(e)
-      .ring()
+      .status.ring()
       .members.map(({ name }) => name),
   ).toEqual(['node-0', 'node-1', 'node-2', 'node-3', 'successor'])
 })
@@ -155,7 +155,7 @@ test('a host that is cut off alone is removed, and removes nobody', async () => 
   const { scenario, cluster, a } = await begin({ hostsMin: 1 })
   await scenario.cutOff(a)
   await expectRemoved(scenario, a)
-  expect(nodeOf(a).cluster()).toMatchObject({ change: null, members: { length: 5 } })
+  expect(nodeOf(a).status.cluster()).toMatchObject({ change: null, members: { length: 5 } })
   cluster.network.healAll()
   await scenario.until(() => a.fatal !== null)
 })
@@ -212,9 +212,11 @@ test.each([
   if (state === 'rebuilding') r1.disk.wipe()
   await scenario.restart(r1)
   await expectBlocked(scenario, state)
-  expect(nodeOf(r1).waits()).toEqual([expect.stringContaining(`of ${r1.name} is waiting for ${r0.name}. Start it`)])
+  expect(nodeOf(r1).status.waits()).toEqual([
+    expect.stringContaining(`of ${r1.name} is waiting for ${r0.name}. Start it`),
+  ])
   await scenario.restart(r0)
-  expect(nodeOf(r1).waits()).toEqual([])
+  expect(nodeOf(r1).status.waits()).toEqual([])
 })
 
 test.each([

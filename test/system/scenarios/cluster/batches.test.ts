@@ -247,7 +247,7 @@ describe('reads of one call', () => {
       )
       expect(outcomes.map(textOf)).toEqual(['not-found', ...KEYS])
       const needless = keys.flatMap((key, at) =>
-        nodeOf(s.r0).place(COMMON.bucket, key).preferenceList.includes(s.r1.name) ? [] : times[at]!,
+        nodeOf(s.r0).status.place(COMMON.bucket, key).preferenceList.includes(s.r1.name) ? [] : times[at]!,
       )
       expect(needless.length).toBeGreaterThan(0)
       expect(Math.max(...needless) - startedAt).toBeLessThan(hedgeMs)

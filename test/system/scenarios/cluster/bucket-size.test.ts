@@ -6,7 +6,7 @@ import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 
 const sizeOf = ({ cluster }: Scenario, through: Host, bucket = 'kitchen'): Promise<BucketSize> =>
-  cluster.time.runToCompletion(nodeOf(through).bucketSize(bucket))
+  cluster.time.runToCompletion(nodeOf(through).status.bucketSize(bucket))
 
 test('a small bucket is counted exactly through every member, without its deleted keys', async () => {
   const s = await Scenario.begin()

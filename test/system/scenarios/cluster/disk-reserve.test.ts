@@ -28,7 +28,7 @@ async function begin(bucket: ScenarioOptions['bucket'], partitions = 32): Promis
 }
 
 async function untilWarned({ cluster, r1 }: Scenario, expected: RegExp): Promise<void> {
-  const warnings = async () => (await cluster.time.runToCompletion(nodeOf(r1).pollCluster())).warnings.join(' ')
+  const warnings = async () => (await cluster.time.runToCompletion(nodeOf(r1).status.pollCluster())).warnings.join(' ')
   for (let second = 0; second < 30 && !expected.test(await warnings()); second++) await cluster.time.runFor(1000)
   expect(await warnings()).toMatch(expected)
 }
@@ -116,7 +116,7 @@ describe('a replica with too small a disk', { timeout: 60_000 }, () => {
     resize(small, DISK_BYTES / 2)
     cluster.start(small)
     await untilWarned(scenario, new RegExp(`${small.name} has no disk space .* ${change} cannot finish`))
-    expect((await cluster.time.runToCompletion(nodeOf(r1).transfers())).warnings).toHaveLength(1)
+    expect((await cluster.time.runToCompletion(nodeOf(r1).status.transfers())).warnings).toHaveLength(1)
     for (const key of KEYS.slice(10)) await scenario.delete(r1, key)
     await scenario.untilFull(small)
     await scenario.until(() => !cluster.isChanging)

@@ -16,7 +16,7 @@ async function begin(): Promise<Scenario> {
 }
 
 async function eventsOf(s: Scenario, host: Host): Promise<string[]> {
-  const { events } = await s.cluster.time.runToCompletion(nodeOf(host).overview())
+  const { events } = await s.cluster.time.runToCompletion(nodeOf(host).status.overview())
   return events.map(({ kind, text }) => `${kind}: ${text}`)
 }
 

@@ -123,7 +123,7 @@ describe('the budget', () => {
 test('writes that outrun the disk are slowed down instead of piling up', async () => {
   const scenario = await begin({ durability: 'memory', maxBytes: 4 * MIB, n: 1, r: 1, w: 1 })
   const { r0 } = scenario
-  const [primary = ''] = nodeOf(r0).place('kitchen', KEY).preferenceList
+  const [primary = ''] = nodeOf(r0).status.place('kitchen', KEY).preferenceList
   const host = scenario.cluster.host(primary)
   host.disk.faults = { ...host.disk.faults, meanMs: 200 }
   const value = 'v'.repeat(MIB)

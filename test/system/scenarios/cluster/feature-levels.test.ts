@@ -8,7 +8,7 @@ import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 
 function levels(host: Host): Record<string, number> {
-  const { featureLevel, members } = nodeOf(host).cluster()
+  const { featureLevel, members } = nodeOf(host).status.cluster()
   return { cluster: featureLevel, ...Object.fromEntries(members.map((member) => [member.name, member.featureLevel])) }
 }
 
@@ -107,7 +107,7 @@ test('an older node lowers the level while it is a member, and a member that lef
 
   const leaving = [older, r1].map(({ name }) => ({ type: 'leave', name }) as const)
   expect(await cluster.time.runToCompletion(nodeOf(r0).changeMembers(leaving, true))).toMatchObject({ type: 'ok' })
-  await scenario.until(() => nodeOf(r0).cluster().members.length === 2)
+  await scenario.until(() => nodeOf(r0).status.cluster().members.length === 2)
   expect(levels(r0).cluster).toBe(FEATURE_LEVEL)
   expect(r0.node?.components?.storage.catalogNames('feature-level/')).toEqual([`feature-level/${scenario.r2.name}`])
 })
@@ -126,5 +126,5 @@ test.each([
   cluster.start(older)
   await scenario.until(() => older.fatal !== null || older.serving)
   expect(String(older.fatal)).toContain(`${feature}, which needs feature level 1`)
-  expect(nodeOf(r0).cluster().members).toHaveLength(3)
+  expect(nodeOf(r0).status.cluster().members).toHaveLength(3)
 })

@@ -34,7 +34,7 @@ describe('hints', () => {
     const large = 'x'.repeat(4 * MIB - 1)
     await scenario.write(f, `0${large}`)
     for (let i = 1; i < 6; i++) expect((await scenario.put(f, `${i}${large}`)).type).toBe('too-many-siblings')
-    const primaries = (key: string): string => nodeOf(f).place('kitchen', key).preferenceList.join()
+    const primaries = (key: string): string => nodeOf(f).status.place('kitchen', key).preferenceList.join()
     let beside = 0
     while (primaries(`${beside}`) !== primaries(KEY)) beside++
     await scenario.write(f, 'small', {}, `${beside}`)
@@ -118,7 +118,7 @@ test('hinted handoff does not push full primary replicas over their quota', asyn
   await scenario.fill(...full)
   const isTheirs = (key: string): boolean =>
     nodeOf(f)
-      .place('kitchen', key)
+      .status.place('kitchen', key)
       .preferenceList.every((name) => full.some((host) => host.name === name))
   const keys = Array.from({ length: 2000 }, (_, i) => `k${i}`).filter(isTheirs)
   expect(keys.length).toBeGreaterThan(60)

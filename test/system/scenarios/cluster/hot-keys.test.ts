@@ -53,12 +53,12 @@ describe('the report', () => {
     ])
     await all(s, requests)
     await s.write(s.r0, 'tea')
-    const { keys, unreported } = await s.cluster.time.runToCompletion(nodeOf(s.f).hotKeys())
+    const { keys, unreported } = await s.cluster.time.runToCompletion(nodeOf(s.f).status.hotKeys())
     expect([keys[0]?.bucket, keys[0]?.key, unreported]).toEqual([BUCKET, KEY, []])
     expect(keys[0]?.readsPerSecond).toBeGreaterThanOrEqual(50 / 4)
     expect(keys[0]?.writesPerSecond).toBeGreaterThan(0)
     await pass(s, 4100)
-    expect((await s.cluster.time.runToCompletion(nodeOf(s.f).hotKeys())).keys).toEqual([])
+    expect((await s.cluster.time.runToCompletion(nodeOf(s.f).status.hotKeys())).keys).toEqual([])
   })
 
   test('names the members that are down or of level 0, and sends the latter nothing', async () => {
@@ -67,7 +67,7 @@ describe('the report', () => {
     configure(s.r1, { featureLevel: 0 })
     await s.restart(s.r1)
     await heat(s, s.r0)
-    const { keys, unreported } = await s.cluster.time.runToCompletion(nodeOf(s.f).hotKeys())
+    const { keys, unreported } = await s.cluster.time.runToCompletion(nodeOf(s.f).status.hotKeys())
     expect(keys.map(({ key }) => key)).toEqual([KEY])
     expect(unreported.toSorted()).toEqual([s.r1.name, s.r2.name].toSorted())
     expect(s.r1.node?.components?.links.counters.received.get('request.rates')?.frames ?? 0).toBe(0)

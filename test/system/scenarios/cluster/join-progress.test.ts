@@ -28,7 +28,7 @@ test.each(['join', 'leave'])('a %s says for which member or link it waits, and w
   const { r0, r1, r2, f, cluster } = scenario
   const warnings = async () => {
     await cluster.time.runFor(3000)
-    return (await cluster.time.runToCompletion(r0.node!.transfers())).warnings
+    return (await cluster.time.runToCompletion(r0.node!.status.transfers())).warnings
   }
   await scenario.kill(r1)
   if (type === 'join') cluster.start(cluster.add())

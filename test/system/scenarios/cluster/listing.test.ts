@@ -45,7 +45,7 @@ test('an older member is asked about each partition, and a cursor continues thro
   expect(keysOf(await list(scenario, r0, { r: 'all' }))).toEqual(KEYS)
   expect(requestsTo(r1)).toBe(
     nodeOf(r1)
-      .ring()
+      .status.ring()
       .members.find(({ name }) => name === r1.name)?.owned,
   )
   const seen: string[] = []
@@ -68,13 +68,13 @@ test('if a partition needs a silent member, the keys before it are listed, and t
   const scenario = await begin()
   const { r0, cluster } = scenario
   const node = nodeOf(r0)
-  const { members, preferenceLists } = node.ring()
+  const { members, preferenceLists } = node.status.ring()
   const firstOf = ({ name }: Host): number =>
     preferenceLists.findIndex((all) => all.some((i) => members[i]?.name === name))
   const silent = cluster.hosts.filter((host) => host !== r0).reduce((a, b) => (firstOf(b) > firstOf(a) ? b : a))
   const partition = firstOf(silent)
   const early = Array.from({ length: 500 }, (_, i) => `early-${i}`)
-    .filter((key) => node.place('kitchen', key).partition < partition)
+    .filter((key) => node.status.place('kitchen', key).partition < partition)
     .sort()
   expect(early).not.toEqual([])
   for (const key of early) await scenario.write(r0, 'value', { w: 'all' }, key)

@@ -55,9 +55,9 @@ describe('lost disks', () => {
     await scenario.kill(r1)
     r1.disk.wipe()
     await scenario.restart(r1)
-    const { members } = await cluster.time.runToCompletion(nodeOf(r0).pollCluster())
+    const { members } = await cluster.time.runToCompletion(nodeOf(r0).status.pollCluster())
     expect(members.filter(({ status }) => status === 'filling').map(({ name }) => name)).toEqual([r1.name])
-    const { replicas } = await cluster.time.runToCompletion(nodeOf(r0).pollPlacement('kitchen', KEY))
+    const { replicas } = await cluster.time.runToCompletion(nodeOf(r0).status.pollPlacement('kitchen', KEY))
     expect(replicas.filter(({ state }) => state === 'filling').map(({ node }) => node)).toEqual([r1.name])
   })
 
@@ -162,7 +162,7 @@ test('the reported number of bootstrapping partitions falls during a rebuild', a
   cluster.network.healAll()
   const reported: number[] = []
   await scenario.until(() => {
-    const { filling: bootstrapping } = nodeOf(r1).repairStatus()
+    const { filling: bootstrapping } = nodeOf(r1).status.repair()
     if (reported.at(-1) !== bootstrapping) reported.push(bootstrapping)
     return bootstrapping === 0
   })

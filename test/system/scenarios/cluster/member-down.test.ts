@@ -83,7 +83,7 @@ test('deleted values leave the hints of a cache that are at their limit', async 
   // Empty values take the room that a tombstone would need.
   for (const key of keys) await scenario.write(r1, '', {}, `-${key}`)
   for (const key of keys) await scenario.delete(r1, key)
-  await scenario.until(() => cluster.hosts.every(({ node }) => (node?.hints().bytes ?? 0) < 10_000), 30_000)
+  await scenario.until(() => cluster.hosts.every(({ node }) => (node?.status.hints().bytes ?? 0) < 10_000), 30_000)
 })
 
 describe('a hint of a value that has no expiry of its own', () => {

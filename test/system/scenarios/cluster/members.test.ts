@@ -36,8 +36,8 @@ test('a fourth node joins three, and takes over its share', async () => {
   }
   await scenario.until(() => cluster.hosts.reduce((sum, host) => sum + scenario.records(host), 0) === 150)
   expect(scenario.records(fourth)).toBeGreaterThan(20)
-  expect(nodeOf(fourth).cluster().members).toHaveLength(4)
-  const { change, nodes } = await cluster.time.runToCompletion(nodeOf(r1).transfers())
+  expect(nodeOf(fourth).status.cluster().members).toHaveLength(4)
+  const { change, nodes } = await cluster.time.runToCompletion(nodeOf(r1).status.transfers())
   const { progress } = nodes.find(({ node }) => node === fourth.name)!
   expect([change, progress]).toMatchObject([null, { open: 0, keys: scenario.records(fourth) }])
 })
@@ -143,7 +143,7 @@ test('when three of six nodes leave under load, almost no record is transferred 
   for (const { name } of leaving)
     await cluster.time.runToCompletion(first!.node!.components!.membership.propose({ type: 'leave', name }))
   for (let i = 0; cluster.hosts.length > 3 || cluster.isChanging; i++) await overwrite(50, `later ${i}`)
-  const { nodes } = await cluster.time.runToCompletion(nodeOf(first).transfers())
+  const { nodes } = await cluster.time.runToCompletion(nodeOf(first).status.transfers())
   const moved = nodes.reduce((sum, { progress }) => sum + (progress?.keys ?? 0), 0)
   expect(moved).toBeGreaterThanOrEqual(lacking)
   expect(moved).toBeLessThan(1.05 * lacking)
@@ -161,14 +161,14 @@ test('a replacement takes over the partitions of a dead node, and no other parti
   const joiningNode = cluster.add()
   const change = { type: 'remove', name: r0.name, isForced: false, replacement: joiningNode.name } as const
   await cluster.time.runToCompletion(f.node!.components!.membership.propose(change))
-  await scenario.until(() => nodeOf(r1).cluster().replacements.length === 1)
-  expect(nodeOf(r1).cluster()).toMatchObject({
+  await scenario.until(() => nodeOf(r1).status.cluster().replacements.length === 1)
+  expect(nodeOf(r1).status.cluster()).toMatchObject({
     change: null,
     replacements: [{ member: r0.name, with: joiningNode.name }],
   })
   cluster.start(joiningNode)
   await scenario.until(() => [f, joiningNode].every((host) => layouts(host) === 2))
-  expect(nodeOf(f).cluster()).toMatchObject({ change: null, replacements: [] })
+  expect(nodeOf(f).status.cluster()).toMatchObject({ change: null, replacements: [] })
   expect(placesOf(f, joiningNode.name)).toEqual(place)
   expect([r1, r2, f].map((host) => placesOf(f, host.name))).toEqual(before)
   for (let i = 0; i < 50; i++) expect(await scenario.shows(joiningNode, {}, `key ${i}`)).toEqual([`value ${i}`])
@@ -278,7 +278,7 @@ test('the last of several consecutive changes to one member wins', async () => {
   const attributes = (): object | undefined => {
     const { weight, zone } =
       nodeOf(r0)
-        .cluster()
+        .status.cluster()
         .members.find(({ name }) => name === r1.name) ?? {}
     return { weight, zone }
   }
@@ -320,7 +320,7 @@ test('with a W = 1 bucket, removal needs force, except for a joining node that h
   expect(await remove(f)).toMatchObject({ type: 'quorum-at-risk' })
   const joiningNode = cluster.add()
   cluster.start(joiningNode)
-  await scenario.until(() => nodeOf(r0).cluster().members.length === 6)
+  await scenario.until(() => nodeOf(r0).status.cluster().members.length === 6)
   await scenario.kill(joiningNode)
   expect(await remove(joiningNode)).toMatchObject({ type: 'ok' })
 })

@@ -9,7 +9,7 @@ test('a dead member has no report, one of level 0 reports only its transfers, an
   configure(s.r1, { featureLevel: 0 })
   await s.restart(s.r1)
   await s.write(s.r0, 'tea')
-  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).overview())
+  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).status.overview())
   const reportOf = (member: string) => reports.find(({ name }) => name === member)
   expect(reportOf(s.r2.name)).toMatchObject({ vitals: null, progress: null })
   expect(reportOf(s.r1.name)).toMatchObject({ vitals: null, progress: { open: 0 } })
@@ -22,7 +22,7 @@ test('only a member of level 3 is asked for the Redis commands that it has refus
   await s.kill(s.r1)
   configure(s.r1, { featureLevel: 2 })
   await s.restart(s.r1)
-  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).overview())
+  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).status.overview())
   const refusedAt = (member: string) => reports.find(({ name, vitals }) => name === member && vitals)?.refused
   expect([refusedAt(s.r0.name), refusedAt(s.r1.name)]).toEqual([[], undefined])
 })
@@ -34,13 +34,13 @@ test.each([
 ] as const)('with %j, a member reports that %i bytes could move to disk', async (bucket, bytes) => {
   const s = await Scenario.begin({ bucket })
   await s.write(s.r0, 'tea'.repeat(1000))
-  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).overview())
+  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).status.overview())
   expect(reports.find(({ name }) => name === s.r0.name)?.vitals?.evictableBytes).toBeCloseTo(bytes, -2)
 })
 
 test('a member reports the memory that its caches could give up', async () => {
   const s = await Scenario.begin({ bucket: { conflict: 'lww', eviction: true } })
   await s.write(s.r0, 'tea'.repeat(1000))
-  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).overview())
+  const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).status.overview())
   expect(reports.find(({ name }) => name === s.r0.name)?.vitals?.evictableBytes).toBeGreaterThan(3000)
 })

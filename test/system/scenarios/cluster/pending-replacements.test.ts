@@ -13,7 +13,7 @@ const replacementOf = ({ name }: Host, isForced = false) =>
 const weightOf = ({ name }: Host) => ({ type: 'set', name, weight: 2, zone: '' }) as const
 const namesAt = (host: Host) =>
   nodeOf(host)
-    .cluster()
+    .status.cluster()
     .members.map(({ name }) => name)
 
 function ask({ cluster }: Scenario, through: Host, change: Change, isMade = true) {
@@ -30,7 +30,7 @@ async function withPendingReplacement(isForced = false): Promise<Scenario> {
   const { r0, r1, r2 } = scenario
   await scenario.kill(r2)
   expect((await ask(scenario, r0, replacementOf(r2, isForced))).type).toBe('ok')
-  await scenario.until(() => nodeOf(r1).cluster().replacements.length === 1)
+  await scenario.until(() => nodeOf(r1).status.cluster().replacements.length === 1)
   return scenario
 }
 
@@ -106,7 +106,7 @@ test('a join and a restart with another weight wait, say why, and go on once the
   const stranger = cluster.add()
   cluster.start(stranger)
   await cluster.time.runFor(10_000)
-  const { change, warnings } = await cluster.time.runToCompletion(nodeOf(r0).pollCluster())
+  const { change, warnings } = await cluster.time.runToCompletion(nodeOf(r0).status.pollCluster())
   expect([change, stranger.serving]).toEqual([null, false])
   expect(warnings.toSorted()).toEqual([
     expect.stringContaining(`The join of ${stranger.name} is waiting, because it would carry out the pending removal`),
@@ -146,7 +146,7 @@ test.each(['returns', 'is removed by force'])(
     const removal = { type: 'remove', name: r2.name, isForced: false } as const
     await cluster.time.runToCompletion(r1.node!.components!.membership.propose(removal))
     await cluster.time.runFor(10_000)
-    const { warnings } = await cluster.time.runToCompletion(nodeOf(r0).pollCluster())
+    const { warnings } = await cluster.time.runToCompletion(nodeOf(r0).status.pollCluster())
     expect(warnings).toEqual([expect.stringContaining(`A removal that could lose writes is waiting for ${r2.name}.`)])
 
     // With another weight, the member has a table of its own, which the others must take over.
@@ -223,13 +223,14 @@ test('a cancelled replacement stays cancelled through restarts, and can be reque
   await scenario.restart(r2, r0, r1)
   await ask(scenario, r0, weightOf(r0))
   await scenario.until(() => !cluster.isChanging)
-  for (const host of cluster.hosts) expect(nodeOf(host).cluster()).toMatchObject({ replacements: [], change: null })
+  for (const host of cluster.hosts)
+    expect(nodeOf(host).status.cluster()).toMatchObject({ replacements: [], change: null })
   expect(namesAt(r0)).toHaveLength(3)
 
   await scenario.kill(r2)
   cluster.destroy(r2)
   await ask(scenario, r0, replacementOf(r2))
-  expect(nodeOf(r0).cluster().replacements).toEqual([{ member: r2.name, with: SPARE }])
+  expect(nodeOf(r0).status.cluster().replacements).toEqual([{ member: r2.name, with: SPARE }])
   cluster.start(cluster.add())
   await scenario.until(() => !cluster.isChanging && !namesAt(r0).includes(r2.name))
   expect(await cancel(scenario, r0, r2)).toEqual({ type: 'unknown-member', name: r2.name })
@@ -240,7 +241,7 @@ test('the member that is to be replaced takes the cancellation too', async () =>
   const { r2, cluster } = scenario
   await scenario.restart(r2)
   expect(await cancel(scenario, r2, r2)).toEqual({ type: 'cancelled' })
-  for (const host of cluster.hosts) expect(nodeOf(host).cluster().replacements).toEqual([])
+  for (const host of cluster.hosts) expect(nodeOf(host).status.cluster().replacements).toEqual([])
 })
 
 test('a cancellation needs all other members and feature level 4, and comes too late once data moves', async () => {
@@ -256,7 +257,7 @@ test('a cancellation needs all other members and feature level 4, and comes too 
   await scenario.restart(r1)
   expect(await cancel(scenario, r0, r2)).toMatchObject({ type: 'upgrade-required', members: [r1.name] })
   cluster.start(cluster.add())
-  await scenario.until(() => nodeOf(r1).cluster().change !== null)
+  await scenario.until(() => nodeOf(r1).status.cluster().change !== null)
   expect(await cancel(scenario, r0, r2)).toEqual({ type: 'replacement-begun', name: r2.name })
 })
 
@@ -281,7 +282,7 @@ test.each([0, 60, 120, 180, 240, 300, 360, 420])(
     cluster.start(spare)
     await cluster.time.runFor(delayMs)
     const { type } = await cancel(scenario, r1, r2)
-    await scenario.until(() => spare.serving && nodeOf(spare).cluster().change === null)
+    await scenario.until(() => spare.serving && nodeOf(spare).status.cluster().change === null)
     expect(type).toBe(namesAt(spare).includes(r2.name) ? 'cancelled' : 'replacement-begun')
   },
 )
@@ -295,7 +296,7 @@ test('a replacement that dies while it joins can be removed, although the only m
   await ask(scenario, r0, { type: 'leave', name: r0.name, replacement: SPARE })
   const spare = cluster.add()
   cluster.start(spare)
-  await scenario.until(() => nodeOf(r0).cluster().change !== null)
+  await scenario.until(() => nodeOf(r0).status.cluster().change !== null)
   cluster.destroy(spare)
   expect((await ask(scenario, r0, { type: 'remove', name: SPARE, isForced: false })).type).toBe('ok')
   await scenario.until(() => !cluster.isChanging)
@@ -306,6 +307,6 @@ test('a member that is being removed takes no request for a change, which the ot
   const scenario = await Scenario.begin({ nodes: 4 })
   const { r0, r2 } = scenario
   await ask(scenario, r0, { type: 'remove', name: r2.name, isForced: false })
-  await scenario.until(() => nodeOf(r2).cluster().change !== null)
+  await scenario.until(() => nodeOf(r2).status.cluster().change !== null)
   expect(await ask(scenario, r2, weightOf(r0))).toMatchObject({ type: 'not-serving' })
 })

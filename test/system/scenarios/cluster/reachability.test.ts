@@ -6,7 +6,7 @@ import { hears, nodeOf, Scenario } from './scenario.ts'
 
 const from = (host: Host, other: Host): string | undefined =>
   nodeOf(host)
-    .cluster()
+    .status.cluster()
     .members.find(({ name }) => name === other.name)?.reachableFrom
 
 const revisions = ({ cluster }: Scenario): Set<string | undefined> =>
@@ -30,12 +30,12 @@ test('when one link is cut, each end knows that other nodes still reach its peer
 test('an isolated node is reported as unreachable, reports no other node as down, and returns with its partitions', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2, f } = scenario
-  const before = nodeOf(f).ring()
+  const before = nodeOf(f).status.ring()
   await scenario.cutOff(r0)
   await scenario.until(() => [r1, r2, f].every((host) => from(host, r0) === 'nowhere'))
   expect([r1, r2, f].map((host) => from(r0, host))).toEqual(['unknown', 'unknown', 'unknown'])
   await cluster.time.runFor(20_000)
-  expect(nodeOf(f).ring()).toEqual(before)
+  expect(nodeOf(f).status.ring()).toEqual(before)
   cluster.network.healAll()
   await scenario.until(() => [r1, r2, f].every((host) => from(host, r0) === 'here' && from(r0, host) === 'here'))
   await cluster.time.runFor(1000)
@@ -48,7 +48,7 @@ test('an isolated node is reported as unreachable, reports no other node as down
 test('a node that pauses for 20 s is detected quickly, is not removed, and reports no other node as down when it resumes', async () => {
   const scenario = await Scenario.begin()
   const { cluster, r0, r1, r2, f } = scenario
-  const before = nodeOf(f).ring()
+  const before = nodeOf(f).status.ring()
   r0.process?.pause(20_000)
   const pausedAt = cluster.time.now
   await scenario.until(() => [r1, r2, f].every((host) => from(host, r0) === 'nowhere'))
@@ -57,7 +57,7 @@ test('a node that pauses for 20 s is detected quickly, is not removed, and repor
   await scenario.until(() =>
     cluster.hosts.every((host) => cluster.hosts.every((other) => from(host, other) === 'here')),
   )
-  expect(nodeOf(f).ring()).toEqual(before)
+  expect(nodeOf(f).status.ring()).toEqual(before)
   expect(revisions(scenario).size).toBe(1)
 })
 
@@ -94,7 +94,7 @@ test('a membership change spreads by gossip without any full table transfer', as
     nodeOf(r0).changeMembers([{ type: 'set', name: f.name, weight: 1, zone: 'cellar' }], true),
   )
   await scenario.until(
-    () => revisions(scenario).size === 1 && nodeOf(r0).ring().members.length > 0 && !cluster.isChanging,
+    () => revisions(scenario).size === 1 && nodeOf(r0).status.ring().members.length > 0 && !cluster.isChanging,
   )
   expect(wholes()).toBe(before[0])
   expect(f.node?.components?.membership.revision).not.toBe(before[1])

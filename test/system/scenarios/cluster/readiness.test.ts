@@ -11,7 +11,7 @@ const MEMORY = { nodes: 3, bucket: { durability: 'memory' } } as const
 
 function reasons({ cluster }: Scenario, check: keyof ReadinessChecks, ...hosts: Host[]): Promise<(string | null)[]> {
   const checks = { quorum: false, joined: false, complete: false, [check]: true }
-  return cluster.time.runToCompletion(Promise.all(hosts.map((host) => nodeOf(host).whyNotReady(checks))))
+  return cluster.time.runToCompletion(Promise.all(hosts.map((host) => nodeOf(host).status.whyNotReady(checks))))
 }
 
 function failSyncs(): Disposable {

@@ -47,7 +47,7 @@ test.each(['r0', 'r1', 'r2'] as const)('a leave of %s waits for the member with 
   const { r0, r1, cluster } = scenario
   expect((await ask(scenario, r0, { type: 'leave', name: scenario[leaving].name })).type).toBe('ok')
   await cluster.time.runFor(10_000)
-  expect(nodeOf(r0).cluster().change?.waitingFor).toContain(r1.name)
+  expect(nodeOf(r0).status.cluster().change?.waitingFor).toContain(r1.name)
   cluster.start(r1)
   await scenario.until(() => cluster.hosts.length === 2 && !cluster.isChanging)
   expect(await scenario.shows(cluster.hosts[0]!)).toEqual(['paid'])

@@ -156,7 +156,7 @@ test('a node that joins honours the reservation', async () => {
   const scenario = await begin()
   const joiner = scenario.cluster.add()
   await scenario.restart(joiner)
-  await scenario.until(() => scenario.cluster.hosts.every((host) => nodeOf(host).cluster().change === null))
+  await scenario.until(() => scenario.cluster.hosts.every((host) => nodeOf(host).status.cluster().change === null))
   await scenario.kill(scenario.r0)
   expect(await scenario.put(joiner, 'v')).toMatchObject({ type: 'stored', receipt: { guarantee: 'linearizable' } })
 })

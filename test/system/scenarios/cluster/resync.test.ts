@@ -47,7 +47,7 @@ async function stopCleanly(scenario: Scenario, host: Host): Promise<void> {
   await scenario.kill(host)
 }
 
-const awaited = (host: Host) => nodeOf(host).repairStatus().resyncingWith
+const awaited = (host: Host) => nodeOf(host).status.repair().resyncingWith
 const eventual = (type: string) => ({ type, receipt: { guarantee: 'eventual' } })
 const strict = (type: string) => ({ type, receipt: { guarantee: 'strict' } })
 

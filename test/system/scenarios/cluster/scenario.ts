@@ -42,7 +42,7 @@ export class Scenario {
 
   private constructor(cluster: SimulatedCluster) {
     this.cluster = cluster
-    const placement = nodeOf(cluster.hosts[0]).place(BUCKET, KEY)
+    const placement = nodeOf(cluster.hosts[0]).status.place(BUCKET, KEY)
     const hosts = [...placement.preferenceList, ...placement.fallbacks].map((name) => cluster.host(name))
     const [r0, r1, r2, f = r2] = hosts
     invariant(
@@ -187,7 +187,7 @@ export class Scenario {
   }
 
   hints(host: Host): number {
-    return host.node?.hints().hints ?? 0
+    return host.node?.status.hints().hints ?? 0
   }
 
   untilNoHints(): Promise<void> {

@@ -16,7 +16,7 @@ async function reported({ cluster }: Scenario, forMs = 100): Promise<string[]> {
     for (const host of cluster.serving)
       lists.add(
         nodeOf(host)
-          .cluster()
+          .status.cluster()
           .members.flatMap(({ name, slow }) => (slow ? name : []))
           .join(),
       )

@@ -71,5 +71,5 @@ export function intercept(
 /** The first key with this prefix whose primary replicas pass the test. */
 export function keyWhere({ r2 }: Scenario, prefix: string, test: (primaries: readonly string[]) => boolean): string {
   const keys = Array.from({ length: 200 }, (_, at) => `${prefix}${at}`)
-  return keys.find((key) => test(nodeOf(r2).place(BUCKET, key).preferenceList))!
+  return keys.find((key) => test(nodeOf(r2).status.place(BUCKET, key).preferenceList))!
 }

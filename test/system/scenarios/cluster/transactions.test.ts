@@ -214,7 +214,7 @@ test('a nearly full disk takes the write of a transaction that has committed els
   const scenario = await beginAtomic()
   const { r0, r1, f, cluster } = scenario
   const isSpacious = (key: string) => {
-    const { preferenceList } = nodeOf(f).place(BUCKET, key)
+    const { preferenceList } = nodeOf(f).status.place(BUCKET, key)
     return !preferenceList.includes(r0.name) || !preferenceList.includes(r1.name)
   }
   const anchor = Array.from({ length: 100 }, (_, at) => `a${at}`).find(isSpacious)!
@@ -264,7 +264,7 @@ test('a coordinator that restarts at once does not keep its keys waiting', async
 test('a write that waits for a lock does not delay others that were forwarded with it', async () => {
   const scenario = await beginAtomic()
   const { cluster, r1, f } = scenario
-  const placeOf = (key: string) => nodeOf(f).place(BUCKET, key).preferenceList.join()
+  const placeOf = (key: string) => nodeOf(f).status.place(BUCKET, key).preferenceList.join()
   const free = Array.from({ length: 200 }, (_, at) => `o${at}`).find((key) => placeOf(key) === placeOf(KEY))!
   await hold(scenario, r1, KEY)
   const startedAt = cluster.time.now

@@ -53,7 +53,7 @@ async function makeStale(s: Scenario): Promise<void> {
 }
 
 async function eventsOf(s: Scenario, host: Host): Promise<{ kind: string; text: string }[]> {
-  const { events } = await s.cluster.time.runToCompletion(nodeOf(host).overview())
+  const { events } = await s.cluster.time.runToCompletion(nodeOf(host).status.overview())
   return events.map(({ kind, text }) => ({ kind, text }))
 }
 
@@ -90,7 +90,7 @@ test('read repair mends a stale replica while the other repairs are paused', asy
   await makeStale(s)
   await s.shows(s.r0, { r: 'all' })
   await s.until(() => s.records(s.r1) === 1)
-  expect([nodeOf(s.r0).repairStatus().readRepairs, s.hints(s.r0), reports()]).toEqual([1, 1, []])
+  expect([nodeOf(s.r0).status.repair().readRepairs, s.hints(s.r0), reports()]).toEqual([1, 1, []])
 })
 
 test('a requested repair runs although both are paused', async () => {
@@ -140,7 +140,7 @@ test('a join and a removal finish while both repairs are paused', async () => {
   await s.write(s.r0, 'tea')
   setAll(s, PAUSED)
   const isSettledWith = (members: number) => (): boolean => {
-    const status = nodeOf(s.r0).cluster()
+    const status = nodeOf(s.r0).status.cluster()
     return status.members.length === members && status.change === null
   }
   const added = s.cluster.add()

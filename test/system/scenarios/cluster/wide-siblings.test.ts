@@ -52,7 +52,7 @@ test('a read returns all siblings, read repair spreads them, and a write resolve
 test('anti-entropy alone brings all siblings to every replica', OPTIONS, async () => {
   const scenario = await diverge({ antiEntropy: true })
   await scenario.until(() => scenario.cluster.hosts.every((host) => bytesOn(host) > UNION_BYTES), 30_000)
-  expect(nodeOf(scenario.r0).repairStatus().lastError).toBeNull()
+  expect(nodeOf(scenario.r0).status.repair().lastError).toBeNull()
 })
 
 test('hints beyond what a replica takes wait, and drain once a write resolves the siblings', OPTIONS, async () => {

@@ -1,0 +1,176 @@
+// The status reports of a node, and the entry point of this folder. A report changes nothing in the cluster. One that
+// returns a promise asks other members, and the others use only what this node knows.
+//
+// Until the storage is recovered, every report throws. Those that describe the cluster also throw until the node has
+// joined one, and say what it is waiting for.
+
+import { QuorateError } from '../../../errors.ts'
+import type {
+  BucketSize,
+  ClusterStatus,
+  HintStatus,
+  HotKeyReport,
+  KeyPlacement,
+  RepairStatus,
+  RingStatus,
+  TransfersStatus,
+} from '../../../support/schemas/status.ts'
+import type { KeyEstimate, MembersOverview, PeerStatus, ReadinessChecks, StatusApi } from '../api.ts'
+import type { Components } from '../components.ts'
+import type { NodeLifecycle } from '../lifecycle.ts'
+import type { NodeOptions } from '../options.ts'
+import { bucketSize } from './bucket-size.ts'
+import { clusterStatus, keyPlacement, ringStatus } from './cluster-status.ts'
+import { EventLog } from './event-log.ts'
+import { hintStatus } from './hint-status.ts'
+import { hotKeyReport } from './hot-key-report.ts'
+import { estimateKeys } from './key-estimate.ts'
+import { pollStalls, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
+import { overviewOf } from './overview.ts'
+import { publicStats } from './public-stats.ts'
+import { FirstQuorum, whyIncomplete, whyNoQuorum } from './readiness.ts'
+import { waitsOf } from './waits.ts'
+
+export class NodeStatus implements StatusApi {
+  readonly #options: NodeOptions
+  readonly #lifecycle: NodeLifecycle
+  readonly #firstQuorum: FirstQuorum
+  /** Null until the node serves, and if it keeps no events. */
+  #eventLog: EventLog | null = null
+  readonly #completenessPoll = new SharedPoll<string | null>()
+  readonly #hotKeyPoll = new SharedPoll<HotKeyReport>()
+  readonly #overviewPoll = new SharedPoll<MembersOverview>()
+
+  /** The node must not have started yet. */
+  constructor(options: NodeOptions, lifecycle: NodeLifecycle) {
+    this.#options = options
+    this.#lifecycle = lifecycle
+    this.#firstQuorum = new FirstQuorum(lifecycle)
+    lifecycle.onServing((components) => this.#startEventLog(components))
+  }
+
+  #startEventLog(components: Components): void {
+    const { clock, eventCheckMs } = this.#options
+    if (eventCheckMs === undefined) return
+    const log = new EventLog(components, clock, () => this.cluster())
+    this.#eventLog = log
+    this.#lifecycle.background.every('events', eventCheckMs, () => log.check())
+  }
+
+  async whyNotReady(checks: ReadinessChecks): Promise<string | null> {
+    const readiness = this.#lifecycle.readiness()
+    if (!readiness.ready) return readiness.reason
+    const components = this.#lifecycle.requireComponents()
+    // This runs even if the check is not wanted, so that a quorum at this moment is remembered.
+    const whyNotJoined = this.#firstQuorum.whyNotYet(components)
+    if (checks.joined && whyNotJoined !== null) return whyNotJoined
+    if (checks.quorum) {
+      const reason = whyNoQuorum(components)
+      if (reason !== null) return reason
+    }
+    if (!checks.complete) return null
+    return this.#completenessPoll.join(() => whyIncomplete(components))
+  }
+
+  cluster(): ClusterStatus {
+    return clusterStatus(this.#joined(), this.#options)
+  }
+
+  async pollCluster(): Promise<ClusterStatus> {
+    const components = this.#lifecycle.requireComponents()
+    const { heartbeatMs } = this.#options.timings
+    const [status, stalls] = await Promise.all([
+      withBootstrapping(components.links, this.cluster(), heartbeatMs),
+      pollStalls(components, heartbeatMs),
+    ])
+    return { ...status, warnings: [...status.warnings, ...stalls] }
+  }
+
+  peers(): readonly PeerStatus[] {
+    const { membership, links } = this.#lifecycle.requireComponents()
+    return membership.peers
+      .filter(({ name }) => name !== this.#options.name)
+      .map(({ name }) => ({ name, reachable: links.reachable(name) }))
+  }
+
+  waits(): readonly string[] {
+    return waitsOf(this.#lifecycle.requireComponents())
+  }
+
+  async transfers(): Promise<TransfersStatus> {
+    const components = this.#joined()
+    const { repairBudgetMs } = this.#options.timings
+    const names = components.membership.table?.names ?? []
+    const stalls = pollStalls(components, repairBudgetMs)
+    const nodes = await Promise.all(
+      names.map(async (node) => ({ node, progress: await progressOf(components, node, repairBudgetMs) })),
+    )
+    const { change, replacements } = this.cluster()
+    return { change, replacements, nodes, warnings: await stalls }
+  }
+
+  overview(): Promise<MembersOverview> {
+    const own = (): Omit<MembersOverview, 'reports'> => ({
+      cluster: this.cluster(),
+      events: this.#eventLog?.events ?? [],
+    })
+    return this.#overviewPoll.join(() => overviewOf(this.#joined(), own))
+  }
+
+  ring(n?: number): RingStatus {
+    return ringStatus(this.#joined(), n)
+  }
+
+  place(bucket: string, key: string): KeyPlacement {
+    return keyPlacement(this.#joined(), bucket, key)
+  }
+
+  pollPlacement(bucket: string, key: string): Promise<KeyPlacement> {
+    const { heartbeatMs } = this.#options.timings
+    return withBootstrappingReplicas(this.#joined(), this.place(bucket, key), bucket, heartbeatMs)
+  }
+
+  hints(): HintStatus {
+    return hintStatus(this.#lifecycle.requireComponents(), this.#options)
+  }
+
+  repair(): RepairStatus {
+    return this.#lifecycle.requireComponents().repairScheduler.status()
+  }
+
+  hotKeys(): Promise<HotKeyReport> {
+    return this.#hotKeyPoll.join(() => hotKeyReport(this.#joined()))
+  }
+
+  estimateKeys(bucket: string): KeyEstimate {
+    return estimateKeys(this.#joined(), bucket, this.#options.clock.now())
+  }
+
+  async bucketSize(bucket: string): Promise<BucketSize> {
+    return bucketSize(this.#joined(), bucket, this.#options.clock.now())
+  }
+
+  stats(): Record<string, unknown> {
+    return publicStats(this.#lifecycle.requireComponents(), this.#lifecycle, this.#options.limits.bytesMax)
+  }
+
+  /** Returns the components. Until the node has joined, throws with the same reason that /readyz reports. */
+  #joined(): Components {
+    const components = this.#lifecycle.requireComponents()
+    if (!components.membership.table) throw new QuorateError('cluster', this.#lifecycle.whyNotServing() ?? 'starting')
+    return components
+  }
+}
+
+/** A poll of the members that concurrent callers share, so that they cannot multiply the peer traffic. */
+class SharedPoll<Result> {
+  #running: Promise<Result> | null = null
+
+  /** Returns the result of the poll in progress, and calls `start` if there is none. */
+  join(start: () => Promise<Result>): Promise<Result> {
+    this.#running ??= start().finally(() => {
+      this.#running = null
+    })
+    return this.#running
+  }
+}
