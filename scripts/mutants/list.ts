@@ -410,7 +410,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/quorum/write-tally.ts',
-        "applied ? 'unknown'",
+        "mayBeApplied ? 'unknown'",
         "attempted.some(({ state }) => state === 'acknowledged' || state === 'hinted') ? 'unknown'",
       ),
     ],

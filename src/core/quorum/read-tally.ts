@@ -79,15 +79,7 @@ export function tallyRead<Reason extends string>(
   event: ReadEvent<Reason>,
 ): ReadTally<Reason> {
   if (event.type === 'deadline') return { params: tally.params, closed: true, replicas: tally.replicas }
-  const { primaries, fallbacks } = tally.params
-  const isPrimary = primaries.includes(event.replica)
-  const belongs =
-    event.type === 'answered'
-      ? isPrimary
-      : event.type === 'stood-in'
-        ? fallbacks.includes(event.replica)
-        : isPrimary || fallbacks.includes(event.replica)
-  if (!belongs) return tally
+  if (!belongs(tally.params, event)) return tally
   const state = stateAfter(event)
   const index = indexOf(tally, event.replica)
   const before = tally.replicas[index]
@@ -101,6 +93,17 @@ export function tallyRead<Reason extends string>(
     reason: event.type === 'refused' ? event.reason : null,
   }
   return { params: tally.params, closed: tally.closed, replicas }
+}
+
+function belongs({ primaries, fallbacks }: ReadParams, event: Exclude<ReadEvent, { type: 'deadline' }>): boolean {
+  switch (event.type) {
+    case 'answered':
+      return primaries.includes(event.replica)
+    case 'stood-in':
+      return fallbacks.includes(event.replica)
+    default:
+      return primaries.includes(event.replica) || fallbacks.includes(event.replica)
+  }
 }
 
 function indexOf({ replicas }: ReadTally, name: string): number {
@@ -164,6 +167,7 @@ function absentPrimaryCount(tally: ReadTally): number {
   return places
 }
 
+/** The number of replies that would count toward R if every replica that may still answer did. */
 function mostPossible(tally: ReadTally, live: boolean): number {
   const { primaries, fallbacks, sloppy } = tally.params
   let openPrimaries = 0

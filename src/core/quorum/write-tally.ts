@@ -129,9 +129,8 @@ export function writeVerdict<Reason extends string>(tally: WriteTally<Reason>): 
   if (moving === undefined) return verdictAmongAll(tally)
   const own = verdictAmongAll(among(tally, moving.readers, required))
   const theirs = verdictAmongAll(among(tally, moving.others, moving.othersRequired))
-  if (own.state !== 'lost' && theirs.state !== 'lost')
-    return theirs.state === 'met' ? own : { ...theirs, counts: own.counts }
-  return lost(tally, own.counts)
+  if (own.state === 'lost' || theirs.state === 'lost') return lost(tally, own.counts)
+  return theirs.state === 'met' ? own : { state: 'pending', counts: own.counts }
 }
 
 /**
@@ -148,10 +147,10 @@ export function neediestOf(tally: WriteTally, uncovered: ReadonlySet<string>): s
   const absent = [...uncovered].filter(
     (one) => entryOf(tally, one)?.state !== 'acknowledged' && !hasRejected(one) && !isHintedFor(tally, one),
   )
-  const neededBy = (set: readonly string[], quorum: number): string[] =>
-    set.filter((one) => !absent.includes(one) && !hasRejected(one)).length < quorum
-      ? absent.filter((one) => set.includes(one))
-      : []
+  const neededBy = (set: readonly string[], quorum: number): string[] => {
+    const mayStillCount = set.filter((one) => !absent.includes(one) && !hasRejected(one))
+    return mayStillCount.length < quorum ? absent.filter((one) => set.includes(one)) : []
+  }
   const needed = [...neededBy(moving.readers, required), ...neededBy(moving.others, moving.othersRequired)]
   return needed.find((one) => moving.readers.includes(one) && moving.others.includes(one)) ?? needed[0]
 }
@@ -182,14 +181,17 @@ function verdictAmongAll<Reason extends string>(tally: WriteTally<Reason>): Writ
 function lost<Reason extends string>(tally: WriteTally<Reason>, counts: WriteCounts): WriteVerdict<Reason> {
   const attempted = tally.replicas.filter(({ state, mayHold }) => mayHold || state !== 'unreachable')
   const refusals = attempted.filter((entry) => entry.state === 'refused')
-  const applied = attempted.length > refusals.length
-  invariant(applied || counts.replied === 0, 'a write that a replica has acknowledged is never reported as not applied')
+  const mayBeApplied = attempted.length > refusals.length
+  invariant(
+    mayBeApplied || counts.replied === 0,
+    'a write that a replica has acknowledged is never reported as not applied',
+  )
   const reasons = [...new Set(refusals.map(({ reason }) => reason))]
   return {
     state: 'lost',
     counts,
-    outcome: applied ? 'unknown' : 'not-applied',
-    reason: !applied && reasons.length === 1 ? (reasons[0] ?? null) : null,
+    outcome: mayBeApplied ? 'unknown' : 'not-applied',
+    reason: !mayBeApplied && reasons.length === 1 ? (reasons[0] ?? null) : null,
     reasons,
   }
 }
@@ -205,6 +207,13 @@ export function mayProveNotApplied(tally: WriteTally): boolean {
     states.some(({ state }) => state === 'refused') &&
     states.some(({ state }) => state === 'in-flight') &&
     states.every(({ state, mayHold }) => state === 'refused' || (state === 'in-flight' && !mayHold))
+  )
+}
+
+/** The primary replicas that have not acknowledged the write, and for which no fallback holds a hint. */
+export function primariesWithoutCopy(tally: WriteTally): string[] {
+  return tally.params.primaries.filter(
+    (primary) => entryOf(tally, primary)?.state !== 'acknowledged' && !isHintedFor(tally, primary),
   )
 }
 

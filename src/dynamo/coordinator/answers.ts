@@ -1,6 +1,8 @@
 // Pure functions that build the response to a key operation (visible versions, context, receipt or failure) from its
 // plan and the results of its read and write rounds.
 //
+// Both paths of a read and all four paths of a write (`key-coordinator.ts`) take their receipts and contexts from here.
+//
 // Invariant: a context never covers a live version that the client was not shown, because the client's next write would
 // drop it.
 
@@ -34,8 +36,9 @@ import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
 import { type OtherPrimaries, type KeyPlan, receiptOf } from './plan.ts'
 import type { ReadResult } from './reading.ts'
-import type { WriteRoundResult } from './write-round.ts'
+import type { WriteRoundResult } from './write-result.ts'
 
+/** The versions of a read that a client is shown: the live ones, without duplicate attempts. */
 export function shown(result: ReadResult): readonly Version[] {
   return liveOf(result.keyState.versions, result.asOfMs)
 }
@@ -147,6 +150,7 @@ export function isSmall(context: CausalContext): boolean {
   return context.seen.intervalCount <= SMALL_INTERVALS
 }
 
+/** Whether the context fits in a token. */
 export function fits(context: CausalContext): boolean {
   return isSmall(context) || contextTokenLength(context) <= CONTEXT_TOKEN_MAX
 }
@@ -164,12 +168,14 @@ export function preconditionFails(
   if (precondition.type === 'none') return versions.length > 0
   if (precondition.etags === '*') return versions.length === 0
   if (versions.length === 0) return true
-  const [shown, duplicates] = [entityTag(versions), aliasesOf(versions, held)]
-  // A node of feature level 1 returns `shown` as the ETag, which ignores removals, so accept both forms.
-  const whole = shownTag(versions, held)
-  return !precondition.etags.some((etag) => etag === shown || etag === whole || duplicates?.get(etag) === shown)
+  const current = entityTag(versions)
+  const aliases = aliasesOf(versions, held)
+  // A node of feature level 1 returns `current` as the ETag, which ignores removals, so accept both forms.
+  const withRemovals = shownTag(versions, held)
+  return !precondition.etags.some((etag) => etag === current || etag === withRemovals || aliases?.get(etag) === current)
 }
 
+/** The receipt for an outcome to which no replica has contributed. */
 export function emptyResult(plan: KeyPlan, required: number): { readonly receipt: Receipt } {
   return { receipt: receiptOf(plan, required, { replied: 0, hinted: 0, durable: 0, guarantee: 'eventual' }) }
 }
@@ -251,6 +257,7 @@ function isOutOfSpaceFailure(
   return isSpace && !isAnyLate && reasons.includes('storage-full')
 }
 
+/** The failure to report for a write that missed W. */
 export function lost(plan: KeyPlan, result: WriteRoundResult, diagnostics: { readonly receipt: Receipt }): Failure {
   const { verdict, tally, notAsked } = result
   if (verdict.state === 'lost' && isOutOfSpaceFailure(tally, verdict.reasons))
@@ -270,14 +277,10 @@ export function lost(plan: KeyPlan, result: WriteRoundResult, diagnostics: { rea
     operation: 'write',
     required: plan.w,
     acknowledged: verdict.counts.acknowledged,
-    replicas: tally.replicas.map((entry) => ({
-      node: entry.replica,
-      answer: notAsked.has(entry.replica)
-        ? 'not-asked'
-        : entry.state === 'refused'
-          ? `refused:${entry.reason}`
-          : entry.state,
-    })),
+    replicas: tally.replicas.map((entry) => {
+      const answer = entry.state === 'refused' ? `refused:${entry.reason}` : entry.state
+      return { node: entry.replica, answer: notAsked.has(entry.replica) ? 'not-asked' : answer }
+    }),
     outcome: verdict.state === 'lost' ? verdict.outcome : 'unknown',
     ...diagnostics,
   }

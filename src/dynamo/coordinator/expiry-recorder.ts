@@ -18,6 +18,7 @@ import { writeReceipt } from './answers.ts'
 import { atBucketW, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { ReadResult } from './reading.ts'
+import { isNotApplied } from './write-result.ts'
 import { write, type WritingDeps } from './writing.ts'
 
 export class ExpiryRecorder {
@@ -68,7 +69,7 @@ export class ExpiryRecorder {
    */
   async #writeTombstone(plan: KeyPlan, read: ReadResult, expired: readonly Version[]): Promise<KeyState | null> {
     const { keyState: before, asOfMs } = read
-    const joined = expired.some(hasRemovals) && joinedAfterExpiry(before.versions, plan.settings.conflict, asOfMs)
+    const joined = expired.some(hasRemovals) ? joinedAfterExpiry(before.versions, plan.settings.conflict, asOfMs) : null
     const replaced = joined ? before.versions : expired
     const version: Version = {
       dot: this.#deps.dotAllocator.next(plan.name.partition),
@@ -91,8 +92,7 @@ export class ExpiryRecorder {
       keyState,
       intent: 'repair',
     })
-    if (result.verdict.state === 'lost' && result.verdict.outcome === 'not-applied')
-      this.#deps.dotAllocator.abandon(plan.name.partition, version.dot)
+    if (isNotApplied(result)) this.#deps.dotAllocator.abandon(plan.name.partition, version.dot)
     return writeReceipt(effectivePlan, result).guarantee === 'strict' ? keyState : null
   }
 }

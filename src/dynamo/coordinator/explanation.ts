@@ -3,7 +3,7 @@
 import { formatDot } from '../../core/causality/dot.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { ExplainEntry } from './operations.ts'
+import type { ExplainEntry, Receipt } from './operations.ts'
 
 export class Explanation {
   readonly #clock: Clock
@@ -33,4 +33,14 @@ export class Explanation {
   get entries(): readonly ExplainEntry[] {
     return this.#entries
   }
+}
+
+/** The fields with which an outcome reports how it was reached. */
+export interface Diagnostics {
+  readonly receipt: Receipt
+  readonly explain?: readonly ExplainEntry[]
+}
+
+export function diagnosticsOf(receipt: Receipt, explanation: Explanation | null): Diagnostics {
+  return explanation ? { receipt, explain: explanation.entries } : { receipt }
 }

@@ -2,6 +2,8 @@
 // all that nearly every operation needs, and it allocates only one small object. On anything unusual it hands over to
 // the full round (`read-round.ts`, `write-round.ts`), which adopts the requests already sent and continues from there.
 //
+// This file has what `fast-read.ts` and `fast-write.ts` share. They make up write paths 1 and 2 (`key-coordinator.ts`).
+//
 // Invariant: the fast path reaches only the result that the full round would reach from the same answers.
 
 import type { KeyName } from '../../core/ring/partition.ts'

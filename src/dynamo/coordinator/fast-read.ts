@@ -1,6 +1,8 @@
 // The fast path of a read (`fast-path.ts`). It reads the local copy and asks as many other primaries as the quorum
 // needs. It succeeds if they all hold the same versions, none has expired, and the cluster has not changed.
 // `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
+//
+// Most GETs end here. It is also the first half of write path 2 (`key-coordinator.ts`).
 
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../core/causality/key-state.ts'
@@ -14,7 +16,7 @@ import { type Call, sizeOf } from './calls.ts'
 import type { Item } from '../../core/receiver.ts'
 import type { FanOut } from './fan-out.ts'
 import { type RequestsInFlight, type FastPath, FastOperation } from './fast-path.ts'
-import type { KeyPlan } from './plan.ts'
+import { type KeyPlan, nameOfOtherKey } from './plan.ts'
 import { asksAll, slowLast } from './read-targets.ts'
 import type { ReadingDeps } from './reading.ts'
 import { repairIfBehind } from './write-back.ts'
@@ -29,6 +31,7 @@ export interface ReadRules {
   onStart?(at: number): void
   /** Finishes from the agreed state, or returns false if a full round is needed. `latestMs` is the latest clock. */
   conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
+  /** Continues the read in a full round, which adopts its requests. */
   inFull(at: number, inFlight: RequestsInFlight<ReadAnswer>): void
 }
 
@@ -51,7 +54,10 @@ export class ReadFastPath implements FastPath<Item> {
     this.plan = plan
     this.rules = rules
     this.width = !ofVotes && asksAll(deps, plan) ? plan.n : quorum
-    this.withSeen = !ofVotes && (this.width > quorum || sizeOf(call) === 1 || call.options.ignoresContext !== true)
+    const mayRepair = this.width > quorum
+    const mayTravelAlone = sizeOf(call) === 1
+    const needsContext = call.options.ignoresContext !== true
+    this.withSeen = !ofVotes && (mayRepair || mayTravelAlone || needsContext)
     this.#local = deps.replicas.localReader(plan.name.bucket, {
       ofVotes,
       withSeen: this.withSeen,
@@ -61,8 +67,8 @@ export class ReadFastPath implements FastPath<Item> {
   }
 
   tryStart({ key }: Item, at: number): boolean {
-    const { ring, self, settings, name: any } = this.plan
-    const name = { partition: ring.partitionIdOf(any.bucket, key, settings.n), bucket: any.bucket, key }
+    const { ring, self } = this.plan
+    const name = nameOfOtherKey(this.plan, key)
     const { readers, others } = ring.quorumsOf(name.partition)
     if (others !== null || this.#local === null) return false
     const own = readers.includes(self) ? this.#local(name, null) : undefined
@@ -81,6 +87,7 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
   /** The local copy while its values are loaded from disk. */
   readonly #loading: Promise<LocalRead | null> | null
   readonly #fastPath: ReadFastPath
+  /** How many replicas, including the local one, are known to hold `keyState`. */
   #agreeing: number
   #hasConcluded = false
   #latestTime = 0
@@ -132,19 +139,22 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
     const preferred = rules.quorum === 1 ? undefined : deps.replicas.preferredReader
     const { slow } = deps.replicas
     let asked = this.#agreeing
-    if (asked < width && preferred !== undefined && this.primaries.includes(preferred) && !slow.has(preferred))
-      asked += this.#ask(preferred)
-    for (const member of slowLast(this.primaries, slow))
-      if (asked < width && member !== plan.self && !this.hasAsked(member)) asked += this.#ask(member)
+    const asksPreferred = preferred !== undefined && this.primaries.includes(preferred) && !slow.has(preferred)
+    if (asked < width && asksPreferred && this.#tryAsk(preferred)) asked++
+    for (const member of slowLast(this.primaries, slow)) {
+      if (asked >= width) break
+      if (member === plan.self || this.hasAsked(member)) continue
+      if (this.#tryAsk(member)) asked++
+    }
     if (asked < rules.quorum) this.#handOver()
     else if (this.#agreeing >= rules.quorum) this.#conclude()
   }
 
-  #ask(member: string): number {
+  #tryAsk(member: string): boolean {
     const { deps, rules } = this.#fastPath
-    if (!deps.replicas.queueRead(member, this, rules.ofVotes)) return 0
+    if (!deps.replicas.queueRead(member, this, rules.ofVotes)) return false
     this.noteAsked(member)
-    return 1
+    return true
   }
 
   protected take(reply: ReadAnswer, member: string): void {
@@ -154,13 +164,17 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
     if (this.#hasConcluded) return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, held)
     if (this.fanOut === null) return
     const theirs = reply.keyState ?? EMPTY_KEY_STATE
-    if (reply.resyncing || (this.#agreeing > 0 && !reply.same && !sameVersions(theirs, held))) return this.#handOver()
-    if (this.#agreeing === 0 && theirs.tokenTombstones.length === 0) this.keyState = theirs
-    else if (!reply.same && reply.keyState && (withSeen || this.#agreeing === 0))
+    const isFirst = this.#agreeing === 0
+    const differs = !isFirst && !reply.same && !sameVersions(theirs, held)
+    if (reply.resyncing || differs) return this.#handOver()
+    // Equal versions are merged all the same, for their `seen`, and because a token tombstone may drop a version.
+    if (isFirst && theirs.tokenTombstones.length === 0) this.keyState = theirs
+    else if (!reply.same && reply.keyState && (withSeen || isFirst))
       this.keyState = mergeKeyStates(held, theirs, policyOf(plan.settings).rule)
     if (reply.time > this.#latestTime) this.#latestTime = reply.time
-    if (!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)) this.#handOver()
-    else if (++this.#agreeing >= rules.quorum) this.#conclude()
+    if (!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)) return this.#handOver()
+    this.#agreeing++
+    if (this.#agreeing >= rules.quorum) this.#conclude()
   }
 
   #conclude(): void {
@@ -168,8 +182,8 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
     if (this.fanOut === null || !batch.isCurrent(plan)) return this.#handOver()
     const keyState = this.keyState ?? EMPTY_KEY_STATE
     const nowMs = keyState.versions.some(mayExpire) ? msFromHybrid(deps.hybrid.read(deps.clock.now())) : batch.wallMs
-    if (!rules.conclude(this.at, keyState, nowMs, Math.max(nowMs, msFromHybrid(this.#latestTime))))
-      return this.#handOver()
+    const latestMs = Math.max(nowMs, msFromHybrid(this.#latestTime))
+    if (!rules.conclude(this.at, keyState, nowMs, latestMs)) return this.#handOver()
     this.#hasConcluded = true
     this.end()
   }

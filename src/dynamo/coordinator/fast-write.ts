@@ -1,5 +1,6 @@
-// The fast path of a PUT (`fast-path.ts`). It sends the new version to all primaries, answers the caller when W of them
-// have stored it as expected, and ends when all have.
+// The fast path of a PUT (`fast-path.ts`): all of write path 1, and the second half of path 2 (`key-coordinator.ts`). It
+// sends the new version to all primaries, answers the caller when W of them have stored it as expected, and ends when
+// all have. On any other answer it hands over to the full round of path 3 (`writing.ts`).
 
 import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import type { Actor, Dot } from '../../core/causality/dot.ts'
@@ -8,6 +9,7 @@ import type { KeyState } from '../../core/causality/key-state.ts'
 import type { Content } from '../../core/causality/version.ts'
 import { VOLATILE_QUORUM_MS_MAX } from '../../core/quorum/guarantee.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
+import type { Written } from '../replica/written.ts'
 import { writeReceipt } from './answers.ts'
 import type { RequestBatch } from './batch.ts'
 import { type Call, optionsAt } from './calls.ts'
@@ -16,13 +18,13 @@ import type { FanOut } from './fan-out.ts'
 import { allocate, type VersionDraft, lifetimeOf, writeAllocated } from './new-version.ts'
 import { type FastPath, FastOperation } from './fast-path.ts'
 import type { PutOutcome, Receipt } from './operations.ts'
-import type { KeyPlan } from './plan.ts'
+import { type KeyPlan, nameOfOtherKey } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
 import type { Queued } from './replica-batches.ts'
 import type { TimestampDeps } from './timestamps.ts'
 import { storedOutcome } from './write-outcomes.ts'
-import { type Acknowledgement, acknowledgementOf, metBy } from './write-round.ts'
+import { type Acknowledgement, acknowledgementOf, metBy } from './write-result.ts'
 import { type WriteAttempt, finishInBackground } from './writing.ts'
 
 /** State shared by the writes of one call. `plan` is the plan of any one key whose partition is not moving. */
@@ -58,11 +60,12 @@ export class WriteFastPath implements FastPath<Item> {
   /** `readAt` is the write's arrival time, given only if a read preceded it. */
   tryStart({ key, content, ttlMs }: Item, at: number, readAt?: HybridTime): boolean {
     const { deps, batch, plan, context } = this
-    const { ring, settings, name: any } = plan
-    const name = { partition: ring.partitionIdOf(any.bucket, key, settings.n), bucket: any.bucket, key }
+    const { ring, settings } = plan
+    const name = nameOfOtherKey(plan, key)
     const { readers, others } = ring.quorumsOf(name.partition)
-    // Metadata may name a content encoding, which not every member can store.
-    if (others !== null || (this.call.items && (content as Content).meta.length > 0)) return false
+    if (others !== null) return false
+    // An item's metadata may name a content encoding, which not every member can store.
+    if (this.call.items && (content as Content).meta.length > 0) return false
     for (const member of readers) if (!deps.replicas.reachable(member)) return false
     const arrivedAt = readAt ?? deps.hybrid.tick(batch.wallMs, 0, deps.clockBoundMs)
     const lifetimeMs = lifetimeOf(deps, settings, ttlMs, this.call.options.expiresAtMs, arrivedAt)
@@ -145,19 +148,20 @@ class FastWrite extends FastOperation<WriteAnswer> implements OutgoingWrite, Que
 
   protected take(reply: WriteAnswer): void {
     if (this.fanOut === null) return
-    if (reply.type !== 'written' || !reply.stored || reply.refused.length > 0 || reply.bootstrapping || reply.resyncing)
-      return this.#handOver()
+    if (!isPlainlyStored(reply)) return this.#handOver()
     const { deps, batch, plan, call } = this.#fastPath
     this.#hadLiveValue ||= reply.hadLiveValue
-    if (++this.#acknowledged === plan.w) {
+    this.#acknowledged++
+    if (this.#acknowledged === plan.w) {
       const now = deps.clock.monotonic()
-      if (!batch.isCurrent(plan) || (!this.durable && now - batch.startedAt > VOLATILE_QUORUM_MS_MAX))
-        return this.#handOver()
+      const isTooSlow = !this.durable && now - batch.startedAt > VOLATILE_QUORUM_MS_MAX
+      if (!batch.isCurrent(plan) || isTooSlow) return this.#handOver()
       this.#concludedAt = now
       answer(call, this.#outcome(), this.at)
     }
     if (this.#acknowledged < this.primaries.length) return
-    deps.onFullyReplicated(this.#acknowledged === plan.w ? 0 : deps.clock.monotonic() - (this.#concludedAt ?? 0))
+    const sinceOutcomeMs = this.#acknowledged === plan.w ? 0 : deps.clock.monotonic() - (this.#concludedAt ?? 0)
+    deps.onFullyReplicated(sinceOutcomeMs)
     this.end()
     this.#fastPath.release()
   }
@@ -197,7 +201,9 @@ class FastWrite extends FastOperation<WriteAnswer> implements OutgoingWrite, Que
   /** At the hedge delay, hands over only if there are fallbacks to ask, since a full round would do nothing else. */
   onTime(isHedge: boolean): void {
     const { sloppy, fallbacks } = this.#fastPath.plan
-    if (this.fanOut !== null && (!isHedge || (sloppy && fallbacks.length > 0))) this.#handOver()
+    if (this.fanOut === null) return
+    const hasFallbacks = sloppy && fallbacks.length > 0
+    if (!isHedge || hasFallbacks) this.#handOver()
   }
 
   #handOver(): void {
@@ -208,12 +214,15 @@ class FastWrite extends FastOperation<WriteAnswer> implements OutgoingWrite, Que
     if (this.#concludedAt !== null) finishInBackground(deps, started, this.#attempt, this)
     else {
       const written = writeAllocated(deps, reach, started, this.#draft, this.#attempt, this)
-      answer(
-        call,
-        written.then((version) => storedOutcome(deps, started, options, version)),
-        this.at,
-      )
+      const outcome = written.then((version) => storedOutcome(deps, started, options, version))
+      answer(call, outcome, this.at)
     }
     this.#fastPath.release()
   }
+}
+
+/** Whether an up-to-date primary has stored the write for the first time, and refused no part of it. */
+function isPlainlyStored(reply: WriteAnswer): reply is Written {
+  if (reply.type !== 'written') return false
+  return reply.stored && reply.refused.length === 0 && !reply.bootstrapping && !reply.resyncing
 }

@@ -1,18 +1,29 @@
-// Runs a GET, PUT or DELETE of one key as a sequence of steps: plan, read if needed, allocate a dot, write, and build
-// one of the outcomes in `operations.ts`. This file determines which versions a write supersedes. A touch is passed on
-// to `touching.ts`, and a lease holder's write to `lease-writing.ts`.
+// Coordinates a GET, PUT or DELETE of one key (Dynamo, section 4.5). `node/dispatch.ts` first asks `readFastPath` or
+// `writeFastPath`, and calls `get` or `put` for each operation that they decline.
 //
-// Most GETs and PUTs take the fast path in `fast-path.ts`, and rarely need more.
+// A write is planned, reads the key if it must, gets a dot, is sent to the replicas, and ends in one of the outcomes of
+// `operations.ts`. Two questions choose among the four write paths: whether the write must read the key first, and
+// whether it is usual enough for the fast path (`fast-path.ts`).
+//
+//   1. Fast write               A PUT with the client's context or none. `writeFastPath`, then `fast-write.ts`.
+//   2. Fast read, fast write    A PUT with `latest` or a precondition, unless the bucket is `lww`. `#fastPathAfterRead`,
+//                               then `fast-read.ts` and `fast-write.ts`.
+//   3. Full write               A PUT like that of path 1 which the fast path declines, as when a primary is
+//                               unreachable. `put`, then `new-version.ts`, `writing.ts` and `write-round.ts`.
+//   4. Full read, full write    Any other PUT, such as one with an idempotency key, and every DELETE. `#putAfterRead`
+//                               or `delete`, then `reading.ts`, and on as path 3. A touch (`touching.ts`) and a lease
+//                               write (`lease-writing.ts`) also go this way, with their own reads and versions.
+//
+// Path 3 is the write of the paper, so read it first. Paths 1 and 2 are shortcuts for 3 and 4, and hand over to them
+// when a replica differs, refuses or is slow. A GET has two paths in the same way: `fast-read.ts`, and `get`.
 //
 // Invariant: the dot is allocated before anything is sent.
 
-import { areDuplicateAttempts, isObsoleteAttempt, isTouchOfAttempt } from '../../core/causality/attempts.ts'
 import { contentEncodingOf } from '../../core/causality/content-encoding.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { Lease } from '../../core/causality/lease-token.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
-import { isLive, originOf } from '../../core/causality/version.ts'
 import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import {
@@ -30,8 +41,9 @@ import {
 import type { RequestBatch } from './batch.ts'
 import { type Call, optionsAt } from './calls.ts'
 import { answer, type Eventually, type Item } from '../../core/receiver.ts'
+import { alreadyDeleted, countSuperseded, givenContextOf, mayCoverUnread, tombstoneToReplicate } from './deleting.ts'
 import { ExpiryRecorder } from './expiry-recorder.ts'
-import { Explanation } from './explanation.ts'
+import { diagnosticsOf, Explanation } from './explanation.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
 import { writeWithLease, writePlaceholder } from './lease-writing.ts'
 import { lifetimeOf, needsPreparing, writeAgain, writeNewVersion, type WrittenVersion } from './new-version.ts'
@@ -61,7 +73,8 @@ import type { TimestampDeps } from './timestamps.ts'
 import { type TouchDeps, Touching } from './touching.ts'
 import { WriteFastPath } from './fast-write.ts'
 import { deletedOutcome, storedOutcome } from './write-outcomes.ts'
-import { type WriteAttempt, type StartedRequest, unknown, write } from './writing.ts'
+import { withUnknownOutcome } from './write-result.ts'
+import { type StartedRequest, write } from './writing.ts'
 
 export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps {
   /** How long to wait for links to come up before reporting that a quorum is unreachable. */
@@ -87,8 +100,9 @@ export class KeyCoordinator {
   readFastPath(call: Call<'get'>, batch: RequestBatch): FastPath<Item> | null {
     const deps = this.#deps
     const { options } = call
-    const plan = options.explain || options.context || options.spread ? null : batch.plan(options)
-    if (plan === null || 'type' in plan) return null
+    if (options.explain || options.context || options.spread) return null
+    const plan = batch.plan(options)
+    if ('type' in plan) return null
     return new ReadFastPath(deps, batch, plan, call, {
       quorum: plan.r,
       ofVotes: false,
@@ -102,13 +116,14 @@ export class KeyCoordinator {
     })
   }
 
+  /** A GET in full rounds. `inFlight` are the requests of the fast path, if it has handed the read over. */
   async get(options: GetOptions, inFlight: RequestsInFlight<ReadAnswer> | null = null): Promise<GetOutcome> {
     const started = this.#start(options, inFlight)
     if ('type' in started) return started
     if (options.salvage) return salvage(this.#deps, started.plan)
     const { explanation } = started
     const mustInclude = options.context?.seen ?? null
-    const effective = await readUnderCurrentSettings(
+    const { plan, found: read } = await readUnderCurrentSettings(
       this.#deps,
       this.#reach,
       started.plan,
@@ -117,14 +132,11 @@ export class KeyCoordinator {
       explanation,
       inFlight,
     )
-    if (effective.found.type === 'context-not-reached' && effective.plan.settings.eviction) {
-      // The context's versions may have been evicted. A miss is never stale, so report one, unless a fallback answered.
-      if (effective.found.receipt.hinted === 0)
-        return { ...effective.found, type: 'not-found', context: options.context ?? null }
-    }
-    if (effective.found.type !== 'read') return effective.found
-    const { plan } = effective
-    const recorded = this.#expiries.record(plan, effective.found)
+    // The context's versions may have been evicted. A miss is never stale, so report one, unless a fallback answered.
+    if (read.type === 'context-not-reached' && plan.settings.eviction && read.receipt.hinted === 0)
+      return { ...read, type: 'not-found', context: options.context ?? null }
+    if (read.type !== 'read') return read
+    const recorded = this.#expiries.record(plan, read)
     const found = recorded instanceof Promise ? await recorded : recorded
     const outcome: GetOutcome = isValueLost(found)
       ? { type: 'value-lost', receipt: readReceipt(plan, found) }
@@ -132,27 +144,29 @@ export class KeyCoordinator {
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 
-  /** Returns the fast path for the call's writes, or null if they need full rounds. */
+  /** Returns path 1 or 2 for the call's writes, or null if they need full rounds. */
   writeFastPath(call: Call<'put'>, batch: RequestBatch): FastPath<Item> | null {
     const deps = this.#deps
     const { options } = call
-    const { context = EMPTY_CONTEXT, precondition, idempotencyKey, lease, explain, returnRepresentation } = options
-    if (idempotencyKey !== undefined || lease || explain || returnRepresentation || options.relaxesLimits) return null
-    const plan =
-      contentEncodingOf(options.content) !== undefined || !deps.replicas.full.isEmpty ? null : batch.plan(options)
-    if (plan === null || 'type' in plan || plan.others !== null) return null
+    const { context = EMPTY_CONTEXT, precondition } = options
+    if (needsFullRound(options) || !deps.replicas.full.isEmpty) return null
+    const plan = batch.plan(options)
+    if ('type' in plan || plan.others !== null) return null
     if (context === 'latest' || precondition) return this.#fastPathAfterRead(call, batch, plan)
-    return needsPreparing(deps, context) ? null : new WriteFastPath(deps, this.#reach, batch, plan, call, context)
+    if (needsPreparing(deps, context)) return null
+    return new WriteFastPath(deps, this.#reach, batch, plan, call, context)
   }
 
-  /** A fast-path read, then a fast-path write under its context. Not for `lww`, which must also check the order. */
+  /** Path 2: a fast-path read, then a fast-path write under its context. Not for `lww`, which must also check the order. */
   #fastPathAfterRead(call: Call<'put'>, batch: RequestBatch, plan: KeyPlan): FastPath<Item> | null {
     const deps = this.#deps
     const { options } = call
     if (policyOf(plan.settings).ordersByTimestamp) return null
     const arrivals: HybridTime[] = []
     return new ReadFastPath(deps, batch, plan, call, {
-      onStart: (at) => (arrivals[at] = this.#arrival()),
+      onStart: (at) => {
+        arrivals[at] = this.#arrival()
+      },
       quorum: plan.r,
       ofVotes: false,
       conclude: (at, keyState, nowMs, latestMs) => {
@@ -167,29 +181,36 @@ export class KeyCoordinator {
     })
   }
 
+  /** Paths 3 and 4. If path 2 has handed its read over, it passes its requests and the write's arrival time. */
   async put(
     options: PutOptions,
     inFlight: RequestsInFlight<ReadAnswer> | null = null,
-    since?: HybridTime,
+    arrivedEarlierAt?: HybridTime,
   ): Promise<PutOutcome> {
     const started = this.#start(options, inFlight)
     if ('type' in started) return started
     const { content, context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
-    if (contentEncodingOf(content) !== undefined) {
-      const members = this.#deps.membersBelow(LEVEL_OF.contentEncoding)
-      const refusal = { type: 'upgrade-required', feature: 'storing a content encoding', members } as const
-      if (members.length > 0) return { ...refusal, ...emptyResult(started.plan, started.plan.w) }
-    }
+    const refusal = this.#encodingRefusal(started.plan, options)
+    if (refusal) return refusal
     if (options.lease) return this.#putWithLease(started, options, options.lease)
-    const arrivedAt = since ?? this.#arrival()
-    if (context === 'latest' || precondition !== undefined || idempotencyKey !== undefined)
-      return this.#putAfterRead(started, options, arrivedAt, inFlight)
+    const arrivedAt = arrivedEarlierAt ?? this.#arrival()
+    const mustReadFirst = context === 'latest' || precondition !== undefined || idempotencyKey !== undefined
+    if (mustReadFirst) return this.#putAfterRead(started, options, arrivedAt, inFlight)
     const lifetimeMs = this.#lifetimeMs(started.plan, options, arrivedAt)
     const draft = { content, context, token: null, arrivedAt, lifetimeMs, read: null }
-    return this.#stored(started, options, await writeNewVersion(this.#deps, this.#reach, started, draft))
+    const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
+    return this.#stored(started, options, written)
   }
 
-  /** The read determines which versions the PUT supersedes, or finds the earlier attempt that it retries. */
+  /** Refuses a value with a content encoding while some member could not store it. */
+  #encodingRefusal(plan: KeyPlan, { content }: PutOptions): Failure | null {
+    if (contentEncodingOf(content) === undefined) return null
+    const members = this.#deps.membersBelow(LEVEL_OF.contentEncoding)
+    if (members.length === 0) return null
+    return { type: 'upgrade-required', feature: 'storing a content encoding', members, ...emptyResult(plan, plan.w) }
+  }
+
+  /** Path 4. The read determines which versions the PUT supersedes, or finds the earlier attempt that it retries. */
   async #putAfterRead(
     first: StartedRequest,
     options: PutOptions,
@@ -203,17 +224,14 @@ export class KeyCoordinator {
     const base = await readBase(this.#deps, first, request, this.#reach, this.#expiries)
     if ('type' in base) return base
     const { started, attempt, context, token, read } = base
-    if (attempt)
-      return this.#stored(started, options, await writeAgain(this.#deps, this.#reach, started, attempt, context))
-    const draft = {
-      content,
-      context,
-      token,
-      arrivedAt,
-      lifetimeMs: this.#lifetimeMs(started.plan, options, arrivedAt),
-      read,
+    if (attempt) {
+      const repeated = await writeAgain(this.#deps, this.#reach, started, attempt, context)
+      return this.#stored(started, options, repeated)
     }
-    return this.#stored(started, options, await writeNewVersion(this.#deps, this.#reach, started, draft))
+    const lifetimeMs = this.#lifetimeMs(started.plan, options, arrivedAt)
+    const draft = { content, context, token, arrivedAt, lifetimeMs, read }
+    const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
+    return this.#stored(started, options, written)
   }
 
   #stored(
@@ -226,6 +244,7 @@ export class KeyCoordinator {
       : storedOutcome(this.#deps, started, options, written)
   }
 
+  /** Stores the placeholder that protects a lease from eviction marks (`lease-writing.ts`). */
   reserve(plan: KeyPlan, lease: Lease): Promise<Lease | undefined> {
     return writePlaceholder(this.#deps, this.#reach, plan, lease)
   }
@@ -246,81 +265,51 @@ export class KeyCoordinator {
     return 'type' in written ? written : deletedOutcome(started, written, written.hadLiveValue ? 1 : 0)
   }
 
+  /** Path 4: reads the key, and writes a tombstone if there is anything to supersede. */
   async delete(options: DeleteOptions): Promise<DeleteOutcome> {
+    const deps = this.#deps
+    const reach = this.#reach
     const started = this.#start(options)
     if ('type' in started) return started
     if (options.lease) return this.#deleteWithLease(started, options.lease)
     const arrivedAt = this.#arrival()
     const { explanation } = started
-    const given =
-      options.context === undefined || options.context === 'latest' || options.precondition ? null : options.context
-    const question = (plan: KeyPlan): KeyPlan =>
-      baseReadPlan(given ? plan : byPrimaries(plan), this.#deps.clock.monotonic())
-    const { plan, found } = await readUnderCurrentSettings(
-      this.#deps,
-      this.#reach,
-      started.plan,
-      question,
-      null,
-      explanation,
-    )
+
+    // Without a context from the client, the read decides what is deleted, so only primaries may answer it.
+    const given = givenContextOf(options)
+    const readPlanOf = (plan: KeyPlan): KeyPlan =>
+      baseReadPlan(given ? plan : byPrimaries(plan), deps.clock.monotonic())
+    const { plan, found } = await readUnderCurrentSettings(deps, reach, started.plan, readPlanOf, null, explanation)
     if (found.type !== 'read') return found
-    const versions = shown(found)
-    const failed = preconditionFails(options.precondition, versions, found.keyState.versions)
-    if (failed)
-      return {
-        type: 'precondition-failed',
-        etag: versions.length ? entityTag(versions) : null,
-        receipt: readReceipt(plan, await this.#expiries.record(plan, found)),
-        ...(explanation && { explain: explanation.entries }),
-      }
-    const context = given ?? contextOf(found.keyState)
-    // A visible version also represents its duplicate attempts, and the client's context may name any of them. A
-    // context that has seen a value covers its later touches too. In `lww`, the attempt that the context names may have
-    // lost to another attempt; then only the idempotency token shows that both are the same write.
-    const gone = found.keyState.versions.filter(
-      (v) =>
-        context.seen.has(v.dot) ||
-        context.seen.has(originOf(v)) ||
-        isObsoleteAttempt(v, context.tokenTombstones) ||
-        isTouchOfAttempt(v, found.keyState.tokenTombstones, context.tokenTombstones),
-    )
-    const superseded = versions.filter((shown) =>
-      gone.some((v) => v === shown || areDuplicateAttempts(v, shown)),
-    ).length
-    // After a miss in a bucket with eviction, a replica may still hold a value, or a lease holder may be about to write
-    // one.
-    const isMiss = plan.settings.eviction && versions.length === 0
-    // No tombstone is needed if the context covers no live version and no dot that this read has not seen.
-    if (!isMiss && superseded === 0 && context.seen.isSubsetOf(found.keyState.seen)) {
+    const visible = shown(found)
+    if (preconditionFails(options.precondition, visible, found.keyState.versions)) {
+      const etag = visible.length > 0 ? entityTag(visible) : null
       const recorded = await this.#expiries.record(plan, found)
-      const nowMs = msFromHybrid(this.#deps.hybrid.read(this.#deps.clock.now()))
-      const made = recorded.keyState.versions.find((version) => !isLive(version, nowMs))
-      if (made && (recorded.guarantee !== 'strict' || plan.w > plan.bucketW)) {
-        // The existing tombstone may come from an attempt that missed W. Replicate it to W before reporting the delete.
-        const again: WriteAttempt = { version: made, keyState: recorded.keyState, intent: 'repair' }
-        const { result, effectivePlan } = await write(this.#deps, this.#reach, { plan, explanation }, again)
-        if (result.verdict.state === 'lost') {
-          const diagnostics = {
-            receipt: writeReceipt(effectivePlan, result),
-            ...(explanation && { explain: explanation.entries }),
-          }
-          return lost(effectivePlan, { ...result, verdict: unknown(result.verdict) }, diagnostics)
-        }
-      }
-      const receipt = { ...readReceipt(plan, recorded), superseded: 0 }
-      return {
-        type: 'deleted',
-        version: null,
-        context: context.seen.isEmpty ? null : context,
-        receipt,
-        ...(explanation && { explain: explanation.entries }),
+      return { type: 'precondition-failed', etag, ...diagnosticsOf(readReceipt(plan, recorded), explanation) }
+    }
+
+    const context = given ?? contextOf(found.keyState)
+    const superseded = countSuperseded(found.keyState, visible, context)
+    const needsTombstone = superseded > 0 || mayCoverUnread(plan, found.keyState, visible, context)
+    if (needsTombstone) {
+      const draft = { content: null, context, token: null, arrivedAt, lifetimeMs: null, read: found }
+      const written = await writeNewVersion(deps, reach, { plan, explanation }, draft)
+      if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
+      return deletedOutcome(started, written, superseded)
+    }
+
+    // There is nothing to delete. Before that is reported, an earlier expiry or tombstone must be on a quorum.
+    const recorded = await this.#expiries.record(plan, found)
+    const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
+    const tombstone = tombstoneToReplicate(plan, recorded, nowMs)
+    if (tombstone) {
+      const { result, effectivePlan } = await write(deps, reach, { plan, explanation }, tombstone)
+      if (result.verdict.state === 'lost') {
+        const diagnostics = diagnosticsOf(writeReceipt(effectivePlan, result), explanation)
+        return lost(effectivePlan, withUnknownOutcome(result), diagnostics)
       }
     }
-    const draft = { content: null, context, token: null, arrivedAt, lifetimeMs: null, read: found }
-    const written = await writeNewVersion(this.#deps, this.#reach, { plan, explanation }, draft)
-    if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
-    return deletedOutcome(started, written, superseded)
+    return alreadyDeleted(plan, recorded, context, explanation)
   }
 
   touch(options: TouchOptions): Promise<TouchOutcome> {
@@ -340,7 +329,9 @@ export class KeyCoordinator {
 
   #start(options: KeyOptions, inFlight: RequestsInFlight<ReadAnswer> | null = null): StartedRequest | Failure {
     const plan = inFlight?.batch.plan(options) ?? startPlan(this.#deps, options)
-    return 'type' in plan ? plan : { plan, explanation: options.explain ? new Explanation(this.#deps.clock) : null }
+    if ('type' in plan) return plan
+    const explanation = options.explain ? new Explanation(this.#deps.clock) : null
+    return { plan, explanation }
   }
 
   /** The arrival time orders a write among others, however long its preliminary read takes. */
@@ -352,6 +343,13 @@ export class KeyCoordinator {
   #lifetimeMs({ settings }: KeyPlan, { ttlMs, expiresAtMs }: PutOptions, arrivedAt: HybridTime): number | null {
     return lifetimeOf(this.#deps, settings, ttlMs, expiresAtMs, arrivedAt)
   }
+}
+
+/** Whether the PUT uses a feature that the fast path lacks. */
+function needsFullRound(options: PutOptions): boolean {
+  const { idempotencyKey, lease, explain, returnRepresentation, relaxesLimits, content } = options
+  if (idempotencyKey !== undefined || lease || explain || returnRepresentation || relaxesLimits) return true
+  return contentEncodingOf(content) !== undefined
 }
 
 function unchanged(plan: KeyPlan): KeyPlan {

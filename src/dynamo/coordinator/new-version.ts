@@ -1,5 +1,8 @@
 // Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry,
 // and in `lww` buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
+//
+// Write paths 3 and 4 (`key-coordinator.ts`) enter at `writeNewVersion`. Paths 1 and 2 use only `allocate`, and enter
+// at `writeAllocated` if the fast path hands over.
 
 import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../core/causality/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
@@ -25,7 +28,8 @@ import {
   replicateIfInFuture,
   type TimestampDeps,
 } from './timestamps.ts'
-import { type WriteAttempt, type StartedRequest, unknown, write, type QuorumWriteResult } from './writing.ts'
+import { withUnknownOutcome } from './write-result.ts'
+import { type WriteAttempt, type StartedRequest, write, type QuorumWriteResult } from './writing.ts'
 
 export interface VersionDraft {
   /** Null for a tombstone. */
@@ -79,7 +83,8 @@ export async function writeNewVersion(
   const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
   const first = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
   // No order check is needed after a strict read: it saw every earlier strict write, and the timestamp is above them.
-  return read?.guarantee === 'strict' && !isFuture ? first : inOrder(deps, reach, started, draft, first, sentAt)
+  if (read?.guarantee === 'strict' && !isFuture) return first
+  return inOrder(deps, reach, started, draft, first, sentAt)
 }
 
 /** Continues a write that began on the fast path (`fast-write.ts`) and needed no read or preparation. */
@@ -96,6 +101,7 @@ export async function writeAllocated(
   return inOrder(deps, reach, started, draft, first, inFlight.batch.startedAt)
 }
 
+/** Whether a write under this context needs the checks of `writeNewVersion`, which the fast path lacks. */
 export function needsPreparing(deps: TimestampDeps, context: CausalContext): boolean {
   return context !== EMPTY_CONTEXT && (!isSmall(context) || isInFuture(deps, latestTimestampIn(context)))
 }
@@ -145,6 +151,7 @@ export async function writeAgain(
   return { ...again, attempt, context, isUnproven: policyOf(started.plan.settings).ordersByTimestamp && !isLatest }
 }
 
+/** Reads what the `lww` write may have lost to, and if it did, writes it once more with a greater timestamp. */
 async function reissueIfLost(
   deps: TimestampDeps,
   reach: QuorumReachability,
@@ -160,8 +167,8 @@ async function reissueIfLost(
   const isUnproven = first.isUnproven || !isConclusive
   const isRejected =
     known.evictedUpTo >= version.timestamp || first.result.written.some(({ refused }) => refused.length > 0)
-  if (!isRejected && keyState.versions.every((other) => compareByTimestamp(other, version) <= 0))
-    return { ...first, isUnproven }
+  const hasLost = isRejected || keyState.versions.some((other) => compareByTimestamp(other, version) > 0)
+  if (!hasLost) return { ...first, isUnproven }
   // Another attempt may have been acknowledged, and later writes may have followed it, so this one is not reissued.
   if (hasOtherAttempt(keyState, version)) {
     const winner = keyState.versions.find((other) => areDuplicateAttempts(other, version))
@@ -179,9 +186,8 @@ async function reissueIfLost(
   const attempt = allocate(deps, plan.name.partition, draft, context, predecessor)
   const { result, effectivePlan } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
-  const verdict = result.verdict.state === 'lost' ? unknown(result.verdict) : result.verdict
   return {
-    result: { ...result, verdict },
+    result: result.verdict.state === 'lost' ? withUnknownOutcome(result) : result,
     effectivePlan,
     hadLiveValue: first.hadLiveValue,
     attempt,
@@ -208,6 +214,7 @@ function following(context: CausalContext, timestamp: HybridTime): CausalContext
   return timestamp > context.timestamp ? { ...context, timestamp } : context
 }
 
+/** Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. */
 export function allocate(
   deps: TimestampDeps,
   partition: PartitionId,

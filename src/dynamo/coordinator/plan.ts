@@ -1,5 +1,7 @@
 // Resolves a request against the current ring and bucket settings: primary replicas, fallbacks, R, W and deadline. The
 // functions are pure; the caller passes in the cluster view and the time.
+//
+// Every read and write starts with a plan. The fast path makes one for a whole call, and a full round one per key.
 
 import type { BucketSettings, Level } from '../../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
@@ -75,25 +77,31 @@ export function startPlan({ clusterView, notServing, clock }: StartDeps, options
   return planIn(clusterView(), notServing(), options, clock.monotonic())
 }
 
-/** `why` is the reason why this node is not serving, or null. */
+/** `startPlan` under a given view and time. `whyNotServing` is null if this node is serving. */
 export function planIn(
   clusterView: ClusterView | null,
-  why: string | null,
+  whyNotServing: string | null,
   options: KeyOptions,
   monotonicNow: number,
 ): KeyPlan | Failure {
-  if (!clusterView || why !== null) {
+  if (!clusterView || whyNotServing !== null) {
     const receipt = emptyReceipt(0, clusterView?.self ?? '', 0)
-    return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet', receipt }
+    return { type: 'not-serving', detail: whyNotServing ?? 'this node is not part of a cluster yet', receipt }
   }
   const plan = planFor(clusterView, options, monotonicNow)
   return 'badQuorum' in plan ? { type: 'bad-quorum', detail: plan.badQuorum, receipt: plan.receipt } : plan
 }
 
+/** The name of another key of the plan's bucket. The fast path uses it to share one plan among the keys of a call. */
+export function nameOfOtherKey({ ring, settings, name: { bucket } }: KeyPlan, key: string): KeyName {
+  return { partition: ring.partitionIdOf(bucket, key, settings.n), bucket, key }
+}
+
 /** The lifetime of a value that is written without a TTL; null if it does not expire. */
 export function defaultLifetimeMs({ ttlSeconds, ttlJitter }: BucketSettings, random: Random): number | null {
   if (ttlSeconds === null) return null
-  return ttlSeconds * 1000 * (1 - ttlJitter * (ttlJitter > 0 ? random.next() : 0))
+  const shortenedBy = ttlJitter > 0 ? ttlJitter * random.next() : 0
+  return ttlSeconds * 1000 * (1 - shortenedBy)
 }
 
 /** Returns `badQuorum`, with an explanation, if the requested R or W cannot be satisfied. */
@@ -112,9 +120,9 @@ export function planFor(
   const r = options.r === undefined ? bucketR : resolveQuorum(options.r, n)
   const w = options.w === undefined ? bucketW : resolveQuorum(options.w, n)
   if (r === 'bad-quorum' || w === 'bad-quorum') {
-    const [which, asked] = r === 'bad-quorum' ? ['R', options.r] : ['W', options.w]
+    const asked = r === 'bad-quorum' ? `R=${options.r}` : `W=${options.w}`
     const receipt = emptyReceipt(n, self, ring.version)
-    return { badQuorum: `${which}=${asked} cannot be met: the effective N is ${n}`, receipt }
+    return { badQuorum: `${asked} cannot be met: the effective N is ${n}`, receipt }
   }
   const deadlineAt = monotonicNow + options.timeoutMs
   return {
@@ -196,6 +204,11 @@ export function planAgain(plan: KeyPlan, clusterView: ClusterView | null): KeyPl
   if (version === plan.settingsVersion && clusterView.ring === plan.ring) return plan
   const again = planFor(clusterView, plan.options, plan.deadlineAt - plan.options.timeoutMs)
   return 'badQuorum' in again ? plan : { ...again, silent: plan.silent }
+}
+
+/** Whether the member table or the ring has changed since a round began under `plan` and `membersDigest`. */
+export function hasClusterChanged(plan: KeyPlan, membersDigest: string | undefined, now: ClusterView | null): boolean {
+  return membersDigest !== now?.membersDigest || plan.ring !== now?.ring
 }
 
 /** The receipt of a request that was refused before any replica was asked. */

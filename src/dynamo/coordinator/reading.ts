@@ -1,6 +1,10 @@
-// A quorum read, repeated until its result is stable. After merging R replies, it writes the result back until enough
-// primary replicas hold it for a strict answer, and checks that a version reported as expired is expired for the next
-// reader too. GET, DELETE, preconditions, `latest` and idempotent retries all read through this file.
+// A quorum read, repeated until its result is stable. Dynamo returns the merge of R replies and repairs stale replicas
+// afterwards. A later read could then miss a version that this one returned, so a strict read does more: it writes the
+// result back until enough primary replicas hold it, and checks that a version reported as expired is expired for the
+// next reader too.
+//
+// A GET comes here unless the fast path (`fast-read.ts`) can answer it. So does the read that begins write path 4
+// (`key-coordinator.ts`), for a DELETE, a precondition, `latest` or an idempotency key.
 //
 // Invariant: a result marked strict is held by at least the bucket's W primaries, and by at least N − R + 1.
 
@@ -13,16 +17,24 @@ import { FIXED_SETTINGS } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { readGuarantee, readOverlapNeeded, VOLATILE_QUORUM_MS_MAX } from '../../core/quorum/guarantee.ts'
 import { readVerdict } from '../../core/quorum/read-tally.ts'
-import type { Explanation } from './explanation.ts'
+import { diagnosticsOf, type Explanation } from './explanation.ts'
 import { FanOut } from './fan-out.ts'
 import type { RequestsInFlight } from './fast-path.ts'
 import type { Failure, Guarantee } from './operations.ts'
-import { type KeyPlan, planAgain, receiptOf } from './plan.ts'
+import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from './plan.ts'
 import { type OnLate, ReadRound, type ReadRoundParams, type ReadRoundResult } from './read-round.ts'
 import { asksAll, readOrder, type ReadTargetDeps, slowLast } from './read-targets.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { ReadAnswer } from './replica-answers.ts'
-import { bypassingFull, repairIfBehind, wantsStrict, writeBack, type WriteBackDeps, writeBackTo } from './write-back.ts'
+import {
+  bypassingFull,
+  repairIfBehind,
+  wantsStrict,
+  writeBack,
+  type WriteBackDeps,
+  writeBackTo,
+  type WrittenBack,
+} from './write-back.ts'
 
 export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps {
   readonly clusterView: () => ClusterView | null
@@ -45,82 +57,120 @@ export interface ReadResult {
 // A round is repeated only after a concurrent write or an expiry during the previous one.
 const ROUNDS_MAX = 4
 
+/**
+ * `mustInclude` are the dots of the client's context, which the result has to cover. `fromFastPath` are the requests
+ * that the fast path has already sent, if it has handed the read over.
+ */
 export async function read(
   deps: ReadingDeps,
   plan: KeyPlan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
-  first: RequestsInFlight<ReadAnswer> | null = null,
+  fromFastPath: RequestsInFlight<ReadAnswer> | null = null,
 ): Promise<ReadResult | Failure> {
   for (let round = 1; ; round++) {
-    const inFlight = round === 1 ? first : null
-    const digest = (inFlight ? inFlight.batch.view : deps.clusterView())?.membersDigest
+    // 1. Merge the key states of R replicas.
+    const inFlight = round === 1 ? fromFastPath : null
+    const viewAtStart = inFlight ? inFlight.batch.view : deps.clusterView()
+    const membersDigest = viewAtStart?.membersDigest
     const startedAt = inFlight?.batch.startedAt ?? deps.clock.monotonic()
-    const result = await new Promise<ReadRoundResult>((resolve) => {
+    const merged = await new Promise<ReadRoundResult>((resolve) => {
       const fanOut = new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, startedAt)
-      fanOut.run(readRoundOf(deps, plan, mustInclude, explanation, round > 1, inFlight, resolve))
+      fanOut.run(readRoundOf(deps, plan, mustInclude, explanation, round, inFlight, resolve))
     })
-    const failure = failureOf(plan, result, explanation)
+    const failure = failureOf(plan, merged, explanation)
     if (failure) return failure
-    const isLast = (): boolean => round === ROUNDS_MAX || deps.clock.monotonic() >= plan.deadlineAt
+
+    // 2. Agree with the primaries on what has expired. Another round helps, because its requests carry this node's time.
     const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
-    // A strict answer must not report a version as expired while a primary may still consider it live. Another round
-    // fixes that, because the request carries this node's time. Nor may it report a version as live if it has expired
-    // at a primary whose time this node did not adopt: this node's clock may be the wrong one.
-    const known = msFromHybrid(result.knownTime)
-    const latest = msFromHybrid(result.latestTime)
-    const unclear = result.keyState.versions.some(
-      ({ expiresAtMs }) => expiresAtMs !== null && (expiresAtMs <= nowMs ? expiresAtMs > known : expiresAtMs <= latest),
-    )
-    if (unclear && !isLast()) continue
-    const wanted = wantsStrict(plan, result)
-    const back = writeBack(deps, plan, result, wanted)
-    const { holding, refused, hasMovedOn } =
-      back instanceof Promise ? await bypassingFull(deps, plan, result, await back) : back
-    let { counts } = result.verdict
-    // A primary refused the write-back because it has a newer version. Another round can fetch that, unless the refused
-    // version was just a fallback's old hint.
-    const isOvertaken = refused.length > 0 && (counts.fallbackCount === 0 || hasMovedOn)
-    if (isOvertaken && !isLast()) continue
-    // Drop versions that came from old hints. Overtaken versions are kept in the last round, so that a key under
-    // constant overwrites still returns the value that it had when the primaries were asked.
-    const isOld = refused.length > 0 && !isOvertaken
-    const keyState = isOld ? without(result.keyState, DotSet.of(...refused)) : result.keyState
-    if (isOld && !shows(keyState, nowMs)) {
-      // Only primaries count towards "not found".
-      const verdict = readVerdict(result.tally, false)
-      const short = verdict.state === 'pending' ? null : failureOf(plan, { ...result, verdict }, explanation)
-      // The fallback's answer ended the round early, so another primary may still be able to answer.
-      if (short && !isLast()) continue
-      if (short) return short
-      counts = verdict.counts
-    }
-    // If the member table changed, a storage may have been replaced, and what it held or acknowledged no longer counts.
-    const now = deps.clusterView()
-    const isReplaced = digest !== now?.membersDigest || plan.ring !== now?.ring
-    const isStrictHere = wanted && !unclear && !isOvertaken && !isReplaced
-    const isHeldThere =
-      !isStrictHere ||
-      plan.others === null ||
-      (plan.isBinding && (await writeBackTo(deps, plan, plan.others, result, keyState, nowMs)))
-    const guarantee = readGuarantee({
-      n: plan.n,
-      requestR: plan.r,
-      bucketW: plan.bucketW,
-      primariesCounted: counts.primaries,
-      fallbackCount: counts.fallbackCount,
-      primariesHolding: isStrictHere && isHeldThere && isPrompt(deps, plan, startedAt) ? holding : 0,
-    })
-    return {
-      type: 'read',
-      keyState,
-      evictedUpTo: result.evictedUpTo,
-      asOfMs: nowMs,
-      guarantee,
-      replied: counts.counted.length,
-      hinted: counts.fallbackCount,
-      mayMissWrites: result.mayMissWrites,
-    }
+    const isExpiryDisputed = hasDisputedExpiry(merged, nowMs)
+    if (isExpiryDisputed && mayRepeat(deps, plan, round)) continue
+
+    // 3. Write the merged state back to the primaries that lack it.
+    const aimsAtStrict = wantsStrict(plan, merged)
+    let back = writeBack(deps, plan, merged, aimsAtStrict)
+    if (back instanceof Promise) back = await bypassingFull(deps, plan, merged, await back)
+
+    // 4. Deal with versions that a primary refused as superseded. The last round keeps overtaken ones, so that a key
+    // under constant overwrites still returns the value that it had when the primaries were asked.
+    const refusal = refusalIn(back, merged)
+    if (refusal === 'overtaken' && mayRepeat(deps, plan, round)) continue
+    const result = refusal === 'old-hints' ? withoutOldHints(merged, back.refused, nowMs) : merged
+    const shortfall = failureOf(plan, result, explanation)
+    // A fallback's answer ended the round early, so another primary may still be able to answer.
+    if (shortfall && mayRepeat(deps, plan, round)) continue
+    if (shortfall) return shortfall
+
+    // 5. Decide the guarantee. If the member table changed, a storage may have been replaced, and what it held or
+    // acknowledged no longer counts. While the partition moves, the other ring layout must hold the result too.
+    const { keyState } = result
+    const isStable = !isExpiryDisputed && refusal !== 'overtaken'
+    let mayBeStrict = aimsAtStrict && isStable && !hasClusterChanged(plan, membersDigest, deps.clusterView())
+    if (mayBeStrict && plan.others !== null)
+      mayBeStrict = plan.isBinding && (await writeBackTo(deps, plan, plan.others, merged, keyState, nowMs))
+    const primariesHolding = mayBeStrict && isPrompt(deps, plan, startedAt) ? back.holding : 0
+    return readResultOf(plan, result, nowMs, primariesHolding)
+  }
+}
+
+function mayRepeat({ clock }: ReadingDeps, plan: KeyPlan, round: number): boolean {
+  return round < ROUNDS_MAX && clock.monotonic() < plan.deadlineAt
+}
+
+/**
+ * A strict answer must not report a version as expired while a primary may still consider it live. Nor may it report a
+ * version as live if it has expired at a primary whose time this node did not adopt: this node's clock may be the wrong
+ * one.
+ */
+function hasDisputedExpiry({ keyState, knownTime, latestTime }: ReadRoundResult, nowMs: number): boolean {
+  for (const { expiresAtMs } of keyState.versions) {
+    if (expiresAtMs === null) continue
+    const hasExpiredHere = expiresAtMs <= nowMs
+    const hasExpiredAtAll = expiresAtMs <= msFromHybrid(knownTime)
+    const hasExpiredAtSome = expiresAtMs <= msFromHybrid(latestTime)
+    if (hasExpiredHere ? !hasExpiredAtAll : hasExpiredAtSome) return true
+  }
+  return false
+}
+
+/**
+ * Why a primary refused versions of the write-back. `overtaken`: it has a newer version, which another round can fetch.
+ * `old-hints`: they came from a fallback, and had been superseded before the read.
+ */
+function refusalIn(back: WrittenBack, { verdict }: ReadRoundResult): 'none' | 'overtaken' | 'old-hints' {
+  if (back.refused.length === 0) return 'none'
+  return verdict.counts.fallbackCount === 0 || back.hasMovedOn ? 'overtaken' : 'old-hints'
+}
+
+/** If no live value is left, R is counted again, because only primaries count towards "not found". */
+function withoutOldHints(result: ReadRoundResult, refused: WrittenBack['refused'], nowMs: number): ReadRoundResult {
+  const keyState = without(result.keyState, DotSet.of(...refused))
+  const isLive = hasLiveVersion(keyState, nowMs)
+  if (isLive) return { ...result, keyState }
+  const verdict = readVerdict(result.tally, isLive)
+  if (verdict.state === 'pending') return { ...result, keyState }
+  return { ...result, keyState, verdict }
+}
+
+function readResultOf(plan: KeyPlan, result: ReadRoundResult, asOfMs: number, primariesHolding: number): ReadResult {
+  const { counts } = result.verdict
+  const guarantee = readGuarantee({
+    n: plan.n,
+    requestR: plan.r,
+    bucketW: plan.bucketW,
+    primariesCounted: counts.primaries,
+    fallbackCount: counts.fallbackCount,
+    primariesHolding,
+  })
+  return {
+    type: 'read',
+    keyState: result.keyState,
+    evictedUpTo: result.evictedUpTo,
+    asOfMs,
+    guarantee,
+    replied: counts.counted.length,
+    hinted: counts.fallbackCount,
+    mayMissWrites: result.mayMissWrites,
   }
 }
 
@@ -157,24 +207,24 @@ export interface ReadUnderSettings {
 
 /**
  * Reads a key, and repeats the read if the ring or bucket settings changed meanwhile, so that it is not judged by an
- * outdated R. Returns the result with its plan. `question` adapts the plan for the read. `reach` waits for links to the
+ * outdated R. Returns the result with its plan. `readPlanOf` adapts the plan for the read. `reach` waits for links to the
  * replicas; it is null for best-effort reads.
  */
 export async function readUnderCurrentSettings(
   deps: ReadingDeps,
   reach: QuorumReachability | null,
   first: KeyPlan,
-  question: (plan: KeyPlan) => KeyPlan,
+  readPlanOf: (plan: KeyPlan) => KeyPlan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
-  inFlight: RequestsInFlight<ReadAnswer> | null = null,
+  fromFastPath: RequestsInFlight<ReadAnswer> | null = null,
 ): Promise<ReadUnderSettings> {
   let plan = first
   for (let round = 1; ; round++) {
-    const begun = round === 1 ? inFlight : null
-    const reached = reach?.enough(question(plan), plan.r)
-    if (reached) await reached
-    const found = await read(deps, question(plan), mustInclude, explanation, begun)
+    const inFlight = round === 1 ? fromFastPath : null
+    const linksComingUp = reach?.enough(readPlanOf(plan), plan.r)
+    if (linksComingUp) await linksComingUp
+    const found = await read(deps, readPlanOf(plan), mustInclude, explanation, inFlight)
     const again = planAgain(plan, deps.clusterView())
     if (again === plan || round === CHANGES_MAX) return { plan, found }
     const isOutOfTime = deps.clock.monotonic() + ROUND_MS_MIN >= plan.deadlineAt
@@ -193,7 +243,7 @@ function readRoundOf(
   plan: KeyPlan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
-  again: boolean,
+  round: number,
   inFlight: RequestsInFlight<ReadAnswer> | null,
   resolve: (result: ReadRoundResult) => void,
 ): ReadRound {
@@ -201,43 +251,51 @@ function readRoundOf(
     self: plan.self,
     name: plan.name,
     conflict: policyOf(plan.settings).rule,
-    primaries: inFlight
-      ? slowLast(plan.primaries, deps.replicas.slow).toSorted(
-          (a, b) => Number(inFlight.hasAsked(b)) - Number(inFlight.hasAsked(a)),
-        )
-      : slowLast(readOrder(deps, plan), deps.replicas.slow),
+    primaries: primariesInOrder(deps, plan, inFlight),
     inFlight,
     fallbacks: plan.fallbacks,
     required: plan.r,
     sloppy: plan.sloppy,
     overlap: readOverlapNeeded(plan.n, plan.r, plan.bucketW),
-    askAll:
-      again ||
-      (inFlight
-        ? plan.primaries.filter((one) => one === plan.self || inFlight.hasAsked(one)).length > plan.r
-        : asksAll(deps, plan)),
+    askAll: round > 1 || asksAllAtFirst(deps, plan, inFlight),
     mustInclude,
     silent: plan.silent,
     skipsSilent: plan.skipsSilent,
     trace: plan.options.trace ?? null,
-    isLive: (keyState) => shows(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),
+    isLive: (keyState) => hasLiveVersion(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),
   }
   const onLate: OnLate = (member, late, keyState) => repairIfBehind(deps, plan, member, late, keyState)
   return new ReadRound(deps.replicas, params, explanation, onLate, resolve)
 }
 
+/** The members that the fast path has asked come first, so that the round adopts their requests. */
+function primariesInOrder(
+  deps: ReadingDeps,
+  plan: KeyPlan,
+  inFlight: RequestsInFlight<ReadAnswer> | null,
+): readonly string[] {
+  const { slow } = deps.replicas
+  if (inFlight === null) return slowLast(readOrder(deps, plan), slow)
+  return slowLast(plan.primaries, slow).toSorted((a, b) => Number(inFlight.hasAsked(b)) - Number(inFlight.hasAsked(a)))
+}
+
+/** A read that was handed over keeps the fast path's choice. */
+function asksAllAtFirst(deps: ReadingDeps, plan: KeyPlan, inFlight: RequestsInFlight<ReadAnswer> | null): boolean {
+  if (inFlight === null) return asksAll(deps, plan)
+  const asked = plan.primaries.filter((primary) => primary === plan.self || inFlight.hasAsked(primary))
+  return asked.length > plan.r
+}
+
 function failureOf(plan: KeyPlan, result: ReadRoundResult, explanation: Explanation | null): Failure | null {
   const { verdict } = result
   if (verdict.state === 'met' && result.contextReached) return null
-  const diagnostics = {
-    receipt: receiptOf(plan, plan.r, {
-      replied: verdict.counts.counted.length,
-      hinted: verdict.counts.fallbackCount,
-      durable: 0,
-      guarantee: 'eventual',
-    }),
-    ...(explanation && { explain: explanation.entries }),
-  } as const
+  const receipt = receiptOf(plan, plan.r, {
+    replied: verdict.counts.counted.length,
+    hinted: verdict.counts.fallbackCount,
+    durable: 0,
+    guarantee: 'eventual',
+  })
+  const diagnostics = diagnosticsOf(receipt, explanation)
   if (verdict.state === 'met') return { type: 'context-not-reached', ...diagnostics }
   return {
     type: 'quorum-not-met',
@@ -257,6 +315,6 @@ function without(keyState: KeyState, dots: DotSet): KeyState {
   return { ...keyState, versions: keyState.versions.filter((version) => !dots.has(version.dot)) }
 }
 
-function shows(keyState: KeyState, nowMs: number): boolean {
+function hasLiveVersion(keyState: KeyState, nowMs: number): boolean {
   return liveOf(keyState.versions, nowMs).length > 0
 }

@@ -85,6 +85,9 @@ export interface Expectation {
 export type Loss = { readonly type: 'failed' } | { readonly type: 'unreachable' } | Refused
 
 export const FAILED: Loss = { type: 'failed' }
+export const NOT_SENT: Loss = { type: 'unreachable' }
+/** The bucket's settings are being finalized, so this node sends nothing. */
+export const SETTINGS_NOT_FINAL: Loss = { type: 'refused', reason: 'stale-settings' }
 
 /** Converts an error into an answer that says whether the request may have been received. */
 export function lossOf(error: unknown): Loss {
@@ -109,6 +112,11 @@ export function orLoss<A>(make: () => A): A | Loss {
   } catch (error) {
     return lossOf(error)
   }
+}
+
+/** Whether the member has stored the write, as a primary or as a hint. */
+export function isAccepted({ type }: WriteAnswer): boolean {
+  return type === 'written' || type === 'hinted'
 }
 
 export function isStale(answer: WriteAnswer | ReadAnswer): boolean {
@@ -175,17 +183,19 @@ export function batchedReadAnswer(
   result: BatchedRead | true,
   time: HybridTime,
 ): ReadAnswer {
-  if (result === true && expect === null) return { type: 'failed' }
+  // `true` means that the replica holds the expected state.
+  const same = result === true
+  if (same && expect === null) return { type: 'failed' }
   try {
     return {
       type: 'answered',
-      keyState: result === true ? (expect?.keyState ?? null) : result.keyState && decodeKeyState(result.keyState),
-      same: result === true,
+      keyState: same ? (expect?.keyState ?? null) : result.keyState && decodeKeyState(result.keyState),
+      same,
       missing: NOTHING_MISSING,
       bootstrapping: false,
       resyncing: false,
       predatesMove: false,
-      evictedUpTo: result === true ? undefined : evictedUpToIn(result.digest),
+      evictedUpTo: same ? undefined : evictedUpToIn(result.digest),
       time,
     }
   } catch (error) {

@@ -9,6 +9,9 @@
 // go to other members than that copy did, so it takes this predecessor along for any that refuses it.
 //
 // An eviction mark counts as a stored version, since it stands for the versions that a replica has evicted.
+//
+// These steps belong to write paths 3 and 4 (`key-coordinator.ts`). The fast path declines a context from the future,
+// and hands over when a replica reports that the write has lost.
 
 import type { TokenTombstone } from '../../core/causality/attempts.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
@@ -26,7 +29,7 @@ import type { QuorumReachability } from './quorum-reachability.ts'
 import type { Answered } from './read-round.ts'
 import type { ReadingDeps } from './reading.ts'
 import { type Known, knownTo, readEach } from './read-primaries.ts'
-import type { WriteRoundResult } from './write-round.ts'
+import { isNotApplied, type WriteRoundResult } from './write-result.ts'
 import { write, type WritingDeps } from './writing.ts'
 
 export interface TimestampDeps extends ReadingDeps, WritingDeps {
@@ -47,7 +50,7 @@ export function isInFuture({ clock, hybrid, clockBoundMs }: TimestampDeps, times
   return timestampAfter(timestamp) > hybridFromMs(wallMs + clockBoundMs) && timestamp > hybrid.read(wallMs)
 }
 
-export interface Prepared {
+export interface PreparedContext {
   /** The context to write under. */
   readonly context: CausalContext
   readonly predecessor: KeyState | undefined
@@ -61,7 +64,7 @@ export async function followFutureContext(
   reach: QuorumReachability,
   plan: KeyPlan,
   context: CausalContext,
-): Promise<Prepared> {
+): Promise<PreparedContext> {
   const { found, includesContext } = await readCurrent(deps, reach, plan, context.seen, null)
   const known = found.type === 'read' ? found : NOTHING_KNOWN
   const predecessor = await replicateIfInFuture(deps, reach, plan, known)
@@ -101,8 +104,8 @@ export async function replicateIfInFuture(
   const dot = deps.dotAllocator.next(plan.name.partition)
   const version: Version = { dot, timestamp, expiresAtMs: null, token: null, content: null }
   const keyState = writeKeyState(version, DotSet.empty(), [])
-  const { verdict } = (await write(deps, reach, started, { version, keyState, intent: 'repair' })).result
-  if (verdict.state !== 'lost' || verdict.outcome !== 'not-applied') return keyState
+  const { result } = await write(deps, reach, started, { version, keyState, intent: 'repair' })
+  if (!isNotApplied(result)) return keyState
   deps.dotAllocator.abandon(plan.name.partition, dot)
   return undefined
 }

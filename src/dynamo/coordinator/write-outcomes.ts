@@ -1,4 +1,5 @@
-// Builds the outcome of a PUT or DELETE from the version that was written and the replicas' answers.
+// Builds the outcome of a PUT or DELETE from the version that was written and the replicas' answers. This is the last
+// step of all four write paths (`key-coordinator.ts`).
 //
 // Invariant: a returned context never covers a live version that the client was not shown.
 
@@ -12,10 +13,12 @@ import { isReferenced } from '../../core/causality/value-ref.ts'
 import { isLive, type Version } from '../../core/causality/version.ts'
 import type { Written } from '../replica/written.ts'
 import { answerContext, contextOf, fits, isValueLost, lost, notStrict, shown, writeReceipt } from './answers.ts'
+import { diagnosticsOf } from './explanation.ts'
 import type { WrittenVersion } from './new-version.ts'
 import type { DeleteOutcome, PutOptions, PutOutcome, Receipt, Stored } from './operations.ts'
 import { read, type ReadingDeps, type ReadResult } from './reading.ts'
-import { priorState, type StartedRequest, unknown } from './writing.ts'
+import { priorState, withUnknownOutcome } from './write-result.ts'
+import type { StartedRequest } from './writing.ts'
 
 export function storedOutcome(
   deps: ReadingDeps,
@@ -26,11 +29,10 @@ export function storedOutcome(
   const { attempt, context, result, effectivePlan: plan, hadLiveValue } = sent
   const { version } = attempt
   const receipt = receiptOfVersion(sent)
-  const diagnostics = explanation ? { receipt, explain: explanation.entries } : { receipt }
+  const diagnostics = diagnosticsOf(receipt, explanation)
   // If this is a retry, the first attempt is stored somewhere, so a failure must not be reported as "not applied".
   const isFirst = attempt.intent === 'client'
-  if (result.verdict.state === 'lost')
-    return lost(plan, isFirst ? result : { ...result, verdict: unknown(result.verdict) }, diagnostics)
+  if (result.verdict.state === 'lost') return lost(plan, isFirst ? result : withUnknownOutcome(result), diagnostics)
   const { written } = result
   const { clock, hybrid } = deps
   // The version may not be visible: a retried write may have been superseded or have expired since its first attempt,
@@ -40,11 +42,9 @@ export function storedOutcome(
   const isShown = !isGone && isLive(version, nowMs) && !isRefused(written, version)
   let siblings = isShown ? 1 : 0
   for (const answer of priorState(result)) if (answer.siblings > siblings) siblings = answer.siblings
-  // A retry must report the same outcome as the first attempt, so an idempotent write takes `created` from its token.
-  const created = version.token ? !version.token.replaces : !(hadLiveValue ?? !context.seen.isEmpty)
   const stored: Stored = {
     type: 'stored',
-    created,
+    created: isCreation(version, hadLiveValue, context),
     // If the version is gone, the client has not seen its successors, so the replicas' contexts are left out.
     context: contextAfter(context, version, isGone ? null : result),
     version: version.dot,
@@ -54,13 +54,19 @@ export function storedOutcome(
     receipt,
   }
   if (!options.returnRepresentation) return explanation ? { ...stored, ...diagnostics } : stored
-  return read(deps, plan, DotSet.of(version.dot), explanation).then((now) => ({
-    ...stored,
-    ...diagnostics,
-    ...(now.type === 'read' && !isValueLost(now)
-      ? representationOf(now, stored.context)
-      : { representation: isShown && !isReferenced(version) ? [version] : [] }),
-  }))
+  return read(deps, plan, DotSet.of(version.dot), explanation).then((now) => {
+    if (now.type === 'read' && !isValueLost(now))
+      return { ...stored, ...diagnostics, ...representationOf(now, stored.context) }
+    const representation = isShown && !isReferenced(version) ? [version] : []
+    return { ...stored, ...diagnostics, representation }
+  })
+}
+
+function isCreation({ token }: Version, hadLiveValue: boolean | null, context: CausalContext): boolean {
+  // A retry must report the same outcome as the first attempt, so an idempotent write takes it from its token.
+  if (token) return !token.replaces
+  // If no replica can tell, a client that had seen nothing is taken to have created the key.
+  return hadLiveValue === null ? context.seen.isEmpty : !hadLiveValue
 }
 
 function representationOf(
@@ -84,14 +90,12 @@ export function deletedOutcome(
   const { result, effectivePlan } = written
   const { version } = written.attempt
   const receipt = receiptOfVersion(written)
-  const explained = explanation && { explain: explanation.entries }
-  if (result.verdict.state === 'lost') return lost(effectivePlan, result, { receipt, ...explained })
+  if (result.verdict.state === 'lost') return lost(effectivePlan, result, diagnosticsOf(receipt, explanation))
   return {
     type: 'deleted',
     version: version.dot,
     context: contextAfter(written.context, version, result),
-    receipt: { ...receipt, superseded },
-    ...explained,
+    ...diagnosticsOf({ ...receipt, superseded }, explanation),
   }
 }
 

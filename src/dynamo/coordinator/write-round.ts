@@ -1,6 +1,10 @@
-// One round of a quorum write. It sends the write to all primary replicas, asks a fallback for each one that is
-// unreachable or slow, and returns as soon as the tally reaches a verdict. Outstanding requests continue in the
-// background.
+// One round of a quorum write (Dynamo, sections 4.5 and 4.6). It sends the write to all primary replicas, asks a
+// fallback to keep a hint for each one that is unreachable or slow, and reports its result as soon as the tally reaches
+// a verdict. Outstanding requests continue in the background.
+//
+// This is the full round of write paths 3 and 4 (`key-coordinator.ts`). A write on path 1 or 2 comes here only when the
+// fast path hands it over. `fan-out.ts` drives the round: `start` runs first, then `take` for each answer, `hedge` when
+// replicas are slow and `expire` at the deadline, with `judge` after each of them.
 //
 // Invariant: if any replica may hold the write, every primary that did not acknowledge it gets a hint, kept by a
 // fallback or by this node. A touch is the exception: it is left to read repair and anti-entropy.
@@ -10,13 +14,13 @@ import { VOLATILE_QUORUM_MS_MAX } from '../../core/quorum/guarantee.ts'
 import {
   beginWrite,
   mayProveNotApplied,
+  primariesWithoutCopy,
   type PendingPrimaries,
   tallyWrite,
   writeCounts,
   type WriteEvent,
   type WriteParams,
   type WriteTally,
-  type WriteVerdict,
   writeVerdict,
 } from '../../core/quorum/write-tally.ts'
 import type { Clock } from '../../support/ports/clock.ts'
@@ -24,12 +28,21 @@ import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { Explanation } from './explanation.ts'
 import { QuorumRound } from './fan-out.ts'
 import type { RequestsInFlight } from './fast-path.ts'
-import type { KeyPlan } from './plan.ts'
 import { bringsValue } from '../replica/write-limits.ts'
+import type { Hinted } from '../replica/replica-service.ts'
 import type { PriorState, Written } from '../replica/written.ts'
-import type { OutgoingWrite, WriteAnswer } from './replica-answers.ts'
+import { writeWithPredecessor } from './predecessor.ts'
+import { isAccepted, type OutgoingWrite, type WriteAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 import { WriteFallbacks } from './write-fallbacks.ts'
+import {
+  type Acknowledgement,
+  acknowledgementOf,
+  type FinalWriteVerdict,
+  NO_MEMBERS,
+  NOBODY_SKIPPED,
+  type WriteRoundResult,
+} from './write-result.ts'
 
 export interface WriteRoundParams extends Omit<WriteParams, 'moving' | 'durable'> {
   /** Null unless a membership change is moving this partition. */
@@ -42,29 +55,6 @@ export interface WriteRoundParams extends Omit<WriteParams, 'moving' | 'durable'
   readonly silent?: Set<string>
 }
 
-export interface Acknowledgement extends Written {
-  readonly member: string
-}
-
-export interface WriteRoundResult {
-  readonly verdict: Exclude<WriteVerdict<RefusalReason>, { state: 'pending' }>
-  /** The acknowledgements received before the verdict, at most one per primary. */
-  readonly written: readonly Acknowledgement[]
-  /** What each acknowledging fallback already held in its hint for the key. */
-  readonly hinted: readonly PriorState[]
-  readonly tally: WriteTally<RefusalReason>
-  /**
-   * The primaries whose acknowledgements count towards W but not towards a strict receipt: those that are resyncing or
-   * may lack the write, or all of them if a write to a memory-only bucket took too long.
-   */
-  readonly doubted?: readonly string[]
-  /**
-   * Reachable replicas that were skipped because of `nothingToSend`. Errors list them separately, since they are not
-   * the cause.
-   */
-  readonly notAsked: ReadonlySet<string>
-}
-
 export interface RoundDeps {
   readonly replicas: Replicas
   readonly clock: Clock
@@ -72,8 +62,6 @@ export interface RoundDeps {
   readonly keepHint: (write: OutgoingWrite, target: string) => void
 }
 
-const NONE: ReadonlySet<string> = new Set()
-const NO_MEMBERS: readonly string[] = []
 /** How often a write tries again to enter the full send queue of a primary. */
 const RESEND_MS = 50
 
@@ -96,14 +84,15 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   /** The requests that wait until a replica that was full has accepted the write; see `full-replicas.ts`. */
   #waiting: (() => void)[] | null = null
   #tally: WriteTally<RefusalReason>
-  /** Null once the verdict has been delivered. */
-  #verdict: ((result: WriteRoundResult) => void) | null
+  readonly #onVerdict: (result: WriteRoundResult) => void
+  /** The caller waits while the round is `deciding`. While it is `finishing`, it only collects answers and keeps hints. */
+  #phase: 'deciding' | 'finishing' = 'deciding'
   readonly #startedAt: number
   #decidedAt = 0
   /** Null unless a doubted replica has acknowledged; see `WriteRoundResult.doubted`. */
   #doubted: string[] | null = null
   /** The state of the wait for another primary's acknowledgement, if W was met only with a doubted replica. */
-  #strictWait: 'running' | 'elapsed' | null = null
+  #strictWait: 'not-begun' | 'running' | 'elapsed' = 'not-begun'
 
   /**
    * `onComplete` runs after all requests have ended and hints are stored. It gets the time from the verdict until every
@@ -114,7 +103,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     write: OutgoingWrite,
     params: WriteRoundParams,
     explanation: Explanation | null,
-    verdict: (result: WriteRoundResult) => void,
+    onVerdict: (result: WriteRoundResult) => void,
     onComplete: (fullyReplicatedMs: number | null) => void,
   ) {
     super()
@@ -122,7 +111,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     this.#write = write
     this.#params = params
     this.#explanation = explanation
-    this.#verdict = verdict
+    this.#onVerdict = onVerdict
     this.#onComplete = onComplete
     this.#needsRoom = write.intent === 'client' && bringsValue(write.keyState)
     const { primaries, fallbacks, required, sloppy, moving } = params
@@ -142,12 +131,15 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     for (const primary of primaries) if (silent?.has(primary)) this.#fallbacks.cover(primary)
   }
 
+  /** Whether W can be met, but only with a replica that was full. */
   #needsFullReplica(): boolean {
     const { primaries, fallbacks, sloppy, required } = this.#params
     const { replicas } = this.#deps
     if (replicas.full.isEmpty) return false
-    const inReach = (sloppy ? [...primaries, ...fallbacks] : primaries).filter((member) => replicas.reachable(member))
-    return inReach.length >= required && inReach.filter((member) => !replicas.full.has(member)).length < required
+    const candidates = sloppy ? [...primaries, ...fallbacks] : primaries
+    const reachable = candidates.filter((member) => replicas.reachable(member))
+    const withRoom = reachable.filter((member) => !replicas.full.has(member))
+    return reachable.length >= required && withRoom.length < required
   }
 
   protected expire(): void {
@@ -161,48 +153,38 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
       this.#explanation?.note(member, hintFor, why, clock.monotonic())
       return this.#replace(member, hintFor)
     }
-    if (this.#waiting && !replicas.full.has(member)) return void this.#waiting.push(() => this.#ask(member, hintFor))
-    this.ask(member, hintFor)
+    if (this.#waiting && !replicas.full.has(member)) this.#waiting.push(() => this.#ask(member, hintFor))
+    else this.ask(member, hintFor)
   }
 
   protected send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
-    const explanation = this.#explanation
+    const { inFlight } = this.#params
+    const isPrimary = hintFor === null
     this.#note({ type: 'sent', replica: member })
-    if (hintFor === null && this.#params.inFlight && !this.#backedUp?.has(member))
-      return this.#params.inFlight.adopt(member, done)
-    if (explanation === null && hintFor === null) return this.#send(member, hintFor, done)
+    if (isPrimary && inFlight && !this.#backedUp?.has(member)) inFlight.adopt(member, done)
+    else if (isPrimary && this.#explanation === null) this.#send(member, hintFor, done)
+    else this.#sendTimed(member, hintFor, done)
+  }
+
+  /** Times the request, in order to replace a slow fallback and to explain the answer. */
+  #sendTimed(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
     const startedAt = this.#deps.clock.monotonic()
     const delayMs = this.#params.silent?.has(member) ? 0 : this.fanOut.hedgeDelayMs()
     const timeout = hintFor === null ? null : this.after(delayMs, () => this.#replaceSlowFallback(member, hintFor))
     this.#send(member, hintFor, (answer) => {
       timeout?.cancel()
-      // List the write's versions only for replicas that accepted it.
-      explanation?.note(member, hintFor, explain(answer), startedAt, isTaken(answer) ? this.#write.keyState : null)
+      const held = isAccepted(answer) ? this.#write.keyState : null
+      this.#explanation?.note(member, hintFor, explain(answer), startedAt, held)
       done(answer)
     })
   }
 
-  /** A member that refuses the write's timestamp is sent the write's predecessor, and is then asked again. */
   #send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
     const { replicas } = this.#deps
     const { deadlineAt } = this.fanOut
     const write = this.#write
-    const { predecessor } = write
-    if (predecessor === undefined) return replicas.write(member, write, hintFor, deadlineAt, done)
-    replicas.write(member, write, hintFor, deadlineAt, (first) => {
-      if (!isClockAhead(first)) return done(first)
-      // Both are sent at once, because a fallback could otherwise deliver and drop the first hint between them.
-      const copy = Promise.withResolvers<WriteAnswer>()
-      replicas.write(member, { ...write, keyState: predecessor, intent: 'repair' }, hintFor, deadlineAt, copy.resolve)
-      replicas.write(member, write, hintFor, deadlineAt, (second) => {
-        if (!isClockAhead(second)) return done(second)
-        void copy.promise.then((copied) => {
-          // The write may have overtaken its predecessor.
-          if (isTaken(copied)) replicas.write(member, write, hintFor, deadlineAt, done)
-          else done(copied.type === 'refused' ? copied : second)
-        })
-      })
-    })
+    if (write.predecessor === undefined) replicas.write(member, write, hintFor, deadlineAt, done)
+    else writeWithPredecessor(replicas, member, write, write.predecessor, hintFor, deadlineAt, done)
   }
 
   #askWaiting(waiting: readonly (() => void)[]): void {
@@ -214,7 +196,10 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   #skips(member: string): boolean {
     const inReach = this.#deps.replicas.reachable(member)
     if (inReach && !this.#params.nothingToSend) return false
-    if (inReach) this.#notAsked = (this.#notAsked ?? new Set<string>()).add(member)
+    if (inReach) {
+      this.#notAsked ??= new Set()
+      this.#notAsked.add(member)
+    }
     this.#note({ type: 'unreachable', replica: member })
     return true
   }
@@ -222,42 +207,48 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   protected take(member: string, hintFor: string | null, answer: WriteAnswer): void {
     if (answer.type === 'unreachable' && hintFor === null && this.#mayResend(member)) return this.#resendLater(member)
     if (this.#needsRoom) this.#deps.replicas.full.note(member, answer)
-    if (isTaken(answer)) this.#params.silent?.delete(member)
-    if (this.#waiting && isTaken(answer)) this.#askWaiting(this.#waiting)
+    if (isAccepted(answer)) this.#params.silent?.delete(member)
+    if (this.#waiting && isAccepted(answer)) this.#askWaiting(this.#waiting)
     switch (answer.type) {
-      case 'written': {
-        // An empty state stands for a retired actor's write (`writing.ts`), which only complete replicas surely have.
-        const mayLackWrite = answer.bootstrapping && this.#write.keyState === EMPTY_KEY_STATE
-        this.#written.push(acknowledgementOf(member, answer))
-        if (answer.resyncing || mayLackWrite) this.#doubted = [...(this.#doubted ?? []), member]
-        this.#note({ type: 'acknowledged', replica: member, durable: answer.durable && !mayLackWrite })
-        return
-      }
+      case 'written':
+        return this.#takeAcknowledgement(member, answer)
       case 'hinted':
-        this.#hinted.push(answer)
-        this.#fallbacks.noteHinted(member, hintFor as string)
-        this.#note({ type: 'hinted', replica: member, hintFor: hintFor as string, durable: answer.durable })
-        return
+        return this.#takeHint(member, hintFor as string, answer)
       case 'refused':
-        this.#note({
-          type: 'refused',
-          replica: member,
-          reason: answer.reason,
-          absent: !FINAL_REFUSALS.has(answer.reason),
-        })
-        // A refused touch is followed by another read, so wait only a quarter of the remaining time for other replicas.
-        if (answer.reason === 'not-live') this.after(this.fanOut.leftMs / 4, () => this.expire())
-        // The primary rejected this particular write. Storing it on a fallback would bypass that rejection.
-        if (hintFor === null && FINAL_REFUSALS.has(answer.reason)) return
-        break
-      default:
+        return this.#takeRefusal(member, hintFor, answer.reason)
+      case 'failed':
+      case 'unreachable':
         this.#note({ type: answer.type, replica: member })
+        return this.#replace(member, hintFor)
     }
+  }
+
+  #takeAcknowledgement(primary: string, answer: Written): void {
+    // An empty state stands for a retired actor's write (`writing.ts`), which only complete replicas surely have.
+    const mayLackWrite = answer.bootstrapping && this.#write.keyState === EMPTY_KEY_STATE
+    this.#written.push(acknowledgementOf(primary, answer))
+    if (answer.resyncing || mayLackWrite) this.#doubted = [...(this.#doubted ?? []), primary]
+    this.#note({ type: 'acknowledged', replica: primary, durable: answer.durable && !mayLackWrite })
+  }
+
+  #takeHint(fallback: string, primary: string, answer: Hinted): void {
+    this.#hinted.push(answer)
+    this.#fallbacks.noteHinted(fallback, primary)
+    this.#note({ type: 'hinted', replica: fallback, hintFor: primary, durable: answer.durable })
+  }
+
+  #takeRefusal(member: string, hintFor: string | null, reason: RefusalReason): void {
+    const isFinal = FINAL_REFUSALS.has(reason)
+    this.#note({ type: 'refused', replica: member, reason, absent: !isFinal })
+    // A refused touch is followed by another read, so wait only a quarter of the remaining time for other replicas.
+    if (reason === 'not-live') this.after(this.fanOut.leftMs / 4, () => this.expire())
+    // The primary rejected this particular write. Storing it on a fallback would bypass that rejection.
+    if (hintFor === null && isFinal) return
     this.#replace(member, hintFor)
   }
 
   #mayResend(primary: string): boolean {
-    return this.#verdict !== null && this.fanOut.leftMs > RESEND_MS && this.#deps.replicas.reachable(primary)
+    return this.#phase === 'deciding' && this.fanOut.leftMs > RESEND_MS && this.#deps.replicas.reachable(primary)
   }
 
   /**
@@ -265,7 +256,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
    * slow, so its request stays open while the client waits. Admission control bounds the memory of such writes.
    */
   #resendLater(primary: string): void {
-    ;(this.#backedUp ??= new Set()).add(primary)
+    this.#backedUp ??= new Set()
+    this.#backedUp.add(primary)
     this.open++
     this.after(RESEND_MS, () => {
       this.open--
@@ -281,9 +273,10 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
    */
   #replaceSlowFallback(fallback: string, primary: string): void {
     this.#params.silent?.add(fallback)
-    if (this.#verdict) this.#replace(fallback, primary)
+    if (this.#phase === 'deciding') this.#replace(fallback, primary)
   }
 
+  /** Asks the next fallback in place of a primary or of another fallback. */
   #replace(member: string, hintFor: string | null): void {
     if (hintFor === null) this.#fallbacks.cover(member)
     else this.#fallbacks.replace(member, hintFor)
@@ -292,7 +285,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   get #fallbacks(): WriteFallbacks {
     this.#fallbacksInUse ??= new WriteFallbacks({
       tally: () => this.#tally,
-      isUndecided: () => this.#verdict !== null,
+      isUndecided: () => this.#phase === 'deciding',
       skips: (fallback) => this.#skips(fallback),
       ask: (fallback, primary) => this.#ask(fallback, primary),
     })
@@ -312,47 +305,72 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   }
 
   protected judge(): void {
-    if (this.#verdict) this.#fallbacksInUse?.coverQuorums()
-    if (this.#verdict) this.#deliver(this.#verdict)
-    if (this.open > 0 || this.#verdict) return
-    this.end()
-    const everywhere = writeCounts(this.#tally).primaries === this.#params.primaries.length
-    if (!everywhere) this.#keepHints()
-    this.#onComplete(everywhere ? this.#deps.clock.monotonic() - this.#decidedAt : null)
+    if (this.#phase === 'deciding') {
+      this.#fallbacksInUse?.coverQuorums()
+      this.#reportIfDecided()
+    }
+    if (this.#phase === 'finishing' && this.open === 0) this.#complete()
   }
 
-  #deliver(callback: (result: WriteRoundResult) => void): void {
+  #reportIfDecided(): void {
     const verdict = writeVerdict(this.#tally)
-    // The first refusals may already lose the quorum, but a 4xx promises "not applied", which only the last answer can
-    // prove.
-    const isOpen = verdict.state === 'pending' || (verdict.state === 'lost' && mayProveNotApplied(this.#tally))
-    if (isOpen && this.open > 0) return
-    if (verdict.state === 'met' && this.#awaitsStrictQuorum()) return
-    const tally = verdict.state === 'pending' ? tallyWrite(this.#tally, { type: 'deadline' }) : this.#tally
-    const final = verdict.state === 'pending' ? writeVerdict(tally) : verdict
-    if (final.state === 'pending') return
-    this.#verdict = null
-    const notAsked = this.#notAsked ?? NONE
-    const written = this.#written.slice()
+    switch (verdict.state) {
+      case 'met':
+        if (!this.#awaitsStrictQuorum()) this.#report(verdict, this.#tally)
+        return
+      case 'lost': {
+        // The first refusals may already lose the quorum, but a 4xx promises "not applied", which only the last answer
+        // can prove.
+        const awaitsProof = this.open > 0 && mayProveNotApplied(this.#tally)
+        if (!awaitsProof) this.#report(verdict, this.#tally)
+        return
+      }
+      case 'pending': {
+        if (this.open > 0) return
+        // No further answer will come, so the round is judged as at its deadline.
+        const closed = tallyWrite(this.#tally, { type: 'deadline' })
+        const final = writeVerdict(closed)
+        if (final.state !== 'pending') this.#report(final, closed)
+      }
+    }
+  }
+
+  #report(verdict: FinalWriteVerdict, tally: WriteTally<RefusalReason>): void {
+    this.#phase = 'finishing'
     this.#decidedAt = this.#deps.clock.monotonic()
+    const notAsked = this.#notAsked ?? NOBODY_SKIPPED
+    const written = this.#written.slice()
     const isSlow = !this.#write.durable && this.#decidedAt - this.#startedAt > VOLATILE_QUORUM_MS_MAX
     const doubted = isSlow ? written.map(({ member }) => member) : (this.#doubted ?? NO_MEMBERS)
-    callback({ verdict: final, written, hinted: this.#hinted.slice(), tally, doubted, notAsked })
-    if (final.state === 'met') this.#fallbacksInUse?.coverRest()
+    this.#onVerdict({ verdict, written, hinted: this.#hinted.slice(), tally, doubted, notAsked })
+    if (verdict.state === 'met') this.#fallbacksInUse?.coverRest()
   }
 
   /** If W was met only with a doubted replica, the primaries that have not answered yet get one hedge delay. */
   #awaitsStrictQuorum(): boolean {
     const { required, primaries } = this.#params
     if (this.#doubted === null || this.#strictWait === 'elapsed' || this.#tally.closed) return false
-    const missing = required - (this.#written.length - this.#doubted.length)
-    const open = this.#tally.replicas.filter(
+    const undoubted = this.#written.length - this.#doubted.length
+    const missing = required - undoubted
+    const unanswered = this.#tally.replicas.filter(
       ({ replica, state }) => state === 'in-flight' && primaries.includes(replica),
     )
-    if (missing <= 0 || missing > open.length) return false
-    if (this.#strictWait === null) this.after(this.fanOut.hedgeDelayMs(), () => void (this.#strictWait = 'elapsed'))
-    this.#strictWait = 'running'
+    if (missing <= 0 || missing > unanswered.length) return false
+    if (this.#strictWait === 'not-begun') {
+      this.#strictWait = 'running'
+      this.after(this.fanOut.hedgeDelayMs(), () => {
+        this.#strictWait = 'elapsed'
+      })
+    }
     return true
+  }
+
+  #complete(): void {
+    this.end()
+    const isOnAllPrimaries = writeCounts(this.#tally).primaries === this.#params.primaries.length
+    if (isOnAllPrimaries) return this.#onComplete(this.#deps.clock.monotonic() - this.#decidedAt)
+    this.#keepHints()
+    this.#onComplete(null)
   }
 
   /**
@@ -360,14 +378,11 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
    * at this dot.
    */
   #keepHints(): void {
-    if (this.#write.keyState.versions.some(({ touch }) => touch !== undefined)) return
+    const isTouch = this.#write.keyState.versions.some(({ touch }) => touch !== undefined)
+    if (isTouch) return
     const verdict = writeVerdict(tallyWrite(this.#tally, { type: 'deadline' }))
     if (verdict.state === 'lost' && verdict.outcome === 'not-applied') return
-    const hinted = new Set(this.#tally.replicas.map((entry) => (entry.state === 'hinted' ? entry.hintFor : null)))
-    for (const primary of this.#params.primaries) {
-      const entry = this.#tally.replicas.find(({ replica }) => replica === primary)
-      if (entry?.state !== 'acknowledged' && !hinted.has(primary)) this.#deps.keepHint(this.#write, primary)
-    }
+    for (const primary of primariesWithoutCopy(this.#tally)) this.#deps.keepHint(this.#write, primary)
   }
 }
 
@@ -381,40 +396,6 @@ const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set([
   'not-live',
   'lease-lost',
 ])
-
-function isTaken({ type }: WriteAnswer): boolean {
-  return type === 'written' || type === 'hinted'
-}
-
-function isClockAhead(answer: WriteAnswer): boolean {
-  return answer.type === 'refused' && answer.reason === 'clock-ahead'
-}
-
-/** The result of a write that met W on up-to-date primaries alone. Its tally lists no replicas. */
-export function metBy(
-  { primaries, w: required }: Pick<KeyPlan, 'primaries' | 'w'>,
-  written: readonly Acknowledgement[],
-): WriteRoundResult {
-  const { length } = written
-  const durable = written.reduce((count, one) => count + Number(one.durable), 0)
-  const counts = {
-    acknowledged: length,
-    primaries: length,
-    fallbackCount: 0,
-    replied: length,
-    hinted: 0,
-    durable,
-    durablePrimaries: durable,
-  }
-  const tally = beginWrite<RefusalReason>({ primaries, fallbacks: NO_MEMBERS, required, sloppy: false, durable: false })
-  return { verdict: { state: 'met', counts }, written, hinted: [], tally, doubted: NO_MEMBERS, notAsked: NONE }
-}
-
-/** Copies field by field, because an object spread that adds a property is several times slower. */
-export function acknowledgementOf(member: string, written: Written): Acknowledgement {
-  const { type, stored, durable, hadLiveValue, siblings, context, refused, bootstrapping, resyncing } = written
-  return { member, type, stored, durable, hadLiveValue, siblings, context, refused, bootstrapping, resyncing }
-}
 
 function explain(answer: WriteAnswer): string {
   if (answer.type === 'written') return answer.stored ? 'stored' : 'already'

@@ -1,5 +1,9 @@
-// A quorum write, repeated until its result is stable. A round (`write-round.ts`) is repeated if links broke during it,
-// a storage was replaced, or the ring or bucket settings changed.
+// A quorum write, repeated until its result is stable. Nearly always one round (`write-round.ts`) is enough. It is
+// repeated if links broke during it, a storage was replaced, or the ring or bucket settings changed. Every round
+// carries the same dot, so asking a replica again is harmless, and cheap if it already holds the write.
+//
+// Write paths 3 and 4 (`key-coordinator.ts`) come here once `new-version.ts` has made the version. Paths 1 and 2 come
+// here only if the fast path hands over, and the first round then adopts the requests that are in flight.
 //
 // Invariant: a write is reported as "not applied" only if its first and only round proves that. Its dot is then
 // abandoned.
@@ -8,19 +12,21 @@ import type { Dot } from '../../core/causality/dot.ts'
 import type { Version } from '../../core/causality/version.ts'
 import { EMPTY_KEY_STATE, type KeyState } from '../../core/causality/key-state.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
-import type { PriorState } from '../replica/written.ts'
 import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from './explanation.ts'
 import { FanOut } from './fan-out.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { RequestsInFlight } from './fast-path.ts'
-import { type KeyPlan, planAgain } from './plan.ts'
+import { hasClusterChanged, type KeyPlan, planAgain } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { WriteAnswer } from './replica-answers.ts'
-import { type RoundDeps, WriteRound, type WriteRoundResult } from './write-round.ts'
+import { isNotApplied, priorState, withUnknownOutcome, type WriteRoundResult } from './write-result.ts'
+import { type RoundDeps, WriteRound } from './write-round.ts'
 
+/** A request that has its plan. */
 export interface StartedRequest {
   readonly plan: KeyPlan
+  /** Null unless the client asked for each replica's answer. */
   readonly explanation: Explanation | null
 }
 
@@ -64,16 +70,17 @@ const ROUNDS_MAX = 5
 /** The maximum number of retries after broken links. */
 const LINK_RETRIES_MAX = 2
 
+/** `fromFastPath` are the requests that the fast path has already sent, if it has handed the write over. */
 export function write(
   deps: WritingDeps,
   reach: QuorumReachability,
   started: StartedRequest,
   attempt: WriteAttempt,
-  first: RequestsInFlight<WriteAnswer> | null = null,
+  fromFastPath: RequestsInFlight<WriteAnswer> | null = null,
 ): Promise<QuorumWriteResult> {
   // Count the write before its first round and between rounds too.
   const end = deps.inProgress(attempt.version.dot)
-  const written = writeInRounds(deps, reach, started, attempt, first)
+  const written = writeInRounds(deps, reach, started, attempt, fromFastPath)
   void written.then(end, end)
   return written
 }
@@ -85,7 +92,81 @@ export function finishInBackground(
   attempt: WriteAttempt,
   inFlight: RequestsInFlight<WriteAnswer>,
 ): void {
-  void writeRound(deps, started, attempt, attempt.keyState, false, inFlight)
+  const nothingToSend = false
+  void writeRound(deps, started, attempt, attempt.keyState, nothingToSend, inFlight)
+}
+
+async function writeInRounds(
+  deps: WritingDeps,
+  reach: QuorumReachability,
+  started: StartedRequest,
+  attempt: WriteAttempt,
+  fromFastPath: RequestsInFlight<WriteAnswer> | null,
+): Promise<QuorumWriteResult> {
+  let { plan } = started
+  let { keyState } = attempt
+  const linksComingUp = fromFastPath ? undefined : reach.enoughToWrite(plan)
+  if (linksComingUp) await linksComingUp
+  // If too few replicas are reachable after the wait, fail without sending anything instead of leaving a partial write.
+  const nothingToSend = linksComingUp !== undefined && !reach.canWrite(plan)
+  let hadLiveValue: boolean | null = null
+  const storedAt: string[] = []
+
+  for (let round = 1; ; round++) {
+    if (round > 1) await reach.enoughToWrite(plan)
+    const inFlight = round === 1 ? fromFastPath : null
+    const viewAtStart = inFlight ? inFlight.batch.view : deps.clusterView()
+    const membersDigest = viewAtStart?.membersDigest
+    const result = await writeRound(deps, { ...started, plan }, attempt, keyState, nothingToSend, inFlight)
+    for (const { member, stored } of result.written) if (stored) storedAt.push(member)
+    if (hadLiveValue !== true) hadLiveValue = hadLiveValueIn(result, storedAt)
+
+    // If a storage was replaced meanwhile, its acknowledgement is void. If the bucket settings changed, W may differ.
+    const effectivePlan = plan
+    const view = deps.clusterView()
+    plan = planAgain(effectivePlan, view)
+    const isCurrent = plan === effectivePlan && !hasClusterChanged(effectivePlan, membersDigest, view)
+
+    const mayRetry = round <= LINK_RETRIES_MAX && isInterrupted(result)
+    if (mayRetry && (await linksRecover(deps, reach, plan))) continue
+
+    switch (stepAfter(deps, attempt, round, result, isCurrent)) {
+      case 'report':
+        if (attempt.intent === 'client' && isNotApplied(result))
+          deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
+        return { result, effectivePlan, hadLiveValue }
+      case 'report-unknown':
+        return { result: withUnknownOutcome(result), effectivePlan, hadLiveValue }
+      case 'repeat':
+        continue
+      case 'repeat-without-versions':
+        keyState = EMPTY_KEY_STATE
+    }
+  }
+}
+
+type StepAfterRound = 'report' | 'report-unknown' | 'repeat' | 'repeat-without-versions'
+
+/** `isCurrent` says that the members, the ring and the bucket's settings did not change during the round. */
+function stepAfter(
+  deps: WritingDeps,
+  attempt: WriteAttempt,
+  round: number,
+  result: WriteRoundResult,
+  isCurrent: boolean,
+): StepAfterRound {
+  const mayRepeat = round < ROUNDS_MAX
+  if (result.verdict.state === 'met') {
+    if (isCurrent) return 'report'
+    return mayRepeat ? 'repeat' : 'report-unknown'
+  }
+  if (mayRepeat && !isCurrent && isRefusedAs(MISDIRECTED, result)) return 'repeat'
+  // Every primary already knows the retried write, so the refusal concerns other versions in the key state.
+  // Anti-entropy delivers those, and an empty state is enough to collect the acknowledgements.
+  if (mayRepeat && isRefusedAs(TOO_LATE, result) && isRetiredResend(attempt, deps.clusterView()))
+    return 'repeat-without-versions'
+  // A later round cannot rule out that an earlier one stored the write.
+  return round === 1 ? 'report' : 'report-unknown'
 }
 
 function writeRound(
@@ -111,76 +192,15 @@ function writeRound(
   return new Promise((resolve) => fanOut.run(new WriteRound(deps, outgoing, params, explanation, resolve, onComplete)))
 }
 
-async function writeInRounds(
-  deps: WritingDeps,
-  reach: QuorumReachability,
-  started: StartedRequest,
-  attempt: WriteAttempt,
-  first: RequestsInFlight<WriteAnswer> | null,
-): Promise<QuorumWriteResult> {
-  let { plan } = started
-  let { keyState } = attempt
-  const reached = first ? undefined : reach.enoughToWrite(plan)
-  if (reached) await reached
-  // If too few replicas are reachable after the wait, fail without sending anything instead of leaving a partial write.
-  const isQuorumUnreachable = reached !== undefined && !reach.canWrite(plan)
-  let hadLiveValue: boolean | null = null
-  const newTo: string[] = []
-  for (let round = 1; ; round++) {
-    if (round > 1) await reach.enoughToWrite(plan)
-    const inFlight = round === 1 ? first : null
-    const digest = (inFlight ? inFlight.batch.view : deps.clusterView())?.membersDigest
-    const result = await writeRound(deps, { ...started, plan }, attempt, keyState, isQuorumUnreachable, inFlight)
-    for (const { member, stored } of result.written) if (stored) newTo.push(member)
-    hadLiveValue = hadLiveValue === true || hadLiveValueIn(result, newTo)
-    // If a storage was replaced meanwhile, its acknowledgement is void. If the bucket settings changed, W may differ.
-    // In both cases all replicas are asked again, which is cheap for those that already hold the write.
-    const again = planAgain(plan, deps.clusterView())
-    const now = deps.clusterView()
-    const isCurrent = digest === now?.membersDigest && again === plan && plan.ring === now?.ring
-    const effectivePlan = plan
-    plan = again
-    if (round <= LINK_RETRIES_MAX && isInterrupted(result) && (await isBack(deps, reach, plan))) continue
-    if (round < ROUNDS_MAX && !isCurrent && isRefusedAs(MISDIRECTED, result)) continue
-    if (round < ROUNDS_MAX && isRefusedAs(TOO_LATE, result) && isRetiredResend(attempt, deps.clusterView())) {
-      // Every primary already knows the retried write, so the refusal concerns other versions in the key state.
-      // Anti-entropy delivers those; send an empty state just to collect the acknowledgements.
-      keyState = EMPTY_KEY_STATE
-      continue
-    }
-    if (round === 1 && (isCurrent || result.verdict.state === 'lost')) {
-      const { verdict } = result
-      if (attempt.intent === 'client' && verdict.state === 'lost' && verdict.outcome === 'not-applied')
-        deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
-      return { result, effectivePlan, hadLiveValue }
-    }
-    if (isCurrent && result.verdict.state === 'met') return { result, effectivePlan, hadLiveValue }
-    if (result.verdict.state === 'lost' || round === ROUNDS_MAX)
-      return { result: { ...result, verdict: unknown(result.verdict) }, effectivePlan, hadLiveValue }
-  }
-}
-
-/** A failed verdict with outcome `unknown`, for a write that an earlier round or attempt may have stored. */
-export function unknown({ counts }: WriteRoundResult['verdict']): WriteRoundResult['verdict'] {
-  return { state: 'lost', counts, outcome: 'unknown', reason: null, reasons: [] }
-}
-
-/**
- * The key's state before the write. Fallbacks' hints may be long outdated, so they are used only if no primary
- * acknowledged.
- */
-export function priorState({ written, hinted }: Pick<WriteRoundResult, 'written' | 'hinted'>): readonly PriorState[] {
-  return written.length > 0 ? written : hinted
-}
-
 /**
  * Computes `QuorumWriteResult.hadLiveValue`. Only a replica that received the write for the first time can report that
- * nothing preceded it. `newTo` are those that did in earlier rounds.
+ * nothing preceded it. `storedAt` are those that did in any round so far.
  */
-function hadLiveValueIn(result: WriteRoundResult, newTo: readonly string[]): boolean | null {
+function hadLiveValueIn(result: WriteRoundResult, storedAt: readonly string[]): boolean | null {
   if (priorState(result).some((answer) => answer.hadLiveValue)) return true
   const { written } = result
-  return written.length > 0 && written.every(({ member, stored }) => stored || newTo.includes(member)) ? false : null
+  const isKnown = written.length > 0 && written.every(({ member }) => storedAt.includes(member))
+  return isKnown ? false : null
 }
 
 function isRefusedAs(reasons: ReadonlySet<RefusalReason>, { verdict, tally }: WriteRoundResult): boolean {
@@ -207,7 +227,11 @@ function isInterrupted({ verdict, tally }: WriteRoundResult): boolean {
  * Waits for broken links to reconnect, and returns whether enough did in time. After a process pause, all may break
  * briefly.
  */
-async function isBack({ clock, notServing }: WritingDeps, reach: QuorumReachability, plan: KeyPlan): Promise<boolean> {
+async function linksRecover(
+  { clock, notServing }: WritingDeps,
+  reach: QuorumReachability,
+  plan: KeyPlan,
+): Promise<boolean> {
   // This node closed the links itself because it is shutting down.
   if (notServing() !== null) return false
   await reach.enoughToWrite(plan)

@@ -1,0 +1,38 @@
+// Sends a write whose timestamp is in the future to one replica. The replica refuses such a timestamp unless it stores
+// the state that the write directly follows (`timestamps.ts`). In that case it is sent this predecessor, and is then
+// asked again. Only a full round (write paths 3 and 4) sends such writes.
+
+import type { KeyState } from '../../core/causality/key-state.ts'
+import { isAccepted, type OutgoingWrite, type WriteAnswer } from './replica-answers.ts'
+import type { Replicas } from './replicas.ts'
+
+export function writeWithPredecessor(
+  replicas: Replicas,
+  member: string,
+  write: OutgoingWrite,
+  predecessor: KeyState,
+  hintFor: string | null,
+  deadlineAt: number,
+  done: (answer: WriteAnswer) => void,
+): void {
+  const send = (outgoing: OutgoingWrite, take: (answer: WriteAnswer) => void): void =>
+    replicas.write(member, outgoing, hintFor, deadlineAt, take)
+  send(write, (first) => {
+    if (!isClockAhead(first)) return done(first)
+    // Both are sent at once, because a fallback could otherwise deliver and drop the first hint between them.
+    const copy = Promise.withResolvers<WriteAnswer>()
+    send({ ...write, keyState: predecessor, intent: 'repair' }, copy.resolve)
+    send(write, (second) => {
+      if (!isClockAhead(second)) return done(second)
+      void copy.promise.then((copied) => {
+        // The write may have overtaken its predecessor.
+        if (isAccepted(copied)) send(write, done)
+        else done(copied.type === 'refused' ? copied : second)
+      })
+    })
+  })
+}
+
+function isClockAhead(answer: WriteAnswer): boolean {
+  return answer.type === 'refused' && answer.reason === 'clock-ahead'
+}
