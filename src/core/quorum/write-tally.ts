@@ -4,6 +4,8 @@
 // Each primary replica is one slot. Its own acknowledgement fills the slot, or, in a sloppy write, a hint held for it
 // by a fallback that fills no other slot. A hint is deleted on delivery, so a replica and its hint count as one copy.
 //
+// The coordinator's full rounds keep this tally. Its fast path only counts plain acknowledgements up to W.
+//
 // Invariants: each replica counts once however often it replies; `met` and `not-applied` are reported only if the
 // events prove them; and a verdict of `met` is final.
 

@@ -1,7 +1,9 @@
-// Builds the messages that carry several reads or writes to a replica (protocol/batch-messages.ts).
+// Builds the messages that carry several reads or writes to a replica (protocol/batch-messages.ts). All four
+// write paths (`key-coordinator.ts`) use them.
 
 import { ByteWriter } from '../../core/bytes.ts'
-import { encodeKeyState } from '../../core/causality/key-state.ts'
+import type { Dot } from '../../core/causality/dot.ts'
+import { encodeKeyState, type KeyState } from '../../core/causality/key-state.ts'
 import { valueLengthOf } from '../../core/causality/value-ref.ts'
 import type { Content } from '../../core/causality/version.ts'
 import type { ReadBatchRequest, WriteBatchRequest } from '../../support/protocol/batch-messages.ts'
@@ -19,14 +21,19 @@ export function readBatchOf(
 ): ReadBatchRequest {
   scratch.begin()
   const expectDigests = reads.map(({ expect }) => {
-    const held = isExtended ? expect?.keyState : null
-    const dot = held?.versions.length === 1 && held.tokenTombstones.length === 0 ? held.versions[0]?.dot : undefined
+    // A state of one version is named by its dot, which is cheaper than its digest.
+    const dot = isExtended ? onlyDotOf(expect?.keyState) : undefined
     scratch.varint(dot?.counter ?? 0)
     if (dot) scratch.actor(dot.actor)
     return dot || expect === null ? null : expectedDigest(expect)
   })
   const extension = isExtended ? { traces: tracesOf(reads), expectDots: scratch.take(), ofVotes } : undefined
   return { type: 'read-batch', ...namesOf(reads, configVersion), expectDigests, extension }
+}
+
+function onlyDotOf(keyState: KeyState | null | undefined): Dot | undefined {
+  if (keyState?.versions.length !== 1 || keyState.tokenTombstones.length > 0) return undefined
+  return keyState.versions[0]?.dot
 }
 
 export function writeBatchOf(

@@ -1,4 +1,5 @@
 // State shared by operations that start together: one snapshot of the cluster view and the clocks, and a fan-out.
+// The fast path of reads and write paths 1 and 2 (`key-coordinator.ts`) run on it. A full round takes its own snapshot.
 
 import type { ClusterView, SettingsInForce } from '../../core/membership/cluster-view.ts'
 import { FanOut } from './fan-out.ts'
@@ -33,13 +34,15 @@ export class RequestBatch {
   }
 
   /**
-   * Every plan has the settings of the first. A fast path that hands over plans again, and must get the replicas that it
-   * has asked, even if the bucket has been created with another `n` meanwhile.
+   * Every plan has the settings of the first. A fast path that hands over plans again, and must get the replicas that
+   * it has asked, even if the bucket has been created with another `n` meanwhile.
    */
   plan(options: KeyOptions): KeyPlan | Failure {
     const current = this.view?.settingsOf(options.bucket)
-    const first = (this.#inForce ??= current)
-    const view = this.view && first && first !== current ? { ...this.view, settingsOf: () => first } : this.view
+    this.#inForce ??= current
+    const first = this.#inForce
+    let { view } = this
+    if (view && first && first !== current) view = { ...view, settingsOf: () => first }
     return planIn(view, this.#notServing, options, this.startedAt)
   }
 
@@ -61,6 +64,7 @@ export class RequestBatch {
     const now = clock.monotonic()
     if (this.#following?.deadlineAt === deadlineAt && now - this.#followingAt < SAME_TIME_MS) return this.#following
     this.#followingAt = now
-    return (this.#following = new FanOut(clock, deadlineAt, hedgeMs, now))
+    this.#following = new FanOut(clock, deadlineAt, hedgeMs, now)
+    return this.#following
   }
 }

@@ -1,5 +1,7 @@
-// The coordinator's entry point. It binds a request to a generation of its bucket (core/bucket-generation.ts), so the
-// rest of the coordinator sees only the stored name, and only contexts of that generation.
+// The coordinator's entry point: every call passes here before `node/dispatch.ts` chooses its engine, and so before a
+// write takes one of its four paths (`key-coordinator.ts`). It binds a request to a generation of its bucket
+// (core/bucket-generation.ts), so the rest of the coordinator sees only the stored name, and only contexts of that
+// generation.
 //
 // No node serves a bucket while its settings are being finalized. That takes a few round trips, so a request waits for
 // it, within its timeout, instead of failing.
@@ -46,15 +48,15 @@ type Outcome = OutcomeOf<Method>
 export function onceFinalized(deps: FinalizingDeps, run: Run): Run {
   return (calls) => {
     const bucket = calls[0]?.options.bucket ?? ''
-    const entry = { deps, run, bucket, arrivedAt: deps.clock.monotonic(), generation: deps.generationOf(bucket) }
+    const arrival = { deps, run, bucket, arrivedAt: deps.clock.monotonic(), generation: deps.generationOf(bucket) }
     for (const call of calls) deps.onInFlight(sizeOf(call))
-    if (deps.isFinalized(bucket)) run(calls.map((call) => new BoundCall(entry, call)))
-    else for (const call of calls.flatMap(singlesOf)) new BoundCall(entry, call).runOnceFinalized()
+    if (deps.isFinalized(bucket)) run(calls.map((call) => new BoundCall(arrival, call)))
+    else for (const call of calls.flatMap(singlesOf)) new BoundCall(arrival, call).runOnceFinalized()
   }
 }
 
 /** State shared by the calls of one batch. */
-interface Entry {
+interface BatchArrival {
   readonly deps: FinalizingDeps
   readonly run: Run
   readonly bucket: string
@@ -62,32 +64,33 @@ interface Entry {
   readonly generation: number
 }
 
+/** A call in one generation of its bucket. It receives the outcome first, and either retries or passes it on. */
 class BoundCall implements Call {
   readonly method: Method
   options: OptionsOf<Method>
   readonly items: Call['items']
-  readonly #entry: Entry
+  readonly #arrival: BatchArrival
   readonly #call: Call
   #generation: number
   /** Retries back off if only other nodes know of the finalization, because each refused write abandons a dot. */
   #pauseMs = PAUSE_MS
 
-  constructor(entry: Entry, call: Call) {
+  constructor(arrival: BatchArrival, call: Call) {
     this.method = call.method
     this.items = call.items
-    this.#entry = entry
+    this.#arrival = arrival
     this.#call = call
-    this.#generation = entry.generation
+    this.#generation = arrival.generation
     this.options = this.#bind(call.options)
   }
 
   #bind(given: OptionsOf<Method> & BucketOptions): OptionsOf<Method> {
-    const options = given.idempotencyKey === undefined ? given : { arrivedAt: this.#entry.arrivedAt, ...given }
+    const options = given.idempotencyKey === undefined ? given : { arrivedAt: this.#arrival.arrivedAt, ...given }
     return inGeneration(options, this.#generation)
   }
 
   get #leftMs(): number {
-    const { deps, arrivedAt } = this.#entry
+    const { deps, arrivedAt } = this.#arrival
     return arrivedAt + this.#call.options.timeoutMs - deps.clock.monotonic()
   }
 
@@ -96,35 +99,40 @@ class BoundCall implements Call {
   }
 
   runOnceFinalized(): void {
-    const { deps, run, bucket } = this.#entry
+    const { deps, run, bucket } = this.#arrival
     const timeoutMs = this.#leftMs
-    if (!deps.isFinalized(bucket) && timeoutMs > PAUSE_MS)
-      return void deps.clock.after(PAUSE_MS, () => this.runOnceFinalized())
+    if (!deps.isFinalized(bucket) && timeoutMs > PAUSE_MS) {
+      deps.clock.after(PAUSE_MS, () => this.runOnceFinalized())
+      return
+    }
     if (this.#isRead) this.#generation = deps.generationOf(bucket)
     this.options = this.#bind({ ...this.#call.options, timeoutMs })
     run([this])
   }
 
   resolve(outcome: Outcome, at: number = 0): void {
-    const { deps } = this.#entry
-    if (isUnanswered(outcome) && this.#isRepeated(outcome) && this.#pauseMs < this.#leftMs) {
-      if (this.items) return new BoundCall(this.#entry, singleAt(this.#call, at)).resolve(outcome)
-      deps.clock.after(this.#pauseMs, () => this.runOnceFinalized())
-      this.#pauseMs *= 2
-      return
-    }
+    const { deps } = this.#arrival
+    const isRetried = isUnanswered(outcome) && this.#mayRetry(outcome) && this.#pauseMs < this.#leftMs
+    if (isRetried) return this.#retryLater(outcome, at)
     deps.onInFlight(-1)
     this.#call.resolve(fromGeneration(outcome, this.#generation), at)
   }
 
   reject(error: unknown, at?: number): void {
-    this.#entry.deps.onInFlight(-1)
+    this.#arrival.deps.onInFlight(-1)
     this.#call.reject(error, at)
   }
 
+  #retryLater(outcome: Outcome, at: number): void {
+    // An item is retried as a call of its own, because the other items have their own outcomes.
+    if (this.items) return new BoundCall(this.#arrival, singleAt(this.#call, at)).resolve(outcome)
+    this.#arrival.deps.clock.after(this.#pauseMs, () => this.runOnceFinalized())
+    this.#pauseMs *= 2
+  }
+
   /** A read that has failed because the bucket was deleted meanwhile is repeated in the next generation. */
-  #isRepeated(outcome: Outcome): boolean {
-    const { deps, bucket } = this.#entry
+  #mayRetry(outcome: Outcome): boolean {
+    const { deps, bucket } = this.#arrival
     return deps.generationOf(bucket) === this.#generation ? isNotFinalized(outcome) : this.#isRead
   }
 }
@@ -137,7 +145,8 @@ function inGeneration<Options extends BucketOptions>(options: Options, generatio
   const { bucket, context } = options
   const isForeign = typeof context === 'object' && (context.generation ?? 0) !== generation
   if (generation === 0 && !isForeign) return options
-  return { ...options, bucket: storedNameOf(bucket, generation), ...(isForeign && { context: EMPTY_CONTEXT }) }
+  const storedName = storedNameOf(bucket, generation)
+  return isForeign ? { ...options, bucket: storedName, context: EMPTY_CONTEXT } : { ...options, bucket: storedName }
 }
 
 function fromGeneration(outcome: Outcome, generation: number): Outcome {

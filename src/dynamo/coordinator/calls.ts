@@ -1,6 +1,8 @@
 // The form in which front ends pass operations to the coordinator: in batches, with a callback for each outcome. A
 // promise per batch would make every operation wait for the slowest, and a promise per operation in every layer would
 // cost more than the operation itself.
+//
+// Every request has this form until `node/dispatch.ts` starts it on one of the paths in `key-coordinator.ts`.
 
 import { type Item, type Receiver, receiverAt, withItem } from '../../core/receiver.ts'
 import type { Operations } from './operations.ts'

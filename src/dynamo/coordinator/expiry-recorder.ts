@@ -3,6 +3,9 @@
 // that nobody reads after they expire cost nothing: tombstone GC purges them directly.
 //
 // A tombstone would lose the removals of a counter, set or map, so their versions are joined into one instead.
+//
+// This is the last step of a full read. Its tombstone is sent by `writing.ts`, like a write on path 3
+// (`key-coordinator.ts`).
 
 import { liveOf, tokenTombstonesOf, uniteTokenTombstones, writesOf } from '../../core/causality/attempts.ts'
 import { compareDots, formatDot, sameDot } from '../../core/causality/dot.ts'

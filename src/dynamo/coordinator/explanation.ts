@@ -1,4 +1,6 @@
 // Records each replica's answer and latency for `?explain=1`.
+//
+// Only full rounds record them, so such a write takes path 3 or 4 (`key-coordinator.ts`).
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'

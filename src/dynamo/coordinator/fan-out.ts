@@ -3,6 +3,8 @@
 // timer. Each round ends on its own, so a slow replica delays only the rounds that need it. Requests to one peer in the
 // same turn of the event loop share a frame (`replica-batches.ts`).
 //
+// `FanOut` times all four write paths (`key-coordinator.ts`). `QuorumRound` is the base of the full rounds.
+//
 // Invariant: `judge` runs after each event and never during one, although an answer may arrive while its request is
 // still being sent. An answer that arrives after the round has ended is passed to `take`, but `judge` does not run.
 
@@ -55,7 +57,8 @@ export class FanOut {
   /** Called by a round when it ends. */
   release(): void {
     invariant(this.#running > 0, 'a round ends once')
-    if (--this.#running > 0) return
+    this.#running--
+    if (this.#running > 0) return
     this.#timer?.cancel()
     this.#timer = null
     this.#rounds = []
@@ -79,6 +82,7 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
   protected open = 0
   protected isOver = false
   protected fanOut!: FanOut
+  /** How many events are being handled, one inside the other. Only the outermost is followed by `judge`. */
   #depth = 0
   #timers: Timer[] | null = null
 
@@ -112,7 +116,8 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
       event()
       this.#leave()
     })
-    ;(this.#timers ??= []).push(timer)
+    this.#timers ??= []
+    this.#timers.push(timer)
     return timer
   }
 

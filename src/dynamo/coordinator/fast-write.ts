@@ -1,6 +1,6 @@
-// The fast path of a PUT (`fast-path.ts`): all of write path 1, and the second half of path 2 (`key-coordinator.ts`). It
-// sends the new version to all primaries, answers the caller when W of them have stored it as expected, and ends when
-// all have. On any other answer it hands over to the full round of path 3 (`writing.ts`).
+// The fast path of a PUT (`fast-path.ts`): all of write path 1, and the second half of path 2 (`key-coordinator.ts`).
+// It sends the new version to all primaries, answers the caller when W of them have stored it as expected, and ends
+// when all have. On any other answer it hands over to the full round of path 3 (`writing.ts`).
 
 import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import type { Actor, Dot } from '../../core/causality/dot.ts'

@@ -1,10 +1,12 @@
 // Forwards an atomic command, an increment or a lease request to one of its key's primary replicas. The primaries are
 // asked one at a time and without hedging, because two of them could otherwise execute the request.
 //
+// A plain GET, PUT or DELETE is never forwarded: on all four write paths, the node that receives it coordinates it.
+//
 // Invariant: a request goes to a second primary only if the first certainly applied nothing, or if it is repeatable.
 
 import { type Clock, sleep } from '../../support/ports/clock.ts'
-import type { Loss } from './replica-answers.ts'
+import { type Loss, NOT_SENT } from './replica-answers.ts'
 
 /** A request and its retry rules. It is tried in passes, each of which asks every primary at most once. */
 export interface Forwardable<Reply> {
@@ -42,7 +44,6 @@ const PAUSE_MS = 25
  */
 const FORWARDED_MAX = 1024
 const REPLY_MS_MAX = 100
-const NOT_SENT: Loss = { type: 'unreachable' }
 
 /** A primary gives up a little earlier than its caller, so that the caller learns whether anything was applied. */
 export function primaryBudgetMs(budgetMs: number): number {
@@ -81,7 +82,8 @@ export class Forwarder {
         if (deadlineAt <= clock.monotonic() || !request.canAsk(member) || silent.includes(member)) continue
         const isForwarded = member !== self
         let answer: Reply | Loss = NOT_SENT
-        if (!isForwarded || this.#takeSlot() || (await this.#slot(deadlineAt))) {
+        const maySend = !isForwarded || this.#takeSlot() || (await this.#waitForSlot(deadlineAt))
+        if (maySend) {
           const leftMs = deadlineAt - clock.monotonic()
           if (leftMs > 0) answer = await request.ask(member, leftMs, mayApply)
           if (isForwarded) this.#freeSlot()
@@ -90,7 +92,8 @@ export class Forwarder {
         else reply = answer
         const verdict = isLoss(answer) ? answer.type : request.verdictOf(answer)
         if (verdict === 'final') return { reply, losses, mayApply }
-        if (effect === 'none' || (verdict !== 'failed' && verdict !== 'unknown')) continue
+        const mayHaveRun = verdict === 'failed' || verdict === 'unknown'
+        if (effect === 'none' || !mayHaveRun) continue
         mayApply = true
         if (effect !== 'idempotent') return { reply, losses, mayApply }
         if (verdict === 'failed') silent.push(member)
@@ -109,12 +112,13 @@ export class Forwarder {
 
   /** Passes the slot to the oldest request that waits for one. */
   #freeSlot(): void {
-    if (this.#waiting.size === 0) this.#freeSlots++
-    else this.#waiting.values().next().value?.()
+    const wakeOldest = this.#waiting.values().next().value
+    if (wakeOldest) wakeOldest()
+    else this.#freeSlots++
   }
 
   /** Waits until a forwarded request has ended. False if the deadline comes first. */
-  #slot(deadlineAt: number): Promise<boolean> {
+  #waitForSlot(deadlineAt: number): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (hasSlot: boolean): void => {
         timer.cancel()

@@ -6,10 +6,13 @@
 // Such a write therefore reads a majority of the primary replicas again, and proceeds only if the key still remembers
 // every idempotent write since this one was sent. Atomic buckets need no such read: see `covers` in
 // core/atomic/result-window.ts.
+//
+// Only writes with an idempotency key come here, so it is a step of write path 4 (`key-coordinator.ts`).
 
 import { IDEMPOTENCY_WINDOW_MS } from '../../core/causality/attempts.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { isLive, type Version } from '../../core/causality/version.ts'
+import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { emptyResult } from './answers.ts'
 import type { Failure, PutOptions, RetryOptions } from './operations.ts'
 import type { Pauses } from './pauses.ts'
@@ -28,7 +31,7 @@ export interface HeldUpDeps extends ReadingDeps {
  */
 const BRIEF_PAUSE_MS_MAX = 1000
 
-type Write = RetryOptions & Pick<PutOptions, 'ttlMs' | 'expiresAtMs'>
+type DelayedWrite = RetryOptions & Pick<PutOptions, 'ttlMs' | 'expiresAtMs'>
 
 export interface Reread {
   readonly found: ReadResult
@@ -67,15 +70,16 @@ export async function reread(
   // While the only primary is paused, a retry is stored on a fallback, where this read cannot find it.
   const isAlone = plan.n === 1 && plan.primaries.includes(plan.self)
   if (isAlone && plan.sloppy && plan.fallbacks.length > 0 && plan.settings.conflict !== 'counter') return null
-  const question = (asked: KeyPlan): KeyPlan => ({
-    ...(isOptional ? withHalfTimeout : baseReadPlan)(byPrimaries(asked), deps.clock.monotonic()),
-    r: Math.max(asked.bucketR, (asked.n >> 1) + 1),
+  const withTimeLimit = isOptional ? withHalfTimeout : baseReadPlan
+  const readPlanOf = (asked: KeyPlan): KeyPlan => ({
+    ...withTimeLimit(byPrimaries(asked), deps.clock.monotonic()),
+    r: Math.max(asked.bucketR, effectiveQuorum('quorum', asked.n)),
     isBinding: false,
   })
   // Allow a second try, because the first may only discover that peers closed their links during the pause.
   for (let left = isOptional ? 1 : 2; left > 0; left--) {
     const beganAt = deps.clock.monotonic()
-    const { found } = await readUnderCurrentSettings(deps, isOptional ? null : reach, plan, question, null, null)
+    const { found } = await readUnderCurrentSettings(deps, isOptional ? null : reach, plan, readPlanOf, null, null)
     if (found.type === 'read') return { found, beganAt }
   }
   return null
@@ -88,7 +92,7 @@ export async function reread(
 export function mayRepeat(
   { pauses, clock, clockBoundMs }: HeldUpDeps,
   { settings }: KeyPlan,
-  write: Write,
+  write: DelayedWrite,
   fresh: Reread | null,
   windowOf: () => Window,
 ): boolean {
@@ -97,7 +101,8 @@ export function mayRepeat(
   const ageMs = clock.monotonic() - since + (write.retryAgeMs ?? 0) + clockBoundMs
   const needsProof = !isBrief(pauses, write)
   if (fresh === null) return needsProof
-  if ((needsProof && pauses.endedSince(fresh.beganAt)) || ageMs >= IDEMPOTENCY_WINDOW_MS) return true
+  const isReadOutdated = needsProof && pauses.endedSince(fresh.beganAt)
+  if (isReadOutdated || ageMs >= IDEMPOTENCY_WINDOW_MS) return true
   const sentMs = clock.now() - ageMs
   const { keyState, evictedUpTo } = fresh.found
   const { timesMs, lengthMax, endsWithValue } = windowOf()

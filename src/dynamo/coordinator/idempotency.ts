@@ -1,5 +1,7 @@
 // Derives the idempotency token of a write. Every attempt of the write gets the same token, whichever node coordinates
 // it.
+//
+// A PUT with an idempotency key takes write path 4 (`key-coordinator.ts`), whose read looks for this token.
 
 import { hashOfFields, hashOfLongBytes, hexOf } from '../../core/hash64.ts'
 import type { Content, IdempotencyToken } from '../../core/causality/version.ts'

@@ -6,8 +6,8 @@
 // whether it is usual enough for the fast path (`fast-path.ts`).
 //
 //   1. Fast write               A PUT with the client's context or none. `writeFastPath`, then `fast-write.ts`.
-//   2. Fast read, fast write    A PUT with `latest` or a precondition, unless the bucket is `lww`. `#fastPathAfterRead`,
-//                               then `fast-read.ts` and `fast-write.ts`.
+//   2. Fast read, fast write    A PUT with `latest` or a precondition, unless the bucket is `lww`.
+//                               `#fastPathAfterRead`, then `fast-read.ts` and `fast-write.ts`.
 //   3. Full write               A PUT like that of path 1 which the fast path declines, as when a primary is
 //                               unreachable. `put`, then `new-version.ts`, `writing.ts` and `write-round.ts`.
 //   4. Full read, full write    Any other PUT, such as one with an idempotency key, and every DELETE. `#putAfterRead`
@@ -157,7 +157,9 @@ export class KeyCoordinator {
     return new WriteFastPath(deps, this.#reach, batch, plan, call, context)
   }
 
-  /** Path 2: a fast-path read, then a fast-path write under its context. Not for `lww`, which must also check the order. */
+  /**
+   * Path 2: a fast-path read, then a fast-path write under its context. Not for `lww`, which must also check the order.
+   */
   #fastPathAfterRead(call: Call<'put'>, batch: RequestBatch, plan: KeyPlan): FastPath<Item> | null {
     const deps = this.#deps
     const { options } = call

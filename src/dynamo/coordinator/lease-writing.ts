@@ -12,6 +12,9 @@
 // The timestamp could be lower still, directly above what the grant saw. But in a full cache the eviction marks advance
 // all the time, and would pass it during nearly every computation. If they may pass even the chosen timestamp, the
 // grant stores a placeholder, because a mark does not apply to a key that the replica holds.
+//
+// A lease write is a form of write path 4 (`key-coordinator.ts`). It reads with `read-primaries.ts`, makes its version
+// here, and sends it with `writing.ts`.
 
 import { parseStoredName } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
@@ -87,11 +90,12 @@ export async function writeWithLease(
     computeMs: Math.max(0, nowMs - lease.grantedAtMs),
     lifetimeMs: Math.max(0, Math.ceil(lifetimeMs ?? 0)),
   }
+  const expiryWithoutLifetime = content ? null : 0
   const version: Version = {
     dot: deps.dotAllocator.next(plan.name.partition),
     // A tombstone for the old value's expiry may have been written since the grant, and this write must follow it.
     timestamp: Math.max(lease.writeTimestamp, latestKnown(known) + 1),
-    expiresAtMs: lifetimeMs !== null ? nowMs + leaseWrite.lifetimeMs : content ? null : 0,
+    expiresAtMs: lifetimeMs === null ? expiryWithoutLifetime : nowMs + leaseWrite.lifetimeMs,
     token: null,
     content,
     ...(content && { leaseWrite }),

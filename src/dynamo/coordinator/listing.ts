@@ -1,10 +1,11 @@
 // Lists a bucket in (hash, key) order, or an ordered one in key order. One round (`scan-round.ts`) usually fills a
-// page. A key on which the replicas disagree is resolved by a quorum read.
+// page. A key on which the replicas disagree is resolved by a quorum read. A listing is on none of the write paths.
 //
 // Invariant: a key that was acknowledged before the first page and stays live is listed exactly once. The cursor is a
 // position in that order, so membership changes do not move it.
 
 import { bucketNameOf } from '../../core/bucket-generation.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
 import { sleep } from '../../support/ports/clock.ts'
@@ -13,11 +14,12 @@ import { shown } from './answers.ts'
 import { FanOut } from './fan-out.ts'
 import type { KeyCoordinatorDeps } from './key-coordinator.ts'
 import { ListingCursors, offsetOf, positionAt } from './listing-cursor.ts'
-import type { GetOptions, GetOutcome, ListOptions, ListOutcome } from './operations.ts'
+import type { GetOptions, GetOutcome, ListOptions, ListOutcome, Page } from './operations.ts'
 import { planFor } from './plan.ts'
 import { read } from './reading.ts'
 import { salvage } from './salvage.ts'
-import { partitionAt, type ScanDeps, type Scanned, type ScanPlan, ScanRound, startOf } from './scan-round.ts'
+import { partitionAt, startOf } from './scan-order.ts'
+import { type Candidate, type ScanDeps, type Scanned, type ScanPlan, ScanRound } from './scan-round.ts'
 
 export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHere'> {
   readonly getAtomic: (options: GetOptions) => Promise<GetOutcome>
@@ -54,72 +56,105 @@ function configVersionOf(clusterView: ClusterView | null, bucket: string): strin
 }
 
 async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOutcome> {
-  const clusterView = deps.clusterView()
-  const why = deps.notServing()
-  if (!clusterView || why !== null)
-    return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
+  const view = deps.clusterView()
+  const whyNotServing = deps.notServing()
+  if (!view || whyNotServing !== null)
+    return { type: 'not-serving', detail: whyNotServing ?? 'this node is not part of a cluster yet' }
+  const { partitions } = view.ring
   const cursors = new ListingCursors(bucketNameOf(options.bucket), options.prefix, options.order)
-  const start = options.fromOffset === undefined ? null : positionAt(options.fromOffset)
-  const after = options.cursor === null ? start : cursors.decode(options.cursor)
-  if (after === undefined) return { type: 'bad-cursor' }
-  const { settings, version } = clusterView.settingsOf(options.bucket)
+  const after = startingPosition(options, cursors, partitions)
+  if (after === 'bad-cursor') return { type: 'bad-cursor' }
+  const { settings, version } = view.settingsOf(options.bucket)
   if (options.order !== undefined && !settings.ordered) return { type: 'not-ordered' }
-  const n = clusterView.ring.effectiveN(settings.n)
-  const asked = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
-  if (asked === 'bad-quorum')
+  const n = view.ring.effectiveN(settings.n)
+  const required = repliesRequired(options, settings, n)
+  if (required === 'bad-quorum')
     return { type: 'bad-quorum', detail: `R=${options.r} cannot be met: the effective N is ${n}` }
-  const isSalvage = options.salvage === true
-  const required = isSalvage ? 1 : settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : asked
-  const { bucket, prefix, timeoutMs } = options
-  const range = options.order && {
-    start: options.start ?? '',
-    end: options.end ?? null,
-    isDescending: options.order === 'desc',
-  }
+
   const plan: ScanPlan = {
-    view: clusterView,
-    question: {
-      bucket,
-      prefix,
-      membersDigest: clusterView.membersDigest,
-      settingsVersion: version,
-      ...(range && { range }),
-    },
+    view,
+    question: questionOf(options, view.membersDigest, version),
     required,
-    isSalvage,
-    halfTimeAt: deps.clock.monotonic() + timeoutMs / 2,
+    isSalvage: options.salvage === true,
+    halfTimeAt: deps.clock.monotonic() + options.timeoutMs / 2,
     slow: new Set(),
   }
-  const { partitions } = clusterView.ring
-  const listing = new Listing(deps, plan, options, after ?? startOf(0, partitions))
+  const listing = new Listing(deps, plan, options, after)
   // Until the bucket's settings are finalized, the placement of its keys is unknown.
-  const lost = version === NOT_FINALIZED ? { at: listing.position, acknowledged: 0 } : await listing.run()
-  const { keys, position, isComplete, mayMissWrites } = listing
-  const cursor = cursors.encode(position)
-  if (lost !== null && keys.length === 0) {
-    const { at, acknowledged } = lost
-    return { type: 'quorum-not-met', partition: partitionAt(at, partitions), required, acknowledged, cursor }
+  const stop = version === NOT_FINALIZED ? noQuorum(after, 0) : await listing.run()
+
+  // Keys that were found before a quorum was missing still make a page, and the next page reports the failure.
+  if (stop.type === 'no-quorum' && listing.keys.length === 0) {
+    const partition = partitionAt(stop.at, partitions)
+    const cursor = cursors.encode(listing.position)
+    return { type: 'quorum-not-met', partition, required, acknowledged: stop.acknowledged, cursor }
   }
-  const page = {
+  return pageOf(listing, stop, options, cursors)
+}
+
+/** The position after which the page begins. */
+function startingPosition(
+  { cursor, fromOffset }: ListOptions,
+  cursors: ListingCursors,
+  partitions: number,
+): ListPosition | 'bad-cursor' {
+  if (cursor !== null) return cursors.decode(cursor) ?? 'bad-cursor'
+  return fromOffset === undefined ? startOf(0, partitions) : positionAt(fromOffset)
+}
+
+/** How many replicas must answer for each partition. An impossible R is an error even where it would not be used. */
+function repliesRequired(options: ListOptions, settings: BucketSettings, n: number): number | 'bad-quorum' {
+  const asked = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
+  if (asked === 'bad-quorum') return asked
+  if (options.salvage === true) return 1
+  return settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : asked
+}
+
+function questionOf(options: ListOptions, membersDigest: string, settingsVersion: number): ScanPlan['question'] {
+  const { bucket, prefix, order } = options
+  const question = { bucket, prefix, membersDigest, settingsVersion }
+  if (order === undefined) return question
+  const range = { start: options.start ?? '', end: options.end ?? null, isDescending: order === 'desc' }
+  return { ...question, range }
+}
+
+function pageOf(listing: Listing, stop: ListingStop, options: ListOptions, cursors: ListingCursors): Page {
+  const { keys, position } = listing
+  const more = stop.type !== 'end-of-bucket'
+  let page: Page = {
     type: 'page',
     keys: keys.map(({ key }) => key),
-    cursor: isComplete ? null : cursor,
-    more: !isComplete,
-    ...(mayMissWrites && { resyncing: true as const }),
-    ...(isSalvage && { partial: listing.isPartial }),
-  } as const
-  if (!isComplete && start !== null) {
+    cursor: more ? cursors.encode(position) : null,
+    more,
+  }
+  if (listing.mayMissWrites) page = { ...page, resyncing: true }
+  if (options.salvage === true) page = { ...page, partial: listing.isPartial }
+  if (more && options.fromOffset !== undefined) {
     const offset = offsetOf(position)
-    return { ...page, next: { offset, keysBefore: keys.findLastIndex((key) => offsetOf(key) < offset) + 1 } }
+    const keysBefore = keys.findLastIndex((key) => offsetOf(key) < offset) + 1
+    return { ...page, next: { offset, keysBefore } }
   }
   return options.cursorPerKey === true ? { ...page, cursors: keys.map((key) => cursors.encode(key)) } : page
 }
 
+/** Why a listing stopped adding keys to its page. */
+type ListingStop =
+  | { readonly type: 'end-of-bucket' | 'page-full' | 'half-time' }
+  | { readonly type: 'no-quorum'; readonly at: ListPosition; readonly acknowledged: number }
+
+function noQuorum(at: ListPosition, acknowledged: number): ListingStop {
+  return { type: 'no-quorum', at, acknowledged }
+}
+
+/** Whether a key belongs on the page. It is `unknown` if the replicas disagree and a read of the key has failed. */
+type Liveness = 'live' | 'absent' | 'unknown'
+
+/** One page while it is being filled. */
 class Listing {
   readonly keys: ListPosition[] = []
   /** Every live key up to here is in `keys`. */
   position: ListPosition
-  isComplete = false
+  /** See `Scanned` for these two. */
   mayMissWrites = false
   isPartial = false
   readonly #deps: ListingDeps
@@ -135,13 +170,13 @@ class Listing {
     this.#deadlineAt = deps.clock.monotonic() + timeoutMs
   }
 
-  /** Fills the page. Returns the position at which a quorum was missing, or null. */
-  async run(): Promise<{ readonly at: ListPosition; readonly acknowledged: number } | null> {
+  async run(): Promise<ListingStop> {
     const { clock, hedgeMs } = this.#deps
     const { required, halfTimeAt } = this.#plan
     let turnBegan = clock.monotonic()
-    for (let entries = 0; ;) {
-      const limit = Math.max(this.#limit - this.keys.length, Math.min(ENTRIES_MAX, 2 * entries))
+    let entries = 0
+    for (;;) {
+      const limit = Math.max(this.#room, Math.min(ENTRIES_MAX, 2 * entries))
       const { candidates, end, acknowledged, mayMissWrites, isPartial } = await new Promise<Scanned>((resolve) => {
         const round = new ScanRound(this.#deps, this.#plan, this.position, limit, resolve)
         new FanOut(clock, this.#deadlineAt, hedgeMs).run(round)
@@ -149,23 +184,25 @@ class Listing {
       entries += candidates.length
       this.mayMissWrites ||= mayMissWrites
       this.isPartial ||= isPartial
-      const open = candidates.filter(({ isLive }) => isLive !== false)
-      while (open.length > 0) {
-        if (this.keys.length === this.#limit) return null
-        const next = open.splice(0, this.#limit - this.keys.length)
-        const areLive = await Promise.all(next.map(async ({ key, isLive }) => isLive ?? this.#isLive(key)))
-        for (const [i, candidate] of next.entries()) {
-          if (areLive[i] === null) return { at: candidate, acknowledged: required - 1 }
-          if (areLive[i]) this.keys.push(candidate)
+
+      const pending = candidates.filter(({ isLive }) => isLive !== false)
+      while (pending.length > 0) {
+        if (this.#room === 0) return { type: 'page-full' }
+        const next = pending.splice(0, this.#room)
+        const liveness = await Promise.all(next.map((candidate) => this.#livenessOf(candidate)))
+        for (const [at, candidate] of next.entries()) {
+          if (liveness[at] === 'unknown') return noQuorum(candidate, required - 1)
+          if (liveness[at] === 'live') this.keys.push(candidate)
           this.position = candidate
         }
       }
-      this.isComplete = end === null
-      if (end === null) return null
+
+      if (end === null) return { type: 'end-of-bucket' }
       this.position = end
-      if (acknowledged !== null) return { at: end, acknowledged }
+      if (acknowledged !== null) return noQuorum(end, acknowledged)
+      if (this.#room === 0) return { type: 'page-full' }
       // Return at half time even with no keys. A long scan would otherwise always time out, and never make progress.
-      if (this.keys.length === this.#limit || clock.monotonic() >= halfTimeAt) return null
+      if (clock.monotonic() >= halfTimeAt) return { type: 'half-time' }
       if (required === 1 && clock.monotonic() - turnBegan > TURN_MS) {
         await sleep(clock, 0)
         turnBegan = clock.monotonic()
@@ -173,22 +210,36 @@ class Listing {
     }
   }
 
-  /** Reads the key at R. Returns null if the read fails; a salvage listing then includes the key. */
-  async #isLive(key: string): Promise<boolean | null> {
+  /** How many more keys the page takes. */
+  get #room(): number {
+    return this.#limit - this.keys.length
+  }
+
+  async #livenessOf({ key, isLive }: Candidate): Promise<Liveness> {
+    if (isLive === null) return this.#readLiveness(key)
+    return isLive ? 'live' : 'absent'
+  }
+
+  /** Reads the key at R. A salvage listing includes a key that it cannot read. */
+  async #readLiveness(key: string): Promise<Liveness> {
     const { clock, getAtomic } = this.#deps
     const { view, question, required, isSalvage } = this.#plan
     const { bucket } = question
     const timeoutMs = Math.max(1, this.#deadlineAt - clock.monotonic())
     if (view.settingsOf(bucket).settings.conflict === 'atomic') {
       const { type } = await getAtomic({ bucket, key, timeoutMs, salvage: isSalvage })
-      return type !== 'not-found' && (type === 'found' || isSalvage || null)
+      if (type === 'not-found') return 'absent'
+      return type === 'found' || isSalvage ? 'live' : 'unknown'
     }
     const plan = planFor(view, { bucket, key, r: required, sloppy: false, timeoutMs }, clock.monotonic())
-    if ('badQuorum' in plan) return null
-    if (isSalvage) return (await salvage(this.#deps, plan)).type !== 'not-found'
+    if ('badQuorum' in plan) return 'unknown'
+    if (isSalvage) {
+      const { type } = await salvage(this.#deps, plan)
+      return type === 'not-found' ? 'absent' : 'live'
+    }
     const result = await read(this.#deps, plan, null, null)
-    if (result.type !== 'read') return null
+    if (result.type !== 'read') return 'unknown'
     if (result.mayMissWrites) this.mayMissWrites = true
-    return shown(result).length > 0
+    return shown(result).length > 0 ? 'live' : 'absent'
   }
 }

@@ -1,5 +1,7 @@
 // The coordinator's interface: the options and outcomes of every operation. The service layer and the simulator's
 // workload both use these types. Expected failures are returned as values and never thrown.
+//
+// They are the same whichever of the four paths a write takes (`key-coordinator.ts`).
 
 import type { Cells, Step, StepResult } from '../../core/atomic/steps.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
@@ -8,6 +10,25 @@ import type { Lease } from '../../core/causality/lease-token.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
+
+/** Front ends pass these operations to the coordinator as calls (`calls.ts`). */
+export interface Operations {
+  get(options: GetOptions): Promise<GetOutcome>
+  put(options: PutOptions): Promise<PutOutcome>
+  delete(options: DeleteOptions): Promise<DeleteOutcome>
+  touch(options: TouchOptions): Promise<TouchOutcome>
+  increment(options: IncrementOptions): Promise<IncrementOutcome>
+  /** Runs steps on a key of an atomic bucket as one linearizable write. */
+  execute(options: ExecuteOptions): Promise<ExecuteOutcome>
+  /** Runs operations on several keys of an atomic bucket at one instant, or not at all. */
+  transact(options: TransactOptions): Promise<TransactOutcome>
+  leaseRead(options: LeaseReadOptions): Promise<LeaseReadOutcome>
+  renewLease(options: RenewOptions): Promise<RenewOutcome>
+  update(options: UpdateOptions): Promise<UpdateOutcome>
+  list(options: ListOptions): Promise<ListOutcome>
+}
+
+// ── options ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** Options common to all key operations. An omitted `r`, `w` or `sloppy` takes the bucket's default. */
 export interface KeyOptions {
@@ -118,37 +139,7 @@ export interface ExecuteOptions extends KeyOptions, RetryOptions {
   readonly steps: readonly Step[]
 }
 
-/** One operation on a key of an atomic bucket. Its fields are those of the options above. `check` only has a condition. */
-export interface KeyOperation {
-  readonly op: 'get' | 'check' | 'put' | 'delete' | 'touch' | 'increment'
-  readonly key: string
-  readonly precondition?: Precondition | undefined
-  readonly content?: Content | undefined
-  readonly by?: bigint | undefined
-  readonly ttlMs?: number | null | undefined
-  readonly expiresAtMs?: number | undefined
-  readonly returnRepresentation?: boolean | undefined
-  readonly ignoresContext?: boolean | undefined
-}
-
-/**
- * Gets the state of every key of its transaction, and returns those that it changes, by `applyStep`. It may run several
- * times, and on a state that never existed. Only its last run counts, and only if the outcome is `committed`.
- */
-export type TransactionProgram = (cells: Cells, nowMs: number) => Promise<Cells>
-
-/** `key` is the first of `keys`. */
-export interface TransactOptions extends KeyOptions, RetryOptions {
-  /** All keys of the transaction, sorted and without duplicates. */
-  readonly keys: readonly string[]
-  readonly ops: readonly KeyOperation[]
-  /** Runs instead of `ops`. */
-  readonly program?: TransactionProgram
-  /** The last part of the timeout, in which the caller has no use for a lock that it does not have yet. */
-  readonly commitMs?: number | undefined
-  /** The limit on each value, and on all new values together. */
-  readonly valueBytesMax: number
-}
+// ── receipts ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 export type Guarantee = 'strict' | 'sloppy' | 'eventual' | 'linearizable'
 
@@ -195,6 +186,8 @@ interface WithReceipt {
   /** In atomic buckets, if the operation found or changed a value: a number that grows with every write of the key. */
   readonly revision?: number
 }
+
+// ── outcomes ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 export type GetOutcome = Found | NotFound | Failure
 
@@ -307,6 +300,105 @@ export type ExecuteOutcome =
   | { readonly type: 'not-atomic'; readonly conflict: string }
   | Failure
 
+// ── failures ─────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+/** The closed list of ways in which an operation can fail; HTTP maps each to one status. */
+export type Failure = WithReceipt & FailureCause
+
+type FailureCause =
+  | { readonly type: 'bad-quorum'; readonly detail: string }
+  | QuorumNotMet
+  | { readonly type: 'context-not-reached' }
+  | { readonly type: 'precondition-failed'; readonly etag: string | null }
+  | { readonly type: 'too-many-siblings' }
+  | { readonly type: 'idempotency-mismatch' }
+  | { readonly type: 'context-too-large' }
+  /** The outcome is `unknown` if some replica may have stored the write while the others are full. */
+  | { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' }
+  | { readonly type: 'clock-ahead' }
+  /** No primary replica has an intact copy of a value that the read found. */
+  | { readonly type: 'value-lost' }
+  | { readonly type: 'lease-lost' }
+  /** The bucket has no eviction. */
+  | { readonly type: 'lease-unsupported' }
+  /** `conflict` is the bucket's setting. */
+  | { readonly type: 'touch-unsupported'; readonly conflict: string }
+  | { readonly type: 'increment-unsupported'; readonly conflict: string }
+  | { readonly type: 'put-unsupported' | 'update-unsupported'; readonly conflict: string }
+  /** The size that the set or map would have had. */
+  | { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number }
+  | { readonly type: 'not-an-integer' }
+  | { readonly type: 'integer-overflow' }
+  /** This attempt did nothing. The key may have forgotten an earlier one, so the write's outcome is unknown. */
+  | { readonly type: 'retry-too-old' }
+  | { readonly type: 'not-serving'; readonly detail: string }
+  | UpgradeRequired
+  | WrongBucketMode
+
+interface QuorumNotMet {
+  readonly type: 'quorum-not-met'
+  readonly operation: 'read' | 'write'
+  readonly required: number
+  readonly acknowledged: number
+  readonly replicas: readonly { readonly node: string; readonly answer: string }[]
+  /** `unknown` if some replica may have stored the write. Always `not-applied` for reads. */
+  readonly outcome: 'unknown' | 'not-applied'
+  /** Set if the time ran out while transactions held a key. */
+  readonly isLocked?: true
+}
+
+/** The bucket's mode is not the operation's `expectConflict`. Nothing was applied. */
+export interface WrongBucketMode {
+  readonly type: 'wrong-bucket-mode'
+  readonly expected: ConflictMode
+  readonly conflict: ConflictMode
+  readonly configured: boolean
+}
+
+/** Some members run a version that could not read what the feature sends or stores. Nothing was applied. */
+export interface UpgradeRequired {
+  readonly type: 'upgrade-required'
+  /** The feature, worded as the subject of an error message, such as `deleting a bucket`. */
+  readonly feature: string
+  readonly members: readonly string[]
+}
+
+// ── transactions ─────────────────────────────────────────────────────────────────────────────────────────────────────
+
+/**
+ * One operation on a key of an atomic bucket. Its fields are those of the options above. `check` only has a condition.
+ */
+export interface KeyOperation {
+  readonly op: 'get' | 'check' | 'put' | 'delete' | 'touch' | 'increment'
+  readonly key: string
+  readonly precondition?: Precondition | undefined
+  readonly content?: Content | undefined
+  readonly by?: bigint | undefined
+  readonly ttlMs?: number | null | undefined
+  readonly expiresAtMs?: number | undefined
+  readonly returnRepresentation?: boolean | undefined
+  readonly ignoresContext?: boolean | undefined
+}
+
+/**
+ * Gets the state of every key of its transaction, and returns those that it changes, by `applyStep`. It may run several
+ * times, and on a state that never existed. Only its last run counts, and only if the outcome is `committed`.
+ */
+export type TransactionProgram = (cells: Cells, nowMs: number) => Promise<Cells>
+
+/** `key` is the first of `keys`. */
+export interface TransactOptions extends KeyOptions, RetryOptions {
+  /** All keys of the transaction, sorted and without duplicates. */
+  readonly keys: readonly string[]
+  readonly ops: readonly KeyOperation[]
+  /** Runs instead of `ops`. */
+  readonly program?: TransactionProgram
+  /** The last part of the timeout, in which the caller has no use for a lock that it does not have yet. */
+  readonly commitMs?: number | undefined
+  /** The limit on each value, and on all new values together. */
+  readonly valueBytesMax: number
+}
+
 export interface Checked extends WithReceipt {
   readonly type: 'checked'
   /** Null if the key has no value. */
@@ -338,63 +430,6 @@ export interface TransactionTooLarge {
 }
 
 export type TransactOutcome = Committed | Aborted | TransactionTooLarge | Failure
-
-/** The closed list of ways in which an operation can fail; HTTP maps each to one status. */
-export type Failure =
-  | (WithReceipt & { readonly type: 'bad-quorum'; readonly detail: string })
-  | (WithReceipt & {
-      readonly type: 'quorum-not-met'
-      readonly operation: 'read' | 'write'
-      readonly required: number
-      readonly acknowledged: number
-      readonly replicas: readonly { readonly node: string; readonly answer: string }[]
-      /** `unknown` if some replica may have stored the write. Always `not-applied` for reads. */
-      readonly outcome: 'unknown' | 'not-applied'
-      /** Set if the time ran out while transactions held a key. */
-      readonly isLocked?: true
-    })
-  | (WithReceipt & { readonly type: 'context-not-reached' })
-  | (WithReceipt & { readonly type: 'precondition-failed'; readonly etag: string | null })
-  | (WithReceipt & { readonly type: 'too-many-siblings' })
-  | (WithReceipt & { readonly type: 'idempotency-mismatch' })
-  | (WithReceipt & { readonly type: 'context-too-large' })
-  /** The outcome is `unknown` if some replica may have stored the write while the others are full. */
-  | (WithReceipt & { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' })
-  | (WithReceipt & { readonly type: 'clock-ahead' })
-  /** No primary replica has an intact copy of a value that the read found. */
-  | (WithReceipt & { readonly type: 'value-lost' })
-  | (WithReceipt & { readonly type: 'lease-lost' })
-  /** The bucket has no eviction. */
-  | (WithReceipt & { readonly type: 'lease-unsupported' })
-  /** `conflict` is the bucket's setting. */
-  | (WithReceipt & { readonly type: 'touch-unsupported'; readonly conflict: string })
-  | (WithReceipt & { readonly type: 'increment-unsupported'; readonly conflict: string })
-  | (WithReceipt & { readonly type: 'put-unsupported' | 'update-unsupported'; readonly conflict: string })
-  /** The size that the set or map would have had. */
-  | (WithReceipt & { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number })
-  | (WithReceipt & { readonly type: 'not-an-integer' })
-  | (WithReceipt & { readonly type: 'integer-overflow' })
-  /** This attempt did nothing. The key may have forgotten an earlier one, so the write's outcome is unknown. */
-  | (WithReceipt & { readonly type: 'retry-too-old' })
-  | (WithReceipt & { readonly type: 'not-serving'; readonly detail: string })
-  | (WithReceipt & UpgradeRequired)
-  | (WithReceipt & WrongBucketMode)
-
-/** The bucket's mode is not the operation's `expectConflict`. Nothing was applied. */
-export interface WrongBucketMode {
-  readonly type: 'wrong-bucket-mode'
-  readonly expected: ConflictMode
-  readonly conflict: ConflictMode
-  readonly configured: boolean
-}
-
-/** Some members run a version that could not read what the feature sends or stores. Nothing was applied. */
-export interface UpgradeRequired {
-  readonly type: 'upgrade-required'
-  /** The feature, worded as the subject of an error message, such as `deleting a bucket`. */
-  readonly feature: string
-  readonly members: readonly string[]
-}
 
 // ── listing ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -446,20 +481,3 @@ export type ListOutcome =
       readonly cursor: string
     }
   | { readonly type: 'not-serving'; readonly detail: string }
-
-/** Front ends pass these operations to the coordinator as calls (`calls.ts`). */
-export interface Operations {
-  get(options: GetOptions): Promise<GetOutcome>
-  put(options: PutOptions): Promise<PutOutcome>
-  delete(options: DeleteOptions): Promise<DeleteOutcome>
-  touch(options: TouchOptions): Promise<TouchOutcome>
-  increment(options: IncrementOptions): Promise<IncrementOutcome>
-  /** Runs steps on a key of an atomic bucket as one linearizable write. */
-  execute(options: ExecuteOptions): Promise<ExecuteOutcome>
-  /** Runs operations on several keys of an atomic bucket at one instant, or not at all. */
-  transact(options: TransactOptions): Promise<TransactOutcome>
-  leaseRead(options: LeaseReadOptions): Promise<LeaseReadOutcome>
-  renewLease(options: RenewOptions): Promise<RenewOutcome>
-  update(options: UpdateOptions): Promise<UpdateOutcome>
-  list(options: ListOptions): Promise<ListOutcome>
-}

@@ -3,6 +3,8 @@
 //
 // A request that waited in a socket buffer shows no sign of it, and seems to arrive when the pause ends. So every
 // request that arrives while the backlog may still be draining counts as sent when the pause began.
+//
+// Write paths 3 and 4 (`key-coordinator.ts`) ask before they apply an idempotent write or reissue an `lww` write.
 
 import type { Clock, Timer } from '../../support/ports/clock.ts'
 
@@ -75,7 +77,8 @@ export class Pauses {
   }
 
   #note(now: number): void {
-    const [beganAt, cpuMs] = [this.#seenAt, this.#cpuMs()]
+    const beganAt = this.#seenAt
+    const cpuMs = this.#cpuMs()
     const gapMs = now - beganAt
     const wasBusy = gapMs < BUSY_MS_MAX && cpuMs - this.#seenCpuMs >= gapMs * BUSY_SHARE_MIN
     this.#seenAt = now
@@ -88,6 +91,7 @@ export class Pauses {
     this.#endedAt = now
     pauses.push({ beganAt, lengthMs: gapMs, drainedAt: now + Math.min(gapMs, DRAIN_MS_MAX) })
     if (pauses.length <= PAUSES_MAX) return
+    // Join the two oldest pauses, so that none is forgotten.
     const [first, second] = pauses as [Pause, Pause]
     first.drainedAt = Math.max(first.drainedAt, second.drainedAt)
     first.lengthMs += second.lengthMs

@@ -1,6 +1,8 @@
 // The read that precedes a PUT with `latest`, a precondition or an idempotency key. It yields the PUT's base: either
 // the context that the new version supersedes, or an earlier attempt of the same write.
 //
+// This is the first half of write path 4 (`key-coordinator.ts`). `new-version.ts` goes on from the base.
+//
 // Invariant: an attempt never supersedes another attempt of the same write.
 
 import {
@@ -19,7 +21,7 @@ import { EMPTY_KEY_STATE, type KeyState } from '../../core/causality/key-state.t
 import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { contextOf, preconditionFails, readReceipt, shown } from './answers.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
-import type { Explanation } from './explanation.ts'
+import { diagnosticsOf, type Explanation } from './explanation.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './held-up.ts'
 import type { RequestsInFlight } from './fast-path.ts'
 import type { Failure, Precondition, RetryOptions } from './operations.ts'
@@ -29,7 +31,7 @@ import { type ReadUnderSettings, readUnderCurrentSettings, type ReadingDeps, typ
 import type { ReadAnswer } from './replica-answers.ts'
 import type { WriteAttempt, StartedRequest } from './writing.ts'
 
-export interface Base {
+export interface PutBase {
   /** Holds the plan under which the base was read. The write uses the same plan. */
   readonly started: StartedRequest
   readonly context: CausalContext
@@ -54,20 +56,28 @@ export async function readBase(
   request: BaseRequest,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
-): Promise<Base | Failure> {
+): Promise<PutBase | Failure> {
   const { idempotencyToken, retry } = request
   const base = await findBase(deps, started, request, reach, expiries)
-  if (idempotencyToken === null || 'type' in base || base.attempt || heldSince(deps.pauses, retry) === null) return base
+  if ('type' in base) return base
+  const isNewIdempotentWrite = idempotencyToken !== null && base.attempt === null
+  if (!isNewIdempotentWrite || heldSince(deps.pauses, retry) === null) return base
+
+  // A pause may have delayed the write, and its client may have retried it elsewhere meanwhile (`held-up.ts`).
   const { plan } = base.started
   const fresh = await reread(deps, reach, plan, [retry])
   const keyState = fresh?.found.keyState ?? EMPTY_KEY_STATE
-  const made = attemptOf(keyState, { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) })
-  if (fresh && made === 'mismatch') return { type: 'idempotency-mismatch', receipt: readReceipt(plan, fresh.found) }
-  if (made && made !== 'mismatch')
-    return baseForRetry(base.started, keyState, made, typeof request.given === 'object' ? request.given : EMPTY_CONTEXT)
+  const earlier = attemptOf(keyState, { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) })
+  if (fresh && earlier === 'mismatch') return { type: 'idempotency-mismatch', receipt: readReceipt(plan, fresh.found) }
+  if (earlier && earlier !== 'mismatch')
+    return baseForRetry(base.started, keyState, earlier, clientContextOf(request.given))
   const timesMs = keyState.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp))
   const window = { timesMs, lengthMax: TOKEN_TOMBSTONES_MAX, endsWithValue: false }
   return mayRepeat(deps, plan, retry, fresh, () => window) ? heldUpRefusal(plan) : base
+}
+
+function clientContextOf(given: BaseRequest['given']): CausalContext {
+  return given === 'latest' || given === undefined ? EMPTY_CONTEXT : given
 }
 
 async function findBase(
@@ -76,41 +86,41 @@ async function findBase(
   { given, precondition, idempotencyToken, inFlight }: BaseRequest,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
-): Promise<Base | Failure> {
-  const context = given === 'latest' || given === undefined ? EMPTY_CONTEXT : given
+): Promise<PutBase | Failure> {
+  const context = clientContextOf(given)
   const asked = idempotencyToken && { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) }
-  const mustRead = given === 'latest' || precondition !== undefined
+  // The write then supersedes what the read finds, instead of the client's context.
+  const supersedesRead = given === 'latest' || precondition !== undefined
   // To find an earlier attempt, the read must reach replicas that know everything in the client's context.
-  const mustInclude = asked && !mustRead && !context.seen.isEmpty ? context.seen : null
+  const mustInclude = asked && !supersedesRead && !context.seen.isEmpty ? context.seen : null
   // If the client's context shows an earlier attempt of this write, the read must succeed before another attempt is
   // made.
   const isRetry = asked !== null && context.tokenTombstones.some((seen) => isRetryOf(asked, seen))
-  const isNeeded = mustRead || isRetry
-  const question = (plan: KeyPlan): KeyPlan => baseReadPlan(mustRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
-  const { plan, found } = isNeeded
-    ? await readUnderCurrentSettings(deps, reach, first, question, mustInclude, explanation, inFlight)
+  const mustSucceed = supersedesRead || isRetry
+  const readPlanOf = (plan: KeyPlan): KeyPlan =>
+    baseReadPlan(supersedesRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
+  const { plan, found } = mustSucceed
+    ? await readUnderCurrentSettings(deps, reach, first, readPlanOf, mustInclude, explanation, inFlight)
     : await readCurrent(deps, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')
-    return isNeeded ? maybeApplied(found, asked) : baseForNewAttempt(started, context, idempotencyToken, null)
+    return mustSucceed ? maybeApplied(found, asked) : baseForNewAttempt(started, context, idempotencyToken, null)
   const { keyState } = found
-  const diagnostics = (read: ReadResult): Pick<Failure, 'receipt' | 'explain'> => ({
-    receipt: readReceipt(plan, read),
-    ...(explanation && { explain: explanation.entries }),
-  })
-  const made = asked && attemptOf(keyState, asked)
-  if (made === 'mismatch') return { type: 'idempotency-mismatch', ...diagnostics(found) }
-  if (made) return baseForRetry(started, keyState, made, context)
+  const earlier = asked && attemptOf(keyState, asked)
+  if (earlier === 'mismatch')
+    return { type: 'idempotency-mismatch', ...diagnosticsOf(readReceipt(plan, found), explanation) }
+  if (earlier) return baseForRetry(started, keyState, earlier, context)
   const versions = shown(found)
   if (preconditionFails(precondition, versions, keyState.versions)) {
     const etag = versions.length ? entityTag(versions) : null
-    return { type: 'precondition-failed', etag, ...diagnostics(await expiries.record(plan, found)) }
+    const recorded = await expiries.record(plan, found)
+    return { type: 'precondition-failed', etag, ...diagnosticsOf(readReceipt(plan, recorded), explanation) }
   }
-  return baseForNewAttempt(started, mustRead ? contextOf(keyState) : context, idempotencyToken, found)
+  return baseForNewAttempt(started, supersedesRead ? contextOf(keyState) : context, idempotencyToken, found)
 }
 
 /** An idempotent write may have an earlier attempt that the failed read could not find, so its outcome is `unknown`. */
-function maybeApplied(failure: Failure, asked: Asked | null): Failure {
+function maybeApplied(failure: Failure, asked: TokenInRequest | null): Failure {
   return asked !== null && failure.type === 'quorum-not-met' ? { ...failure, outcome: 'unknown' } : failure
 }
 
@@ -127,26 +137,21 @@ export async function readCurrent(
 ): Promise<ReadUnderSettings & { readonly includesContext: boolean }> {
   // Wait for the links that the write needs anyway, but not for a read quorum.
   await reach.enoughToWrite(first)
-  const question = (plan: KeyPlan): KeyPlan => withHalfTimeout(plan, deps.clock.monotonic())
-  let diagnostics = await readUnderCurrentSettings(deps, null, first, question, mustInclude, explanation)
-  if (diagnostics.found.type === 'read') return { ...diagnostics, includesContext: true }
-  if (diagnostics.found.type === 'context-not-reached')
-    diagnostics = await readUnderCurrentSettings(deps, null, diagnostics.plan, question, null, explanation)
+  const readPlanOf = (plan: KeyPlan): KeyPlan => withHalfTimeout(plan, deps.clock.monotonic())
+  let last = await readUnderCurrentSettings(deps, null, first, readPlanOf, mustInclude, explanation)
+  if (last.found.type === 'read') return { ...last, includesContext: true }
+  if (last.found.type === 'context-not-reached')
+    last = await readUnderCurrentSettings(deps, null, last.plan, readPlanOf, null, explanation)
   // Try all reachable replicas, then any single one. Each try may use half of the remaining time, so there are only
   // two.
-  const most = reach.count(byPrimaries(diagnostics.plan), diagnostics.plan.r - 1)
-  for (const r of new Set([Math.max(1, most), 1]))
-    if (diagnostics.found.type !== 'read')
-      diagnostics = await readUnderCurrentSettings(
-        deps,
-        null,
-        diagnostics.plan,
-        // N may have fallen since `r` was chosen.
-        (plan) => ({ ...question(plan), r: Math.min(r, plan.n) }),
-        null,
-        explanation,
-      )
-  return { ...diagnostics, includesContext: false }
+  const most = reach.count(byPrimaries(last.plan), last.plan.r - 1)
+  for (const r of new Set([Math.max(1, most), 1])) {
+    if (last.found.type === 'read') break
+    // N may have fallen since `r` was chosen.
+    const withLowerR = (plan: KeyPlan): KeyPlan => ({ ...readPlanOf(plan), r: Math.min(r, plan.n) })
+    last = await readUnderCurrentSettings(deps, null, last.plan, withLowerR, null, explanation)
+  }
+  return { ...last, includesContext: false }
 }
 
 /** The base for a new attempt. Its token records what the read found, however few replicas answered. */
@@ -155,7 +160,7 @@ function baseForNewAttempt(
   context: CausalContext,
   idempotencyToken: IdempotencyToken | null,
   read: ReadResult | null,
-): Base {
+): PutBase {
   const token = idempotencyToken && {
     ...idempotencyToken,
     contextTimestamp: Math.max(
@@ -167,16 +172,17 @@ function baseForNewAttempt(
   return { started, context, attempt: null, token, read }
 }
 
-/** The base for a retry whose earlier attempt `made` was found. */
-function baseForRetry(started: StartedRequest, keyState: KeyState, made: Version, context: CausalContext): Base {
+/** The base for a retry whose earlier attempt `earlier` was found. */
+function baseForRetry(started: StartedRequest, keyState: KeyState, earlier: Version, context: CausalContext): PutBase {
   // The key state may not list the dot of a purged version, which remains only in the partition clocks.
   const seen = keyState.seen.clone()
-  seen.add(made.dot)
-  const attempt: WriteAttempt = { version: made, keyState: { ...keyState, seen }, intent: 'repair' }
-  return { started, context, attempt, token: made.token, read: null }
+  seen.add(earlier.dot)
+  const attempt: WriteAttempt = { version: earlier, keyState: { ...keyState, seen }, intent: 'repair' }
+  return { started, context, attempt, token: earlier.token, read: null }
 }
 
-interface Asked extends IdempotencyToken {
+/** An idempotency token with the time at which it was used. */
+interface TokenInRequest extends IdempotencyToken {
   readonly timestamp: HybridTime
 }
 
@@ -185,8 +191,8 @@ interface Asked extends IdempotencyToken {
  * earliest one that was superseded or expired. Returns 'mismatch' if the idempotency key was used with a different
  * body.
  */
-function attemptOf(keyState: KeyState, asked: Asked): Version | 'mismatch' | null {
-  const isAttempt = (used: Asked | null): boolean => used !== null && isRetryOf(asked, used)
+function attemptOf(keyState: KeyState, asked: TokenInRequest): Version | 'mismatch' | null {
+  const isAttempt = (used: TokenInRequest | null): boolean => used !== null && isRetryOf(asked, used)
   const living = writesOf(keyState.versions).flatMap(({ write, attempts }) =>
     attempts.map((attempt) => ({ ...attempt, expiresAtMs: write.expiresAtMs })),
   )
@@ -197,7 +203,8 @@ function attemptOf(keyState: KeyState, asked: Asked): Version | 'mismatch' | nul
   if (duplicates.length + dead.length === 0) return null
   const duplicate = duplicates.find(({ token }) => token?.fingerprint === asked.fingerprint)
   const remains = dead.find(({ fingerprint }) => fingerprint === asked.fingerprint)
-  return duplicate ?? (remains ? versionFromTombstone(remains) : 'mismatch')
+  if (duplicate) return duplicate
+  return remains ? versionFromTombstone(remains) : 'mismatch'
 }
 
 /**

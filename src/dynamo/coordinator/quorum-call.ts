@@ -1,6 +1,8 @@
 // The simplest round (`fan-out.ts`): asks replicas until their answers suffice. It knows nothing about the question:
 // the caller sends it, and says when the answers are enough.
 //
+// Write-back, leases and Paxos use it. A client's write has its own round (`write-round.ts`).
+//
 // Invariant: the call ends exactly once, and later answers are dropped.
 
 import type { Clock } from '../../support/ports/clock.ts'
@@ -82,7 +84,8 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
   protected judge(): void {
     const verdict = this.#answers.size > 0 ? this.#call.judge?.(this.#answers) : 'open'
     if (verdict === 'doubtful' && this.#awaitsOnlySlow()) this.expire()
-    if (verdict === 'enough' || this.#isExpired || (this.open === 0 && this.#reserve.length === 0)) {
+    const hasHeardAll = this.open === 0 && this.#reserve.length === 0
+    if (verdict === 'enough' || this.#isExpired || hasHeardAll) {
       this.end()
       return this.#resolve(this.#answers)
     }
@@ -91,6 +94,7 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
       this.after(this.#call.hedgeMs, () => this.expire())
     }
     if (this.open > 0) return
+    // The answers so far do not suffice, so the reserve is asked without waiting for the hedge delay.
     this.hedge()
     this.judge()
   }

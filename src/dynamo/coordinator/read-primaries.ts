@@ -1,6 +1,8 @@
 // Asks every primary replica what it knows of a key in a bucket with eviction. Unlike a quorum read, this also reports
 // versions that another replica's eviction mark hides, and it repairs nothing. Leases are granted and checked against
 // the result.
+//
+// A lease write reads this way on write path 4 (`key-coordinator.ts`). `readEach` also serves `timestamps.ts`.
 
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../core/causality/key-state.ts'

@@ -1,6 +1,10 @@
 // One round of a quorum read. It chooses which replicas to ask, merges the key states of primaries and the hints of
 // fallbacks, and ends when the tally reaches a verdict. It never writes.
 //
+// This is the full round of a GET, and of the read that begins write path 4 (`key-coordinator.ts`). `fan-out.ts` drives
+// it: `start` runs first, then `take` for each answer, `hedge` when replicas are slow and `expire` at the deadline,
+// with `judge` after each of them.
+//
 // Invariants: the key state of a bootstrapping replica is never merged. An answer that arrives after the round has
 // ended does not change the result; it is passed to `onLate`. A version is never returned if a primary may have evicted
 // a later one.
@@ -79,8 +83,10 @@ export interface ReadRoundResult {
 
 const DEADLINE = { type: 'deadline' } as const
 
-/** The `Role` of a request is true if its member is asked as a fallback. */
-export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
+/** A primary answers from its record of the key, and a fallback from its hints. */
+type ReadRole = 'primary' | 'fallback'
+
+export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   readonly #replicas: Replicas
   readonly #params: ReadRoundParams
   readonly #explanation: Explanation | null
@@ -94,6 +100,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
   #tally: ReadTally<RefusalReason>
   #keyState: KeyState = EMPTY_KEY_STATE
   #evictedUpTo: HybridTime = 0
+  /** The part of `mustInclude` that no answer has covered yet. */
   #missing: DotSet
   /**
    * The first complete primary's answer. Later requests carry its digest, so that replicas in the same state omit the
@@ -121,12 +128,13 @@ export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
     this.#onLate = onLate
     this.#resolve = resolve
     this.#missing = params.mustInclude ?? NOTHING_MISSING
-    this.#awaitsOwn = this.#isPrimary = params.primaries.includes(params.self)
+    this.#isPrimary = params.primaries.includes(params.self)
+    this.#awaitsOwn = this.#isPrimary
     this.#tally = beginRead(params)
   }
 
   protected start(): void {
-    if (this.#isPrimary) this.ask(this.#params.self, false)
+    if (this.#isPrimary) this.ask(this.#params.self, 'primary')
   }
 
   protected hedge(): void {
@@ -139,7 +147,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
     for (let missing = this.#params.primaries.length - this.#primaries.length; missing > 0; missing--) {
       const fallback = this.#nextFallback()
       if (fallback === undefined) break
-      this.#ask(fallback, true)
+      this.#ask(fallback, 'fallback')
     }
   }
 
@@ -158,29 +166,37 @@ export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
       if (this.#params.askAll) this.#askEveryPrimary()
       this.#askMore()
     }
-    this.#conclude()
+    this.#endIfDecided()
   }
 
   /** Keeps as many requests in flight as the quorum still needs. */
   #askMore(): void {
     while (Math.max(this.#wanted(), this.#overlapMissing()) > this.open) {
       const primary = this.#nextPrimary()
-      if (primary !== undefined) this.#ask(primary, false)
-      else {
-        const fallback = this.#wanted() > this.open ? this.#nextFallback() : undefined
-        if (fallback === undefined) return
-        this.#ask(fallback, true)
+      if (primary !== undefined) {
+        this.#ask(primary, 'primary')
+        continue
       }
+      // A fallback counts towards R, but adds nothing to the overlap.
+      const fallback = this.#wanted() > this.open ? this.#nextFallback() : undefined
+      if (fallback === undefined) return
+      this.#ask(fallback, 'fallback')
     }
   }
 
+  /**
+   * How many more answers the read needs. Once R is met, it asks one replica at a time until the context is covered.
+   */
   #wanted(): number {
     const missing = repliesMissing(this.#tally, this.#isLive())
     return missing === 0 && !this.#missing.isEmpty ? 1 : missing
   }
 
+  /** How many more primaries must answer in place of resyncing ones. */
   #overlapMissing(): number {
-    return this.#resyncing === 0 ? 0 : (this.#params.overlap ?? 0) - (this.#primaries.length - this.#resyncing)
+    if (this.#resyncing === 0) return 0
+    const upToDate = this.#primaries.length - this.#resyncing
+    return (this.#params.overlap ?? 0) - upToDate
   }
 
   #nextPrimary(): string | undefined {
@@ -199,29 +215,27 @@ export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
 
   #askEveryPrimary(): void {
     for (let primary = this.#nextPrimary(); primary !== undefined; primary = this.#nextPrimary())
-      this.#ask(primary, false)
+      this.#ask(primary, 'primary')
   }
 
-  #ask(member: string, fallback: boolean): void {
+  #ask(member: string, role: ReadRole): void {
     const { silent, skipsSilent } = this.#params
-    if (!this.#replicas.reachable(member) || (skipsSilent && silent?.has(member))) {
-      this.#explanation?.note(member, fallback ? 'home' : null, 'unreachable', this.fanOut.clock.monotonic())
-      this.#note({ type: 'unreachable', replica: member })
-    } else this.ask(member, fallback)
+    const isSkipped = !this.#replicas.reachable(member) || (skipsSilent && silent?.has(member))
+    if (!isSkipped) return this.ask(member, role)
+    this.#explanation?.note(member, standsInFor(role), 'unreachable', this.fanOut.clock.monotonic())
+    this.#note({ type: 'unreachable', replica: member })
   }
 
-  protected send(member: string, fallback: boolean, done: (answer: ReadAnswer) => void): void {
+  protected send(member: string, role: ReadRole, done: (answer: ReadAnswer) => void): void {
     const explanation = this.#explanation
     this.#note({ type: 'sent', replica: member })
     const { name, mustInclude, trace, inFlight } = this.#params
     const { clock, deadlineAt } = this.fanOut
+    const fallback = role === 'fallback'
     const question = { name, fallback, expect: fallback ? null : this.#expect, mustInclude, trace }
     if (inFlight?.hasAsked(member)) {
-      // `same` refers to the local copy that the fast path read. If that copy has changed since, ask again.
       return inFlight.adopt(member, (answer) => {
-        const expected = question.expect && (question.expect.keyState ?? EMPTY_KEY_STATE)
-        if (answer.type !== 'answered' || !answer.same) done(answer)
-        else if (expected && sameVersions(answer.keyState ?? EMPTY_KEY_STATE, expected)) done(answer)
+        if (isAdoptable(answer, question.expect)) done(answer)
         else this.#replicas.read(member, question, deadlineAt, done)
       })
     }
@@ -229,12 +243,12 @@ export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
     const startedAt = clock.monotonic()
     this.#replicas.read(member, question, deadlineAt, (answer) => {
       const keyState = answer.type === 'answered' ? answer.keyState : null
-      explanation.note(member, fallback ? 'home' : null, explain(answer), startedAt, keyState)
+      explanation.note(member, standsInFor(role), explain(answer), startedAt, keyState)
       done(answer)
     })
   }
 
-  protected take(member: string, fallback: boolean, answer: ReadAnswer): void {
+  protected take(member: string, role: ReadRole, answer: ReadAnswer): void {
     this.#awaitsOwn = false
     if (answer.type !== 'answered') {
       this.#note(answer.type === 'refused' ? { ...answer, replica: member } : { type: answer.type, replica: member })
@@ -242,22 +256,31 @@ export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
     }
     this.#params.silent?.delete(member)
     if (this.#tally.closed) {
-      if (!fallback && !answer.bootstrapping) this.#onLate(member, answer, this.#keyState)
+      if (role === 'primary' && !answer.bootstrapping) this.#onLate(member, answer, this.#keyState)
       return
     }
-    if (fallback) {
+    if (role === 'primary') this.#note({ type: 'answered', replica: member, bootstrapping: answer.bootstrapping })
+    else {
       this.#fallbackAnswered = true
       this.#note({ type: 'stood-in', replica: member })
-    } else this.#note({ type: 'answered', replica: member, bootstrapping: answer.bootstrapping })
+    }
     if (answer.bootstrapping) return
-    if (!fallback) this.#primaries.push({ member, answer })
-    if (answer.resyncing) this.#resyncing++
+    if (role === 'primary') this.#notePrimary(member, answer)
+    this.#merge(answer)
+  }
+
+  #notePrimary(member: string, answer: Answered): void {
+    this.#primaries.push({ member, answer })
+    this.#expect ??= { keyState: answer.keyState, digest: null }
+    if (answer.evictedUpTo) this.#evictedUpTo = Math.max(this.#evictedUpTo, answer.evictedUpTo)
+  }
+
+  #merge(answer: Answered): void {
     if (answer.keyState && !answer.same) this.#keyState = union(this.#keyState, answer.keyState, this.#params.conflict)
-    if (!fallback && answer.evictedUpTo) this.#evictedUpTo = Math.max(this.#evictedUpTo, answer.evictedUpTo)
-    if (this.#evictedUpTo > 0 && greatestTimestamp(this.#keyState.versions) <= this.#evictedUpTo)
-      this.#keyState = EMPTY_KEY_STATE
+    const mayBeOutdated = this.#evictedUpTo > 0 && greatestTimestamp(this.#keyState.versions) <= this.#evictedUpTo
+    if (mayBeOutdated) this.#keyState = EMPTY_KEY_STATE
     if (!this.#missing.isEmpty) this.#missing = this.#missing.intersect(answer.missing)
-    if (!fallback) this.#expect ??= { keyState: answer.keyState, digest: null }
+    if (answer.resyncing) this.#resyncing++
   }
 
   /**
@@ -272,22 +295,30 @@ export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
     this.#tally = tallyRead(this.#tally, event)
   }
 
-  #conclude(): void {
+  #endIfDecided(): void {
     const live = this.#isLive()
-    // The verdict stays pending while the requests in flight can still complete the quorum.
+    // The verdict is pending while the primaries in flight can complete the quorum, and need not be computed.
     const missing = repliesMissing(this.#tally, live)
-    if (missing > 0 && missing <= this.open && this.#fallbacksAsked === 0 && !this.#tally.closed) return
+    const primariesMaySuffice = missing > 0 && missing <= this.open && this.#fallbacksAsked === 0
+    if (primariesMaySuffice && !this.#tally.closed) return
     let verdict = readVerdict(this.#tally, live)
-    const exhausted = this.open === 0
-    const reached = this.#missing.isEmpty
-    if (verdict.state === 'pending' && exhausted) {
+    if (verdict.state === 'pending' && this.open === 0) {
+      // No further answer will come, so the round is judged as at its deadline.
       this.#note(DEADLINE)
       verdict = readVerdict(this.#tally, live)
     }
     if (verdict.state === 'pending') return
-    const mayMissWrites = this.#overlapMissing() > 0
-    const wantsMore = !reached || (mayMissWrites && !this.#hasHedged)
-    if (verdict.state === 'met' && wantsMore && !exhausted && !this.#tally.closed) return
+    if (verdict.state === 'met' && this.#awaitsBetterResult()) return
+    this.#finish(verdict)
+  }
+
+  /** Whether a request in flight may still cover the client's context, or make up for a resyncing replica. */
+  #awaitsBetterResult(): boolean {
+    if (this.open === 0 || this.#tally.closed) return false
+    return !this.#missing.isEmpty || (this.#overlapMissing() > 0 && !this.#hasHedged)
+  }
+
+  #finish(verdict: ReadRoundResult['verdict']): void {
     // Close the tally, so that further answers are treated as late.
     this.#note(DEADLINE)
     this.end()
@@ -301,9 +332,9 @@ export class ReadRound extends QuorumRound<ReadAnswer, boolean> {
       verdict,
       keyState: this.#keyState,
       evictedUpTo: this.#evictedUpTo,
-      contextReached: reached,
+      contextReached: this.#missing.isEmpty,
       primaries: this.#primaries,
-      mayMissWrites,
+      mayMissWrites: this.#overlapMissing() > 0,
       knownTime,
       latestTime,
       tally: this.#tally,
@@ -316,9 +347,23 @@ function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
   return a === EMPTY_KEY_STATE && b.tokenTombstones.length === 0 ? b : mergeKeyStates(a, b, conflict)
 }
 
+/**
+ * An answer of `same` refers to the local copy that the fast path read. It is useless if that copy has changed since.
+ */
+function isAdoptable(answer: ReadAnswer, expect: Expectation | null): boolean {
+  if (answer.type !== 'answered' || !answer.same) return true
+  return expect !== null && sameVersions(answer.keyState ?? EMPTY_KEY_STATE, expect.keyState ?? EMPTY_KEY_STATE)
+}
+
+/** For an explanation. A fallback of a read stands in for no particular primary. */
+function standsInFor(role: ReadRole): string | null {
+  return role === 'fallback' ? 'home' : null
+}
+
 function explain(answer: ReadAnswer): string {
   if (answer.type === 'refused') return `refused:${answer.reason}`
   if (answer.type !== 'answered') return answer.type
   if (answer.bootstrapping) return 'filling'
-  return answer.keyState === null ? 'empty' : answer.same ? 'same' : 'answered'
+  if (answer.keyState === null) return 'empty'
+  return answer.same ? 'same' : 'answered'
 }

@@ -1,5 +1,7 @@
 // Chooses the order in which a read asks the primary replicas, and whether it asks all of them. Reads that start in the
 // same turn of the event loop make the same choice where they can, so that they share one batch.
+//
+// It serves GETs, and the reads that begin write paths 2 and 4 (`key-coordinator.ts`).
 
 import type { Random } from '../../support/ports/random.ts'
 import type { KeyPlan } from './plan.ts'
@@ -38,5 +40,6 @@ export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, 
 function rotatedPrimaries({ primaries, self }: KeyPlan, fraction: number): readonly string[] {
   const others = primaries.filter((primary) => primary !== self)
   const first = Math.floor(fraction * others.length)
-  return [...(others.length < primaries.length ? [self] : []), ...others.slice(first), ...others.slice(0, first)]
+  const rotated = [...others.slice(first), ...others.slice(0, first)]
+  return primaries.includes(self) ? [self, ...rotated] : rotated
 }

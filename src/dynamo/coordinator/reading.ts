@@ -81,7 +81,8 @@ export async function read(
     const failure = failureOf(plan, merged, explanation)
     if (failure) return failure
 
-    // 2. Agree with the primaries on what has expired. Another round helps, because its requests carry this node's time.
+    // 2. Agree with the primaries on what has expired. Another round helps, because its requests carry this node's
+    // time.
     const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
     const isExpiryDisputed = hasDisputedExpiry(merged, nowMs)
     if (isExpiryDisputed && mayRepeat(deps, plan, round)) continue
@@ -207,8 +208,8 @@ export interface ReadUnderSettings {
 
 /**
  * Reads a key, and repeats the read if the ring or bucket settings changed meanwhile, so that it is not judged by an
- * outdated R. Returns the result with its plan. `readPlanOf` adapts the plan for the read. `reach` waits for links to the
- * replicas; it is null for best-effort reads.
+ * outdated R. Returns the result with its plan. `readPlanOf` adapts the plan for the read. `reach` waits for links to
+ * the replicas; it is null for best-effort reads.
  */
 export async function readUnderCurrentSettings(
   deps: ReadingDeps,

@@ -2,6 +2,8 @@
 // batch costs one frame, checksum, timeout and wait for the member's fsync, whatever its size. Links send nothing
 // before the end of the turn anyway, so collecting adds no delay.
 //
+// The fast path and the full rounds share these batches, on all four write paths (`key-coordinator.ts`).
+//
 // Invariant: every request gets exactly one answer, and it could have got the same answer without batching. In any
 // unusual case (a refusal, a stale member table, a bootstrapping replica), the request is sent again on its own.
 
@@ -81,10 +83,11 @@ export class ReplicaBatches<Question, Answer> {
       if (Math.abs(batch.deadlineAt - deadlineAt) > DEADLINES_APART_MS_MAX) continue
       if (batch.requests.length >= BATCH_KEYS_MAX || batch.bytes >= BATCH_BYTES_MAX) break
       batch.bytes += bytes
-      return void batch.requests.push(request)
+      batch.requests.push(request)
+      return
     }
-    if (this.#batches.push({ member, group, deadlineAt, requests: [request], bytes }) === 1)
-      this.#batching.schedule(this.#flush)
+    this.#batches.push({ member, group, deadlineAt, requests: [request], bytes })
+    if (this.#batches.length === 1) this.#batching.schedule(this.#flush)
   }
 
   readonly #flush = (): void => {
@@ -98,20 +101,26 @@ export class ReplicaBatches<Question, Answer> {
     const kind = this.#kind
     const { levelOf } = this.#batching
     const keysMin = kind.keysMin ?? this.#batching.keysMin
-    if (requests.length < keysMin || levelOf(member) < kind.level || requests.some((one) => one.deadlineAt <= now)) {
+    const isWorthBatch = requests.length >= keysMin && levelOf(member) >= kind.level
+    if (!isWorthBatch || requests.some((one) => one.deadlineAt <= now)) {
       for (const request of requests) kind.sendAlone(member, request)
       return
     }
     const budgetMs = requests.reduce((latest, { deadlineAt }) => Math.max(latest, deadlineAt), now) - now
     const questions = requests.map(({ question }) => question)
     kind.sendAll(member, questions, budgetMs, (answers) => {
+      if ('type' in answers) return failAll(requests, answers, member)
       // A reply with the wrong number of results says nothing about any request.
-      const loss = 'type' in answers ? answers : answers.length === requests.length ? null : FAILED
+      if (answers.length !== requests.length) return failAll(requests, FAILED, member)
       requests.forEach((request, at) => {
-        const answer = loss ?? (answers as readonly (Answer | null)[])[at] ?? null
+        const answer = answers[at] ?? null
         if (answer === null) kind.sendAlone(member, request)
         else request.done(answer, member)
       })
     })
   }
+}
+
+function failAll<Question, Answer>(requests: readonly Queued<Question, Answer>[], loss: Loss, member: string): void {
+  for (const request of requests) request.done(loss, member)
 }

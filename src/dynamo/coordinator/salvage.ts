@@ -2,7 +2,7 @@
 // result may be stale, and it writes nothing back.
 
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import { EMPTY_KEY_STATE, mergeKeyStates } from '../../core/causality/key-state.ts'
+import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../core/causality/key-state.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import { answerOf, emptyResult, isValueLost, readReceipt } from './answers.ts'
 import type { Failure, GetOutcome } from './operations.ts'
@@ -12,13 +12,11 @@ import type { ReadingDeps, ReadResult } from './reading.ts'
 import type { ReadAnswer } from './replica-answers.ts'
 
 export async function salvage(deps: ReadingDeps, plan: KeyPlan): Promise<GetOutcome> {
-  const statesIn = (answers: ReadonlyMap<string, ReadAnswer>) =>
-    [...answers.values()].flatMap((one) => (one.type === 'answered' ? [one.keyState ?? EMPTY_KEY_STATE] : []))
-  const states = statesIn(
-    await readEach(deps, plan, plan.primaries, (answers) =>
-      statesIn(answers).some(({ versions }) => versions.length > 0) ? 'doubtful' : 'open',
-    ),
+  // Once a replica has shown a version, the others are not worth a long wait.
+  const answers = await readEach(deps, plan, plan.primaries, (soFar) =>
+    statesIn(soFar).some(({ versions }) => versions.length > 0) ? 'doubtful' : 'open',
   )
+  const states = statesIn(answers)
   if (states.length === 0) return noReplica(plan)
   const found: ReadResult = {
     type: 'read',
@@ -31,6 +29,10 @@ export async function salvage(deps: ReadingDeps, plan: KeyPlan): Promise<GetOutc
     mayMissWrites: true,
   }
   return isValueLost(found) ? { type: 'value-lost', receipt: readReceipt(plan, found) } : answerOf(plan, found)
+}
+
+function statesIn(answers: ReadonlyMap<string, ReadAnswer>): KeyState[] {
+  return [...answers.values()].flatMap((one) => (one.type === 'answered' ? [one.keyState ?? EMPTY_KEY_STATE] : []))
 }
 
 export function noReplica(plan: KeyPlan): Failure {

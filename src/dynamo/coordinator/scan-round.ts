@@ -1,17 +1,14 @@
 // Reads a range of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first,
 // then in preference order, replacing any that fails or is slow. A member gets one request for all of its partitions;
-// below `LEVEL_OF.scans` it gets one per partition. A listing in key order must hear from all partitions to list any key.
+// below `LEVEL_OF.scans` it gets one per partition. A listing in key order must hear from all partitions to list any
+// key.
 //
 // Invariant: a reply says nothing about keys after its end, so the result ends at the earliest end of any reply.
 
-import { compareUtf8 } from '../../core/bytes.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
-import { hash64FromHex, hexOf } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
-import { compareText } from '../../core/membership/identity.ts'
 import { readOverlapNeeded } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
-import { firstHashOf, partitionOfHash } from '../../core/ring/key-hash.ts'
 import { type PartitionId, partitionId, partitionOf } from '../../core/ring/partition.ts'
 import {
   type ListPosition,
@@ -23,6 +20,7 @@ import {
 import { QuorumRound } from './fan-out.ts'
 import { failWith, isStale, type Loss } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
+import { comparePositions, isValidReply, keyOrder, type Order, partitionAt, startOf } from './scan-order.ts'
 
 export interface ScanDeps {
   readonly replicas: Pick<Replicas, 'slow' | 'reachable' | 'call'>
@@ -61,7 +59,8 @@ export interface Scanned {
   readonly isPartial: boolean
 }
 
-interface Tally {
+/** The requests and answers for one partition. */
+interface PartitionTally {
   readonly id: PartitionId
   readonly readers: readonly string[]
   /** A bit mask of the `readers` that were asked. */
@@ -74,33 +73,49 @@ interface Tally {
   complete: number
 }
 
-interface Ask {
+/** A request to one member. */
+interface OpenScan {
   readonly request: ScanRequest
   isOverdue: boolean
-  isAgain: boolean
+  /** It repeats a request that was refused as stale. */
+  readonly isAgain: boolean
 }
+
+/** A key that some reply has listed. */
+interface FoundKey extends Candidate {
+  readonly digest: string
+  readonly tally: PartitionTally
+  /** The number of replies that listed it in the same state. */
+  votes: number
+}
+
+/** The order in which the replicas of a partition are asked. An `unusable` one is never asked. */
+const RANKS = ['self', 'peer', 'slow'] as const
+type Rank = (typeof RANKS)[number] | 'unusable'
 
 const PARTITIONS_MAX = 4096
 /** The most partitions per round while a reachable member is so old that it needs a request for each. */
 const SINGLE_PARTITIONS_MAX = 16
 
-export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
+export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   readonly #deps: ScanDeps
   readonly #plan: ScanPlan
   readonly #after: ListPosition
   readonly #limit: number
   readonly #done: (scanned: Scanned) => void
-  readonly #older: readonly string[]
+  /** The members that need a request for each partition. */
+  readonly #olderMembers: readonly string[]
+  /** How many replicas of each partition that are not resyncing should answer. */
   readonly #overlap: number
-  readonly #first: number
-  readonly #isRange: boolean
+  readonly #firstPartition: number
+  readonly #isInKeyOrder: boolean
   readonly #compare: Order
   /** One tally per partition, in order. Partitions after the earliest end of a reply are dropped. */
-  readonly #tallies: Tally[] = []
+  readonly #tallies: PartitionTally[] = []
   /** The earliest end of a reply, if it is within the last of `#tallies`. */
   #end: ListPosition | null = null
-  readonly #found = new Map<string, Candidate & { readonly digest: string; readonly tally: Tally; votes: number }>()
-  readonly #openAsks = new Map<Ask, string>()
+  readonly #found = new Map<string, FoundKey>()
+  readonly #openAsks = new Map<OpenScan, string>()
   /** Once it has this many keys, the round ends early instead of waiting for a partition with a slow member. */
   #keysEnough = Infinity
   #hasQuorums = false
@@ -113,54 +128,69 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
     this.#after = after
     this.#limit = limit
     this.#done = done
-    this.#older = deps.membersBelow(LEVEL_OF.scans)
+    this.#olderMembers = deps.membersBelow(LEVEL_OF.scans)
     const { ring, settingsOf } = plan.view
     const { n, w } = settingsOf(plan.question.bucket).settings
     const effectiveN = ring.effectiveN(n)
     this.#overlap = readOverlapNeeded(effectiveN, plan.required, effectiveQuorum(w, effectiveN))
     const { range } = plan.question
-    this.#isRange = range !== undefined
+    this.#isInKeyOrder = range !== undefined
     this.#compare = range ? keyOrder(range.isDescending) : comparePositions
-    this.#first = range ? 0 : partitionAt(after, ring.partitions)
-    const count = range
-      ? Infinity
-      : this.#older.some((member) => deps.replicas.reachable(member))
-        ? SINGLE_PARTITIONS_MAX
-        : PARTITIONS_MAX
-    for (let partition = this.#first; partition < Math.min(ring.partitions, this.#first + count); partition++) {
+    this.#firstPartition = range ? 0 : partitionAt(after, ring.partitions)
+    const endPartition = Math.min(ring.partitions, this.#firstPartition + this.#partitionsMax())
+    for (let partition = this.#firstPartition; partition < endPartition; partition++) {
       const id = partitionId(partition, n)
       const { readers } = ring.quorumsOf(id)
       this.#tallies.push({ id, readers, asked: 0, open: 0, overdue: 0, answered: 0, complete: 0 })
     }
   }
 
-  protected start(): void {
-    this.after(Math.max(0, this.#plan.halfTimeAt - this.fanOut.clock.monotonic()), () => (this.#keysEnough = 1))
+  #partitionsMax(): number {
+    if (this.#isInKeyOrder) return Infinity
+    const asksOlderMember = this.#olderMembers.some((member) => this.#deps.replicas.reachable(member))
+    return asksOlderMember ? SINGLE_PARTITIONS_MAX : PARTITIONS_MAX
   }
 
-  protected send(member: string, ask: Ask, done: (answer: ScanReply | Loss) => void): void {
+  protected start(): void {
+    const untilHalfTimeMs = Math.max(0, this.#plan.halfTimeAt - this.fanOut.clock.monotonic())
+    this.after(untilHalfTimeMs, () => {
+      this.#keysEnough = 1
+    })
+  }
+
+  protected send(member: string, ask: OpenScan, done: (answer: ScanReply | Loss) => void): void {
     const { replicas, listHere } = this.#deps
     const { request } = ask
     const budgetMs = this.fanOut.leftMs
     this.#openAsks.set(ask, member)
     if (member === this.#plan.view.self) void listHere(request, budgetMs).then(done, failWith(done))
-    else if (!this.#older.includes(member)) replicas.call(member, request, { budgetMs }, done)
+    else if (!this.#olderMembers.includes(member)) replicas.call(member, request, { budgetMs }, done)
     else
       replicas.call(member, listRequestOf(request), { budgetMs }, (reply) => {
         done(reply.type === 'list' ? scanReplyOf(reply, request.partitions) : reply)
       })
   }
 
-  protected take(member: string, ask: Ask, answer: ScanReply | Loss): void {
+  protected take(member: string, ask: OpenScan, answer: ScanReply | Loss): void {
     this.#openAsks.delete(ask)
     if (this.isOver) return
     // A stale refusal has triggered a table sync with the member, so ask it once more.
     if (answer.type === 'refused' && isStale(answer) && !ask.isAgain) return this.ask(member, { ...ask, isAgain: true })
     const { partitions } = this.#plan.view.ring
-    const reply = answer.type === 'scan' && isValid(answer, ask.request, partitions, this.#compare) ? answer : null
-    const [bootstrapping, resyncing] = [new Set(reply?.bootstrapping), new Set(reply?.resyncing)]
+    const isUsable = answer.type === 'scan' && isValidReply(answer, ask.request, partitions, this.#compare)
+    const reply = isUsable ? answer : null
+    this.#countAnswer(ask, reply)
+    if (reply === null) return
+    this.#mergeKeys(reply)
+    if (reply.end) this.#stopAt(reply.end)
+  }
+
+  /** `reply` is null if the request has failed. */
+  #countAnswer(ask: OpenScan, reply: ScanReply | null): void {
+    const bootstrapping = new Set(reply?.bootstrapping)
+    const resyncing = new Set(reply?.resyncing)
     for (const id of ask.request.partitions) {
-      const tally = this.#tallies[partitionOf(id) - this.#first]
+      const tally = this.#tallies[partitionOf(id) - this.#firstPartition]
       if (tally === undefined) break
       tally.open--
       if (ask.isOverdue) tally.overdue--
@@ -168,8 +198,12 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
       tally.answered++
       if (!resyncing.has(id)) tally.complete++
     }
-    for (const entry of reply?.keys ?? []) {
-      const tally = this.#tallies[partitionAt(entry, partitions) - this.#first]
+  }
+
+  #mergeKeys(reply: ScanReply): void {
+    const { partitions } = this.#plan.view.ring
+    for (const entry of reply.keys) {
+      const tally = this.#tallies[partitionAt(entry, partitions) - this.#firstPartition]
       if (tally === undefined) break
       const { hash, key, digest, live } = entry
       const known = this.#found.get(key)
@@ -177,7 +211,6 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
       else if (known.digest === digest && known.isLive === live) known.votes++
       else known.isLive = null
     }
-    if (reply?.end) this.#stopAt(reply.end)
   }
 
   protected hedge(): void {
@@ -195,94 +228,147 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
 
   protected judge(): void {
     const { required, isSalvage } = this.#plan
-    while (!this.#isExpired && this.#askMore());
-    const tallies = this.#tallies
-    const short = tallies.findIndex(({ answered, open }) => answered < required && (!isSalvage || open > 0))
-    const first = tallies[short]
-    if (first === undefined) {
-      if (this.#isExpired || !tallies.some((tally) => tally.open > 0 && this.#missing(tally) > 0))
-        return this.#finish(null)
-      // Every partition has its quorum. Wait one hedge delay for the replicas asked in place of resyncing ones.
-      // A salvage listing waits longer, because any replica may have the only copy of a key.
-      if (!this.#hasQuorums)
-        this.after(isSalvage ? this.fanOut.leftMs / 2 : this.fanOut.hedgeDelayMs(), () => this.expire())
-      this.#hasQuorums = true
-      return
-    }
-    const isLost = this.#isExpired || first.open === 0
-    if (!isLost && (this.#isRange || !this.#hasEnoughBefore(first))) return
-    tallies.length = short
-    this.#end = this.#isRange ? { ...startOf(short, this.#plan.view.ring.partitions), key: this.#after.key } : null
-    this.#finish(isLost ? first.answered : null)
+    // A request may fail synchronously, and another replica is then needed at once.
+    let mayNeedMore = true
+    while (mayNeedMore && !this.#isExpired) mayNeedMore = this.#askMore()
+    const at = this.#tallies.findIndex(({ answered, open }) => answered < required && (!isSalvage || open > 0))
+    const withoutQuorum = this.#tallies[at]
+    if (withoutQuorum === undefined) this.#judgeWithAllQuorums()
+    else this.#judgeUpTo(withoutQuorum, at)
   }
 
-  #missing({ answered, complete }: Tally): number {
+  #judgeWithAllQuorums(): void {
+    const awaitsMore = this.#tallies.some((tally) => tally.open > 0 && this.#missing(tally) > 0)
+    if (this.#isExpired || !awaitsMore) return this.#finish(null)
+    if (this.#hasQuorums) return
+    this.#hasQuorums = true
+    // Wait one hedge delay for the replicas asked in place of resyncing ones. A salvage listing waits longer, because
+    // any replica may have the only copy of a key.
+    const waitMs = this.#plan.isSalvage ? this.fanOut.leftMs / 2 : this.fanOut.hedgeDelayMs()
+    this.after(waitMs, () => this.expire())
+  }
+
+  /** Ends the round before the first partition without a quorum, if that cannot be met or is not worth waiting for. */
+  #judgeUpTo(tally: PartitionTally, at: number): void {
+    const isLost = this.#isExpired || tally.open === 0
+    const mayEnd = isLost || (!this.#isInKeyOrder && this.#hasEnoughBefore(tally))
+    if (!mayEnd) return
+    this.#tallies.length = at
+    // In key order no key can be listed, so the end keeps its key, and its hash only names the partition.
+    this.#end = this.#isInKeyOrder ? { ...startOf(at, this.#plan.view.ring.partitions), key: this.#after.key } : null
+    this.#finish(isLost ? tally.answered : null)
+  }
+
+  /** How many more answers the partition should get. */
+  #missing({ answered, complete }: PartitionTally): number {
     if (this.#plan.isSalvage) return Infinity
     return Math.max(this.#plan.required - answered, this.#overlap - complete)
   }
 
-  /** Returns whether any member was asked. The caller repeats it, because a request may fail synchronously. */
+  /** Returns whether any member was asked. */
   #askMore(): boolean {
-    const { view, question, required, slow, isSalvage } = this.#plan
-    const ranks = new Map<string, number>()
-    const rankOf = (member: string): number => {
-      let rank = ranks.get(member)
-      if (rank !== undefined) return rank
-      const isOut = !this.#deps.replicas.reachable(member) || (this.#isRange && this.#older.includes(member))
-      rank = isOut ? -1 : slow.has(member) || this.#deps.replicas.slow.has(member) ? 2 : member === view.self ? 0 : 1
+    const assigned = this.#assignPartitions()
+    const partitionCount = this.#tallies.length
+    for (const [member, ids] of assigned) {
+      const salvage = this.#plan.isSalvage && !this.#deps.membersBelow(LEVEL_OF.salvageScans).includes(member)
+      const groups = this.#olderMembers.includes(member) ? ids.map((id) => [id]) : [ids]
+      for (const partitions of groups) {
+        const plain = this.#requestFor(partitions, partitionCount)
+        const request = salvage ? { ...plain, salvage } : plain
+        this.ask(member, { request, isOverdue: false, isAgain: false })
+      }
+    }
+    return assigned.size > 0
+  }
+
+  /** Chooses further replicas for the partitions that need them, and counts them as asked. */
+  #assignPartitions(): Map<string, PartitionId[]> {
+    const { required, isSalvage } = this.#plan
+    const ranks = new Map<string, Rank>()
+    const rankOf = (member: string): Rank => {
+      const known = ranks.get(member)
+      if (known !== undefined) return known
+      const rank = this.#rankOf(member)
       ranks.set(member, rank)
       return rank
     }
-    const wanted = new Map<string, PartitionId[]>()
+    const assigned = new Map<string, PartitionId[]>()
     for (const tally of this.#tallies) {
       const { id, readers } = tally
-      for (let rank = 0; rank <= 2; rank++)
-        for (let at = 0; at < readers.length && tally.open - tally.overdue < this.#missing(tally); at++) {
+      for (const rank of RANKS)
+        for (let at = 0; at < readers.length && this.#needsReplica(tally); at++) {
           const member = readers[at] as string
-          if ((tally.asked & (1 << at)) !== 0 || rankOf(member) !== rank) continue
+          const wasAsked = (tally.asked & (1 << at)) !== 0
+          if (wasAsked || rankOf(member) !== rank) continue
           tally.asked |= 1 << at
           tally.open++
-          if (wanted.get(member)?.push(id) === undefined) wanted.set(member, [id])
+          const ids = assigned.get(member)
+          if (ids === undefined) assigned.set(member, [id])
+          else ids.push(id)
         }
       // The listing cannot pass this partition.
       if (tally.answered + tally.open < required && !isSalvage) break
     }
-    const count = this.#tallies.length
-    for (const [member, ids] of wanted) {
-      const salvage = isSalvage && !this.#deps.membersBelow(LEVEL_OF.salvageScans).includes(member)
-      for (const partitions of this.#older.includes(member) ? ids.map((id) => [id]) : [ids]) {
-        // Keys are spread evenly, so ask for fewer if the member has few of the partitions, or its first one is late.
-        const skipped = this.#isRange ? 0 : partitionOf(partitions[0] as PartitionId) - this.#first
-        const share = (this.#isRange ? 0 : 1 / (skipped + 1)) + partitions.length / count
-        const limit = Math.min(this.#limit, Math.ceil(2 * share * this.#limit) + 16)
-        const after = skipped === 0 ? this.#after : null
-        const request = { type: 'scan', ...question, partitions, after, limit, ...(salvage && { salvage }) } as const
-        this.ask(member, { request, isOverdue: false, isAgain: false })
-      }
-    }
-    return wanted.size > 0
+    return assigned
   }
 
+  #needsReplica(tally: PartitionTally): boolean {
+    const expected = tally.open - tally.overdue
+    return expected < this.#missing(tally)
+  }
+
+  #rankOf(member: string): Rank {
+    const { replicas } = this.#deps
+    if (!replicas.reachable(member)) return 'unusable'
+    if (this.#isInKeyOrder && this.#olderMembers.includes(member)) return 'unusable'
+    if (this.#plan.slow.has(member) || replicas.slow.has(member)) return 'slow'
+    return member === this.#plan.view.self ? 'self' : 'peer'
+  }
+
+  /**
+   * Keys are spread evenly, so a member is asked for fewer if it has few of the partitions, or its first one is late.
+   */
+  #requestFor(partitions: PartitionId[], partitionCount: number): ScanRequest {
+    const skipped = this.#isInKeyOrder ? 0 : partitionOf(partitions[0] as PartitionId) - this.#firstPartition
+    const shareOfFirst = this.#isInKeyOrder ? 0 : 1 / (skipped + 1)
+    const share = shareOfFirst + partitions.length / partitionCount
+    const limit = Math.min(this.#limit, Math.ceil(2 * share * this.#limit) + 16)
+    const after = skipped === 0 ? this.#after : null
+    return { type: 'scan', ...this.#plan.question, partitions, after, limit }
+  }
+
+  /** Limits the result to what a reply that stopped at `end` has covered. */
   #stopAt(end: ListPosition): void {
-    if (this.#isRange)
-      return void (this.#end = this.#end !== null && this.#compare(this.#end, end) < 0 ? this.#end : end)
+    if (this.#isInKeyOrder) {
+      if (this.#end === null || this.#compare(this.#end, end) >= 0) this.#end = end
+      return
+    }
+    // An end without a key is the start of a partition, of which the reply has covered nothing.
     const isInside = end.key !== ''
-    const length = partitionAt(end, this.#plan.view.ring.partitions) - this.#first + Number(isInside)
+    const wholePartitions = partitionAt(end, this.#plan.view.ring.partitions) - this.#firstPartition
+    const length = isInside ? wholePartitions + 1 : wholePartitions
     if (length > this.#tallies.length) return
     if (length < this.#tallies.length) this.#end = null
     this.#tallies.length = length
     if (isInside && (this.#end === null || comparePositions(end, this.#end) < 0)) this.#end = end
   }
 
-  #hasEnoughBefore({ id }: Tally): boolean {
+  #hasEnoughBefore({ id }: PartitionTally): boolean {
     if (this.#found.size < this.#keysEnough) return false
     return [...this.#found.values()].filter(({ isLive, tally }) => isLive && tally.id < id).length >= this.#keysEnough
   }
 
-  #finish(acknowledged: number | null): void {
+  /** Computes `Scanned.end`. */
+  #endOfResult(): ListPosition | null {
+    if (this.#end !== null) return this.#end
+    if (this.#tallies.length === 0) return this.#after
     const { partitions } = this.#plan.view.ring
-    const next = this.#first + this.#tallies.length
-    const end = this.#end ?? (next === this.#first ? this.#after : next < partitions ? startOf(next, partitions) : null)
+    const next = this.#firstPartition + this.#tallies.length
+    return next < partitions ? startOf(next, partitions) : null
+  }
+
+  #finish(acknowledged: number | null): void {
+    const end = this.#endOfResult()
     const candidates = [...this.#found.values()].filter((found) => end === null || this.#compare(found, end) <= 0)
     for (const found of candidates) if (found.votes < found.tally.answered) found.isLive = null
     const mayMissWrites = this.#tallies.some(({ complete }) => complete < this.#overlap)
@@ -290,52 +376,4 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, Ask> {
     this.end()
     this.#done({ candidates: candidates.sort(this.#compare), end, acknowledged, mayMissWrites, isPartial })
   }
-}
-
-/** The position just before a partition's first key. */
-export function startOf(partition: number, partitions: number): ListPosition {
-  return { hash: hexOf(firstHashOf(partition, partitions)), key: '' }
-}
-
-export function partitionAt({ hash }: ListPosition, partitions: number): number {
-  return partitionOfHash({ hi: Number.parseInt(hash.slice(0, 8), 16), lo: 0 }, partitions)
-}
-
-type Order = (a: ListPosition, b: ListPosition) => number
-
-/** The empty key comes first in both directions. */
-function keyOrder(isDescending: boolean): Order {
-  return (a, b) =>
-    isDescending && a.key !== '' && b.key !== '' ? compareUtf8(b.key, a.key) : compareUtf8(a.key, b.key)
-}
-
-function comparePositions(a: ListPosition, b: ListPosition): number {
-  return compareText(a.hash, b.hash) || compareText(a.key, b.key)
-}
-
-/**
- * Checks that the keys follow `after`, are in order, and lie in the requested partitions. In hash order, `end` must be
- * the last key or the start of a later partition.
- */
-function isValid(
-  { keys, end, bootstrapping }: ScanReply,
-  request: ScanRequest,
-  partitions: number,
-  compare: Order,
-): boolean {
-  if (keys.length === 0 && end === null) return true
-  const listed = new Set(request.partitions.map(partitionOf))
-  const [first = 0] = listed
-  if (!request.salvage) for (const id of bootstrapping) listed.delete(partitionOf(id))
-  let previous = request.after ?? startOf(first, partitions)
-  for (const entry of keys) {
-    if (!hash64FromHex(entry.hash) || !listed.has(partitionAt(entry, partitions))) return false
-    if (compare(previous, entry) >= 0) return false
-    previous = entry
-  }
-  if (end === null) return true
-  if (request.range) return compare(previous, end) < Number(keys.length > 0)
-  return end.key === ''
-    ? partitionAt(end, partitions) > partitionAt(previous, partitions)
-    : keys.length > 0 && comparePositions(previous, end) === 0
 }

@@ -2,6 +2,8 @@
 // how touches are ordered). A primary accepts a touch only if it holds that value, or a later one, and it is live. If
 // too few accept, the value has expired, was deleted, or has not reached them yet, and another read tells which.
 //
+// A touch always takes write path 4 (`key-coordinator.ts`): a full read, and then a full write.
+//
 // Invariant: a touch goes to primary replicas only. A hint could be delivered long after the value is gone.
 
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
@@ -65,9 +67,17 @@ export class Touching {
     const mustInclude = options.context?.seen ?? null
     /** The failure of an earlier round whose touch some replica may hold. */
     let partial: Failure | null = null
-    for (let round = 1, current = first; ; round++) {
-      const question = (plan: KeyPlan): KeyPlan => baseReadPlan(withLatestVersion(plan, round), clock.monotonic())
-      const read = await readUnderCurrentSettings(this.#deps, this.#reach, current, question, mustInclude, explanation)
+    let current = first
+    for (let round = 1; ; round++) {
+      const readPlanOf = (plan: KeyPlan): KeyPlan => baseReadPlan(withLatestVersion(plan, round), clock.monotonic())
+      const read = await readUnderCurrentSettings(
+        this.#deps,
+        this.#reach,
+        current,
+        readPlanOf,
+        mustInclude,
+        explanation,
+      )
       const { plan, found } = read
       if (found.type !== 'read') return partial ?? found
       // Check again: the read may have updated the bucket's settings or a member's feature level.
@@ -120,7 +130,8 @@ export class Touching {
     at: HybridTime,
     { ttlMs, expiresAtMs: given }: TouchOptions,
   ): Promise<TouchOutcome> {
-    const expiresAtMs = given ?? (ttlMs === null ? null : Math.ceil(msFromHybrid(at) + ttlMs))
+    const afterTtlMs = ttlMs === null ? null : Math.ceil(msFromHybrid(at) + ttlMs)
+    const expiresAtMs = given ?? afterTtlMs
     const version = touched(held, this.#deps.dotAllocator.next(started.plan.name.partition), at, expiresAtMs)
     const context = contextOf(found.keyState)
     const keyState = writeKeyState(version, context.seen, context.tokenTombstones)

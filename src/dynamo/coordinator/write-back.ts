@@ -1,5 +1,7 @@
 // Sends the result of a read to the primary replicas that lack it. A strict read waits until enough of them hold it
 // (write-back). The others are updated in the background (read repair).
+//
+// These writes belong to a read (`reading.ts`). They create no version, and take none of the four write paths.
 
 import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { sameDot } from '../../core/causality/dot.ts'
@@ -9,7 +11,7 @@ import { sameVersions } from '../../core/causality/key-state-digest.ts'
 import { strictPrimariesNeeded } from '../../core/quorum/guarantee.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { OtherPrimaries, KeyPlan } from './plan.ts'
-import type { Answered, ReadRoundResult } from './read-round.ts'
+import type { Answered, PrimaryAnswer, ReadRoundResult } from './read-round.ts'
 import { quorumCall } from './quorum-call.ts'
 import { slowLast } from './read-targets.ts'
 import type { WriteAnswer } from './replica-answers.ts'
@@ -25,6 +27,7 @@ export interface WriteBackDeps {
   readonly onReadRepair: () => void
 }
 
+/** Whether the replies allow a strict answer, provided that enough primaries come to hold it. */
 export function wantsStrict(plan: KeyPlan, result: ReadRoundResult): boolean {
   const { counts } = result.verdict
   const overlaps = plan.r + plan.bucketW > plan.n && !result.mayMissWrites
@@ -43,21 +46,21 @@ export interface WrittenBack {
 }
 
 /**
- * Sends the merged key state to the primaries that differ. If a strict answer is `wanted`, waits until enough of them
+ * Sends the merged key state to the primaries that differ. If the read `aimsAtStrict`, waits until enough of them
  * hold it; the rest are repaired in the background.
  */
 export function writeBack(
   deps: WriteBackDeps,
   plan: KeyPlan,
   result: ReadRoundResult,
-  wanted: boolean,
+  aimsAtStrict: boolean,
 ): WrittenBack | Promise<WrittenBack> {
   const { keyState } = result
   // A miss promises nothing about later reads, so it needs no write-back.
   const isMiss = result.evictedUpTo > 0 && keyState.versions.length === 0
-  // Fast path: all primaries answered with the same state.
+  // Usually all primaries answered with the same state.
   if (isMiss || result.primaries.every(({ answer }) => answer.keyState === keyState))
-    return { holding: result.primaries.length, refused: [], hasMovedOn: false }
+    return heldBy(result.primaries.length)
   const differing = result.primaries.filter(
     ({ answer }) => answer.keyState !== keyState && !sameVersions(answer.keyState ?? EMPTY_KEY_STATE, keyState),
   )
@@ -65,36 +68,53 @@ export function writeBack(
   const needed = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW)
   // A version known only from a hint may have been superseded long ago. A primary's stripped record no longer shows
   // that, but the primary will refuse the write-back.
-  const doubtful = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
-  if ((!wanted && !doubtful) || agreeing >= needed) {
+  const hasHintOnlyVersion = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
+  const mustWait = (aimsAtStrict || hasHintOnlyVersion) && agreeing < needed
+  if (!mustWait) {
     if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
-    return { holding: agreeing, refused: [], hasMovedOn: false }
+    return heldBy(agreeing)
   }
   // Too few primaries answered for a strict result. Additional replicas are not contacted just to upgrade the
   // guarantee.
-  if (agreeing + differing.length < needed && !doubtful) return { holding: agreeing, refused: [], hasMovedOn: false }
+  if (result.primaries.length < needed && !hasHintOnlyVersion) return heldBy(agreeing)
   const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
-  const isOver = (dot: Version['dot']): boolean =>
-    !keyState.versions.some((version) => sameDot(version.dot, dot) && isLive(version, nowMs))
-  const soFar = (answers: ReadonlyMap<string, WriteAnswer>): WrittenBack => {
-    const back = { holding: agreeing, refused: [] as Version['dot'][], hasMovedOn: false, isAnyFull: false }
-    for (const { member, answer: reply } of differing) {
-      const answer = answers.get(member)
-      back.isAnyFull ||= answer?.type === 'refused' && answer.reason === 'storage-full'
-      if (answer?.type !== 'written') continue
-      // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the
-      // result.
-      const gone = !answer.hadLiveValue && answer.refused.every(isOver) ? [] : answer.refused
-      back.refused.push(...gone)
-      back.hasMovedOn ||= gone.some((dot) => reply.missing.has(dot) || isIn(reply.keyState, dot))
-      if (gone.length === 0) back.holding++
-    }
-    return back
-  }
+  const soFar = (answers: ReadonlyMap<string, WriteAnswer>): WrittenBack =>
+    tallyWriteBack(keyState, agreeing, differing, answers, nowMs)
   // If a primary has a newer version, stop waiting and let the caller read again.
   const isEnough = ({ holding, hasMovedOn }: WrittenBack): boolean => holding >= needed || hasMovedOn
   const members = differing.map(({ member }) => member)
   return repairUntil(deps, plan, keyState, members, [], (answers) => isEnough(soFar(answers))).then(soFar)
+}
+
+function heldBy(holding: number): WrittenBack {
+  return { holding, refused: [], hasMovedOn: false }
+}
+
+/** Sums up the `answers` that the `differing` primaries have given to the write-back so far. */
+function tallyWriteBack(
+  keyState: KeyState,
+  agreeing: number,
+  differing: readonly PrimaryAnswer[],
+  answers: ReadonlyMap<string, WriteAnswer>,
+  nowMs: number,
+): WrittenBack {
+  const isDead = (dot: Version['dot']): boolean =>
+    !keyState.versions.some((version) => sameDot(version.dot, dot) && isLive(version, nowMs))
+  const back = { holding: agreeing, refused: [] as Version['dot'][], hasMovedOn: false, isAnyFull: false }
+  for (const { member, answer: read } of differing) {
+    const answer = answers.get(member)
+    if (answer?.type === 'refused' && answer.reason === 'storage-full') back.isAnyFull = true
+    if (answer?.type !== 'written') continue
+    // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the result.
+    const hasPurged = !answer.hadLiveValue && answer.refused.every(isDead)
+    if (answer.refused.length === 0 || hasPurged) {
+      back.holding++
+      continue
+    }
+    back.refused.push(...answer.refused)
+    if (answer.refused.some((dot) => read.missing.has(dot) || isIn(read.keyState, dot))) back.hasMovedOn = true
+  }
+  return back
 }
 
 /** A primary with a full disk stays behind for long, so the primaries that were not read take its place. */
@@ -133,8 +153,9 @@ export function writeBackTo(
   // Streaming does not carry the fact that a version has expired. A write-back does, because it carries this node's
   // time.
   const hasExpired = keyState.versions.some(({ expiresAtMs }) => expiresAtMs !== null && expiresAtMs <= nowMs)
-  if (!hasExpired && result.primaries.every(({ member, answer }) => answer.predatesMove && agreeing.has(member)))
-    for (const primary of primaries) if (!plan.primaries.includes(primary)) agreeing.add(primary)
+  const isStreamed =
+    !hasExpired && result.primaries.every(({ member, answer }) => answer.predatesMove && agreeing.has(member))
+  if (isStreamed) for (const primary of primaries) if (!plan.primaries.includes(primary)) agreeing.add(primary)
   const missing = needed - primaries.filter((primary) => agreeing.has(primary)).length
   if (missing <= 0 || keyState.versions.length === 0) return Promise.resolve(true)
   const left = slowLast(primaries, deps.replicas.slow)

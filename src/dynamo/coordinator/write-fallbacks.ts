@@ -1,5 +1,7 @@
 // Chooses the fallbacks of one write round: which of them holds the hint for which slow or absent primary.
 //
+// Only a full round asks fallbacks, so this belongs to write paths 3 and 4 (`key-coordinator.ts`).
+//
 // Invariant: each fallback is asked at most once, in the order of the preference list.
 
 import { neediestOf, type WriteTally } from '../../core/quorum/write-tally.ts'

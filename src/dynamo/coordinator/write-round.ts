@@ -85,7 +85,9 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   #waiting: (() => void)[] | null = null
   #tally: WriteTally<RefusalReason>
   readonly #onVerdict: (result: WriteRoundResult) => void
-  /** The caller waits while the round is `deciding`. While it is `finishing`, it only collects answers and keeps hints. */
+  /**
+   * The caller waits while the round is `deciding`. While it is `finishing`, it only collects answers and keeps hints.
+   */
   #phase: 'deciding' | 'finishing' = 'deciding'
   readonly #startedAt: number
   #decidedAt = 0
