@@ -90,7 +90,8 @@ export function tokenUseOf({ token, timestamp }: Version): TokenUse | null {
 
 /** Whether two versions are attempts of one idempotent write. */
 export function areDuplicateAttempts(a: Version, b: Version): boolean {
-  const [one, other] = [tokenUseOf(a), tokenUseOf(b)]
+  const one = tokenUseOf(a)
+  const other = tokenUseOf(b)
   return one !== null && other !== null && isSameWrite(one, other)
 }
 
@@ -138,7 +139,8 @@ export function uniteTokenTombstones(
   a: readonly TokenTombstone[],
   b: readonly TokenTombstone[],
 ): readonly TokenTombstone[] {
-  if (a.length === 0 || b.length === 0) return a.length === 0 ? b : a
+  if (a.length === 0) return b
+  if (b.length === 0) return a
   const each: TokenTombstone[] = []
   for (const token of [...a, ...b].sort(compareTokenTombstones)) {
     const last = each.at(-1)
@@ -167,7 +169,8 @@ export function tombstonesSince(
 }
 
 function compareTokenTombstones(a: TokenTombstone, b: TokenTombstone): number {
-  return a.id < b.id ? -1 : a.id > b.id ? 1 : compareDots(a.dot, b.dot)
+  if (a.id === b.id) return compareDots(a.dot, b.dot)
+  return a.id < b.id ? -1 : 1
 }
 
 /** Whether both lists name the same attempts with the same `supersedesDuplicates` flags. */
@@ -239,8 +242,10 @@ export function encodeTokenTombstones(
   for (const { id, fingerprint, dot, timestamp, replaces, supersedesDuplicates } of tokenTombstones) {
     writer.hex(id, 8)
     writer.hex(fingerprint, 4)
+    // Places count from 1, and 0 means that the actor follows inline.
     const place = Math.max(-1, placeOf(actors, dot.actor)) + 1
-    writer.varint(2 * (supersedesDuplicates ? place : actors.length + 1 + place) + (replaces ? 1 : 0))
+    const shiftedPlace = supersedesDuplicates ? place : actors.length + 1 + place
+    writer.varint(2 * shiftedPlace + (replaces ? 1 : 0))
     if (place === 0) writer.actor(dot.actor)
     writer.varint(dot.counter)
     writer.varint(timestamp)
@@ -258,8 +263,9 @@ export function decodeTokenTombstones(reader: ByteReader, actors: ActorList): re
     const id = reader.hex(8)
     const fingerprint = reader.hex(4)
     const packed = reader.varint()
-    const supersedesDuplicates = Math.floor(packed / 2) <= actors.length
-    const place = Math.floor(packed / 2) - (supersedesDuplicates ? 0 : actors.length + 1)
+    const shiftedPlace = Math.floor(packed / 2)
+    const supersedesDuplicates = shiftedPlace <= actors.length
+    const place = supersedesDuplicates ? shiftedPlace : shiftedPlace - (actors.length + 1)
     const actor = place === 0 ? reader.actor() : actors[place - 1]
     if (actor === undefined) throw new MalformedBytes('actor index out of range')
     if (place === 0 && placeOf(actors, actor) >= 0)

@@ -255,8 +255,8 @@ export class DotSet {
 
   intersect(other: DotSet): DotSet {
     // This operand order gives an exact result, because the inner difference has no retired actors.
-    const [less, more] = this.#retired <= other.#retired ? [this, other] : [other, this]
-    return less.subtract(less.subtract(more))
+    if (this.#retired <= other.#retired) return this.subtract(this.subtract(other))
+    return other.subtract(other.subtract(this))
   }
 
   isSubsetOf(other: DotSet): boolean {

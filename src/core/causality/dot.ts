@@ -18,7 +18,9 @@ export function sameDot(a: Dot, b: Dot): boolean {
 
 /** A total order by (actor, counter). It has no causal meaning, but makes all replicas list siblings alike. */
 export function compareDots(a: Dot, b: Dot): number {
-  return a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : a.counter - b.counter
+  if (a.actor < b.actor) return -1
+  if (a.actor > b.actor) return 1
+  return a.counter - b.counter
 }
 
 /** The public form, as in `Quorate-Version`: `<16 hex digits>-<counter>`. */

@@ -22,7 +22,8 @@ export function expiryMarkerOf(
   writer.varint(expiresAtMs ?? 0)
   writer.raw(kept.bytes)
   const content = { contentType: 'application/octet-stream', meta: [...kept.meta, MARKER_META], bytes: writer.finish() }
-  return { dot, timestamp, expiresAtMs: 0, token, content, ...(touch && { touch }) }
+  const marker = { dot, timestamp, expiresAtMs: 0, token, content }
+  return touch ? { ...marker, touch } : marker
 }
 
 export function isExpiryMarker({ expiresAtMs, content }: Version): boolean {

@@ -28,7 +28,15 @@ import {
   uniteTokenTombstones,
   writesOf,
 } from './attempts.ts'
-import { type Conflict, decodeVersions, encodeVersions, holds, mergeVersions, type KeyState } from './key-state.ts'
+import {
+  type Conflict,
+  decodeVersions,
+  encodeVersions,
+  holds,
+  mergeVersions,
+  type KeyState,
+  type Knowledge,
+} from './key-state.ts'
 
 export interface KeyRecord {
   /** In dot order. */
@@ -107,9 +115,11 @@ export function mergeIntoRecord(
   conflict: Conflict,
   alsoSuperseded?: DotSet,
 ): Merged {
-  const overwrite =
-    alsoSuperseded === undefined ? mergeOverwrite(record ?? EMPTY_RECORD, clock, keyState, conflict) : null
-  return overwrite ?? mergeAny(record, clock, keyState, conflict, alsoSuperseded)
+  if (alsoSuperseded === undefined) {
+    const overwrite = mergeOverwrite(record ?? EMPTY_RECORD, clock, keyState, conflict)
+    if (overwrite !== null) return overwrite
+  }
+  return mergeAny(record, clock, keyState, conflict, alsoSuperseded)
 }
 
 /**
@@ -133,8 +143,9 @@ export function mergeOverwrite(mine: KeyRecord, clock: DotSet, keyState: KeyStat
   const received = [version.dot]
   const past = pastAfter(mine.past, keyState.seen, clock, received)
   const { actor, counter } = version.dot
-  const follows = held === undefined || (held.dot.actor === actor && held.dot.counter < counter)
-  const isOneActor = follows && mine.span === null && keyState.seen.endsWith(version.dot)
+  const followsHeld = held === undefined || (held.dot.actor === actor && held.dot.counter < counter)
+  // If one actor has made all writes of the key, the new version's own dot implies the span.
+  const isOneActor = followsHeld && mine.span === null && keyState.seen.endsWith(version.dot)
   const span = isOneActor ? null : spanAfter(mine, keyState.seen, keyState.versions, clock)
   const record = { versions: keyState.versions, past, span, tokenTombstones: NO_TOKEN_TOMBSTONES }
   return { record, received, stored: true, refused: NO_REFUSED, changed: true }
@@ -151,37 +162,69 @@ export function mergeAny(
   alsoSuperseded: DotSet | undefined,
 ): Merged {
   const mine = record ?? EMPTY_RECORD
-  const mineKnows = { has: (dot: Dot): boolean => knows(mine, clock, dot) }
-  const theirsKnow = alsoSuperseded
-    ? { has: (dot: Dot): boolean => keyState.seen.has(dot) || alsoSuperseded.has(dot) }
-    : keyState.seen
-  const tombstones = { mine: mine.tokenTombstones, theirs: keyState.tokenTombstones }
   // A version superseded here within the idempotency window has left a token tombstone in the record. Without a record,
-  // a version that the clock covers is either old or its record was lost. Trust the clock for this replica, but create
-  // no token tombstone or stub record that would spread the decision to other replicas.
-  const isOld = ({ dot }: Version): boolean => mineKnows.has(dot) && !holds(mine.versions, dot)
-  if (record === undefined && keyState.versions.length > 0 && keyState.versions.every(isOld))
-    return refusedAll(keyState)
-  const { ordersByTimestamp } = MERGE_POLICIES[conflict]
-  let arriving = keyState.versions
-  let surviving = mine.versions
-  if (record === undefined || ordersByTimestamp) arriving = arriving.filter((version) => !isOld(version))
-  const isStale = ordersByTimestamp && arriving.length === 0 && keyState.versions.length > 0
+  // a version that the clock covers is either old or its record was lost, and this replica trusts the clock.
   // In `lww` the timestamp decides only among versions that neither side has dropped: a dropped one lost to a greater
-  // one, which may have been purged since. If each side has dropped what the other holds, both keep theirs until
-  // `Replica.reconcile` picks one.
-  if (alsoSuperseded && ordersByTimestamp && !isStale)
-    surviving = surviving.filter(({ dot }) => !alsoSuperseded.has(dot) || holds(keyState.versions, dot))
-  const { versions, tokenTombstones } = isStale
-    ? {
-        versions: surviving,
-        tokenTombstones: uniteTokenTombstones(
-          uniteTokenTombstones(mine.tokenTombstones, keyState.tokenTombstones),
-          tokenTombstonesOf(keyState.versions, false),
-        ),
-      }
-    : mergeVersions(surviving, mineKnows, arriving, theirsKnow, tombstones, conflict)
+  // one, which may have been purged since.
+  const ignoresDropped = record === undefined || MERGE_POLICIES[conflict].ordersByTimestamp
+  const arriving = ignoresDropped ? notDroppedHere(keyState.versions, mine, clock) : keyState.versions
+  const areAllDropped = arriving.length === 0 && keyState.versions.length > 0
 
+  if (!areAllDropped) {
+    const survivors = survivorsOf(mine, clock, arriving, keyState, conflict, alsoSuperseded)
+    return mergedFrom(survivors, record, clock, keyState)
+  }
+  // Create no token tombstone or stub record, which would spread the trust in this clock to other replicas.
+  if (record === undefined) return refusedAll(keyState)
+  // The peer may have dropped what this replica holds, too. Both then keep theirs until `Replica.reconcile` picks one.
+  return mergedFrom(ownVersionsOf(record, keyState), record, clock, keyState)
+}
+
+/** What a record holds after a merge, apart from its causal metadata. */
+type Survivors = Pick<KeyRecord, 'versions' | 'tokenTombstones'>
+
+/** Leaves out the versions that this replica has seen and no longer holds. */
+function notDroppedHere(versions: readonly Version[], mine: KeyRecord, clock: DotSet): readonly Version[] {
+  return versions.filter(({ dot }) => !knows(mine, clock, dot) || holds(mine.versions, dot))
+}
+
+/** Applies the merge rule to the record's versions and to `arriving`, which are among those of `keyState`. */
+function survivorsOf(
+  mine: KeyRecord,
+  clock: DotSet,
+  arriving: readonly Version[],
+  keyState: KeyState,
+  conflict: Conflict,
+  alsoSuperseded: DotSet | undefined,
+): Survivors {
+  const mineKnows: Knowledge = { has: (dot) => knows(mine, clock, dot) }
+  let theirsKnow: Knowledge = keyState.seen
+  let held = mine.versions
+  if (alsoSuperseded !== undefined) {
+    theirsKnow = { has: (dot) => keyState.seen.has(dot) || alsoSuperseded.has(dot) }
+    // A version that the sender has dropped must not win by its timestamp.
+    if (MERGE_POLICIES[conflict].ordersByTimestamp)
+      held = held.filter(({ dot }) => !alsoSuperseded.has(dot) || holds(keyState.versions, dot))
+  }
+  const tokenTombstones = { mine: mine.tokenTombstones, theirs: keyState.tokenTombstones }
+  return mergeVersions(held, mineKnows, arriving, theirsKnow, tokenTombstones, conflict)
+}
+
+/** Keeps the record's versions. Those of the key state leave only their token tombstones. */
+function ownVersionsOf(mine: KeyRecord, keyState: KeyState): Survivors {
+  const known = uniteTokenTombstones(mine.tokenTombstones, keyState.tokenTombstones)
+  const tokenTombstones = uniteTokenTombstones(known, tokenTombstonesOf(keyState.versions, false))
+  return { versions: mine.versions, tokenTombstones }
+}
+
+/** Builds the record around the survivors, and says what became of each arriving version. */
+function mergedFrom(
+  { versions, tokenTombstones }: Survivors,
+  record: KeyRecord | undefined,
+  clock: DotSet,
+  keyState: KeyState,
+): Merged {
+  const mine = record ?? EMPTY_RECORD
   const received: Dot[] = []
   const refused: Dot[] = []
   let stored = false
@@ -189,12 +232,15 @@ export function mergeAny(
     if (!holds(versions, dot)) refused.push(dot)
     if (clock.has(dot)) continue
     received.push(dot)
-    if (!mineKnows.has(dot)) stored = true
+    if (!knows(mine, clock, dot)) stored = true
   }
+
   const past = pastAfter(mine.past, keyState.seen, clock, received)
-  const next: KeyRecord = { versions, past, span: spanAfter(mine, keyState.seen, versions, clock), tokenTombstones }
+  const span = spanAfter(mine, keyState.seen, versions, clock)
+  const next: KeyRecord = { versions, past, span, tokenTombstones }
   const kept = isEmptyRecord(next) ? null : next
-  return { record: kept, received, stored, refused, changed: received.length > 0 || !sameRecord(record, kept) }
+  const changed = received.length > 0 || !sameRecord(record, kept)
+  return { record: kept, received, stored, refused, changed }
 }
 
 function refusedAll({ versions }: KeyState): Merged {
@@ -332,7 +378,8 @@ function write(record: KeyRecord): void {
   const writer = scratch
   writer.begin()
   const [only] = versions
-  if (only && versions.length === 1 && !span && past.isEmpty && tokenTombstones.length === 0 && isSteady(only)) {
+  const hasOnlyVersions = span === null && past.isEmpty && tokenTombstones.length === 0
+  if (hasOnlyVersions && only && versions.length === 1 && isSteady(only)) {
     encodeSteady(writer, only)
     return
   }

@@ -60,7 +60,9 @@ export class Span {
       const isMine = b === undefined || (a !== undefined && a <= b)
       const isTheirs = a === undefined || (b !== undefined && b <= a)
       actors.push((isMine ? a : b) as Actor)
-      tops.push(Math.max(isMine ? (this.tops[i++] as number) : 0, isTheirs ? (other.tops[j++] as number) : 0))
+      const myTop = isMine ? (this.tops[i++] as number) : 0
+      const theirTop = isTheirs ? (other.tops[j++] as number) : 0
+      tops.push(Math.max(myTop, theirTop))
     }
     return new Span(actors, tops)
   }

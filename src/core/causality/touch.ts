@@ -31,6 +31,7 @@ export function metaOfTouch({ origin, time }: Touch): readonly [string, string] 
 export function touchOfMeta(entry: readonly [string, string] | undefined): Touch | undefined {
   if (entry?.[0] !== TOUCH_META_NAME) return undefined
   const [, dot = '', digits] = /^(\S+) ([1-9][0-9]{0,15})$/.exec(entry[1]) ?? []
-  const [origin, time] = [parseDot(dot), Number(digits)]
+  const origin = parseDot(dot)
+  const time = Number(digits)
   return origin !== null && Number.isSafeInteger(time) ? { origin, time } : undefined
 }

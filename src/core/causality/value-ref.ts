@@ -74,7 +74,9 @@ export function encodeRef(writer: ByteWriter, { file, offset, length, checksum }
 }
 
 export function decodeRef(reader: ByteReader): ValueRef {
-  const [file, offset, length] = [reader.varint(), reader.varint(), reader.varint()]
+  const file = reader.varint()
+  const offset = reader.varint()
+  const length = reader.varint()
   if (length === 0) throw new MalformedBytes('a reference to an empty value')
   return { file, offset, length, checksum: reader.fixed(CHECKSUM_BYTES) }
 }

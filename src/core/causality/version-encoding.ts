@@ -48,9 +48,8 @@ const KNOWN_FLAGS = TOMBSTONE | EXPIRES | HAS_TOKEN | META | REPLACES | REF
  * other actor is missing.
  */
 export function encodeVersion(writer: ByteWriter, version: Version, actors: ActorList, retired: Actor): void {
-  const { content, touch, leaseWrite } = version
-  const own = content?.meta ?? NO_META
-  const meta = touch ? [...own, metaOfTouch(touch)] : leaseWrite ? [...own, metaOfLeaseWrite(leaseWrite)] : own
+  const { content } = version
+  const meta = storedMetaOf(version)
   writer.u8(
     (content === null ? TOMBSTONE : 0) |
       (version.expiresAtMs === null ? 0 : EXPIRES) |
@@ -84,6 +83,14 @@ export function encodeVersion(writer: ByteWriter, version: Version, actors: Acto
   }
   if (content instanceof ReferencedContent) encodeRef(writer, content.ref)
   else writer.bytes(content.bytes)
+}
+
+/** A touch or a lease write is stored as one more metadata entry, after the client's. */
+function storedMetaOf({ content, touch, leaseWrite }: Version): Content['meta'] {
+  const own = content?.meta ?? NO_META
+  if (touch) return [...own, metaOfTouch(touch)]
+  if (leaseWrite) return [...own, metaOfLeaseWrite(leaseWrite)]
+  return own
 }
 
 /** Values are views on the input, not copies. */
@@ -121,7 +128,9 @@ export function decodeVersion(reader: ByteReader, actors: readonly Actor[], reti
         : { contentType, meta: own, bytes: reader.bytes() }
   } else if (flags & REF) throw new MalformedBytes('a tombstone with a reference')
   const version = { dot: { actor, counter }, timestamp, expiresAtMs, token, content }
-  return touch ? { ...version, touch } : leaseWrite ? { ...version, leaseWrite } : version
+  if (touch) return { ...version, touch }
+  if (leaseWrite) return { ...version, leaseWrite }
+  return version
 }
 
 function decodeMeta(reader: ByteReader): Content['meta'] {
