@@ -179,7 +179,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G4, G9, G15',
     edits: [
       edit('core/causality/touch.ts', 'timestamp: held.timestamp,', 'timestamp: Math.max(time, held.timestamp),'),
-      edit('dynamo/replica/write-limits.ts', 'compareOrigins(held, arriving) >= 0', 'compareOrigins(held, held) >= 0'),
+      edit('dynamo/replica/write-limits.ts', 'compareOrigins(held, touch) >= 0', 'compareOrigins(held, held) >= 0'),
     ],
   },
   {
@@ -400,9 +400,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'put-answers-with-the-replicas-context',
     guarantee: 'G2',
-    edits: [
-      edit('dynamo/replica/written.ts', 'returnContext && only && !bootstrapping', 'returnContext && !bootstrapping'),
-    ],
+    edits: [edit('dynamo/replica/written.ts', '  if (!holdsOnlyThisWrite) return null\n', '')],
   },
   {
     name: 'time-out-reported-as-not-applied',
@@ -479,8 +477,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'dynamo/replica/replica.ts',
-        '    const clock = this.#storage.clockOf(name.partition)\n    const arriving = this.#withoutOldTokens(keyState)\n    const merged =\n      cache?.merge(name.partition, before, arriving) ??',
-        "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.#clock.now()) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const clock = this.#storage.clockOf(name.partition)\n    const arriving = this.#withoutOldTokens(keyState)\n    const merged =\n      cache?.merge(name.partition, before, arriving) ??",
+        '    const merged = this.#merge(name, before, clock, keyState, options.conflict, cache)',
+        "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.#clock.now()) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const merged = this.#merge(name, before, clock, keyState, options.conflict, cache)",
       ),
     ],
   },

@@ -4,6 +4,7 @@
 // fsync or its loads from disk.
 
 import { ByteReader, MalformedBytes, Split } from '../../core/bytes.ts'
+import type { Dot } from '../../core/causality/dot.ts'
 import { decodeKeyState, splitKeyState } from '../../core/causality/key-state.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import {
@@ -27,31 +28,7 @@ export function registerBatchHandlers(
   service: ReplicaService,
   knowsResync: (member: string) => boolean,
 ): void {
-  requests.registerDirect('read-batch', (_from, request) => {
-    const dots = request.extension && new ByteReader(request.extension.expectDots)
-    const ofVotes = request.extension?.ofVotes === true
-    const how = { ofVotes, withSeen: true, copies: false, loadBytesLeft: BATCH_REPLY_BYTES_MAX }
-    const reader = service.reader(request.bucket, request, how)
-    let bytes = 0
-    const resultOf = (read: LocalRead | true | null, expected: string | null): ReadResult => {
-      if (read === null || read === true) return read
-      const digest = expected === null && read.keyState ? '' : digestOfRead(read)
-      if (digest === expected) return true
-      const keyState = read.keyState && splitKeyState(read.keyState)
-      if (keyState instanceof Split || bytes > BATCH_REPLY_BYTES_MAX) return null
-      bytes += keyState?.length ?? 0
-      return { digest, keyState }
-    }
-    const results = namesOf(request, request.expectDigests).map((name, at) => {
-      const counter = dots?.varint()
-      const dot = dots && counter ? { actor: dots.actor(), counter } : null
-      const expected = request.expectDigests[at] ?? null
-      const read = reader && reader(name, dot ?? expected)
-      return read instanceof Promise ? read.then((loaded) => resultOf(loaded, expected)) : resultOf(read, expected)
-    })
-    if (!results.some((one) => one instanceof Promise)) return { type: 'read-batch', results: results as ReadResult[] }
-    return Promise.all(results.map((one) => Promise.resolve(one))).then((all) => ({ type: 'read-batch', results: all }))
-  })
+  requests.registerDirect('read-batch', (_from, request) => readBatch(service, request))
 
   requests.registerDirect('write-batch', (from, request, budgetMs) => {
     // Everything is decoded first, so that malformed bytes are refused before any key has changed.
@@ -61,17 +38,63 @@ export function registerBatchHandlers(
     }))
     const written = service.writeAll(from.name, writes, request, { durable: request.durable, budgetMs })
     const knows = (): boolean => knowsResync(from.name)
-    const resultOf = (one: Written | null): WriteBatchReply['results'][number] =>
-      one &&
-      (request.extension && isUsual(one)
-        ? 2 * Number(one.durable) + Number(one.hadLiveValue)
-        : acknowledgementOf(one, knows))
     const replyOf = (all: readonly (Written | null)[]): WriteBatchReply => ({
       type: 'write-batch',
-      results: all.map(resultOf),
+      results: all.map((one) => writeResultOf(one, request, knows)),
     })
     return written instanceof Promise ? written.then(replyOf) : replyOf(written)
   })
+}
+
+function readBatch(service: ReplicaService, request: ReadBatchRequest): ReadBatchReply | Promise<ReadBatchReply> {
+  const expectedDots = request.extension ? new ByteReader(request.extension.expectDots) : null
+  const ofVotes = request.extension?.ofVotes === true
+  const how = { ofVotes, withSeen: true, copies: false, loadBytesLeft: BATCH_REPLY_BYTES_MAX }
+  const reader = service.reader(request.bucket, request, how)
+
+  let replyBytes = 0
+  const resultOf = (read: LocalRead | true | null, expectedDigest: string | null): ReadResult => {
+    if (read === null || read === true) return read
+    // A coordinator that expects nothing gets the key state in any case, and can compute the digest from it.
+    const needsDigest = expectedDigest !== null || read.keyState === null
+    const digest = needsDigest ? digestOfRead(read) : ''
+    if (digest === expectedDigest) return true
+    const keyState = read.keyState && splitKeyState(read.keyState)
+    const isTooLarge = keyState instanceof Split || replyBytes > BATCH_REPLY_BYTES_MAX
+    if (isTooLarge) return null
+    replyBytes += keyState?.length ?? 0
+    return { digest, keyState }
+  }
+
+  const results = namesOf(request, request.expectDigests).map((name, at) => {
+    const dot = expectedDots && nextExpectedDot(expectedDots)
+    const digest = request.expectDigests[at] ?? null
+    const read = reader && reader(name, dot ?? digest)
+    return read instanceof Promise ? read.then((loaded) => resultOf(loaded, digest)) : resultOf(read, digest)
+  })
+  const waitsForDisk = results.some((one) => one instanceof Promise)
+  if (!waitsForDisk) return { type: 'read-batch', results: results as ReadResult[] }
+  return Promise.all(results.map((one) => Promise.resolve(one))).then((all) => ({ type: 'read-batch', results: all }))
+}
+
+/** Each key has a counter and an actor, or only the counter 0 if no dot is expected. */
+function nextExpectedDot(reader: ByteReader): Dot | null {
+  const counter = reader.varint()
+  return counter === 0 ? null : { actor: reader.actor(), counter }
+}
+
+function writeResultOf(
+  written: Written | null,
+  request: WriteBatchRequest,
+  knowsResync: () => boolean,
+): WriteBatchReply['results'][number] {
+  if (written === null) return null
+  if (request.extension && isUsual(written)) return indexInUsualWrites(written)
+  return acknowledgementOf(written, knowsResync)
+}
+
+function indexInUsualWrites({ durable, hadLiveValue }: Written): number {
+  return 2 * Number(durable) + Number(hadLiveValue)
 }
 
 /** See `USUAL_WRITES`. */
@@ -81,9 +104,9 @@ function isUsual({ stored, siblings, context, refused, bootstrapping, resyncing 
 
 function namesOf(
   { bucket, keys, partitions }: ReadBatchRequest | WriteBatchRequest,
-  third: readonly unknown[],
+  perKey: readonly unknown[],
 ): KeyName[] {
-  if (keys.length > BATCH_KEYS_MAX || partitions.length !== keys.length || third.length !== keys.length)
+  if (keys.length > BATCH_KEYS_MAX || partitions.length !== keys.length || perKey.length !== keys.length)
     throw new MalformedBytes('the lists of a batch are too long, or differ in length')
   return keys.map((key, at) => ({ partition: partitions[at] as number, bucket, key }))
 }

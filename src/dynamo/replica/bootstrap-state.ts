@@ -18,7 +18,7 @@ const LEAVING = 'leaving/'
 
 export class BootstrapState {
   readonly #storage: Storage
-  #all: boolean
+  #isOfStorage: boolean
   /** Identifies this bootstrap. A sync that was requested before it began must not complete a partition. */
   #syncId: string
   readonly #done = new Set<PartitionId>()
@@ -45,7 +45,7 @@ export class BootstrapState {
     this.#storage = storage
     this.#clusterView = clusterView
     const marker = storage.catalog(ALL)
-    this.#all = marker !== undefined
+    this.#isOfStorage = marker !== undefined
     this.#syncId = marker === undefined ? '' : Buffer.from(marker).toString('latin1')
     for (const name of storage.catalogNames(DONE)) this.#done.add(Number(name.slice(DONE.length)))
     for (const name of storage.catalogNames(LEAVING)) this.leaving.add(Number(name.slice(LEAVING.length)))
@@ -76,7 +76,7 @@ export class BootstrapState {
 
   /** Marks every partition as bootstrapping, and resolves when that is durable. */
   async begin(syncId: string): Promise<void> {
-    this.#all = true
+    this.#isOfStorage = true
     this.#syncId = syncId
     this.#done.clear()
     for (const name of this.#storage.catalogNames(DONE)) this.#storage.setCatalog(name, null)
@@ -96,21 +96,21 @@ export class BootstrapState {
 
   /** Whether the whole storage is bootstrapping, as opposed to only the partitions gained in a membership change. */
   get isOfStorage(): boolean {
-    return this.#all
+    return this.#isOfStorage
   }
 
   get isActive(): boolean {
     const streamingDigest = this.#streamingDigest
-    return this.#all || (streamingDigest !== '' && streamingDigest !== this.#hasAllDataOf)
+    return this.#isOfStorage || (streamingDigest !== '' && streamingDigest !== this.#hasAllDataOf)
   }
 
   isBootstrapping(partition: PartitionId): boolean {
-    return (this.#all && !this.#done.has(partition)) || this.leaving.has(partition) || this.#isArriving(partition)
+    return this.hasLostState(partition) || this.leaving.has(partition) || this.#isArriving(partition)
   }
 
   /** Whether an earlier storage of this node may have held state of the partition that has not been rebuilt yet. */
   hasLostState(partition: PartitionId): boolean {
-    return this.#all && !this.#done.has(partition)
+    return this.#isOfStorage && !this.#done.has(partition)
   }
 
   #isArriving(partition: PartitionId): boolean {
@@ -126,7 +126,7 @@ export class BootstrapState {
   noteTransition(): void {
     // A storage that lost data may have known about the transition before, so none of its records is sure to predate
     // it.
-    this.#lastBeforeMove = this.#all ? -1 : this.#storage.lastLsn
+    this.#lastBeforeMove = this.#isOfStorage ? -1 : this.#storage.lastLsn
   }
 
   /**
@@ -143,7 +143,7 @@ export class BootstrapState {
   /** Marks a partition as complete. That takes effect only once the marker is durable. */
   async complete(partition: PartitionId): Promise<void> {
     const streamingDigest = this.#streamingDigest
-    if (this.#all && !this.#done.has(partition)) {
+    if (this.hasLostState(partition)) {
       await this.#storage.synced(this.#storage.setCatalog(`${DONE}${partition}`, Buffer.alloc(0)))
       this.#done.add(partition)
     }
@@ -158,8 +158,8 @@ export class BootstrapState {
   /** Removes the markers, once every partition for which this node is a primary is complete. */
   async finish(): Promise<void> {
     this.#hasAllDataOf = this.#streamingDigest
-    if (!this.#all) return
-    this.#all = false
+    if (!this.#isOfStorage) return
+    this.#isOfStorage = false
     const lsn = this.#storage.setCatalog(ALL, null)
     for (const name of this.#storage.catalogNames(DONE)) this.#storage.setCatalog(name, null)
     this.#done.clear()

@@ -11,6 +11,8 @@ import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.t
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { contextFromClock, decodeRecord, type KeyRecord, ownDotOf } from '../../core/causality/record.ts'
 import { greatestTimestamp, type Version } from '../../core/causality/version.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { EVERY_HASH, keyHash } from '../../core/ring/key-hash.ts'
 import { type PartitionId, partitionOf, replicationOf } from '../../core/ring/partition.ts'
 import { sleep } from '../../support/ports/clock.ts'
@@ -20,7 +22,7 @@ import type {
   ChangesReply,
   ChangesRequest,
 } from '../../support/protocol/watch-messages.ts'
-import { comparePositions, type MemtableEntry, type RecordTest } from '../storage/memtable.ts'
+import { comparePositions, type MemtableEntry, type RecordTest, type ScanPosition } from '../storage/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
 import { type ListDeps, refusalOf } from './list.ts'
 import type { PurgeFloors } from './purge-floors.ts'
@@ -39,91 +41,176 @@ const RECORDS_PER_TURN = 4096
 const BUDGET_SHARE = 1 / 4
 const NO_DOTS: DotSet = DotSet.empty()
 
+/** Resolves once the clocks in the reply are durable. */
 export async function changesHere(
   deps: ChangesDeps,
   request: ChangesRequest,
   budgetMs: number,
 ): Promise<ChangesReply | Refused> {
-  const { storage, memtable, bootstrap, service, clusterView, floors, recent, hybrid, clock } = deps
-  const { bucket, prefix, positions, limit } = request
-  const startedAt = clock.monotonic()
-  const { ring, self, settingsOf } = clusterView()
-  const { settings } = settingsOf(bucket)
-  const nowMs = msFromHybrid(hybrid.read(clock.now()))
-  const changed: ChangedPartition[] = []
-  const unavailable: PartitionId[] = []
-  let [examined, found, records] = [0, 0, 0]
-  let [isExpired, isLate] = [false, false]
-  const isComplete = (partition: PartitionId): boolean =>
-    replicationOf(partition) === settings.n &&
-    partitionOf(partition) < ring.partitions &&
-    ring.quorumsOf(partition).readers.includes(self) &&
-    !bootstrap.isBootstrapping(partition) &&
-    !deps.isLeaving(partition) &&
-    !service.isResyncing(partition, settings)
+  const scan = new ChangesScan(deps, request, budgetMs)
+  const refusedBefore = refusalOf(deps.clusterView(), request)
+  if (refusedBefore !== null) return refusedBefore
 
-  function candidates(partition: PartitionId, seen: DotSet | null, from: number): Iterable<MemtableEntry | null> {
-    if (limit === 0 || memtable.usageOf(bucket).keys === 0) return []
-    const keys = seen && recent.since(partition, bucket, seen)
-    if (keys) return [...keys].flatMap((key) => memtable.peek(partition, bucket, key) ?? []).sort(comparePositions)
-    const mayBeNew: RecordTest = (buffer, at, bytes, bucketOfRecord, keyAt) => {
-      records++
-      if (bucketOfRecord !== bucket || (prefix !== '' && !buffer.toString('utf8', keyAt, at).startsWith(prefix)))
-        return false
-      const dot = seen && ownDotOf(buffer.subarray(at, at + bytes))
-      return !(dot && seen.has(dot))
-    }
-    return memtable.scanMatching(partition, { ...EVERY_HASH, from }, mayBeNew)
+  const steps = scan.run()
+  while (!steps.next().done) await scan.pause()
+
+  const { reply, leftMs } = scan
+  const refusedAfter = refusalOf(deps.clusterView(), request)
+  if (refusedAfter !== null) return refusedAfter
+  if (reply.changed.length === 0) return reply
+  return await deps.service.synced(reply, leftMs)
+}
+
+/** The work for one request. Its generators yield wherever the caller must await `pause`. */
+class ChangesScan {
+  readonly #deps: ChangesDeps
+  readonly #request: ChangesRequest
+  readonly #budgetMs: number
+  readonly #startedAt: number
+  readonly #clusterView: ClusterView
+  readonly #settings: BucketSettings
+  readonly #nowMs: number
+
+  readonly #changed: ChangedPartition[] = []
+  readonly #unavailable: PartitionId[] = []
+  #partitionsExamined = 0
+  #keysFound = 0
+  /** Only a full scan counts records, and so pauses. Entries from the recent-changes log would be invalid after a pause. */
+  #recordsSincePause = 0
+  #isCursorExpired = false
+  #isLate = false
+
+  constructor(deps: ChangesDeps, request: ChangesRequest, budgetMs: number) {
+    this.#deps = deps
+    this.#request = request
+    this.#budgetMs = budgetMs
+    this.#startedAt = deps.clock.monotonic()
+    this.#clusterView = deps.clusterView()
+    this.#settings = this.#clusterView.settingsOf(request.bucket).settings
+    this.#nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
   }
 
-  async function pause(): Promise<void> {
-    records = 0
+  get reply(): ChangesReply {
+    return {
+      type: 'changes',
+      examined: this.#partitionsExamined,
+      changed: this.#changed,
+      unavailable: this.#unavailable,
+      isExpired: this.#isCursorExpired,
+    }
+  }
+
+  /** What is left of the request's time budget. */
+  get leftMs(): number {
+    return Math.max(0, this.#budgetMs - (this.#deps.clock.monotonic() - this.#startedAt))
+  }
+
+  async pause(): Promise<void> {
+    const { clock } = this.#deps
+    this.#recordsSincePause = 0
     await sleep(clock, 0)
-    isLate = clock.monotonic() - startedAt > budgetMs * BUDGET_SHARE
+    this.#isLate = clock.monotonic() - this.#startedAt > this.#budgetMs * BUDGET_SHARE
   }
 
-  const refusal = refusalOf(clusterView(), request)
-  if (refusal !== null) return refusal
-  for (const { partition, seen: bytes, after } of positions) {
-    if (isExpired || isLate || (limit > 0 && found >= limit)) break
-    examined++
-    if (!isComplete(partition)) {
-      unavailable.push(partition)
-      continue
+  *run(): Generator<void> {
+    const { positions, limit } = this.#request
+    for (const { partition, seen: seenBytes, after } of positions) {
+      const isPageFull = limit > 0 && this.#keysFound >= limit
+      if (isPageFull || this.#isCursorExpired || this.#isLate) return
+      this.#partitionsExamined++
+      if (!this.#canServe(partition)) {
+        this.#unavailable.push(partition)
+        continue
+      }
+      const seen = seenBytes && decodeDotSet(seenBytes)
+      const isUpToDate = seen !== null && this.#deps.storage.clockOf(partition).isSubsetOf(seen)
+      if (!isUpToDate) yield* this.#scanPartition(partition, seen, after)
     }
-    const seen = bytes && decodeDotSet(bytes)
-    if (seen && storage.clockOf(partition).isSubsetOf(seen)) continue
+  }
+
+  /** Whether this node is a replica of the partition that counts in reads, and lacks no write that it acknowledged. */
+  #canServe(partition: PartitionId): boolean {
+    const { bootstrap, service, isLeaving } = this.#deps
+    const { ring, self } = this.#clusterView
+    const isOfBucket = replicationOf(partition) === this.#settings.n && partitionOf(partition) < ring.partitions
+    if (!isOfBucket || !ring.quorumsOf(partition).readers.includes(self)) return false
+    if (bootstrap.isBootstrapping(partition) || isLeaving(partition)) return false
+    return !service.isResyncing(partition, this.#settings)
+  }
+
+  /** `seen` is the consumer's clock, if it has one, and `after` the last key that it got of this partition, or ''. */
+  *#scanPartition(partition: PartitionId, seen: DotSet | null, after: string): Generator<void> {
+    const { storage } = this.#deps
+    const { bucket, limit } = this.#request
     let snapshot = storage.clockOf(partition).clone()
     const start = after === '' ? null : { hash: keyHash(bucket, after), key: after, bucket }
     const keys: ChangedKey[] = []
-    let isWhole = true
-    for (const entry of candidates(partition, seen, start?.hash.hi ?? 0)) {
-      if (entry?.key.startsWith(prefix) && (start === null || comparePositions(entry, start) > 0)) {
+    let isComplete = true
+
+    for (const entry of this.#candidates(partition, seen, start)) {
+      if (entry !== null && this.#isRequested(entry, start)) {
         const record = decodeRecord(entry.bytes)
         const dots = dotsLacking(record, storage.clockOf(partition), seen)
-        if (!dots.isEmpty && !(isWhole = found++ < limit)) break
-        // A lock may hide a committed write, so the consumer reads the key again on every page until the lock is gone.
-        for (const { dot } of record.versions.filter(isHidden)) snapshot = snapshot.subtract(DotSet.of(dot))
-        if (!dots.isEmpty)
-          keys.push({
-            key: entry.key,
-            dots: encodeDotSet(dots),
-            ...registerIn(settings.conflict === 'atomic' ? record : null, nowMs),
-          })
+        if (!dots.isEmpty && this.#keysFound >= limit) {
+          isComplete = false
+          break
+        }
+        snapshot = withoutHiddenVersions(snapshot, record)
+        if (!dots.isEmpty) {
+          keys.push(this.#changedKeyOf(entry.key, record, dots))
+          this.#keysFound++
+        }
       }
-      // Only a full scan counts records and pauses. Entries from the recent-changes log would be invalid after a pause.
-      if (records >= RECORDS_PER_TURN) await pause()
+      if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
     }
-    if (records >= RECORDS_PER_TURN) await pause()
-    // After corruption the clock may stay below the floor, so a cursor need cover only the part that the clock has.
-    const floor = floors.of(bucket, partition)?.floor ?? NO_DOTS
-    isExpired =
-      seen !== null && !floor.isSubsetOf(seen) && !floor.intersect(storage.clockOf(partition)).isSubsetOf(seen)
-    changed.push({ partition, clock: encodeDotSet(snapshot), keys, isComplete: isWhole })
+    if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
+
+    this.#isCursorExpired = seen !== null && this.#isBelowFloor(partition, seen)
+    this.#changed.push({ partition, clock: encodeDotSet(snapshot), keys, isComplete })
   }
-  const reply = { type: 'changes', examined, changed, unavailable, isExpired } as const
-  const leftMs = Math.max(0, budgetMs - (clock.monotonic() - startedAt))
-  return refusalOf(clusterView(), request) ?? (changed.length === 0 ? reply : await service.synced(reply, leftMs))
+
+  /** The records that the consumer may lack, in scan order. A full scan also yields null wherever it may pause. */
+  #candidates(partition: PartitionId, seen: DotSet | null, start: ScanPosition | null): Iterable<MemtableEntry | null> {
+    const { memtable, recent } = this.#deps
+    const { bucket, prefix, limit } = this.#request
+    if (limit === 0 || memtable.usageOf(bucket).keys === 0) return []
+
+    const recentKeys = seen && recent.since(partition, bucket, seen)
+    if (recentKeys !== null) {
+      const entries = [...recentKeys].flatMap((key) => memtable.peek(partition, bucket, key) ?? [])
+      return entries.sort(comparePositions)
+    }
+
+    const mayBeNew: RecordTest = (buffer, at, bytes, bucketOfRecord, keyAt) => {
+      this.#recordsSincePause++
+      if (bucketOfRecord !== bucket) return false
+      if (prefix !== '' && !buffer.toString('utf8', keyAt, at).startsWith(prefix)) return false
+      if (seen === null) return true
+      const dot = ownDotOf(buffer.subarray(at, at + bytes))
+      return dot === null || !seen.has(dot)
+    }
+    return memtable.scanMatching(partition, { ...EVERY_HASH, from: start?.hash.hi ?? 0 }, mayBeNew)
+  }
+
+  #isRequested(entry: MemtableEntry, start: ScanPosition | null): boolean {
+    if (!entry.key.startsWith(this.#request.prefix)) return false
+    return start === null || comparePositions(entry, start) > 0
+  }
+
+  #changedKeyOf(key: string, record: KeyRecord, dots: DotSet): ChangedKey {
+    const isAtomic = this.#settings.conflict === 'atomic'
+    const { revision, isLive } = isAtomic ? registerStateOf(record, this.#nowMs) : NO_REGISTER
+    return { key, dots: encodeDotSet(dots), revision, isLive }
+  }
+
+  /** Whether a tombstone that the consumer has not seen may have been purged. */
+  #isBelowFloor(partition: PartitionId, seen: DotSet): boolean {
+    const { floors, storage } = this.#deps
+    const floor = floors.of(this.#request.bucket, partition)?.floor ?? NO_DOTS
+    if (floor.isSubsetOf(seen)) return false
+    // After corruption the clock may stay below the floor, so a cursor need cover only the part that the clock has.
+    return !floor.intersect(storage.clockOf(partition)).isSubsetOf(seen)
+  }
 }
 
 /**
@@ -131,22 +218,34 @@ export async function changesHere(
  * record's context counts too, but only the part that the partition clock has: no cursor could ever cover the rest.
  */
 function dotsLacking(record: KeyRecord, clock: DotSet, seen: DotSet | null): DotSet {
-  const dots = DotSet.of(...record.versions.map(({ dot }) => dot).filter((dot) => !seen?.has(dot)))
-  if (record.span === null || (!dots.isEmpty && record.tokenTombstones.length === 0)) return dots
-  return dots.union(
-    contextFromClock(record, clock)
-      .open()
-      .subtract(seen ?? NO_DOTS),
-  )
+  const ofVersions = DotSet.of(...record.versions.map(({ dot }) => dot).filter((dot) => !seen?.has(dot)))
+  const isStripped = record.span === null
+  const versionsShowTheChange = !ofVersions.isEmpty && record.tokenTombstones.length === 0
+  if (isStripped || versionsShowTheChange) return ofVersions
+  const context = contextFromClock(record, clock).open()
+  return ofVersions.union(context.subtract(seen ?? NO_DOTS))
+}
+
+/** A lock may hide a committed write, so the consumer reads the key again on every page until the lock is gone. */
+function withoutHiddenVersions(snapshot: DotSet, record: KeyRecord): DotSet {
+  let rest = snapshot
+  for (const version of record.versions) if (isHidden(version)) rest = rest.subtract(DotSet.of(version.dot))
+  return rest
 }
 
 function isHidden(version: Version): boolean {
   return version.content !== null && isLockedVersion(version) && hidesValue(decodeRegister(version.content.bytes).lock)
 }
 
-function registerIn(record: KeyRecord | null, nowMs: number): Pick<ChangedKey, 'revision' | 'isLive'> {
-  const ballot = greatestTimestamp(record?.versions ?? [])
-  const bytes = record?.versions.find(({ timestamp }) => timestamp === ballot)?.content?.bytes
-  const { revision = 0, value = null } = bytes ? decodeRegister(bytes) : {}
+type RegisterState = Pick<ChangedKey, 'revision' | 'isLive'>
+
+const NO_REGISTER: RegisterState = { revision: 0, isLive: false }
+
+/** Describes the register with the highest ballot in an atomic key's record. */
+function registerStateOf({ versions }: KeyRecord, nowMs: number): RegisterState {
+  const ballot = greatestTimestamp(versions)
+  const content = versions.find(({ timestamp }) => timestamp === ballot)?.content
+  if (!content) return NO_REGISTER
+  const { revision, value } = decodeRegister(content.bytes)
   return { revision, isLive: value !== null && (value.expiresAtMs ?? Infinity) > nowMs }
 }

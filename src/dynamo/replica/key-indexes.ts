@@ -44,7 +44,8 @@ export class KeyIndexes {
   /** Undefined if the bucket is not ordered, and null while its index is being built. */
   of(bucket: string): SortedKeys | null | undefined {
     const index = this.#indexes.get(bucket)
-    return index && (index.isComplete ? index.keys : null)
+    if (index === undefined) return undefined
+    return index.isComplete ? index.keys : null
   }
 
   /** Call when a record is created or removed. */

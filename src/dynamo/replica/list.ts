@@ -11,6 +11,7 @@ import { liveOf } from '../../core/causality/attempts.ts'
 import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
 import { hash64FromHex, hexOf } from '../../core/hash64.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { EVERY_HASH, firstHashOf, keyHash } from '../../core/ring/key-hash.ts'
 import { type PartitionId, partitionOf } from '../../core/ring/partition.ts'
@@ -22,7 +23,13 @@ import type {
   ScanReply,
   ScanRequest,
 } from '../../support/protocol/listing-messages.ts'
-import { comparePositions, type Memtable, type MemtableEntry, type RecordTest } from '../storage/memtable.ts'
+import {
+  comparePositions,
+  type Memtable,
+  type MemtableEntry,
+  type RecordTest,
+  type ScanPosition,
+} from '../storage/memtable.ts'
 import type { SortedKeys } from '../storage/sorted-keys.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import type { KeyIndexes } from './key-indexes.ts'
@@ -52,91 +59,168 @@ const INDEXED_KEYS_MAX = 2048
 const INDEX_POLL_MS = 20
 /** Sorts after every key, because 0xff never occurs in UTF-8. */
 const ABOVE_ALL = Buffer.of(0xff)
+const EVERY_KEY: KeyRange = { start: '', end: null, isDescending: false }
 
 /** Resolves once the listed state is durable. */
 export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: number): Promise<ScanResult> {
   if (request.range) return await listRange(deps, request, request.range, budgetMs)
-  const { memtable, bootstrap, service, clusterView, hybrid, clock } = deps
-  const { bucket, partitions, after, limit } = request
-  const startedAt = clock.monotonic()
-  const { ring, settingsOf } = clusterView()
-  const { settings } = settingsOf(bucket)
-  const nowMs = msFromHybrid(hybrid.read(clock.now()))
-  const prefix = Buffer.from(request.prefix)
-  const hash = after && hash64FromHex(after.hash)
-  const start = hash && after && { hash, key: after.key, bucket }
-  const range = start ? { ...EVERY_HASH, from: start.hash.hi } : EVERY_HASH
-  const keys: ListedKey[] = []
-  const bootstrapping: PartitionId[] = []
-  const resyncing: PartitionId[] = []
-  let end: ListPosition | null = null
-  let examined = 0
-  const isWanted: RecordTest = (buffer, recordAt, _bytes, bucketOfRecord, keyAt) => {
-    examined++
-    if (bucketOfRecord !== bucket || recordAt - keyAt < prefix.length) return false
+  const scan = new HashOrderScan(deps, request, budgetMs)
+  const steps = scan.run()
+  while (!steps.next().done) await scan.pause()
+  if (scan.refusal !== null) return scan.refusal
+  return await deps.service.synced(scan.reply, scan.leftMs)
+}
+
+/** One page of a listing in (hash, key) order. Its generators yield wherever the caller must await `pause`. */
+class HashOrderScan {
+  readonly #deps: ListDeps
+  readonly #request: ScanRequest
+  readonly #budgetMs: number
+  readonly #startedAt: number
+  readonly #ring: ClusterView['ring']
+  readonly #settings: BucketSettings
+  readonly #nowMs: number
+  readonly #prefix: Buffer
+  /** The records with the prefix, if an index has found them all. The partitions are then not scanned. */
+  readonly #indexed: Map<PartitionId, MemtableEntry[]> | null
+
+  readonly #keys: ListedKey[] = []
+  readonly #bootstrapping: PartitionId[] = []
+  readonly #resyncing: PartitionId[] = []
+  /** Where the page ends, if that is before the end of the requested partitions. */
+  #end: ListPosition | null = null
+  #refusal: Refused | null
+  #recordsSincePause = 0
+  #isLate = false
+
+  constructor(deps: ListDeps, request: ScanRequest, budgetMs: number) {
+    const { clusterView, hybrid, clock } = deps
+    this.#deps = deps
+    this.#request = request
+    this.#budgetMs = budgetMs
+    this.#startedAt = clock.monotonic()
+    const { ring, settingsOf } = clusterView()
+    this.#ring = ring
+    this.#settings = settingsOf(request.bucket).settings
+    this.#nowMs = msFromHybrid(hybrid.read(clock.now()))
+    this.#prefix = Buffer.from(request.prefix)
+    this.#refusal = refusalOf(clusterView(), request)
+    this.#indexed = this.#refusal === null ? fewWithPrefix(deps, request) : null
+  }
+
+  /** Set if the member table or the bucket's settings have differed from the request's at any time. */
+  get refusal(): Refused | null {
+    return this.#refusal
+  }
+
+  get reply(): ScanReply {
+    return {
+      type: 'scan',
+      keys: this.#keys,
+      end: this.#end,
+      bootstrapping: this.#bootstrapping,
+      resyncing: this.#resyncing,
+    }
+  }
+
+  /** What is left of the request's time budget. */
+  get leftMs(): number {
+    return Math.max(0, this.#budgetMs - (this.#deps.clock.monotonic() - this.#startedAt))
+  }
+
+  async pause(): Promise<void> {
+    const { clock, clusterView } = this.#deps
+    await sleep(clock, 0)
+    this.#recordsSincePause = 0
+    this.#refusal ??= refusalOf(clusterView(), this.#request)
+    this.#isLate = clock.monotonic() - this.#startedAt > this.#budgetMs * BUDGET_SHARE
+  }
+
+  *run(): Generator<void> {
+    let start = startOf(this.#request)
+    for (const partition of this.#request.partitions) {
+      if (this.#end !== null || this.#refusal !== null) return
+      if (this.#isLate) {
+        const firstHash = firstHashOf(partitionOf(partition), this.#ring.partitions)
+        this.#end = { hash: hexOf(firstHash), key: '' }
+        return
+      }
+      yield* this.#scanPartition(partition, start)
+      // Only the first partition can have been listed in part already.
+      start = null
+    }
+  }
+
+  *#scanPartition(partition: PartitionId, start: ScanPosition | null): Generator<void> {
+    const { memtable, bootstrap, service } = this.#deps
+    const { bucket, salvage, limit } = this.#request
+    if (bootstrap.isBootstrapping(partition)) {
+      this.#bootstrapping.push(partition)
+      if (!salvage) return
+    }
+    if (service.isResyncing(partition, this.#settings)) this.#resyncing.push(partition)
+    if (memtable.count(partition) === 0 || memtable.usageOf(bucket).keys === 0) return
+
+    for (const entry of this.#candidates(partition, start)) {
+      if (entry !== null && (start === null || comparePositions(entry, start) > 0)) {
+        const last = this.#keys.at(-1)
+        const isPageFull = last !== undefined && this.#keys.length >= limit
+        if (isPageFull) {
+          this.#end = { hash: last.hash, key: last.key }
+          break
+        }
+        const key = listedKeyOf(entry, this.#nowMs)
+        if (key !== null) this.#keys.push(key)
+      }
+      if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
+    }
+    if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
+  }
+
+  /** The partition's records with the bucket and prefix, in order. A scan also yields null wherever it may pause. */
+  #candidates(partition: PartitionId, start: ScanPosition | null): Iterable<MemtableEntry | null> {
+    if (this.#indexed !== null) return this.#indexed.get(partition) ?? []
+    const range = start === null ? EVERY_HASH : { ...EVERY_HASH, from: start.hash.hi }
+    return this.#deps.memtable.scanMatching(partition, range, this.#isWanted)
+  }
+
+  readonly #isWanted: RecordTest = (buffer, recordAt, _bytes, bucket, keyAt) => {
+    this.#recordsSincePause++
+    const prefix = this.#prefix
+    if (bucket !== this.#request.bucket || recordAt - keyAt < prefix.length) return false
     for (let i = 0; i < prefix.length; i++) if (buffer[keyAt + i] !== prefix[i]) return false
     return true
   }
-  let refusal = refusalOf(clusterView(), request)
-  let isLate = false
-  const few = refusal === null ? fewWithPrefix(deps, request) : null
-  for (let i = 0; i < partitions.length && end === null && refusal === null; i++) {
-    const partition = partitions[i] as PartitionId
-    if (isLate) end = { hash: hexOf(firstHashOf(partitionOf(partition), ring.partitions)), key: '' }
-    else {
-      if (bootstrap.isBootstrapping(partition)) {
-        bootstrapping.push(partition)
-        if (!request.salvage) continue
-      }
-      if (service.isResyncing(partition, settings)) resyncing.push(partition)
-      if (memtable.count(partition) === 0 || memtable.usageOf(bucket).keys === 0) continue
-      for (const entry of few
-        ? (few.get(partition) ?? [])
-        : memtable.scanMatching(partition, i === 0 ? range : EVERY_HASH, isWanted)) {
-        if (entry !== null && (i > 0 || !start || comparePositions(entry, start) > 0)) {
-          const last = keys.length >= limit ? keys.at(-1) : undefined
-          if (last) {
-            end = { hash: last.hash, key: last.key }
-            break
-          }
-          keys.push(...listed(entry, nowMs))
-        }
-        if (examined >= RECORDS_PER_TURN) await pause()
-      }
-      if (examined >= RECORDS_PER_TURN) await pause()
-    }
-  }
-  if (refusal !== null) return refusal
-  const leftMs = budgetMs - (clock.monotonic() - startedAt)
-  return await service.synced({ type: 'scan', keys, end, bootstrapping, resyncing }, Math.max(0, leftMs))
-
-  async function pause(): Promise<void> {
-    await sleep(clock, 0)
-    examined = 0
-    refusal ??= refusalOf(clusterView(), request)
-    isLate = clock.monotonic() - startedAt > budgetMs * BUDGET_SHARE
-  }
 }
 
-/** Nothing for a stub (a record with only causal history), which is equivalent to no record. */
-function listed({ hash, key, bytes }: MemtableEntry, nowMs: number): ListedKey[] {
+/** The position after which a page begins, or null for the first page. */
+function startOf({ bucket, after }: ScanRequest): ScanPosition | null {
+  if (!after) return null
+  const hash = hash64FromHex(after.hash)
+  return hash ? { hash, key: after.key, bucket } : null
+}
+
+/** Null for a stub (a record with only causal history), which is equivalent to no record. */
+function listedKeyOf({ hash, key, bytes }: MemtableEntry, nowMs: number): ListedKey | null {
   const record = decodeRecord(bytes)
   const digest = digestOf(hash, record)
-  if (digest === null) return []
+  if (digest === null) return null
   const live = record.versions.some(isLockedVersion) ? null : liveOf(record.versions, nowMs).length > 0
-  return [{ hash: hexOf(hash), key, digest: hexOf(digest), live }]
+  return { hash: hexOf(hash), key, digest: hexOf(digest), live }
 }
 
 /** The records with the prefix, by partition and in scan order. Null without an index, or if there are too many. */
 function fewWithPrefix(deps: ListDeps, { bucket, prefix }: ScanRequest): Map<PartitionId, MemtableEntry[]> | null {
-  const index = prefix === '' ? null : deps.keyIndexes.of(bucket)
-  const keys =
-    index && keysIn(index, prefix, { start: '', end: null, isDescending: false }, '').take(INDEXED_KEYS_MAX).toArray()
-  if (!keys || keys.length === INDEXED_KEYS_MAX) return null
+  if (prefix === '') return null
+  const index = deps.keyIndexes.of(bucket)
+  if (!index) return null
+  const keys = keysIn(index, prefix, EVERY_KEY, '').take(INDEXED_KEYS_MAX).toArray()
+  if (keys.length === INDEXED_KEYS_MAX) return null
+
   const { ring, settingsOf } = deps.clusterView()
-  const idOf = (key: string): PartitionId => ring.partitionIdOf(bucket, key, settingsOf(bucket).settings.n)
-  const entries = keys.flatMap((key) => deps.memtable.peek(idOf(key), bucket, key) ?? [])
-  return Map.groupBy(entries.sort(comparePositions), ({ key }) => idOf(key))
+  const partitionOfKey = (key: string): PartitionId => ring.partitionIdOf(bucket, key, settingsOf(bucket).settings.n)
+  const entries = keys.flatMap((key) => deps.memtable.peek(partitionOfKey(key), bucket, key) ?? [])
+  return Map.groupBy(entries.sort(comparePositions), ({ key }) => partitionOfKey(key))
 }
 
 /** The keys that follow `after` in the range's order, or all keys in the range if `after` is empty. */
@@ -146,47 +230,76 @@ function keysIn(
   { start, end, isDescending }: KeyRange,
   after: string,
 ): IteratorObject<string> {
-  const lower = [prefix, start, ...(after && !isDescending ? [`${after}\0`] : [])].map((text) => Buffer.from(text))
-  const upper = [...(end === null ? [] : [end]), ...(after && isDescending ? [after] : [])].map((text) =>
-    Buffer.from(text),
-  )
-  const from = lower.reduce((a, b) => (a.compare(b) >= 0 ? a : b))
-  const to = upper.reduce((a, b) => (a.compare(b) <= 0 ? a : b), Buffer.concat([Buffer.from(prefix), ABOVE_ALL]))
+  // `from` is inclusive and `to` is exclusive. Each condition can only narrow them.
+  let from = greaterOf(Buffer.from(prefix), Buffer.from(start))
+  let to: Buffer = Buffer.concat([Buffer.from(prefix), ABOVE_ALL])
+  if (end !== null) to = lesserOf(to, Buffer.from(end))
+  if (after !== '') {
+    if (isDescending) to = lesserOf(to, Buffer.from(after))
+    else from = greaterOf(from, Buffer.from(`${after}\0`))
+  }
   return index.range(from, to, isDescending).map(String)
 }
 
+function greaterOf(a: Buffer, b: Buffer): Buffer {
+  return a.compare(b) >= 0 ? a : b
+}
+
+function lesserOf(a: Buffer, b: Buffer): Buffer {
+  return a.compare(b) <= 0 ? a : b
+}
+
+/** Lists a range of an ordered bucket. If the bucket's index is being built, waits for it while the budget lasts. */
 async function listRange(deps: ListDeps, request: ScanRequest, range: KeyRange, budgetMs: number): Promise<ScanResult> {
-  const { memtable, bootstrap, service, clusterView, keyIndexes, hybrid, clock } = deps
-  const { bucket, prefix, partitions, after, limit } = request
+  const { service, clusterView, keyIndexes, clock } = deps
   const deadlineAt = clock.monotonic() + budgetMs
-  while (keyIndexes.of(bucket) === null && clock.monotonic() + 2 * INDEX_POLL_MS < deadlineAt)
+  while (keyIndexes.of(request.bucket) === null && clock.monotonic() + 2 * INDEX_POLL_MS < deadlineAt)
     await sleep(clock, INDEX_POLL_MS)
-  const index = keyIndexes.of(bucket)
+
+  const index = keyIndexes.of(request.bucket)
   const refusal = refusalOf(clusterView(), request)
-  if (refusal || !index)
-    return refusal ?? { type: 'refused', reason: index === null ? 'not-serving' : 'stale-settings' }
+  if (refusal !== null) return refusal
+  // The index is still being built.
+  if (index === null) return { type: 'refused', reason: 'not-serving' }
+  // The bucket is not ordered.
+  if (index === undefined) return { type: 'refused', reason: 'stale-settings' }
+
+  const reply = pageOfRange(deps, request, range, index)
+  return await service.synced(reply, Math.max(0, deadlineAt - clock.monotonic()))
+}
+
+/** Reads one page in key order. The index has the keys of all partitions, so those of the others are passed over. */
+function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, index: SortedKeys): ScanReply {
+  const { memtable, bootstrap, service, clusterView, hybrid, clock } = deps
+  const { bucket, prefix, partitions, after, limit } = request
   const { ring, settingsOf } = clusterView()
   const { settings } = settingsOf(bucket)
   const nowMs = msFromHybrid(hybrid.read(clock.now()))
   const bootstrapping = partitions.filter((partition) => bootstrap.isBootstrapping(partition))
-  const wanted = new Set(partitions).difference(new Set(request.salvage ? [] : bootstrapping))
+  const leftOut = request.salvage ? [] : bootstrapping
+  const wanted = new Set(partitions).difference(new Set(leftOut))
   const resyncing = [...wanted].filter((partition) => service.isResyncing(partition, settings))
+
+  const candidates = wanted.size === 0 ? [] : keysIn(index, prefix, range, after?.key ?? '')
   const keys: ListedKey[] = []
   let end: ListPosition | null = null
-  let [examined, last] = [0, '']
-  for (const key of wanted.size === 0 ? [] : keysIn(index, prefix, range, after?.key ?? '')) {
-    if (keys.length >= Math.max(1, limit) || examined++ === INDEXED_KEYS_MAX) {
-      end = { hash: hexOf(keyHash(bucket, last)), key: last }
+  let examined = 0
+  let lastExamined = ''
+  for (const key of candidates) {
+    const isPageFull = keys.length >= Math.max(1, limit)
+    if (isPageFull || examined === INDEXED_KEYS_MAX) {
+      end = { hash: hexOf(keyHash(bucket, lastExamined)), key: lastExamined }
       break
     }
-    const partition = ring.partitionIdOf(bucket, (last = key), settings.n)
-    const entry = wanted.has(partition) ? memtable.peek(partition, bucket, key) : undefined
-    if (entry) keys.push(...listed(entry, nowMs))
+    examined++
+    lastExamined = key
+    const partition = ring.partitionIdOf(bucket, key, settings.n)
+    if (!wanted.has(partition)) continue
+    const entry = memtable.peek(partition, bucket, key)
+    const listed = entry && listedKeyOf(entry, nowMs)
+    if (listed) keys.push(listed)
   }
-  return await service.synced(
-    { type: 'scan', keys, end, bootstrapping, resyncing },
-    Math.max(0, deadlineAt - clock.monotonic()),
-  )
+  return { type: 'scan', keys, end, bootstrapping, resyncing }
 }
 
 export function refusalOf(

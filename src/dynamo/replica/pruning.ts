@@ -52,56 +52,64 @@ export function pruneRecord(
 ): Pruned & { readonly next: KeyRecord | null } {
   const criteria = given.floor ? { ...given, stable: belowFloor(record, given.stable, given.floor) } : given
   // Fast path: most records hold one version without expiry, and only need their causal metadata stripped.
-  if (
-    record.tokenTombstones.length === 0 &&
-    record.versions.length === 1 &&
-    neverExpires(record.versions[0] as Version)
-  )
-    return stripRecord(record, clock, criteria)
+  const hasOnlyOneVersion = record.versions.length === 1 && record.tokenTombstones.length === 0
+  if (hasOnlyOneVersion && neverExpires(record.versions[0] as Version)) return stripRecord(record, clock, criteria)
   // A locked register only looks expired. It must survive even if this node has not learned its bucket's mode yet.
   if (record.versions.some(isLockedVersion)) return { ...stripRecord(record, clock, criteria), againAtMs: 0 }
-  const {
-    stable,
-    purgeBeforeMs,
-    forgetTokensBeforeMs,
-    expiredBeforeMs,
-    mode,
-    mayMark,
-    heldFromMs = Infinity,
-  } = criteria
-  const retryAtMs = purgeBeforeMs + Math.max(0, purgeBeforeMs - heldFromMs) * HOLD_BACKOFF
-  const dueAtMs = (version: Version): number =>
-    Math.max(purgeTimeMs(version), msFromHybrid(version.timestamp) < heldFromMs ? -Infinity : retryAtMs)
-  const isPurgeable = (version: Version): boolean => dueAtMs(version) < purgeBeforeMs
-  // A version's removals apply to its siblings, so it must stay for as long as they do.
-  const isNeeded = (version: Version): boolean => hasRemovals(version) && !record.versions.every(isOver)
-  // Another replica may receive a sibling at any time during which removals are retained.
-  const isOver = (version: Version): boolean =>
-    isPurgeable(version) &&
-    (hasRemovals(version) ? purgeTimeMs(version) : (writtenExpiryOf(version) ?? -Infinity)) < expiredBeforeMs
-  const isFinal = (version: Version): boolean => isOver(version) && !isNeeded(version)
-  const kept = purge(record, clock, stable, isFinal)
-  const next = kept && strip(kept, clock, stable, forgetTokensBeforeMs)
+
+  const kept = purge(record, clock, criteria.stable, (version) => mayPurge(version, record, criteria))
+  const next = kept && strip(kept, clock, criteria.stable, criteria.forgetTokensBeforeMs)
   const purged = record.versions.length - (next?.versions.length ?? 0)
   if (next === null) return { next, purged, isWaiting: false, againAtMs: Infinity }
-  const writes = withoutDuplicateAttempts(next.versions)
-  const times = [
-    ...writes.map(dueAtMs),
-    // The end of each token tombstone's idempotency window, shifted to the scale of `purgeBeforeMs`.
-    ...next.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + purgeBeforeMs - forgetTokensBeforeMs),
-  ]
-  const ahead = times.filter((timeMs) => timeMs >= purgeBeforeMs)
-  const isClean = next.span === null && next.past.isEmpty && ahead.length === times.length
+
+  const { purgeBeforeMs, mode, mayMark } = criteria
+  const dueTimes = dueTimesOf(next, criteria)
+  const ahead = dueTimes.filter((timeMs) => timeMs >= purgeBeforeMs)
+  const isOverdue = ahead.length < dueTimes.length
+  const isStripped = next.span === null && next.past.isEmpty
   // Each version becomes a marker at its own expiry, which may be long before it is purged.
   const expiries = next.versions.map((v) => v.expiresAtMs ?? Infinity).filter((atMs) => atMs >= purgeBeforeMs)
   const versions = withExpiryMarkers(next.versions, mode, purgeBeforeMs)
-  const hasMarkers = versions !== next.versions
+  const needsMarkers = versions !== next.versions
   return {
-    next: hasMarkers && mayMark ? { ...next, versions } : next,
+    next: needsMarkers && mayMark ? { ...next, versions } : next,
     purged,
-    isWaiting: !isClean || (hasMarkers && !mayMark),
+    isWaiting: isOverdue || !isStripped || (needsMarkers && !mayMark),
     againAtMs: Math.min(...ahead, ...expiries),
   }
+}
+
+/** Whether time permits the purge of one of the record's versions. `purge` also requires its context to be stable. */
+function mayPurge(version: Version, record: KeyRecord, criteria: PruneCriteria): boolean {
+  if (!hasRunOut(version, criteria)) return false
+  // A version's removals apply to its siblings, so it must stay for as long as they do.
+  return !hasRemovals(version) || record.versions.every((sibling) => hasRunOut(sibling, criteria))
+}
+
+/** Whether both time limits of the criteria have passed for a version. */
+function hasRunOut(version: Version, criteria: PruneCriteria): boolean {
+  const isDue = dueAtMsOf(version, criteria) < criteria.purgeBeforeMs
+  if (!isDue) return false
+  // Another replica may receive a sibling at any time during which removals are retained.
+  const endedAtMs = hasRemovals(version) ? purgeTimeMs(version) : (writtenExpiryOf(version) ?? -Infinity)
+  return endedAtMs < criteria.expiredBeforeMs
+}
+
+/** A version's `purgeTimeMs`, or a later time at which to look again if a hint holds up its purge. */
+function dueAtMsOf(version: Version, { purgeBeforeMs, heldFromMs = Infinity }: PruneCriteria): number {
+  if (msFromHybrid(version.timestamp) < heldFromMs) return purgeTimeMs(version)
+  const retryAtMs = purgeBeforeMs + Math.max(0, purgeBeforeMs - heldFromMs) * HOLD_BACKOFF
+  return Math.max(purgeTimeMs(version), retryAtMs)
+}
+
+/** When each write and token tombstone of the record may go, on the scale of `purgeBeforeMs`. */
+function dueTimesOf({ versions, tokenTombstones }: KeyRecord, criteria: PruneCriteria): number[] {
+  const { purgeBeforeMs, forgetTokensBeforeMs } = criteria
+  return [
+    ...withoutDuplicateAttempts(versions).map((version) => dueAtMsOf(version, criteria)),
+    // A token tombstone may go at the end of its idempotency window.
+    ...tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + purgeBeforeMs - forgetTokensBeforeMs),
+  ]
 }
 
 /** Like `pruneRecord`, for a bucket with eviction. It purges nothing, because the evictor removes expired records. */

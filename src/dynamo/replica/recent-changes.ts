@@ -57,9 +57,14 @@ export class RecentChanges {
     const first = logs.findLastIndex(({ base }) => base.isSubsetOf(seen))
     if (first < 0 || !this.#buckets.has(bucket)) return null
     const keys = new Set<string>()
-    for (const { changes } of logs.slice(first))
-      for (const { bucket: own, key, dots } of changes)
-        if (own === bucket && (dots.length === 0 || dots.some((dot) => !seen.has(dot)))) keys.add(key)
+    for (const { changes } of logs.slice(first)) {
+      for (const change of changes) {
+        if (change.bucket !== bucket) continue
+        // A change without dots cannot be compared with the consumer's clock.
+        const mayBeNew = change.dots.length === 0 || change.dots.some((dot) => !seen.has(dot))
+        if (mayBeNew) keys.add(change.key)
+      }
+    }
     return keys
   }
 

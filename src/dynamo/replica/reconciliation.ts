@@ -19,10 +19,13 @@ export type MayBePurged = (version: Version) => boolean
  */
 export function mayBePurgedBy(expiredByMs: number, writtenAfterMs: number): MayBePurged {
   return (version) => {
+    // A locked register only looks expired.
     if (!isLive(version, expiredByMs)) return !isLockedVersion(version)
     const writtenAtMs = msFromHybrid(version.timestamp)
     // An expiry before the timestamp means that the write came after the step and inherited a future timestamp.
-    return version.expiresAtMs !== null && version.expiresAtMs > writtenAtMs && writtenAtMs > writtenAfterMs
+    const expiresAfterItsWrite = version.expiresAtMs !== null && version.expiresAtMs > writtenAtMs
+    const isFromTheFuture = writtenAtMs > writtenAfterMs
+    return expiresAfterItsWrite && isFromTheFuture
   }
 }
 
@@ -36,13 +39,20 @@ export function isLostHere(
   conflict: Conflict,
   mayBePurged: MayBePurged,
 ): boolean {
+  if (record === undefined) return !mayBePurged(version)
   // Trust an existing record, because the peer may run on an older disk. The exception is `lww`, where each of two
   // replicas may have dropped the version that the other holds.
-  if (record && !MERGE_POLICIES[conflict].ordersByTimestamp) return false
-  const held = record?.versions[0]
+  if (!MERGE_POLICIES[conflict].ordersByTimestamp) return false
+
+  const [held] = record.versions
+  if (held === undefined) {
+    const wasSuperseded = contextOf(record, clock).has(version.dot)
+    return !wasSuperseded && !mayBePurged(version)
+  }
+  const isNewer = compareByTimestamp(version, held) > 0
   // If this replica once received a purgeable version and no longer has it, it purged it, and `held` came later.
-  if (held) return compareByTimestamp(version, held) > 0 && !(mayBePurged(version) && clock.has(version.dot))
-  return !mayBePurged(version) && !(record && contextOf(record, clock).has(version.dot))
+  const wasPurged = mayBePurged(version) && clock.has(version.dot)
+  return isNewer && !wasPurged
 }
 
 /** In `lww`: the peer purged the version held here, and then accepted a write with a smaller timestamp. */
@@ -54,6 +64,8 @@ export function isPurgedAtPeer(
 ): boolean {
   const held = record?.versions[0]
   const [theirs] = keyState.versions
-  if (!held || !theirs || !mayBePurged(held)) return false
-  return peerClock.has(held.dot) && compareByTimestamp(theirs, held) < 0
+  if (held === undefined || theirs === undefined) return false
+  const peerHadHeld = peerClock.has(held.dot)
+  const peerHasOlder = compareByTimestamp(theirs, held) < 0
+  return mayBePurged(held) && peerHadHeld && peerHasOlder
 }

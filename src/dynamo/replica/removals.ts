@@ -26,6 +26,8 @@ export function onlyRemoves({ before, keyState }: Proposed, mode: ConflictMode):
     return isSmallerCollection(version.content, held.content)
   }
   if ((mode !== 'set' && mode !== 'map') || isForeign(version)) return false
-  const { elements } = (mode === 'set' ? SET : MAP).decode(version.content.bytes)
-  return !elements.values().some((entries) => entries.some(({ dot }) => sameDot(dot, version.dot)))
+  const type = mode === 'set' ? SET : MAP
+  const { elements } = type.decode(version.content.bytes)
+  const addsElement = elements.values().some((entries) => entries.some(({ dot }) => sameDot(dot, version.dot)))
+  return !addsElement
 }

@@ -143,8 +143,9 @@ export class ReplicaService {
     })
     if (this.#mayMissRollover() && keyState.versions.length > 0)
       return result instanceof Promise ? result.then(asNotStrict) : asNotStrict(result)
-    if (!this.isResyncing(name.partition, settings)) return result
-    return result instanceof Promise ? result.then(asResyncing) : asResyncing(result)
+    if (this.isResyncing(name.partition, settings))
+      return result instanceof Promise ? result.then(asResyncing) : asResyncing(result)
+    return result
   }
 
   /**
@@ -158,7 +159,7 @@ export class ReplicaService {
     { durable, budgetMs = Infinity }: Omit<AdmissionOptions, 'intent'>,
   ): (Written | null)[] | Promise<(Written | null)[]> {
     const bucket = writes[0]?.name.bucket ?? ''
-    const admitted = this.#admitBucket(bucket, configVersion, false)
+    const admitted = this.#admitBucket(bucket, configVersion)
     const batch = this.#replica.moment()
     if (admitted.type === 'refused' || batch.isFull) return writes.map(() => null)
     const options = { intent: 'client', durable, budgetMs, batch } as const
@@ -199,22 +200,18 @@ export class ReplicaService {
     if (reason !== null) return { type: 'refused', reason }
     const { hints } = this.#storage
     const conflict = policyOf(admitted.settings).rule
-    let found = NO_PRIOR_STATE
+    let priorState = NO_PRIOR_STATE
     if (intent === 'client') {
       const held = hints.get(name).find((hint) => hint.target === target)?.keyState ?? EMPTY_KEY_STATE
-      const beside = this.#replica.checkAgainstHint(held, keyState, conflict, relaxesLimits)
-      if (typeof beside === 'string') return { type: 'refused', reason: beside }
-      found = beside
+      const checked = this.#replica.checkAgainstHint(held, keyState, conflict, relaxesLimits)
+      if (typeof checked === 'string') return { type: 'refused', reason: checked }
+      priorState = checked
     }
-    const added = hints.add(
-      target,
-      name,
-      conflict,
-      keyState,
-      intent === 'client' ? Infinity : this.#replica.hintBytesMax,
-    )
+    // The sibling limits have already bounded a client's write.
+    const bytesMax = intent === 'client' ? Infinity : this.#replica.hintBytesMax
+    const added = hints.add(target, name, conflict, keyState, bytesMax)
     if (!added.held) return { type: 'refused', reason: 'hints-full' }
-    const result: HintResult = { type: 'hinted', durable: durable && this.#storage.durable, ...found }
+    const result: HintResult = { type: 'hinted', durable: durable && this.#storage.durable, ...priorState }
     return durable ? this.#replica.waits.synced(added.lsn, result, budgetMs) : result
   }
 
@@ -230,7 +227,8 @@ export class ReplicaService {
     if (admitted.type === 'refused') return admitted
     if (!admitted.clusterView.ring.isPrimary(name.partition, admitted.clusterView.self))
       return { type: 'refused', reason: 'not-home' }
-    const localRead = this.#replica.localRead(name, admitted.settings.durability === 'durable', budgetMs, load)
+    const isDurable = admitted.settings.durability === 'durable'
+    const localRead = this.#replica.localRead(name, isDurable, budgetMs, load)
     // Compute this before waiting for the fsync, so that it describes the same moment as the key state.
     const missing = mustInclude === null ? NOTHING_MISSING : this.#replica.missing(name, mustInclude)
     const resyncing = this.isResyncing(name.partition, admitted.settings)
@@ -249,12 +247,12 @@ export class ReplicaService {
     if (admitted.type === 'refused') return null
     const { clusterView, settings } = admitted
     const how = { ofVotes, withSeen, copies, loadBytesLeft, durable: ofVotes || settings.durability === 'durable' }
-    return (name, expected) =>
-      this.#whyNotKey(admitted, name) === null &&
-      clusterView.ring.isPrimary(name.partition, clusterView.self) &&
-      !this.isResyncing(name.partition, settings)
-        ? this.#replica.peek(name, how, expected)
-        : null
+    return (name, expected) => {
+      if (this.#whyNotKey(admitted, name) !== null) return null
+      if (!clusterView.ring.isPrimary(name.partition, clusterView.self)) return null
+      if (this.isResyncing(name.partition, settings)) return null
+      return this.#replica.peek(name, how, expected)
+    }
   }
 
   /** Why this node cannot serve the key of an atomic bucket as a primary replica; null if it can. */
@@ -288,10 +286,8 @@ export class ReplicaService {
     const hints = this.#storage.hints.get(name)
     if (hints.length === 0) return localReadResult(NO_HINTS, mustInclude ?? NOTHING_MISSING)
     const keyState = hints.reduce((union, hint) => mergeKeyStates(union, hint.keyState, hint.conflict), EMPTY_KEY_STATE)
-    const localRead = localReadResult(
-      { ...NO_HINTS, keyState },
-      mustInclude?.subtract(keyState.seen) ?? NOTHING_MISSING,
-    )
+    const missing = mustInclude?.subtract(keyState.seen) ?? NOTHING_MISSING
+    const localRead = localReadResult({ ...NO_HINTS, keyState }, missing)
     if (admitted.settings.durability !== 'durable') return localRead
     return this.#replica.waits.synced(this.#storage.lastLsn, localRead, budgetMs)
   }
@@ -320,25 +316,23 @@ export class ReplicaService {
 
   #admit(name: KeyName, configVersion: ConfigVersion, isAtomic = false): Admitted | Refused {
     const admitted = this.#admitBucket(name.bucket, configVersion, isAtomic)
-    const reason = admitted.type === 'refused' ? null : this.#whyNotKey(admitted, name)
+    if (admitted.type === 'refused') return admitted
+    const reason = this.#whyNotKey(admitted, name)
     return reason === null ? admitted : { type: 'refused', reason }
   }
 
-  #admitBucket(bucket: string, configVersion: ConfigVersion, isAtomic: boolean): Admitted | Refused {
+  #admitBucket(bucket: string, configVersion: ConfigVersion, isAtomic = false): Admitted | Refused {
     const clusterView = this.#clusterView()
     // The caller learned of this node's membership first. The refusal triggers a member table sync and a retry.
     if (!clusterView) return { type: 'refused', reason: 'stale-members' }
     if (!this.#serving()) return { type: 'refused', reason: 'not-serving' }
     if (configVersion.membersDigest !== clusterView.membersDigest) return { type: 'refused', reason: 'stale-members' }
     const { settings, version } = clusterView.settingsOf(bucket)
+    const hasSameSettings = version !== NOT_FINALIZED && configVersion.settingsVersion === version
     // An atomic bucket takes no plain reads, writes or hints. Their sender planned them before the bucket was
     // configured.
-    if (
-      version === NOT_FINALIZED ||
-      configVersion.settingsVersion !== version ||
-      (settings.conflict === 'atomic') !== isAtomic
-    )
-      return { type: 'refused', reason: 'stale-settings' }
+    const fitsMode = (settings.conflict === 'atomic') === isAtomic
+    if (!hasSameSettings || !fitsMode) return { type: 'refused', reason: 'stale-settings' }
     return { type: 'admitted', clusterView, settings }
   }
 
@@ -359,7 +353,11 @@ function asResyncing(result: WriteResult): WriteResult {
   return result.type === 'written' ? { ...result, resyncing: true } : result
 }
 
-/** A reply names only one of the two states, and only `resyncing` keeps it from counting towards a strict receipt. */
+/**
+ * Keeps an acknowledgement from counting towards a strict receipt, for a replica that may have missed a rollover. The
+ * replica is not resyncing, but that is the only state on the wire with this effect. A reply names at most one state, so
+ * `bootstrapping` is cleared.
+ */
 function asNotStrict(result: WriteResult): WriteResult {
   return result.type === 'written' ? { ...result, bootstrapping: false, resyncing: true } : result
 }

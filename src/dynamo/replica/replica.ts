@@ -4,7 +4,7 @@
 // Invariants: a record and its clock change in a single WAL entry, and nothing is acknowledged or returned before it is
 // as durable as its bucket promises.
 
-import { isCopy, isLockedVersion } from '../../core/atomic/register.ts'
+import { isCopy } from '../../core/atomic/register.ts'
 import { Split, TAIL_BYTES_MIN } from '../../core/bytes.ts'
 import { IDEMPOTENCY_WINDOW_MS, tombstonesSince } from '../../core/causality/attempts.ts'
 import type { Dot } from '../../core/causality/dot.ts'
@@ -37,8 +37,8 @@ import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
 import { hasRefs } from '../storage/references.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
-import { REMOVAL_BYTES_MAX } from '../storage/storage-space.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
+import { mergeFitsOnDisk } from './disk-room.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
 import type { PartitionIndexes } from './partition-index.ts'
@@ -111,6 +111,7 @@ export interface LocalRead {
   readonly evictedUpTo?: HybridTime | undefined
 }
 
+/** See `Replica.peek`. */
 export type Peeked = LocalRead | Promise<LocalRead | null> | true | null
 
 export interface PeekOptions {
@@ -203,50 +204,104 @@ export class Replica {
 
   /** Merges a key state into the key's record, and returns once the result is as durable as requested. */
   write(name: KeyName, keyState: KeyState, options: WriteOptions): WriteResult | Promise<WriteResult> {
-    const cache = this.evictor.of(name.bucket)
-    this.evictor.makeRoom(cache, name.key, keyState)
-    if (options.intent !== 'client') this.#storage.values?.restore(name, keyState.versions)
+    const cache = this.#prepareFor(name, keyState, options.intent)
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
     const clock = this.#storage.clockOf(name.partition)
-    const arriving = this.#withoutOldTokens(keyState)
-    const merged =
-      cache?.merge(name.partition, before, arriving) ?? mergeIntoRecord(before, clock, arriving, options.conflict)
+    const merged = this.#merge(name, before, clock, keyState, options.conflict, cache)
+
     const moment = options.batch ?? this.moment()
-    const nowMs = msFromHybrid(moment.time)
-    const loggedBytes = loggedBytesOf(merged.record?.versions)
-    moment.diskRoomBytes -= loggedBytes
-    const isShort = moment.isFull || moment.diskRoomBytes < 0
-    const isRemoval = isShort && onlyRemoves({ before, merged, keyState }, options.mode ?? options.conflict)
-    const isRetry = options.intent === 'client' && !merged.stored
-    if (isShort && !isRetry && !this.#fitsOnDisk(before, merged, isRemoval))
-      return { type: 'refused', reason: 'storage-full' }
-    if (options.intent === 'client') {
-      this.#served += 1 + extraRequestsFor(loggedBytes)
-      const evictedUpTo = cache?.marks.timestampOf(name.partition)
-      const { relaxesLimits } = options
-      const reason = this.#reasonToRefuse({ before, merged, keyState, evictedUpTo, relaxesLimits }, moment, isRemoval)
-      if (reason) return { type: 'refused', reason }
-    } else if (options.intent === 'repair') {
-      // On a full disk, do not record a read's expiry: later reads of the key would wait for that change to be durable.
-      if (recordsExpiry({ before, merged, keyState }) && this.#isDiskFull())
-        return { type: 'refused', reason: 'storage-full' }
-    } else if (options.intent === 'handoff') {
-      if (outgrowsFrames(this.#limits, before, merged)) return { type: 'refused', reason: 'too-many-siblings' }
-      // Hinted handoff must not bypass the storage quota of a full primary.
-      if (merged.stored && moment.isFull && !isRemoval && !options.isFinalHandoff)
-        return { type: 'refused', reason: 'storage-full' }
-    }
-    let lsn = merged.changed ? this.#commit(name, entry, before, merged, cache) : (entry?.lsn ?? this.#storage.lastLsn)
+    const evictedUpTo = cache?.marks.timestampOf(name.partition)
+    const proposed = { before, merged, keyState, evictedUpTo, relaxesLimits: options.relaxesLimits }
+    const reason = this.#whyNotWrite(proposed, moment, options)
+    if (reason !== null) return { type: 'refused', reason }
+
+    // A write that changes nothing still waits for the earlier change that it repeats.
+    let lsn = entry?.lsn ?? this.#storage.lastLsn
+    if (merged.changed) lsn = this.#commit(name, entry, before, merged, cache)
     // Update the clock after the record, whose context keeps these dots until it is pruned. After a crash between the
     // two, the clock then claims nothing that the record does not cover.
-    if (options.mergedAway?.isEmpty === false) lsn = this.joinClock(name.partition, options.mergedAway)
+    if (options.mergedAway && !options.mergedAway.isEmpty) lsn = this.joinClock(name.partition, options.mergedAway)
+
     // Build the result before waiting for the fsync, because the record may change meanwhile.
+    const nowMs = msFromHybrid(moment.time)
+    const bootstrapping = this.isBootstrapping(name.partition)
+    const durable = options.durable && this.#storage.durable
     const result = writtenOf(
-      { before, merged, keyState, clock, nowMs, bootstrapping: this.isBootstrapping(name.partition) },
-      { returnContext: options.returnContext, durable: options.durable && this.#storage.durable },
+      { before, merged, keyState, clock, nowMs, bootstrapping },
+      { returnContext: options.returnContext, durable },
     )
     return options.batch ? result : this.whenWritten(name.bucket, lsn, result, options)
+  }
+
+  /**
+   * Does the work of caches and of values on disk that must precede a merge, because it can change the key's record.
+   * Returns the key's bucket if that has eviction.
+   */
+  #prepareFor(name: KeyName, keyState: KeyState, intent: WriteOptions['intent']): CacheBucket | undefined {
+    const cache = this.evictor.of(name.bucket)
+    this.evictor.makeRoom(cache, name.key, keyState)
+    // Another node's copy of a version may replace a value that is damaged here.
+    if (intent !== 'client') this.#storage.values?.restore(name, keyState.versions)
+    return cache
+  }
+
+  /** Computes the merge by the bucket's rule, and does not store it. `peerClock` is given in a full sync. */
+  #merge(
+    { partition }: KeyName,
+    before: KeyRecord | undefined,
+    clock: DotSet,
+    keyState: KeyState,
+    conflict: Conflict,
+    cache: CacheBucket | undefined,
+    peerClock?: DotSet,
+  ): Merged {
+    const arriving = this.#withoutOldTokens(keyState)
+    if (cache === undefined) return mergeIntoRecord(before, clock, arriving, conflict, peerClock)
+    return cache.merge(partition, before, arriving, peerClock)
+  }
+
+  /** Checks a write against the disk's reserve, which binds every writer, and then against the limits of its intent. */
+  #whyNotWrite(proposed: Proposed, moment: Moment, options: WriteOptions): RefusalReason | null {
+    const { before, merged } = proposed
+    const loggedBytes = loggedBytesOf(merged.record?.versions)
+    moment.diskRoomBytes -= loggedBytes
+    const isShortOfRoom = moment.isFull || moment.diskRoomBytes < 0
+    // Recognizing a removal may decode the value, so it is done only where the answer matters.
+    const isRemoval = isShortOfRoom && onlyRemoves(proposed, options.mode ?? options.conflict)
+    const isRetry = options.intent === 'client' && !merged.stored
+    if (isShortOfRoom && !isRetry && !mergeFitsOnDisk(this.#storage.space, before, merged, isRemoval))
+      return 'storage-full'
+
+    const isOverQuota = moment.isFull && !isRemoval
+    switch (options.intent) {
+      case 'client':
+        this.#served += 1 + extraRequestsFor(loggedBytes)
+        return this.#whyNotClientWrite(proposed, moment, isOverQuota)
+      case 'repair':
+        return this.#whyNotRepair(proposed)
+      case 'handoff':
+        return this.#whyNotHandoff(proposed, options, isOverQuota)
+    }
+  }
+
+  #whyNotClientWrite(proposed: Proposed, moment: Moment, isOverQuota: boolean): RefusalReason | null {
+    const reason = reasonToRefuse(this.#limits, isOverQuota, proposed, moment)
+    if (reason !== 'clock-ahead' || !this.#isClockOff()) return reason
+    // A replica whose own clock is wrong cannot judge timestamps, so only the other limits apply.
+    return reasonToRefuse(this.#limits, isOverQuota, proposed, { wallMs: Infinity, time: moment.time })
+  }
+
+  #whyNotRepair(proposed: Proposed): RefusalReason | null {
+    // On a full disk, do not record a read's expiry: later reads of the key would wait for that change to be durable.
+    return recordsExpiry(proposed) && this.#isDiskFull() ? 'storage-full' : null
+  }
+
+  #whyNotHandoff({ before, merged }: Proposed, options: WriteOptions, isOverQuota: boolean): RefusalReason | null {
+    if (outgrowsFrames(this.#limits, before, merged)) return 'too-many-siblings'
+    // Hinted handoff must not bypass the storage quota of a full primary.
+    if (merged.stored && isOverQuota && !options.isFinalHandoff) return 'storage-full'
+    return null
   }
 
   /** Returns `result` once the changes to a bucket up to `lsn` may be acknowledged. */
@@ -256,12 +311,17 @@ export class Replica {
     result: T,
     options: Pick<WriteOptions, 'durable' | 'budgetMs'>,
   ): T | Promise<T> {
-    const lag = (options.durable ? this.#storage.space.spillLag : null) ?? this.#storage.space.checkpointLag
+    const spillLag = options.durable ? this.#storage.space.spillLag : null
+    const lag = spillLag ?? this.#storage.space.checkpointLag
     if (lag)
       return this.waits.until(lag, null, options.budgetMs).then(() => this.waits.synced(lsn, result, options.budgetMs))
-    // A cache is slowed down to the pace of the disk instead of being refused.
-    const mustWait = options.durable || (this.evictor.of(bucket) !== undefined && this.#storage.space.isBacklogged)
+    const mustWait = options.durable || this.#isCacheAheadOfDisk(bucket)
     return mustWait && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result
+  }
+
+  /** A cache is slowed down to the pace of the disk instead of being refused. */
+  #isCacheAheadOfDisk(bucket: string): boolean {
+    return this.evictor.of(bucket) !== undefined && this.#storage.space.isBacklogged
   }
 
   /** The size limit for a hint that grows by merging. A hint must fit in one message. */
@@ -281,51 +341,18 @@ export class Replica {
   ): PriorState | RefusalReason {
     const before: KeyRecord = { ...EMPTY_RECORD, versions: held.versions, tokenTombstones: held.tokenTombstones }
     const merged = mergeIntoRecord(before, held.seen, keyState, conflict)
-    const reason = this.#reasonToRefuse({ before, merged, keyState, relaxesLimits }, this.moment())
+    const moment = this.moment()
+    const reason = this.#whyNotClientWrite({ before, merged, keyState, relaxesLimits }, moment, moment.isFull)
     return reason ?? priorStateOf({ before, merged, keyState, nowMs: this.#nowMs() })
-  }
-
-  #reasonToRefuse(proposed: Proposed, moment: Moment, isRemoval = false): RefusalReason | null {
-    const { time } = moment
-    const isFull = moment.isFull && !isRemoval
-    const reason = reasonToRefuse(this.#limits, isFull, proposed, moment)
-    // A replica whose own clock is wrong cannot judge timestamps.
-    if (reason !== 'clock-ahead' || !this.#isClockOff()) return reason
-    return reasonToRefuse(this.#limits, isFull, proposed, { wallMs: Infinity, time })
   }
 
   /** Whether the disk and the key's bucket have room for a hint, and if not, the reason to refuse it. */
   whyNoHint(name: KeyName, keyState: KeyState): RefusalReason | null {
     const isRemoval = !bringsValue(keyState)
-    const heldBytes = isRemoval && this.#storage.hints.get(name).length > 0 ? 0 : null
+    const replacesHint = isRemoval && this.#storage.hints.get(name).length > 0
+    const heldBytes = replacesHint ? 0 : null
     if (!this.#storage.space.fitsOnDisk(loggedBytesOf(keyState.versions), heldBytes, isRemoval)) return 'storage-full'
     return this.evictor.hasRoomForHint(name, keyState) ? null : 'hints-full'
-  }
-
-  #fitsOnDisk(
-    before: KeyRecord | undefined,
-    { record, stored, changed }: Merged,
-    isRemoval: boolean,
-    isSynced = false,
-  ): boolean {
-    if (record === null || !changed) return true
-    // Only the causal context changes, but the whole record is logged again.
-    if (!stored && record.versions.length === before?.versions.length) return !this.#storage.space.isReserveSpent
-    const bytes = loggedBytesOf(record.versions)
-    // With its causal context, a tombstone can be larger than the small value that it replaces.
-    const isInDoubt = bytes < REMOVAL_BYTES_MAX && bytes > this.#storage.space.diskRoomBytes
-    const freed = isInDoubt && before ? storedBytesOf(before) - storedBytesOf(record) : Infinity
-    // A late answer does not slow down a coordinator that has its quorum elsewhere, so only a refusal protects the WAL.
-    if (freed < REMOVAL_BYTES_MAX && this.#storage.space.isReserveSpent) return false
-    const frees = before !== undefined && freed >= 0
-    // The write of a committed transaction cannot be refused, so it may use the reserve as if it added nothing.
-    const isRelease = isRemoval && before?.versions.some(isLockedVersion) === true
-    return this.#storage.space.fitsOnDisk(
-      bytes,
-      isRelease ? bytes : frees ? loggedBytesOf(before.versions) : null,
-      isRemoval || !stored,
-      isSynced,
-    )
   }
 
   #isDiskFull(): boolean {
@@ -345,14 +372,13 @@ export class Replica {
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key)
     // Take the key state before waiting, so that it includes nothing written after `entry.lsn`.
     const localRead = this.#readOf(name, entry, this.#recordRead(name, entry))
-    const synced =
-      entry && durable && entry.lsn > this.#storage.syncedLsn
-        ? this.waits.synced(entry.lsn, localRead, budgetMs)
-        : localRead
+    const mustWait = entry !== undefined && durable && entry.lsn > this.#storage.syncedLsn
+    const synced = mustWait ? this.waits.synced(entry.lsn, localRead, budgetMs) : localRead
     const { keyState } = localRead
     if (!entry || !keyState || !hasRefs(entry.bytes)) return synced
     if (load.expectDigest && load.expectDigest === keyStateDigest(keyState)) return synced
-    const loading = this.#storage.load(name, keyState.versions, load.ownCopyOnly ? 'none' : 'conclusive')
+    const recourse = load.ownCopyOnly ? 'none' : 'conclusive'
+    const loading = this.#storage.load(name, keyState.versions, recourse)
     return Promise.all([loading, synced]).then(([versions]) => ({ ...localRead, keyState: { ...keyState, versions } }))
   }
 
@@ -364,19 +390,18 @@ export class Replica {
   peek(name: KeyName, how: PeekOptions, expected: Dot | string | null): Peeked {
     const entry = how.copies ? this.#storage.memtable.get(name.partition, name.bucket, name.key) : this.#entry(name)
     if (this.isBootstrapping(name.partition)) return null
-    if (entry && ((how.durable && entry.lsn > this.#storage.syncedLsn) || this.#bootstrap.predatesMove(entry.lsn)))
-      return null
+    if (entry && how.durable && entry.lsn > this.#storage.syncedLsn) return null
+    if (entry && this.#bootstrap.predatesMove(entry.lsn)) return null
+
     const record = this.#recordRead(name, entry)
     if (record === undefined) return this.#readOf(name, entry, record)
     const { versions, tokenTombstones } = record
     const isOnDisk = entry !== undefined && hasRefs(entry.bytes)
-    if (
-      how.ofVotes &&
-      (isOnDisk || versions.length > 1 || versions.some(({ content }) => content && isCopy(content.bytes)))
-    )
-      return null
-    const isOne = versions.length === 1 && tokenTombstones.length === 0
-    if (isOne && expected && typeof expected === 'object' && holds(versions, expected)) return true
+    if (how.ofVotes && (isOnDisk || !isOwnVote(versions))) return null
+
+    const hasOnlyOneVersion = versions.length === 1 && tokenTombstones.length === 0
+    const expectsDot = expected !== null && typeof expected === 'object'
+    if (hasOnlyOneVersion && expectsDot && holds(versions, expected)) return true
     if (isOnDisk) return this.#peekOnDisk(name, how, expected)
     if (how.withSeen) return this.#readOf(name, entry, record)
     const keyState = { versions, seen: EMPTY_KEY_STATE.seen, tokenTombstones }
@@ -389,7 +414,9 @@ export class Replica {
     const keyState = read.keyState as KeyState
     if (typeof expected === 'string' && expected === keyStateDigest(keyState)) return true
     const bytes = keyState.versions.reduce((sum, version) => sum + (refOf(version)?.length ?? 0), 0)
-    if (bytes >= TAIL_BYTES_MIN || (how.loadBytesLeft -= bytes) < 0) return null
+    if (bytes >= TAIL_BYTES_MIN) return null
+    how.loadBytesLeft -= bytes
+    if (how.loadBytesLeft < 0) return null
     return this.#storage.load(name, keyState.versions, 'none').then(
       (versions) => (versions.some(isReferenced) ? null : { ...read, keyState: { ...keyState, versions } }),
       (error: unknown) => (error instanceof QuorateError ? null : Promise.reject(error)),
@@ -401,12 +428,14 @@ export class Replica {
     this.#served += 1 + extraRequestsFor(entry?.bytes.length ?? 0)
     const record = entry && decodeRecord(entry.bytes)
     const cache = this.evictor.of(bucket)
-    if (cache === undefined) return record
-    const version = record?.versions[0]
+    if (cache !== undefined) this.#noteCacheRead(cache, entry, record?.versions[0])
+    return record
+  }
+
+  #noteCacheRead(cache: CacheBucket, entry: MemtableEntry | undefined, version: Version | undefined): void {
     if (version && isLive(version, this.#nowMs())) cache.reads.hits++
     else cache.reads.misses++
     if (entry && version?.content) this.evictor.noteUse(cache, entry.hash.hi)
-    return record
   }
 
   #readOf({ partition, bucket }: KeyName, entry: MemtableEntry | undefined, record: KeyRecord | undefined): LocalRead {
@@ -462,17 +491,13 @@ export class Replica {
     conflict: Conflict,
     isRemoval: boolean = !bringsValue(keyState),
   ): Merged | null {
-    const cache = this.evictor.of(name.bucket)
-    this.evictor.makeRoom(cache, name.key, keyState)
-    this.#storage.values?.restore(name, keyState.versions)
+    const cache = this.#prepareFor(name, keyState, 'repair')
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
     const clock = this.#storage.clockOf(name.partition)
-    const arriving = this.#withoutOldTokens(keyState)
-    const merged =
-      cache?.merge(name.partition, before, arriving, peerClock) ??
-      mergeIntoRecord(before, clock, arriving, conflict, peerClock)
-    if (!this.#fitsOnDisk(before, merged, isRemoval, peerClock !== undefined)) return null
+    const merged = this.#merge(name, before, clock, keyState, conflict, cache, peerClock)
+    const isFromFullSync = peerClock !== undefined
+    if (!mergeFitsOnDisk(this.#storage.space, before, merged, isRemoval, isFromFullSync)) return null
     if (merged.changed) this.#commit(name, entry, before, merged, cache)
     return merged
   }
@@ -506,7 +531,7 @@ export class Replica {
   ): Merged | null {
     this.#served += extraRequestsFor(loggedBytesOf(vote.versions))
     const merged = mergeIntoRecord(before, this.#storage.clockOf(name.partition), vote, 'lww')
-    if (!this.#fitsOnDisk(before, merged, isRemoval)) return null
+    if (!mergeFitsOnDisk(this.#storage.space, before, merged, isRemoval)) return null
     if (merged.changed) this.#commit(name, entry, before, merged, undefined)
     return merged
   }
@@ -537,28 +562,34 @@ export class Replica {
     // If this node's clock is known to be wrong, it cannot tell which timestamps are in the future.
     const futureMs = this.#isClockOff() ? Infinity : this.#nowMs() + skewMs
     if (record && keyState.versions.length === 0) {
-      const isHeld = !record.versions.every(mayBePurgedBy(nowMs, futureMs))
-      if (!isHeld) this.#purgeHorizon.advance(record.versions, nowMs)
+      const mayAllBePurged = record.versions.every(mayBePurgedBy(nowMs, futureMs))
       // If a live version is held, omit the peer's clock, so that only what the peer's stub explicitly superseded is
       // dropped.
-      return this.mergeSynced(name, keyState, isHeld ? undefined : peerClock, conflict)?.changed
+      if (!mayAllBePurged) return this.mergeSynced(name, keyState, undefined, conflict)?.changed
+      this.#purgeHorizon.advance(record.versions, nowMs)
+      return this.mergeSynced(name, keyState, peerClock, conflict)?.changed
     }
+
     const clock = this.#storage.clockOf(name.partition)
     // This replica may have purged an expired version slightly before the peer, so allow for clock skew.
     const mayBePurged = mayBePurgedBy(nowMs + skewMs, futureMs)
     const isPurgedThere =
       MERGE_POLICIES[conflict].ordersByTimestamp && isPurgedAtPeer(record, keyState, peerClock, mayBePurged)
     const isLost = keyState.versions.some((version) => isLostHere(record, clock, version, conflict, mayBePurged))
-    if (isLost || isPurgedThere) {
-      if (!clock.isSubsetOf(peerClock)) return false
-      const kept = record && isPurgedThere ? { ...record, versions: NO_VERSIONS, past: DotSet.empty() } : record
-      const merged = mergeIntoRecord(kept, clock.subtract(keyState.seen), keyState, conflict)
-      if (!this.#fitsOnDisk(record, merged, false)) return undefined
-      this.#commit(name, entry, record, merged, undefined)
-      return true
+    if (!isLost && !isPurgedThere) {
+      if (record) return this.mergeSynced(name, keyState, undefined, conflict)?.changed
+      return this.#learnTokenTombstones(name, keyState, conflict)
     }
-    if (record) return this.mergeSynced(name, keyState, undefined, conflict)?.changed
-    return this.#learnTokenTombstones(name, keyState, conflict)
+
+    const isAheadOfPeer = !clock.isSubsetOf(peerClock)
+    if (isAheadOfPeer) return false
+    const kept = record && isPurgedThere ? { ...record, versions: NO_VERSIONS, past: DotSet.empty() } : record
+    // The clock covers the peer's versions, so the merge would refuse them as superseded if it saw the whole clock.
+    const clockWithoutKey = clock.subtract(keyState.seen)
+    const merged = mergeIntoRecord(kept, clockWithoutKey, keyState, conflict)
+    if (!mergeFitsOnDisk(this.#storage.space, record, merged)) return undefined
+    this.#commit(name, entry, record, merged, undefined)
+    return true
   }
 
   /**
@@ -569,10 +600,9 @@ export class Replica {
     const { tokenTombstones } = this.#withoutOldTokens(keyState)
     const clock = this.#storage.clockOf(name.partition)
     if (tokenTombstones.length === 0 || !keyState.versions.every(({ dot }) => clock.has(dot))) return false
-    return (
-      this.mergeSynced(name, { versions: NO_VERSIONS, seen: keyState.seen, tokenTombstones }, undefined, conflict)
-        ?.changed === true
-    )
+    const stub = { versions: NO_VERSIONS, seen: keyState.seen, tokenTombstones }
+    const merged = this.mergeSynced(name, stub, undefined, conflict)
+    return merged !== null && merged.changed
   }
 
   /** Ends a full sync by adopting the peer's clock. This is valid only after every differing record has been merged. */
@@ -587,7 +617,8 @@ export class Replica {
   prune(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
     const record = decodeRecord(entry.bytes)
     const clock = this.#storage.clockOf(partition)
-    const pruned = (this.evictor.of(entry.bucket) ? stripRecord : pruneRecord)(record, clock, criteria)
+    const isCache = this.evictor.of(entry.bucket) !== undefined
+    const pruned = isCache ? stripRecord(record, clock, criteria) : pruneRecord(record, clock, criteria)
     const { next } = pruned
     if (next === record) return pruned
     if (next && isOnlyStripped(record, next)) {
@@ -598,7 +629,9 @@ export class Replica {
     if (next && this.#storage.space.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
       return { purged: 0, isWaiting: true, againAtMs: -Infinity }
     if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
-    this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [], true)
+    // Nothing waits for a purge, so its WAL entry goes with the next write.
+    const isDeferred = true
+    this.#put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [], isDeferred)
     return pruned
   }
 
@@ -674,14 +707,16 @@ export class Replica {
     isDeferred = false,
   ): Lsn {
     const bytes = after && splitRecord(after)
-    const dueAtMs = bytes === null ? Infinity : expiryOf(bytes instanceof Split ? bytes.head : bytes, 0)
+    const dueAtMs = pruningDueAtMsOf(bytes)
     const { partition, bucket, key } = name
     const clock = this.#storage.clockOf(partition)
     // A key's first record has no causal history that is implied by the clock.
     const seen = entry && after && this.#storage.durable ? contextFromClock(after, clock) : null
     const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen, isDeferred)
-    if (entry || after)
-      this.#indexes.update(partition, entry ?? { bucket, key, hash: keyHash(bucket, key) }, before, after, dueAtMs)
+    if (entry || after) {
+      const position = entry ?? { bucket, key, hash: keyHash(bucket, key) }
+      this.#indexes.update(partition, position, before, after, dueAtMs)
+    }
     for (const { dot } of after?.versions ?? NO_VERSIONS)
       invariant(clock.has(dot) || holds(before.versions, dot), 'a newly stored dot is in the partition clock')
     return lsn
@@ -689,6 +724,17 @@ export class Replica {
 }
 
 const NO_VERSIONS: readonly Version[] = []
+
+/** Whether an atomic key's versions are at most one, which this acceptor voted for and did not merely copy. */
+function isOwnVote(versions: readonly Version[]): boolean {
+  return versions.length <= 1 && !versions.some(({ content }) => content && isCopy(content.bytes))
+}
+
+/** When tombstone GC must next visit a record with this encoding. `bytes` is null for a removed record. */
+function pruningDueAtMsOf(bytes: Buffer | Split | null): number {
+  if (bytes === null) return Infinity
+  return expiryOf(bytes instanceof Split ? bytes.head : bytes, 0)
+}
 
 /** Moving this many bytes of a value takes about as long as a small request. */
 const REQUEST_BYTES = 16 << 10

@@ -54,7 +54,10 @@ export class SyncWaits {
   until<T>(batch: Promise<void>, value: T, budgetMs: number = Infinity): Promise<T> {
     const tick = Math.ceil((this.#clock.monotonic() + budgetMs) / TICK_MS)
     let group = this.#recent
-    if (group?.batch !== batch || group.tick !== tick) group = this.#recent = this.#groupOf(batch, tick)
+    if (group?.batch !== batch || group.tick !== tick) {
+      group = this.#groupOf(batch, tick)
+      this.#recent = group
+    }
     group.count++
     this.#count++
     return group.done.promise.then(() => value)

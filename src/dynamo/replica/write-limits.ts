@@ -41,6 +41,11 @@ export interface Proposed {
 
 /** With `relaxesLimits`, a key may have this multiple of `siblingsMax`. Frames limit its bytes to a lower multiple. */
 const RELAXED_SIBLINGS_FACTOR = 16
+/**
+ * Hidden versions (tombstones, expired versions and duplicate attempts) accumulate until they are purged, so a key may
+ * have only this multiple of `siblingsMax` of them.
+ */
+const HIDDEN_VERSIONS_FACTOR = 4
 
 export function reasonToRefuse(
   limits: ReplicaLimits,
@@ -53,28 +58,52 @@ export function reasonToRefuse(
   const had = before?.versions ?? NO_VERSIONS
   const nowMs = msFromHybrid(time)
   const [arriving] = keyState.versions
-  // A touch that finds a later live value is accepted and loses to it, as if the touch had arrived just before.
-  if (arriving?.touch && !had.some((held) => isLive(held, nowMs) && compareOrigins(held, arriving) >= 0))
-    return 'not-live'
-  if (arriving && isLeaseWrite(arriving) && arriving.timestamp <= (before ? greatestTimestamp(had) : evictedUpTo))
-    return 'lease-lost'
+  if (arriving?.touch && !holdsValueFor(arriving, had, nowMs)) return 'not-live'
+  if (arriving && isLeaseWrite(arriving)) {
+    const lastWrite = before ? greatestTimestamp(had) : evictedUpTo
+    if (arriving.timestamp <= lastWrite) return 'lease-lost'
+  }
+
   // A future timestamp is accepted if it directly follows a stored one, so a clock step cannot make a key unwritable.
   const stored = Math.max(greatestTimestamp(had), evictedUpTo)
   const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time, timestampAfter(stored))
-  for (const { timestamp } of keyState.versions) if (timestamp > latest) return 'clock-ahead'
-  // A token tombstone with a future timestamp would never be forgotten.
-  for (const { timestamp } of keyState.tokenTombstones) if (timestamp > latest) return 'clock-ahead'
+  if (hasTimestampAfter(keyState, latest)) return 'clock-ahead'
+
   for (const version of keyState.versions) if (before && isOfAnotherBody(version, before)) return 'idempotency-mismatch'
+
   const after = merged.record?.versions ?? NO_VERSIONS
+  return exceedsSiblingLimits(limits, had, after, nowMs, relaxesLimits) ? 'too-many-siblings' : null
+}
+
+/** A touch that finds a later live value is accepted and loses to it, as if the touch had arrived just before. */
+function holdsValueFor(touch: Version, had: readonly Version[], nowMs: number): boolean {
+  return had.some((held) => isLive(held, nowMs) && compareOrigins(held, touch) >= 0)
+}
+
+function hasTimestampAfter({ versions, tokenTombstones }: KeyState, latest: HybridTime): boolean {
+  for (const { timestamp } of versions) if (timestamp > latest) return true
+  // A token tombstone with a future timestamp would never be forgotten.
+  for (const { timestamp } of tokenTombstones) if (timestamp > latest) return true
+  return false
+}
+
+/** Whether a write that replaces the versions `had` with `after` takes the key over a limit, or further over it. */
+function exceedsSiblingLimits(
+  limits: ReplicaLimits,
+  had: readonly Version[],
+  after: readonly Version[],
+  nowMs: number,
+  relaxesLimits: boolean | undefined,
+): boolean {
   const bytesMax = limits.siblingBytesMax * (relaxesLimits ? GROWTH_MAX : 1)
   // Check the size even if no sibling is added, because the siblings could be replaced by large ones one at a time.
-  if (after.length > 1 && bytesOf(after) > Math.max(bytesMax, bytesOf(had))) return 'too-many-siblings'
-  if (after.length <= had.length) return null
+  if (after.length > 1 && bytesOf(after) > Math.max(bytesMax, bytesOf(had))) return true
+  if (after.length <= had.length) return false
+
   const shown = liveOf(after, nowMs).length
-  if (shown > limits.siblingsMax * (relaxesLimits ? RELAXED_SIBLINGS_FACTOR : 1)) return 'too-many-siblings'
-  // Hidden versions (tombstones, expired versions and duplicate attempts) accumulate until they are purged, so bound
-  // them too.
-  return after.length - shown > 4 * limits.siblingsMax ? 'too-many-siblings' : null
+  const shownMax = limits.siblingsMax * (relaxesLimits ? RELAXED_SIBLINGS_FACTOR : 1)
+  const hidden = after.length - shown
+  return shown > shownMax || hidden > limits.siblingsMax * HIDDEN_VERSIONS_FACTOR
 }
 
 /** False for tombstones and markers, which a full storage still accepts because they free memory. */

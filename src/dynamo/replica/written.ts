@@ -53,11 +53,7 @@ export function writtenOf(
   { before, merged, keyState, clock, nowMs, bootstrapping }: Facts,
   { durable, returnContext }: { readonly durable: boolean; readonly returnContext: boolean },
 ): Written {
-  const { record } = merged
-  const versions = record?.versions ?? NO_VERSIONS
-  const only = versions.length === 1 && keyState.versions.length === 1 && merged.refused.length === 0
-  // The context is also withheld if it would cover superseded versions whose token tombstones the writer lacks.
-  const reports = returnContext && only && !bootstrapping && record && !hasOtherTokenTombstones(record, keyState)
+  const context = returnContext && !bootstrapping ? contextForWriter(merged, keyState, clock) : null
   const { hadLiveValue, siblings } = priorStateOf({ before, merged, keyState, nowMs })
   return {
     type: 'written',
@@ -65,10 +61,20 @@ export function writtenOf(
     durable,
     hadLiveValue,
     siblings,
-    context: reports ? contextOf(record, clock) : null,
+    context,
     refused: merged.refused,
     bootstrapping,
   }
+}
+
+/** The record's context, or null if it covers something that the writer does not know. */
+function contextForWriter({ record, refused }: Merged, keyState: KeyState, clock: DotSet): DotSet | null {
+  if (record === null) return null
+  const holdsOnlyThisWrite = record.versions.length === 1 && keyState.versions.length === 1 && refused.length === 0
+  if (!holdsOnlyThisWrite) return null
+  // The context is also withheld if it would cover superseded versions whose token tombstones the writer lacks.
+  if (hasOtherTokenTombstones(record, keyState)) return null
+  return contextOf(record, clock)
 }
 
 export function priorStateOf({

@@ -105,11 +105,17 @@ export class CacheBucket {
     if (version === undefined)
       return { record: before ?? null, received: [], stored: false, refused: [], changed: false }
     const merged = mergeIntoRecord(before, this.#storage.clockOf(partition), keyState, 'lww')
-    if (before !== undefined || !merged.stored || version.timestamp > this.marks.timestampOf(partition)) return merged
-    const mark = peerClock && this.marks.of(partition)
-    if (mark && hasReceived(peerClock, true, mark)) return merged
+    const createsRecord = before === undefined && merged.stored
+    if (!createsRecord || version.timestamp > this.marks.timestampOf(partition)) return merged
+    if (peerClock && this.#hasReceivedAllEvicted(partition, peerClock)) return merged
     this.marks.cover(partition, version)
     return { ...merged, record: null, refused: [version.dot] }
+  }
+
+  #hasReceivedAllEvicted(partition: PartitionId, peerClock: DotSet): boolean {
+    const mark = this.marks.of(partition)
+    const isPeerComplete = true
+    return mark !== null && hasReceived(peerClock, isPeerComplete, mark)
   }
 
   /** Call after a record was stored for a key that had none, or with a new version. */
@@ -117,9 +123,12 @@ export class CacheBucket {
     this.#sweep.note(partition, removableAtMs(record))
     // A lease write that follows its placeholder is the key's first write, not a second use.
     if (before?.versions.some(isPlaceholder)) return
-    if (before) return void this.policy.use(hash)
-    this.policy.add(hash)
-    this.policy.weed(this.keys)
+    if (before) {
+      this.policy.use(hash)
+    } else {
+      this.policy.add(hash)
+      this.policy.weed(this.keys)
+    }
   }
 
   /** Takes one step towards removing the records whose stale window has ended. Returns as `ExpirySweep.step` does. */
@@ -148,7 +157,12 @@ export class CacheBucket {
     if (hash < 0) return false
     const { memtable } = this.#storage
     const partition = this.partitionOf(hash)
-    for (let entry; (entry = memtable.peekByHash(partition, this.name, hash));) this.drop(partition, entry, 'evicted')
+    // The policy treats the few keys that share a hash as one.
+    let entry = memtable.peekByHash(partition, this.name, hash)
+    while (entry) {
+      this.drop(partition, entry, 'evicted')
+      entry = memtable.peekByHash(partition, this.name, hash)
+    }
     return true
   }
 

@@ -118,14 +118,18 @@ export class Evictor {
   /** Returns the bytes freed. */
   #evictFor(target: CacheBucket | undefined, bytes: number): number {
     const { storage, nowMs } = this.#deps
-    let candidates: CacheBucket[]
-    if (target && target.bytes + bytes > (target.settings.maxBytes ?? Infinity)) candidates = [target]
-    else if (storage.space.spareBytes >= bytes) return 0
-    else candidates = [...this.#buckets.values()].sort((a, b) => b.recordBytes - a.recordBytes)
+    const isOverBudget = target !== undefined && target.bytes + bytes > (target.settings.maxBytes ?? Infinity)
+    if (!isOverBudget && storage.space.spareBytes >= bytes) return 0
+    const candidates = isOverBudget ? [target] : this.#largestFirst()
     const before = storage.memtable.totalBytes
     const now = nowMs()
-    if (!candidates.some((bucket) => bucket.evictExpired(now))) candidates[0]?.evict()
+    const foundExpired = candidates.some((bucket) => bucket.evictExpired(now))
+    if (!foundExpired) candidates[0]?.evict()
     return before - storage.memtable.totalBytes
+  }
+
+  #largestFirst(): CacheBucket[] {
+    return [...this.#buckets.values()].sort((a, b) => b.recordBytes - a.recordBytes)
   }
 }
 

@@ -59,7 +59,8 @@ export class ExpirySweep {
   step(removableByMs: number): number {
     this.#removableByMs = removableByMs
     if (this.#pass === null && this.#earliestMs > removableByMs) return 0
-    const next = (this.#pass ??= this.#scanDue()).next()
+    this.#pass ??= this.#scanDue()
+    const next = this.#pass.next()
     if (!next.done) return next.value
     this.#pass = null
     return 1 + this.#dueAtMs.size / DECODING_COST

@@ -93,7 +93,10 @@ export class EvictionMarks {
       this.#stored = timestamp + STEP
     }
     let mark = this.#marks.get(partition)
-    if (mark === undefined) this.#marks.set(partition, (mark = { timestamp, tops: new Map() }))
+    if (mark === undefined) {
+      mark = { timestamp, tops: new Map() }
+      this.#marks.set(partition, mark)
+    }
     mark.timestamp = Math.max(mark.timestamp, timestamp)
     return mark
   }
