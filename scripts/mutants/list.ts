@@ -563,7 +563,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G1, G18',
     needs: fault('missed-eviction'),
     edits: [
-      edit('dynamo/repair/anti-entropy.ts', 'if (page.evicted) merged +=', 'if (page.evicted && false) merged +='),
+      edit('dynamo/repair/partition-sync.ts', 'if (page.evicted) merged +=', 'if (page.evicted && false) merged +='),
     ],
   },
   {

@@ -63,13 +63,14 @@ export class ActorRetirement {
    */
   async pass(): Promise<'needs-sync' | 'done'> {
     const { clusterView, storage, acknowledged, acknowledge, isWriting, antiEntropy } = this.#deps
-    const now = clusterView()
-    if (!now) return 'done'
-    this.#noteEpoch(now.epochBounds.epoch)
-    this.#retire(now)
+    const view = clusterView()
+    if (!view) return 'done'
+    this.#noteEpoch(view.epochBounds.epoch)
+    this.#retire(view)
     const ack = acknowledged()
-    if (ack === 'by-self' || (ack === 'by-nobody' && !this.#isNextWanted(now))) return 'done'
-    const { epochBounds, syncDigest } = now
+    if (ack === 'by-self') return 'done'
+    if (ack === 'by-nobody' && !this.#isNextWanted(view)) return 'done'
+    const { epochBounds, syncDigest } = view
     if (isWriting(epochBounds.ended) || storage.hints.holdsUpTo(epochBounds.written)) return 'done'
     if (!antiEntropy.hasSyncedWithAll(syncDigest)) return 'needs-sync'
     // This entry precedes the acknowledgement in the WAL, so it is durable before any peer receives that.
@@ -90,13 +91,9 @@ export class ActorRetirement {
     const last = closed < epochBounds.retired ? closed : epochBounds.retired
     if (last === NONE_RETIRED) return
     for (const partition of storage.partitions()) {
-      if (
-        storage.clockOf(partition).retired >= last ||
-        !ring.isPrimary(partition, self) ||
-        replica.isBootstrapping(partition)
-      )
-        continue
-      replica.joinClock(partition, DotSet.retiredUpTo(last))
+      if (storage.clockOf(partition).retired >= last) continue
+      const isCompleteReplica = ring.isPrimary(partition, self) && !replica.isBootstrapping(partition)
+      if (isCompleteReplica) replica.joinClock(partition, DotSet.retiredUpTo(last))
     }
   }
 
@@ -108,7 +105,7 @@ export class ActorRetirement {
     const { storage, endedActorsMax, epochMsMin, clock } = this.#deps
     if (clock.monotonic() - this.#epochSince < epochMsMin) return false
     if (this.#deps.wantedRetired() > epochBounds.retired) return true
-    const most = EPOCHS_KEPT * ring.members.length + endedActorsMax
-    return storage.partitions().some((partition) => storage.clockOf(partition).actorCount > most)
+    const actorsMax = EPOCHS_KEPT * ring.members.length + endedActorsMax
+    return storage.partitions().some((partition) => storage.clockOf(partition).actorCount > actorsMax)
   }
 }

@@ -31,7 +31,11 @@ export class BootstrapProgress {
   begin(): void {
     this.arrived.clear()
     this.#samples = []
-    if (this.#isOver) this.keys = this.packedKeys = this.bytes = 0
+    if (this.#isOver) {
+      this.keys = 0
+      this.packedKeys = 0
+      this.bytes = 0
+    }
     this.#isOver = false
   }
 

@@ -52,7 +52,8 @@ function decodeMarks(bytes: Uint8Array): Marks {
   const reader = new ByteReader(bytes)
   const marks = new Map<string, EvictionMark>()
   for (let left = reader.count(3); left > 0; left--) {
-    const [bucket, timestamp] = [reader.text(), reader.varint()]
+    const bucket = reader.text()
+    const timestamp = reader.varint()
     if (!Number.isSafeInteger(timestampAfter(timestamp))) throw new MalformedBytes('eviction mark too large')
     marks.set(bucket, { timestamp, dots: DotSet.decode(reader) })
   }
@@ -82,8 +83,10 @@ export class EvictedWrites {
   }
 
   noteSent(bucket: string, key: string): void {
-    if (this.#deps.replica.evictor.of(bucket))
-      this.#sent.set(bucket, (this.#sent.get(bucket) ?? new Set<string>()).add(key))
+    if (this.#deps.replica.evictor.of(bucket) === undefined) return
+    const keys = this.#sent.get(bucket) ?? new Set<string>()
+    keys.add(key)
+    this.#sent.set(bucket, keys)
   }
 
   /** Applies the marks of the last page, and returns the number of records dropped. Call before joining the clocks. */
@@ -93,7 +96,8 @@ export class EvictedWrites {
     for (const [name, mark] of decodeMarks(encodedMarks)) {
       this.#assertStillOwned()
       // Check again: most writes that were in flight when the sync began have arrived by now.
-      if (hasReceived(storage.clockOf(this.#partition), !replica.isBootstrapping(this.#partition), mark)) continue
+      const isComplete = !replica.isBootstrapping(this.#partition)
+      if (hasReceived(storage.clockOf(this.#partition), isComplete, mark)) continue
       if (this.#deps.clusterView()?.settingsOf(name).isDeleted) continue
       const bucket = replica.evictor.of(name)
       if (!bucket) throw new QuorateError('refused', `the peer has evicted from a bucket that has other settings here`)
@@ -111,10 +115,13 @@ export class EvictedWrites {
     const isOfBucket = (_buffer: Buffer, _at: number, _bytes: number, name: string): boolean => name === bucket.name
     let dropped = 0
     for (const entry of this.#deps.storage.memtable.scanMatching(partition, EVERY_HASH, isOfBucket)) {
-      const record = entry && !sent?.has(entry.key) ? decodeRecord(entry.bytes) : null
-      if (entry && record && greatestTimestamp(record.versions) <= mark.timestamp) {
-        bucket.drop(partition, entry, 'invalidated', record)
-        dropped++
+      if (entry !== null && !sent?.has(entry.key)) {
+        const record = decodeRecord(entry.bytes)
+        const mayBeOutdated = greatestTimestamp(record.versions) <= mark.timestamp
+        if (mayBeOutdated) {
+          bucket.drop(partition, entry, 'invalidated', record)
+          dropped++
+        }
       }
       if (!turns.isOver(entry ? WORK.pruned : SIFTED * WORK.passedOver)) continue
       await turns.next()

@@ -31,11 +31,14 @@ export interface HintDeliveryDeps {
 interface Pass {
   /** The queue position of the last hint tried. */
   position: number
-  passedOver: boolean
+  /** Whether a hint before that position was not delivered. */
+  hasSkipped: boolean
 }
 
 /** The batch size for hints whose target is this node, which needs no grant. */
 const OWN_BYTES = 1 << 20
+/** The position before the first hint of a queue. */
+const QUEUE_START = 0
 
 export class HintDelivery {
   readonly #deps: HintDeliveryDeps
@@ -54,28 +57,45 @@ export class HintDelivery {
     const { self, storage, peers, budgetMs } = this.#deps
     const pendingBytes = storage.hints.stats().perTarget.find((entry) => entry.target === target)?.bytes ?? 0
     if (pendingBytes === 0 || !this.#isReachable(target)) return false
-    let granted = Math.min(pendingBytes, OWN_BYTES)
+
+    let grantedBytes = Math.min(pendingBytes, OWN_BYTES)
     if (target !== self) {
       const answer = await peers.request(target, { type: 'handoff', pendingBytes }, { budgetMs }).catch(reportIfBug)
-      granted = answer?.reply.type === 'handoff' ? answer.reply.bytesGranted : 0
+      grantedBytes = answer?.reply.type === 'handoff' ? answer.reply.bytesGranted : 0
     }
     // `hints.next` always returns at least one hint, so a grant of zero must be handled here.
-    if (granted === 0) return false
-    let pass = this.#passes.get(target) ?? begun()
-    if (storage.hints.next(target, 1, pass.position).length === 0) pass = begun()
-    this.#passes.set(target, pass)
-    for (const batch of batchesOf(storage.hints.next(target, granted, pass.position), this.#deps.concurrency)) {
+    if (grantedBytes === 0) return false
+
+    const pass = this.#passFor(target)
+    const hints = storage.hints.next(target, grantedBytes, pass.position)
+    for (const batch of batchesOf(hints, this.#deps.concurrency)) {
       const delivered = await Promise.all(batch.map((hint) => this.#deliverOne(hint)))
       pass.position = (batch.at(-1) as Hint).position
-      if (!delivered.includes(false)) continue
-      pass.passedOver = true
+      const areAllDelivered = !delivered.includes(false)
+      if (areAllDelivered) continue
+      pass.hasSkipped = true
       // The target is unreachable, slow or refusing. Stop for now; the next call resumes after these hints.
-      if (!delivered.includes(true) || !this.#isReachable(target)) return false
+      const isNoneDelivered = !delivered.includes(true)
+      if (isNoneDelivered || !this.#isReachable(target)) return false
     }
-    if (storage.hints.next(target, 1, pass.position).length > 0) return true
+    if (this.#hasHintsAfter(target, pass.position)) return true
+
     this.#passes.delete(target)
     // A hint that was updated while in flight is still stored, at a position that this pass has already visited.
-    return !pass.passedOver && storage.hints.next(target, 1).length > 0
+    return !pass.hasSkipped && this.#hasHintsAfter(target, QUEUE_START)
+  }
+
+  /** The pass that is under way for the target, or a new one if that has no hints left to try. */
+  #passFor(target: string): Pass {
+    const current = this.#passes.get(target)
+    if (current !== undefined && this.#hasHintsAfter(target, current.position)) return current
+    const pass = { position: QUEUE_START, hasSkipped: false }
+    this.#passes.set(target, pass)
+    return pass
+  }
+
+  #hasHintsAfter(target: string, position: number): boolean {
+    return this.#deps.storage.hints.next(target, 1, position).length > 0
   }
 
   /** The number of hints that the target has acknowledged since the last call. */
@@ -106,10 +126,6 @@ export class HintDelivery {
   #remove(hint: Hint): boolean {
     return tryToStore(() => this.#deps.storage.hints.remove(hint))
   }
-}
-
-function begun(): Pass {
-  return { position: 0, passedOver: false }
 }
 
 function batchesOf(hints: readonly Hint[], size: number): Hint[][] {

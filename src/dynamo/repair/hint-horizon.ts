@@ -35,7 +35,8 @@ export class HintHorizon {
   async refresh(): Promise<void> {
     const { nowMs, members, buckets, ask } = this.#deps
     if (![...buckets()].some((settings) => this.#appliesTo(settings))) return
-    const [askedAtMs, names] = [nowMs(), members()]
+    const askedAtMs = nowMs()
+    const names = members()
     const reports = new Map(await Promise.all(names.map(async (name) => [name, await ask(name)] as const)))
     const horizonOf = (name: string): number => {
       // A full member takes no hints until it has room, for which it may need the purge.

@@ -25,7 +25,7 @@ export interface HintTrimmingDeps extends SyncServiceDeps {
 }
 
 /** Cached facts about one revision of a hint, so that a pass need not decode it again. */
-interface Known {
+interface HintFacts {
   /** The earliest expiry of a version that is not an expiry marker yet. */
   expiresAtMs: number
   /** The last cycle in which this hint was compared with a primary. */
@@ -43,7 +43,7 @@ const COMPARISONS = { countMax: 8192, bytesMax: 64 << 20, atOnce: 16 }
 
 export class HintTrimming {
   readonly #deps: HintTrimmingDeps
-  readonly #known = new WeakMap<StoredHint, Known>()
+  readonly #known = new WeakMap<StoredHint, HintFacts>()
   #cycle = 1
 
   constructor(deps: HintTrimmingDeps) {
@@ -68,8 +68,13 @@ export class HintTrimming {
       const known = this.#known.get(hint) ?? { expiresAtMs: 0, cycle: 0, digest: NOTHING_DIGEST, digestUntilMs: 0 }
       this.#known.set(hint, known)
       const purgeBeforeMs = beforeMs - settings.staleWhileRevalidateSeconds * 1000
-      if (known.expiresAtMs < purgeBeforeMs && this.#mark(hint, known, settings.conflict, purgeBeforeMs)) continue
-      if (known.cycle === this.#cycle || left.count <= 0 || left.bytes <= 0) continue
+      if (known.expiresAtMs < purgeBeforeMs) {
+        const isReplaced = this.#mark(hint, known, settings.conflict, purgeBeforeMs)
+        if (isReplaced) continue
+      }
+
+      const isAllowanceSpent = left.count <= 0 || left.bytes <= 0
+      if (known.cycle === this.#cycle || isAllowanceSpent) continue
       known.cycle = this.#cycle
       if (known.digestUntilMs < purgeBeforeMs) known.digest = NOTHING_DIGEST
       left.count--
@@ -81,7 +86,7 @@ export class HintTrimming {
   }
 
   /** Returns whether the hint was changed. */
-  #mark(hint: StoredHint, known: Known, mode: ConflictMode, beforeMs: number): boolean {
+  #mark(hint: StoredHint, known: HintFacts, mode: ConflictMode, beforeMs: number): boolean {
     const held = decodeKeyState(hint.keyState)
     const versions = withExpiryMarkers(held.versions, mode, beforeMs)
     if (versions !== held.versions) return this.#deps.storage.hints.replace(hint, { ...held, versions })
@@ -90,7 +95,7 @@ export class HintTrimming {
     return false
   }
 
-  async #compare(hint: StoredHint, known: Known, view: ClusterView): Promise<void> {
+  async #compare(hint: StoredHint, known: HintFacts, view: ClusterView): Promise<void> {
     const theirs = await this.#stateAtPrimary(hint, known.digest, view)
     if (theirs === null) return
     const values = theirs.versions.filter((version) => !isExpiryMarker(version))
@@ -114,9 +119,11 @@ export class HintTrimming {
     }
     // The read would count as a use for eviction. The first fallbacks skip it, because they receive the DELETEs anyway.
     const { eviction, sloppy } = view.settingsOf(bucket).settings
-    const down = primaries.filter((member) => !reachable(member)).length
-    if (eviction && sloppy && view.ring.fallbacks(partition).filter(reachable).slice(0, down).includes(view.self))
-      return null
+    if (eviction && sloppy) {
+      const primariesDown = primaries.filter((member) => !reachable(member)).length
+      const firstFallbacks = view.ring.fallbacks(partition).filter(reachable).slice(0, primariesDown)
+      if (firstFallbacks.includes(view.self)) return null
+    }
     const primary = primaries.find((member) => member !== view.self && reachable(member))
     return primary === undefined ? null : await read(primary, hint, digest)
   }

@@ -83,7 +83,8 @@ function mergePacked(deps: PageMergeDeps, sync: SyncInProgress, name: KeyName, p
 
 function mergeKeyState({ replica }: PageMergeDeps, sync: SyncInProgress, name: KeyName, arriving: KeyState): boolean {
   const { partition, skips } = sync
-  const mayUseReserve = !bringsValue(arriving) && (skips.firstShort ?? partition) === partition
+  const isReserveOpen = skips.firstShort === null || skips.firstShort === partition
+  const mayUseReserve = isReserveOpen && !bringsValue(arriving)
   const merged = replica.mergeSynced(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), mayUseReserve)
   if (merged !== null) return merged.changed
   if (mayUseReserve) skips.firstShort = partition

@@ -33,14 +33,14 @@ export class PartitionHandoff {
   /** Brings the local data in line with the ring. There is usually nothing to do. */
   async pass(signal: AbortSignal): Promise<void> {
     const { clusterView, storage, bootstrap } = this.#deps
-    const now = clusterView()
-    if (!now) return
+    const viewAtStart = clusterView()
+    if (!viewAtStart) return
     const turns = new TimeSlicer(this.#deps.clock)
     for (const target of storage.hints.targets())
-      if (!now.participants.includes(target)) await this.#forwardAll(target, now, turns, signal)
+      if (!viewAtStart.participants.includes(target)) await this.#forwardAll(target, viewAtStart, turns, signal)
     // Check the ring again just before each drop. A partition that returns to this node before then is still intact.
     const isStray = (partition: PartitionId): boolean => {
-      const { ring, self } = clusterView() ?? now
+      const { ring, self } = clusterView() ?? viewAtStart
       return bootstrap.leaving.has(partition) || !ring.isPrimary(partition, self)
     }
     const strays = new Set([...bootstrap.leaving, ...storage.partitions().filter(isStray)])
@@ -120,14 +120,14 @@ export async function deliverToPrimaries(
  */
 function forward(storage: Storage, { ring, participants }: ClusterView, hint: Hint): boolean {
   const { partition, target } = hint
-  const isTaken = ring.isPrimary(partition, target)
-  const primaries = ring
-    .primaries(partition)
-    .filter(
-      (primary) =>
-        primary !== target && participants.includes(primary) && (!isTaken || ring.isStaying(partition, primary)),
-    )
+  const hasTargetAccepted = ring.isPrimary(partition, target)
+  const needsCopy = (primary: string): boolean => {
+    if (primary === target || !participants.includes(primary)) return false
+    return !hasTargetAccepted || ring.isStaying(partition, primary)
+  }
+  const primaries = ring.primaries(partition).filter(needsCopy)
   // The copies count as a removal, because only their delivery frees the space.
+  const isRemoval = true
   const bytes = primaries.length * loggedBytesOf(hint.keyState.versions)
-  return storage.space.fitsOnDisk(bytes, bytes, true) && storage.hints.readdress(hint, primaries)
+  return storage.space.fitsOnDisk(bytes, bytes, isRemoval) && storage.hints.readdress(hint, primaries)
 }

@@ -15,7 +15,7 @@ import { BootstrapProgress } from './bootstrap-progress.ts'
  * - `bootstrapping`: the peer is bootstrapping too.
  * - `taken`: no other primary is complete either, and the peer's records were merged.
  */
-type Status = 'done' | 'bootstrapping' | 'taken'
+type SyncResult = 'done' | 'bootstrapping' | 'taken'
 
 export interface RebuildTrackerDeps {
   readonly storage: Storage
@@ -32,7 +32,7 @@ export interface RebuildTrackerDeps {
 export class RebuildTracker {
   readonly #deps: RebuildTrackerDeps
   #syncId = ''
-  readonly #statuses = new Map<PartitionId, Map<string, Status>>()
+  readonly #statuses = new Map<PartitionId, Map<string, SyncResult>>()
   /** Peers with which a full round has finished, each with its storage identity at the time. */
   readonly #compared = new Map<string, string>()
   readonly progress: BootstrapProgress = new BootstrapProgress()
@@ -61,14 +61,17 @@ export class RebuildTracker {
     if (bootstrap.isActive) this.progress.begin()
   }
 
-  note(peer: string, partition: PartitionId, status: Status): void {
+  note(peer: string, partition: PartitionId, status: SyncResult): void {
     this.#of(partition).set(peer, status)
     if (status !== 'bootstrapping') this.progress.arrived.add(partition)
   }
 
-  #of(partition: PartitionId): Map<string, Status> {
+  #of(partition: PartitionId): Map<string, SyncResult> {
     let known = this.#statuses.get(partition)
-    if (!known) this.#statuses.set(partition, (known = new Map<string, Status>()))
+    if (!known) {
+      known = new Map()
+      this.#statuses.set(partition, known)
+    }
     return known
   }
 
@@ -86,13 +89,13 @@ export class RebuildTracker {
    * the data, and its records would be sent again by an established primary, which alone knows what they supersede. So
    * an established primary goes first, as long as one is reachable.
    */
-  shouldPostpone(partition: PartitionId, peer: string, inReach: (member: string) => boolean): boolean {
+  shouldPostpone(partition: PartitionId, peer: string, isReachable: (member: string) => boolean): boolean {
     const { ring } = this.#deps.clusterView()
     if (!ring.isArriving(partition, peer)) return false
     // Track the partition, so that every primary is asked about it even if no other holds any of its data.
     const statuses = this.#of(partition)
     return this.#others(partition).some(
-      (primary) => !ring.isArriving(partition, primary) && !statuses.has(primary) && inReach(primary),
+      (primary) => !ring.isArriving(partition, primary) && !statuses.has(primary) && isReachable(primary),
     )
   }
 
@@ -112,11 +115,8 @@ export class RebuildTracker {
     const markers: Promise<void>[] = []
     for (const [partition, statuses] of this.#statuses) {
       if (!bootstrap.isBootstrapping(partition)) continue
-      const others = this.#others(partition).map((primary) => statuses.get(primary))
-      const isStable = others.includes('done')
-        ? others.every((status) => status !== undefined)
-        : others.every((status) => status === 'taken')
-      if (isStable) markers.push(bootstrap.complete(partition))
+      const results = this.#others(partition).map((primary) => statuses.get(primary))
+      if (provesComplete(results)) markers.push(bootstrap.complete(partition))
     }
     await Promise.all(markers)
     const clusterView = this.#deps.clusterView()
@@ -149,12 +149,15 @@ export class RebuildTracker {
   get awaitedPartitions(): number {
     const { bootstrap, clusterView } = this.#deps
     const { ring, self } = clusterView()
-    const isAwaited = (partition: PartitionId): boolean =>
-      ring.isPrimary(partition, self) &&
-      bootstrap.isBootstrapping(partition) &&
-      !this.progress.arrived.has(partition) &&
-      (this.#statuses.has(partition) ||
-        !this.#others(partition).some((peer) => this.#compared.has(peer) && !ring.isArriving(partition, peer)))
+    const isAwaited = (partition: PartitionId): boolean => {
+      if (!ring.isPrimary(partition, self) || !bootstrap.isBootstrapping(partition)) return false
+      if (this.progress.arrived.has(partition)) return false
+      if (this.#statuses.has(partition)) return true
+      const isKnownEmpty = this.#others(partition).some(
+        (peer) => this.#compared.has(peer) && !ring.isArriving(partition, peer),
+      )
+      return !isKnownEmpty
+    }
     return [...new Set(this.#statuses.keys().map(replicationOf))]
       .flatMap((n) => Array.from({ length: ring.partitions }, (_, index) => partitionId(index, n)))
       .filter(isAwaited).length
@@ -164,4 +167,11 @@ export class RebuildTracker {
     const { ring, self, participants } = this.#deps.clusterView()
     return ring.primaries(partition).filter((primary) => primary !== self && participants.includes(primary))
   }
+}
+
+/** `results` has an entry for each other primary of a partition, which is undefined if no sync with it has ended. */
+function provesComplete(results: readonly (SyncResult | undefined)[]): boolean {
+  const hasCompletePeer = results.includes('done')
+  if (hasCompletePeer) return results.every((result) => result !== undefined)
+  return results.every((result) => result === 'taken')
 }

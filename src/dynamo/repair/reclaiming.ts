@@ -34,7 +34,9 @@ export async function reclaim({ clock, storage, replica }: SyncServiceDeps, sign
 /** Yields the work done, in records passed over. */
 function* sweep(bucket: CacheBucket, nowMs: number): IterableIterator<number> {
   const { expired } = bucket.removals
-  for (let spent = 0; spent < ALLOWANCE.perPass + (bucket.removals.expired - expired) * ALLOWANCE.perRemoval;) {
+  const allowance = (): number => ALLOWANCE.perPass + (bucket.removals.expired - expired) * ALLOWANCE.perRemoval
+  let spent = 0
+  while (spent < allowance()) {
     const work = bucket.sweep(nowMs)
     if (work === 0) return
     spent += work

@@ -31,17 +31,13 @@ export class ReportedClocks {
 
   /** `clock` is kept, not copied. */
   report(partition: PartitionId, member: string, storage: string, clock: DotSet): void {
-    let ofPartition = this.#reports.get(partition)
-    if (!ofPartition) this.#reports.set(partition, (ofPartition = new Map<string, Report>()))
-    ofPartition.set(member, { storage, clock })
+    byMember(this.#reports, partition).set(member, { storage, clock })
   }
 
   /** Like `report`, after a sync that began at `startedAtMs` has brought everything in `clock` to this node. */
   reportPulled(partition: PartitionId, member: string, storage: string, clock: DotSet, startedAtMs: number): void {
     this.report(partition, member, storage, clock)
-    let ofPartition = this.#pulls.get(partition)
-    if (!ofPartition) this.#pulls.set(partition, (ofPartition = new Map<string, Pull>()))
-    ofPartition.set(member, { storage, clock, startedAtMs })
+    byMember(this.#pulls, partition).set(member, { storage, clock, startedAtMs })
   }
 
   retract(partition: PartitionId, member: string): void {
@@ -87,4 +83,13 @@ export class ReportedClocks {
     }
     return pulled
   }
+}
+
+/** The table's entries for one partition, which this creates if there are none. */
+function byMember<T>(table: Map<PartitionId, Map<string, T>>, partition: PartitionId): Map<string, T> {
+  const known = table.get(partition)
+  if (known !== undefined) return known
+  const created = new Map<string, T>()
+  table.set(partition, created)
+  return created
 }

@@ -123,7 +123,9 @@ export class SetAside {
 
   async #write(file: DiskFile, stored: string, signal: AbortSignal): Promise<Counts> {
     const turns = new TimeSlicer(this.#deps.clock)
-    let [keys, unreadable, text] = [0, 0, '']
+    let keys = 0
+    let unreadable = 0
+    let text = ''
     const flush = async (): Promise<void> => {
       const chunk = Buffer.from(text)
       text = ''
@@ -179,6 +181,7 @@ export class SetAside {
 
 function valueOf({ content, expiresAtMs }: Version): Value[] {
   if (content === null) return []
-  const [bytes, contentEncoding] = [Buffer.from(content.bytes), contentEncodingOf(content) ?? null]
+  const bytes = Buffer.from(content.bytes)
+  const contentEncoding = contentEncodingOf(content) ?? null
   return [{ bytes, contentType: content.contentType, contentEncoding, meta: userMetaOf(content), expiresAtMs }]
 }

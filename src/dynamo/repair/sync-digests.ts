@@ -109,7 +109,10 @@ export function packPartitions(partitions: readonly PartitionId[]): Buffer {
 export function unpackPartitions(bytes: Uint8Array): PartitionId[] {
   const reader = new ByteReader(bytes)
   let previous = 0
-  const partitions = reader.list(1, () => (previous = partitionAfterGap(previous, reader.varint())))
+  const partitions = reader.list(1, () => {
+    previous = partitionAfterGap(previous, reader.varint())
+    return previous
+  })
   reader.end()
   return partitions
 }

@@ -81,13 +81,12 @@ class PageReader {
     const turns = new TimeSlicer(clock)
     const cursor = this.#request.cursor && decodeCursor(this.#request.cursor)
     const after = cursor?.after ?? null
-    const stableNow = this.#selection.stable
-    const stableAtFirst = cursor === null ? stableNow : cursor.stable
-    const stable = stableNow && stableAtFirst && stableNow.intersect(stableAtFirst)
+    const stable = this.#stableFor(cursor)
     let next: Buffer | null = null
     this.#beginSlice(stable)
     for (const entry of storage.memtable.scanMatching(this.#partition, EVERY_HASH, this.#needsDecoding, after)) {
-      if (entry !== null && this.#addIfWanted(entry) && this.#roomBytes <= 0) {
+      const isAdded = entry !== null && this.#addIfWanted(entry)
+      if (isAdded && this.#roomBytes <= 0) {
         next = encodeCursor({ after: entry, stable })
         break
       }
@@ -104,6 +103,14 @@ class PageReader {
     return this.#packed.bytes === 0 ? { records, next } : { records, next, packed: this.#packed.finish() }
   }
 
+  /** The dots that were stable on the first page and still are. Null if no record may be packed. */
+  #stableFor(cursor: Cursor | null): DotSet | null {
+    const stableNow = this.#selection.stable
+    const stableAtFirst = cursor === null ? stableNow : cursor.stable
+    if (stableNow === null || stableAtFirst === null) return null
+    return stableNow.intersect(stableAtFirst)
+  }
+
   #beginSlice(stable: DotSet | null): void {
     this.#isStable = stable && hasStableContext(this.#deps.storage.clockOf(this.#partition), stable)
     this.#forms.clear()
@@ -116,8 +123,10 @@ class PageReader {
   /** Passes over or packs a steady record without decoding it. The record that fills the page is left to the scan. */
   readonly #needsDecoding: RecordTest = (buffer, at, bytes, bucket, keyAt, hash, hasTail) => {
     if (!this.#selection.mayBeWanted(buffer, at, bytes, bucket, keyAt, hash, hasTail)) return false
-    if (this.#isStable === null || hasTail || ((buffer[at] as number) & HAS_REFS) !== 0) return true
-    if (at + bytes - keyAt >= this.#roomBytes || this.#formOf(bucket) !== 'as-stored') return true
+    if (this.#isStable === null) return true
+    const isValueInline = !hasTail && ((buffer[at] as number) & HAS_REFS) === 0
+    const fillsPage = at + bytes - keyAt >= this.#roomBytes
+    if (!isValueInline || fillsPage || this.#formOf(bucket) !== 'as-stored') return true
     const dot = steadyDotAt(buffer, at)
     if (dot === null || !this.#isStable(dot)) return true
     this.#packed.addStored(bucket, buffer, keyAt, at, bytes)
@@ -170,7 +179,10 @@ class PageReader {
 
   #formOf(bucket: string): Form {
     let form = this.#forms.get(bucket)
-    if (form === undefined) this.#forms.set(bucket, (form = formOf(this.#deps.clusterView(), bucket)))
+    if (form === undefined) {
+      form = formOf(this.#deps.clusterView(), bucket)
+      this.#forms.set(bucket, form)
+    }
     return form
   }
 }

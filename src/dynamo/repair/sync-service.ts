@@ -24,11 +24,10 @@ import type {
 import type { Sender } from '../../support/protocol/peer-requests.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
-import type { RecordTest } from '../storage/memtable.ts'
 import { ClientLoad } from './client-load.ts'
 import { encodeMarks, type Marks, marksMissedBy, type EvictedWritesDeps } from './evicted-writes.ts'
 import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
-import { readPage } from './sync-page.ts'
+import { type Page, readPage, type Selection } from './sync-page.ts'
 import type { ReportedClocks } from './reported-clocks.ts'
 import { buildTree, TimeSlicer } from './throttle.ts'
 
@@ -39,6 +38,18 @@ export interface SyncServiceDeps extends EvictedWritesDeps {
 }
 
 type Requester = Pick<Sender, 'name' | 'storage'>
+
+/** A request for a page, and what this node has found out about it. */
+interface Pull {
+  readonly from: Requester
+  readonly request: SyncRequest
+  /** The requester's partition clock. */
+  readonly theirs: DotSet
+  readonly isBootstrappingHere: boolean
+}
+
+const EMPTY_PAGE: Page = { records: [], next: null }
+const NO_MARKS: Marks = new Map()
 
 export class SyncService {
   readonly #deps: SyncServiceDeps
@@ -75,60 +86,96 @@ export class SyncService {
     }
   }
 
+  /** Answers a request for one page of a partition's records. */
   async sync(from: Requester, request: SyncRequest, budgetMs?: number): Promise<SyncReply> {
-    const { storage, replica, indexes, reported } = this.#deps
+    const { storage, replica, indexes } = this.#deps
     const { partition } = request
     this.#checkShared(partition, from)
     await buildTree(indexes, partition, new TimeSlicer(this.#deps.clock))
     this.#checkShared(partition, from)
+
     const theirs = decodeDotSet(request.clock)
     const bootstrapping = replica.isBootstrapping(partition)
-    const isFirst = request.cursor === null
-    if (isFirst) {
-      if (request.bootstrapping) reported.retract(partition, from.name)
-      else reported.report(partition, from.name, from.storage, theirs)
-    }
+    const isFirstPage = request.cursor === null
+    if (isFirstPage) this.#noteReport(from, request, theirs)
     const clock = storage.clockOf(partition).clone()
     const root = indexes.tree(partition).rootHex
-    const leaves = request.leaves && new Set(request.leaves)
-    // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
-    const skipsRecords = bootstrapping && !request.bootstrapping
-    const missed = (): Marks =>
-      leaves || bootstrapping || this.#levelOf(from.name) < LEVEL_OF.eviction
-        ? new Map()
-        : marksMissedBy(replica.evictor, partition, theirs, !request.bootstrapping)
-    // Send all records of these buckets, because the peer drops those that it does not receive (`evicted-writes.ts`).
-    const inDoubt = missed()
-    // Under write load most syncs find nothing to send, so nearly all records are passed over without being decoded.
-    const mayBeWanted: RecordTest = (buffer, at, _bytes, bucket, _keyAt, hi) => {
-      if (leaves) return leaves.has(indexes.leafOf({ hi, lo: 0 })) && indexes.isInTrees(bucket)
-      const dot = steadyDotAt(buffer, at)
-      return dot === null || !theirs.has(dot) || inDoubt.has(bucket)
-    }
-    const isWanted = (record: KeyRecord, live: DotSet, bucket: string): boolean =>
-      leaves !== null || inDoubt.has(bucket) || peerIsMissing(record, live, theirs, request.bootstrapping)
+    const pull: Pull = { from, request, theirs, isBootstrappingHere: bootstrapping }
+
     const knowsBulk = this.#levelOf(from.name) >= LEVEL_OF.bulkSync
-    const mayPack = knowsBulk && request.bootstrapping && !bootstrapping && leaves === null
-    const stable = mayPack ? reported.stableWithout(from.name, partition, this.#clusterViewWith(from), clock) : null
+    const selection = this.#selectionFor(pull, clock, knowsBulk)
+    // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
+    const sendsRecords = !bootstrapping || request.bootstrapping
     const noteWork = (ms: number): void => this.#load.noteRepair(ms)
-    const page = skipsRecords
-      ? { records: [], next: null }
-      : await readPage({ ...this.#deps, noteWork }, request, { mayBeWanted, isWanted, stable })
+    const page = sendsRecords ? await readPage({ ...this.#deps, noteWork }, request, selection) : EMPTY_PAGE
+
     // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
-    const marks = page.next === null ? missed() : null
-    const floors = this.#levelOf(from.name) < LEVEL_OF.watches ? undefined : this.#deps.floors?.encode(partition)
+    const marks = page.next === null ? this.#marksMissedIn(pull) : NO_MARKS
+    const knowsFloors = this.#levelOf(from.name) >= LEVEL_OF.watches
+    const floors = knowsFloors ? this.#deps.floors?.encode(partition) : undefined
     await replica.waits.synced(storage.lastLsn, null, budgetMs)
-    return {
+
+    let reply: SyncReply = {
       type: 'exchange',
       syncId: request.syncId,
       ...page,
-      clock: isFirst ? encodeDotSet(clock) : null,
-      root: isFirst ? root : null,
+      clock: isFirstPage ? encodeDotSet(clock) : null,
+      root: isFirstPage ? root : null,
       bootstrapping,
-      ...(marks?.size ? { evicted: encodeMarks(marks) } : {}),
-      ...(floors && { floors }),
-      ...(knowsBulk && { load: { percent: Math.round(100 * this.#load.share) } }),
     }
+    if (marks.size > 0) reply = { ...reply, evicted: encodeMarks(marks) }
+    if (floors) reply = { ...reply, floors }
+    if (knowsBulk) reply = { ...reply, load: { percent: Math.round(100 * this.#load.share) } }
+    return reply
+  }
+
+  /** The clock of a bootstrapping replica proves nothing, and its earlier report no longer holds. */
+  #noteReport(from: Requester, { partition, bootstrapping }: SyncRequest, theirs: DotSet): void {
+    const { reported } = this.#deps
+    if (bootstrapping) reported.retract(partition, from.name)
+    else reported.report(partition, from.name, from.storage, theirs)
+  }
+
+  /** `clock` is this node's copy of the partition clock. */
+  #selectionFor(pull: Pull, clock: DotSet, knowsBulk: boolean): Selection {
+    const { from, request, theirs, isBootstrappingHere } = pull
+    if (request.leaves !== null) return this.#everyRecordIn(new Set(request.leaves))
+
+    // Send all records of these buckets, because the peer drops those that it does not receive (`evicted-writes.ts`).
+    const inDoubt = this.#marksMissedIn(pull)
+    const mayPack = knowsBulk && request.bootstrapping && !isBootstrappingHere
+    const stable = mayPack
+      ? this.#deps.reported.stableWithout(from.name, request.partition, this.#clusterViewWith(from), clock)
+      : null
+    return {
+      // Under write load most syncs find nothing to send, so nearly all records are passed over without being decoded.
+      mayBeWanted: (buffer, at, _bytes, bucket) => {
+        const dot = steadyDotAt(buffer, at)
+        return dot === null || !theirs.has(dot) || inDoubt.has(bucket)
+      },
+      isWanted: (record, currentClock, bucket) =>
+        inDoubt.has(bucket) || peerIsMissing(record, currentClock, theirs, request.bootstrapping),
+      stable,
+    }
+  }
+
+  /** The selection for a walk of the Merkle trees, which ignores the clocks and packs nothing. */
+  #everyRecordIn(leaves: ReadonlySet<number>): Selection {
+    const { indexes } = this.#deps
+    return {
+      mayBeWanted: (_buffer, _at, _bytes, bucket, _keyAt, hi) =>
+        leaves.has(indexes.leafOf({ hi, lo: 0 })) && indexes.isInTrees(bucket),
+      isWanted: () => true,
+      stable: null,
+    }
+  }
+
+  /** The eviction marks that the requester needs before it joins this node's clock. */
+  #marksMissedIn({ from, request, theirs, isBootstrappingHere }: Pull): Marks {
+    const willJoinClock = request.leaves === null && !isBootstrappingHere
+    if (!willJoinClock || this.#levelOf(from.name) < LEVEL_OF.eviction) return NO_MARKS
+    const isRequesterComplete = !request.bootstrapping
+    return marksMissedBy(this.#deps.replica.evictor, request.partition, theirs, isRequesterComplete)
   }
 
   tree(from: Requester, request: TreeRequest): TreeReply {

@@ -42,8 +42,10 @@ export interface TombstoneGcDeps extends SyncServiceDeps {
 }
 
 /** The inputs to one pass over one partition. */
-interface Pass {
+interface PartitionPass {
   readonly due: DueLeaves
+  /** Changes whenever a record that was waiting for the other primaries may be pruned further (`due-leaves.ts`). */
+  readonly news: string
   readonly criteria: Omit<PruneCriteria, 'mode'>
   /** The stricter bounds for buckets whose policy has `purgesAfterPull`. */
   readonly afterPull: Pick<PruneCriteria, 'stable' | 'expiredBeforeMs'>
@@ -63,6 +65,7 @@ interface BucketRules extends PruneCriteria {
 const RECORDS_PER_SCAN = 4
 /** How many partitions share one wait for the WAL. */
 const PARTITIONS_PER_SYNC = 32
+const ALL_LEAVES = { first: 0, last: LEAVES - 1 }
 
 export class TombstoneGc {
   readonly #deps: TombstoneGcDeps
@@ -93,7 +96,7 @@ export class TombstoneGc {
     const turns = new TimeSlicer(this.#deps.clock, replica)
     const partitions = storage.partitions()
     for (let at = 0; at < partitions.length && !signal.aborted; at += PARTITIONS_PER_SYNC) {
-      await this.#group(partitions.slice(at, at + PARTITIONS_PER_SYNC), turns, signal)
+      await this.#pruneGroup(partitions.slice(at, at + PARTITIONS_PER_SYNC), turns, signal)
       if (turns.isOver(WORK.record * PARTITIONS_PER_SYNC)) await turns.next(signal)
     }
   }
@@ -102,7 +105,7 @@ export class TombstoneGc {
    * Copies the clocks of the partitions that are due, and waits once until all are durable. A clock only grows while the
    * members stay the same, so an older copy makes fewer dots stable and can only postpone a purge.
    */
-  async #group(partitions: readonly PartitionId[], turns: TimeSlicer, signal: AbortSignal): Promise<void> {
+  async #pruneGroup(partitions: readonly PartitionId[], turns: TimeSlicer, signal: AbortSignal): Promise<void> {
     const { storage, clusterView } = this.#deps
     const copiedIn = clusterView()
     if (!copiedIn) return
@@ -119,7 +122,7 @@ export class TombstoneGc {
       if (turns.isOver(WORK.partition)) await turns.next(signal)
       const current = clusterView()
       if (current && !this.#isOutdated(partition, membersDigest, signal))
-        await this.#partition(partition, own, current, turns, signal)
+        await this.#prunePartition(partition, own, current, turns, signal)
     }
   }
 
@@ -129,7 +132,7 @@ export class TombstoneGc {
     if (storage.memtable.count(partition) === 0 || isClockOff()) return false
     const nowMs = steadyNow()
     const due = indexes.dueLeaves(partition)
-    if (floors?.reschedule(partition, nowMs)) due.reset(0, LEAVES - 1, -Infinity)
+    if (floors?.reschedule(partition, nowMs)) due.reset(ALL_LEAVES.first, ALL_LEAVES.last, -Infinity)
     return !due.isIdle(nowMs - 2 * clockBoundMs)
   }
 
@@ -137,34 +140,22 @@ export class TombstoneGc {
    * Scans only the leaves that are due: a record changed, an expiry passed, or a record was waiting and the stable set
    * has changed. `own` is a durable copy of the partition clock.
    */
-  async #partition(
+  async #prunePartition(
     partition: PartitionId,
     own: DotSet,
     clusterView: ClusterView,
     turns: TimeSlicer,
     signal: AbortSignal,
   ): Promise<void> {
-    const { reported, storage, indexes, floors, steadyNow, clockBoundMs, isClockOff } = this.#deps
+    const { storage, isClockOff } = this.#deps
     if (isClockOff()) return
-    // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped
-    // forward.
-    const nowMs = steadyNow()
-    const purgeBeforeMs = nowMs - 2 * clockBoundMs
-    const due = indexes.dueLeaves(partition)
-    const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
-    const floorOf: Pass['floorOf'] = (bucket) => floors?.advance(bucket, partition, stable, steadyNow())
-    const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
-    const afterPull = { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - 2 * clockBoundMs }
-    const mayMark = this.#deps.mayMark()
-    const dots = [stable, afterPull.stable].map((set) => encodeDotSet(set).toString('latin1'))
-    const news = `${mayMark} ${pulled.untilMs} ${dots.join()}`
-    const forgetTokensBeforeMs = nowMs - IDEMPOTENCY_WINDOW_MS
-    const criteria = { stable, purgeBeforeMs, forgetTokensBeforeMs, expiredBeforeMs: Infinity, mayMark }
-    const pass: Pass = { due, criteria, afterPull, clusterView, floorOf, rules: new Map() }
-    const leaves = due.due(purgeBeforeMs, news)
-    const isWhole = storage.memtable.count(partition) <= RECORDS_PER_SCAN * leaves.length
-    for (const first of isWhole ? [0] : leaves) {
-      const last = isWhole ? LEAVES - 1 : first
+    const pass = this.#beginPass(partition, own, clusterView)
+    const { due, news } = pass
+    const leaves = due.due(pass.criteria.purgeBeforeMs, news)
+    const scansWhole = storage.memtable.count(partition) <= RECORDS_PER_SCAN * leaves.length
+    const ranges = scansWhole ? [ALL_LEAVES] : leaves.map((leaf) => ({ first: leaf, last: leaf }))
+
+    for (const { first, last } of ranges) {
       // Reset before the scan, so that due times noted during the scan are kept.
       due.reset(first, last, Infinity)
       for (const work of this.#scan(partition, first, last, pass)) {
@@ -172,18 +163,51 @@ export class TombstoneGc {
         await turns.next(signal)
         await storage.space.reclaimed()
         pass.rules.clear()
-        if (this.#isOutdated(partition, clusterView.membersDigest, signal)) return due.reset(first, last, -Infinity)
+        if (this.#isOutdated(partition, clusterView.membersDigest, signal)) {
+          // The scan is incomplete, so the next pass must repeat it.
+          due.reset(first, last, -Infinity)
+          return
+        }
       }
     }
     due.completePass(news)
+  }
+
+  /** Works out, from the clocks that the other primaries have reported and from the time, what may be pruned. */
+  #beginPass(partition: PartitionId, own: DotSet, clusterView: ClusterView): PartitionPass {
+    const { reported, indexes, floors, steadyNow, clockBoundMs } = this.#deps
+    // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped
+    // forward.
+    const nowMs = steadyNow()
+    const skewMs = 2 * clockBoundMs
+    const due = indexes.dueLeaves(partition)
+    const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
+    const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
+    const mayMark = this.#deps.mayMark()
+    const stableSets = [stable, pulled.stable].map((set) => encodeDotSet(set).toString('latin1'))
+    return {
+      due,
+      news: `${mayMark} ${pulled.untilMs} ${stableSets.join()}`,
+      criteria: {
+        stable,
+        purgeBeforeMs: nowMs - skewMs,
+        forgetTokensBeforeMs: nowMs - IDEMPOTENCY_WINDOW_MS,
+        expiredBeforeMs: Infinity,
+        mayMark,
+      },
+      afterPull: { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - skewMs },
+      clusterView,
+      floorOf: (bucket) => floors?.advance(bucket, partition, stable, steadyNow()),
+      rules: new Map(),
+    }
   }
 
   /**
    * Prunes the records in a range of leaves and notes when each leaf is next due. Yields the amount of work done
    * wherever the caller may pause.
    */
-  *#scan(partition: PartitionId, first: number, last: number, pass: Pass): IterableIterator<number> {
-    const { replica, storage, indexes } = this.#deps
+  *#scan(partition: PartitionId, first: number, last: number, pass: PartitionPass): IterableIterator<number> {
+    const { storage, indexes } = this.#deps
     const { due, criteria } = pass
     let passedOver = 0
     let leaf = first
@@ -198,24 +222,42 @@ export class TombstoneGc {
     }
     const range = { from: indexes.rangeOf(partition, first).from, to: indexes.rangeOf(partition, last).to }
     for (const entry of storage.memtable.scanMatching(partition, range, needsPruning)) {
-      if (entry !== null) {
-        let rules = pass.rules.get(entry.bucket)
-        if (!rules) pass.rules.set(entry.bucket, (rules = rulesOf(entry.bucket, pass, this.#deps)))
-        const pruned = rules.hasRegisters
-          ? this.#pruneRegister(entry, partition, rules)
-          : replica.prune(entry, partition, rules)
-        this.#purged += pruned.purged
-        const { heldUntilMs, stable } = rules
-        // Nothing is pruned until the peers report the actors that this node has retired, whatever the floor says.
-        const awaitsReports = heldUntilMs === undefined || stable.retired < storage.clockOf(partition).retired
-        if (pruned.isWaiting && awaitsReports) due.markWaiting(leaf)
-        if (pruned.isWaiting && heldUntilMs !== undefined) due.note(leaf, heldUntilMs - 2 * this.#deps.clockBoundMs)
-        due.note(leaf, pruned.againAtMs)
-      }
-      yield (entry === null ? 0 : WORK.pruned) + passedOver * WORK.passedOver
+      if (entry !== null) this.#pruneEntry(entry, partition, leaf, pass)
+      const pruningWork = entry === null ? 0 : WORK.pruned
+      yield pruningWork + passedOver * WORK.passedOver
       passedOver = 0
     }
     yield passedOver * WORK.passedOver
+  }
+
+  /** Prunes one record, and notes in its leaf what the next visit waits for. */
+  #pruneEntry(entry: MemtableEntry, partition: PartitionId, leaf: number, pass: PartitionPass): void {
+    const { replica, storage, clockBoundMs } = this.#deps
+    const rules = this.#rulesFor(entry.bucket, pass)
+    const pruned = rules.hasRegisters
+      ? this.#pruneRegister(entry, partition, rules)
+      : replica.prune(entry, partition, rules)
+    this.#purged += pruned.purged
+    pass.due.note(leaf, pruned.againAtMs)
+    if (!pruned.isWaiting) return
+
+    const { heldUntilMs, stable } = rules
+    if (heldUntilMs === undefined) {
+      pass.due.markWaiting(leaf)
+      return
+    }
+    pass.due.note(leaf, heldUntilMs - 2 * clockBoundMs)
+    // Nothing is pruned until the peers report the actors that this node has retired, whatever the floor says.
+    const awaitsRetirements = stable.retired < storage.clockOf(partition).retired
+    if (awaitsRetirements) pass.due.markWaiting(leaf)
+  }
+
+  #rulesFor(bucket: string, pass: PartitionPass): BucketRules {
+    const known = pass.rules.get(bucket)
+    if (known !== undefined) return known
+    const rules = rulesOf(bucket, pass, this.#deps)
+    pass.rules.set(bucket, rules)
+    return rules
   }
 
   /**
@@ -229,6 +271,7 @@ export class TombstoneGc {
     const prune = (purgeBeforeMs: number): Pruned =>
       replica.prune(entry, partition, { ...criteria, purgeBeforeMs, expiredBeforeMs: Infinity, mayMark: false })
     if (!version?.content) return prune(Infinity)
+    // A register only has its causal metadata stripped.
     const { isWaiting } = prune(-Infinity)
     const expiresAtMs = version.expiresAtMs ?? Infinity
     if (expiresAtMs < criteria.purgeBeforeMs) onExpiredRegister?.({ partition, bucket, key })
@@ -244,16 +287,18 @@ export class TombstoneGc {
 
 function rulesOf(
   bucket: string,
-  { criteria, afterPull, clusterView, floorOf }: Pass,
+  { criteria, afterPull, clusterView, floorOf }: PartitionPass,
   { hintHorizon, clockBoundMs }: TombstoneGcDeps,
 ): BucketRules {
   const { settings, version } = clusterView.settingsOf(bucket)
   const policy = policyOf(settings)
   const isFinalized = version !== NOT_FINALIZED
   const held = floorOf(bucket)
+  const { stable, expiredBeforeMs } = policy.purgesAfterPull ? afterPull : criteria
   return {
     ...criteria,
-    ...(policy.purgesAfterPull && afterPull),
+    stable,
+    expiredBeforeMs,
     heldFromMs: (hintHorizon?.heldFromMs(settings) ?? Infinity) - 2 * clockBoundMs,
     floor: held?.floor,
     heldUntilMs: held?.nextAtMs,

@@ -18,7 +18,9 @@ export interface UseSharingDeps extends Pick<SyncServiceDeps, 'clock' | 'cluster
 
 /** Counts are collected for this long, or until a bucket has this many. */
 const BATCH = { ms: 10, keys: 1024 }
-const ENTRY_BYTES = 5
+/** An entry is the upper half of a key's hash, followed by one byte for its count. */
+const HASH_BYTES = 4
+const ENTRY_BYTES = HASH_BYTES + 1
 
 export class UseSharing {
   readonly #deps: UseSharingDeps
@@ -33,15 +35,19 @@ export class UseSharing {
     if (bucket.settings.n === 1) return
     if (this.#pending.size === 0) this.#deps.clock.after(BATCH.ms, () => this.#sendAll())
     let counts = this.#pending.get(bucket)
-    if (counts === undefined) this.#pending.set(bucket, (counts = new Map<number, number>()))
-    if (counts.set(hash, uses).size >= BATCH.keys) this.#send(bucket, counts)
+    if (counts === undefined) {
+      counts = new Map()
+      this.#pending.set(bucket, counts)
+    }
+    counts.set(hash, uses)
+    if (counts.size >= BATCH.keys) this.#send(bucket, counts)
   }
 
   receive({ bucket: name, uses }: UsesRequest): UsesReply {
     const bucket = this.#deps.replica.evictor.of(name)
     const bytes = Buffer.from(uses.buffer, uses.byteOffset, Math.min(uses.length, BATCH.keys * ENTRY_BYTES))
     for (let at = 0; at + ENTRY_BYTES <= bytes.length; at += ENTRY_BYTES)
-      bucket?.policy.raise(bytes.readUInt32LE(at), bytes.readUInt8(at + 4))
+      bucket?.policy.raise(bytes.readUInt32LE(at), bytes.readUInt8(at + HASH_BYTES))
     return { type: 'uses' }
   }
 
@@ -64,8 +70,11 @@ export class UseSharing {
     for (const [member, hashes] of byMember) {
       if (member === clusterView?.self || !peers.reachable(member) || !knowsEviction(member)) continue
       const uses = Buffer.alloc(hashes.length * ENTRY_BYTES)
-      for (const [i, hash] of hashes.entries())
-        uses.writeUInt8(counts.get(hash) ?? 0, uses.writeUInt32LE(hash, i * ENTRY_BYTES))
+      for (const [i, hash] of hashes.entries()) {
+        const at = i * ENTRY_BYTES
+        uses.writeUInt32LE(hash, at)
+        uses.writeUInt8(counts.get(hash) ?? 0, at + HASH_BYTES)
+      }
       peers.ask(member, { type: 'uses', bucket: bucket.name, uses }, { budgetMs }, () => {})
     }
     counts.clear()

@@ -27,8 +27,9 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
   if (view === null) return 'unknown'
   const ask = async (member: string): Promise<Fetched> => {
     const answer = await read(member, name, dot)
-    const version = answer?.keyState?.versions.find((one) => sameDot(one.dot, dot))
-    if (version === undefined) return answer === null ? 'unknown' : answer.hasSeen ? 'replaced' : 'lost'
+    if (answer === null) return 'unknown'
+    const version = answer.keyState?.versions.find((one) => sameDot(one.dot, dot))
+    if (version === undefined) return answer.hasSeen ? 'replaced' : 'lost'
     if (isExpiryMarker(version)) return 'expired'
     const bytes = isReferenced(version) ? undefined : version.content?.bytes
     return bytes && isValueOf(ref, bytes) ? bytes : 'lost'
@@ -37,11 +38,19 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
     .primaries(name.partition)
     .filter((member) => member !== view.self && view.participants.includes(member))
     .map(ask)
-  const all = Promise.all(asked).then(
-    (answers) =>
-      answers.find((one) => typeof one !== 'string') ??
-      (['expired', 'unknown', 'replaced'] as const).find((one) => answers.includes(one)) ??
-      'lost',
-  )
-  return await race(asked.map(async (one) => (typeof (await one) === 'string' ? all : one)).concat(all))
+  const verdict = Promise.all(asked).then(bestOf)
+  // An intact copy wins the race at once. Any other answer waits for the rest.
+  const copyOrVerdict = async (answer: Promise<Fetched>): Promise<Fetched> =>
+    typeof (await answer) === 'string' ? verdict : answer
+  return await race([...asked.map(copyOrVerdict), verdict])
+}
+
+/** The value is lost only if every replica has answered, and none knows what became of it. */
+function bestOf(answers: readonly Fetched[]): Fetched {
+  const copy = answers.find((one) => typeof one !== 'string')
+  if (copy !== undefined) return copy
+  if (answers.includes('expired')) return 'expired'
+  if (answers.includes('unknown')) return 'unknown'
+  if (answers.includes('replaced')) return 'replaced'
+  return 'lost'
 }

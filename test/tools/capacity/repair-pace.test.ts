@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest'
 import { REPAIR_RATES } from '../../../src/tools/capacity/loss.ts'
 import { DEFAULT_LIMITS } from '../../../src/server/node/options.ts'
-import { REQUEST_MS } from '../../../src/dynamo/repair/anti-entropy.ts'
+import { REQUEST_MS } from '../../../src/dynamo/repair/sync-requests.ts'
 import { REPAIR_SHARE_MIN } from '../../../src/dynamo/repair/throttle.ts'
 import { syncingPrimaries } from '../../dynamo/repair/syncing-primaries.ts'
 import { A, keyIn, version, write } from '../../dynamo/replica/memory-primary.ts'

@@ -1,0 +1,127 @@
+// The first step of an anti-entropy round: compares digests with the peer (`sync-digests.ts`), and chooses the
+// partitions to sync.
+//
+// An equal digest is a result too. It proves that the peer has the same clock, which is as good as a report from a sync,
+// so an idle cluster purges its tombstones without syncing any partition.
+
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import type { Peers } from '../link/peers.ts'
+import type { BootstrapState } from '../replica/bootstrap-state.ts'
+import type { RebuildTracker } from './rebuild-tracker.ts'
+import { digestOf, type Entries, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
+import { requireClusterView, type SyncRequests } from './sync-requests.ts'
+import type { SyncServiceDeps } from './sync-service.ts'
+
+export interface DigestComparisonDeps extends SyncServiceDeps {
+  readonly peers: Peers
+  readonly bootstrap: BootstrapState
+  readonly rebuildTracker: RebuildTracker
+  /** While this node bootstraps, receives a peer's highest ballot before any partition is synced with that peer. */
+  readonly onBallotFloor?: (ballot: number) => void
+}
+
+/** This node's side of one comparison. */
+interface Snapshot {
+  readonly peer: string
+  readonly clusterView: ClusterView
+  /** The wall time before the first digest was computed. */
+  readonly startedAtMs: number
+  readonly entries: Entries
+  /** The durable partition clock behind each entry. */
+  readonly clocks: ReadonlyMap<PartitionId, DotSet>
+}
+
+export class DigestComparison {
+  readonly #deps: DigestComparisonDeps
+  /** Peers with which the last comparison found a difference. Under write load, every comparison does. */
+  readonly #differed = new Set<string>()
+
+  constructor(deps: DigestComparisonDeps) {
+    this.#deps = deps
+  }
+
+  /** Resolves with the partitions to sync from the peer, in ascending order. */
+  async partitionsToSync(requests: SyncRequests): Promise<PartitionId[]> {
+    const { storage, bootstrap, clock } = this.#deps
+    const { peer } = requests
+    const clusterView = requireClusterView(this.#deps)
+    const startedAtMs = clock.now()
+    const clocks = new Map<PartitionId, DotSet>()
+    const entries = await entriesFor(peer, clusterView, this.#deps, (partition, partitionClock) => {
+      clocks.set(partition, partitionClock.clone())
+    })
+    await storage.synced(storage.lastLsn)
+    const snapshot = { peer, clusterView, startedAtMs, entries, clocks }
+    const { syncDigest } = clusterView
+    const digest = digestOf(entries)
+
+    // Try a single digest first. It costs the peer as much as the per-partition comparison, so it only pays if nothing
+    // differs.
+    const expectsEqual = !bootstrap.isActive && !this.#differed.has(peer)
+    if (expectsEqual) {
+      const { equal } = await requests.ask({ type: 'compare', digest, entries: null, syncDigest })
+      if (equal) {
+        this.#reportEqualClocks(snapshot, new Set())
+        return []
+      }
+    }
+
+    const reply = await requests.ask({ type: 'compare', digest, entries: packEntries(entries), syncDigest })
+    if (reply.ballot !== undefined && bootstrap.isActive) this.#deps.onBallotFloor?.(reply.ballot)
+    const differing = new Set(reply.differing ? unpackPartitions(reply.differing) : [])
+    if (differing.size > 0) this.#differed.add(peer)
+    else this.#differed.delete(peer)
+
+    this.#applyToRebuild(snapshot, differing)
+    this.#reportEqualClocks(snapshot, differing)
+    this.#leaveOutArrivingAtPeer(snapshot, differing)
+    return [...differing].filter((partition) => this.#maySyncNow(snapshot, partition)).sort((a, b) => a - b)
+  }
+
+  /** Counts the bootstrapping partitions that are equal as synced, and adds those that the comparison did not cover. */
+  #applyToRebuild({ peer, entries }: Snapshot, differing: Set<PartitionId>): void {
+    const { replica, rebuildTracker } = this.#deps
+    // With equal clocks and trees a sync would transfer nothing (causality README, rule 8). Only a complete peer
+    // reports "equal".
+    for (const partition of entries.keys())
+      if (replica.isBootstrapping(partition) && !differing.has(partition)) rebuildTracker.note(peer, partition, 'done')
+    // Also sync partitions that only a third replica holds data for: the rebuild needs to know whether this peer is
+    // complete.
+    for (const partition of rebuildTracker.partitions)
+      if (replica.isBootstrapping(partition) && !entries.has(partition)) differing.add(partition)
+  }
+
+  /** Records the local clock as the peer's for each complete partition that does not differ. */
+  #reportEqualClocks({ peer, clusterView, clocks, startedAtMs }: Snapshot, differing: ReadonlySet<PartitionId>): void {
+    const { replica, reported } = this.#deps
+    const theirStorage = clusterView.storageOf(peer) ?? ''
+    for (const [partition, clock] of clocks) {
+      if (differing.has(partition) || replica.isBootstrapping(partition)) continue
+      reported.reportPulled(partition, peer, theirStorage, clock, startedAtMs)
+    }
+  }
+
+  /**
+   * A peer that is still receiving a partition has nothing for a complete replica. Syncing hundreds of them would cost a
+   * round trip each, and delay the acknowledgement that other members are waiting for.
+   */
+  #leaveOutArrivingAtPeer({ peer, clusterView }: Snapshot, differing: Set<PartitionId>): void {
+    const { replica, reported } = this.#deps
+    for (const partition of differing) {
+      if (replica.isBootstrapping(partition) || !clusterView.ring.isArriving(partition, peer)) continue
+      reported.retract(partition, peer)
+      differing.delete(partition)
+    }
+  }
+
+  #maySyncNow({ peer, clusterView }: Snapshot, partition: PartitionId): boolean {
+    const { replica, rebuildTracker, bootstrap, peers } = this.#deps
+    const { ring, self } = clusterView
+    const isReachable = (member: string): boolean => peers.reachable(member)
+    if (replica.isBootstrapping(partition) && rebuildTracker.shouldPostpone(partition, peer, isReachable)) return false
+    if (bootstrap.leaving.has(partition)) return false
+    return ring.isPrimary(partition, self) && ring.isPrimary(partition, peer)
+  }
+}

@@ -1,0 +1,279 @@
+// Syncs one partition from a peer to this node. A full sync has three steps:
+//
+// 1. It merges the peer's records that the local partition clock lacks, page by page.
+// 2. It joins the peer's clock into the local one.
+// 3. If the Merkle trees still differ, it walks them. They find the differences that clocks cannot: records lost to
+//    corruption, and obsolete versions that a bootstrapping replica accepted.
+//
+// Invariant: the clocks are joined only after every record in the peer's snapshot that the local clock lacked has been
+// merged and the writes that the peer has evicted are accounted for, and never if the peer is bootstrapping.
+//
+// On a full disk a sync skips the records that do not fit, and so joins no clock. It still merges the deletes, which
+// are what frees the space. Tombstones that take space are purged only once their partition is synced completely, so
+// the last room goes to one partition at a time. Spread over many, it would complete none.
+
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import { decodeDotSet } from '../../core/causality/dot-set-bytes.ts'
+import { type Conflict, decodeKeyState, EMPTY_KEY_STATE, type KeyState } from '../../core/causality/key-state.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+import { beginDiff, continueDiff } from '../../core/merkle/diff.ts'
+import { idOf, type KeyName, type PartitionId, replicationOf } from '../../core/ring/partition.ts'
+import { QuorateError } from '../../errors.ts'
+import type { SyncReply } from '../../support/protocol/messages.ts'
+import type { BootstrapState } from '../replica/bootstrap-state.ts'
+import { EvictedWrites } from './evicted-writes.ts'
+import { type DiskSkips, mergePage, type SyncInProgress } from './page-merge.ts'
+import type { RebuildTracker } from './rebuild-tracker.ts'
+import { type PageQuery, peerLostError, requireClusterView, type SyncRequests } from './sync-requests.ts'
+import type { SyncServiceDeps } from './sync-service.ts'
+import { buildTree, type RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
+
+export interface PartitionSyncDeps extends SyncServiceDeps {
+  readonly bootstrap: BootstrapState
+  readonly rebuildTracker: RebuildTracker
+}
+
+/** What the syncs of one round share. */
+export interface Round {
+  readonly requests: SyncRequests
+  readonly throttle: RepairThrottle
+  /** What the round has skipped for lack of disk space. */
+  readonly skips: DiskSkips
+  /** Whether the round has found a partition bootstrapping on either side. */
+  isPartial: boolean
+}
+
+/** What a sync knows of a peer that is not bootstrapping. */
+interface CompletePeer {
+  readonly clock: DotSet
+  readonly evicted: EvictedWrites
+}
+
+/**
+ * Under a load of writes most partitions differ in every round, and only by writes that are in flight. Their syncs bring
+ * nothing, so they are charged more, and take a smaller share of a busy node than a rebuild does.
+ */
+const ROUTINE_SYNC_MS = 2.5
+
+export class PartitionSync {
+  readonly #deps: PartitionSyncDeps
+  readonly #round: Round
+  readonly #partition: PartitionId
+  /** Whether the local replica was bootstrapping when the sync began. */
+  readonly #wasBootstrapping: boolean
+  /** Identifies the local copy of the partition with which the sync began. */
+  readonly #copyId: string
+
+  constructor(deps: PartitionSyncDeps, round: Round, partition: PartitionId) {
+    this.#deps = deps
+    this.#round = round
+    this.#partition = partition
+    this.#wasBootstrapping = deps.replica.isBootstrapping(partition)
+    this.#copyId = deps.bootstrap.copyIdOf(partition)
+  }
+
+  /** Resolves with the number of records that changed. */
+  async run(): Promise<number> {
+    const { replica, storage, indexes, reported, clock } = this.#deps
+    const { requests, throttle } = this.#round
+    const partition = this.#partition
+    if (!this.#wasBootstrapping) throttle.charge(ROUTINE_SYNC_MS)
+    const query = { partition, clock: await replica.syncedClock(partition), leaves: null }
+    const startedAtMs = clock.now()
+    const first = await requests.page(query)
+
+    if (first.bootstrapping || first.clock === null) {
+      this.#round.isPartial = true
+      reported.retract(partition, requests.peer)
+      if (!this.#wasBootstrapping) return 0
+      // Take the peer's records even if complete replicas exist, because it may hold the only copy of a write that it
+      // accepted while bootstrapping. The peer counts as synced only after that.
+      const taken = await this.#takeFromBootstrappingPeer(query, first)
+      if (!this.#hasSkipped) this.#noteTaken()
+      return taken
+    }
+
+    const theirs = decodeDotSet(first.clock)
+    const evicted = new EvictedWrites(this.#deps, partition, () => this.#assertStillOwned())
+    let merged = 0
+    let page = first
+    for (;;) {
+      merged += await this.#merge(page, { clock: theirs, evicted })
+      // After a skip, later pages matter only for their deletes, and those free nothing in an empty partition.
+      if (this.#hasSkipped && (page.next === null || storage.memtable.count(partition) === 0)) return merged
+      if (page.evicted) merged += await evicted.invalidate(page.evicted)
+      if (page.next === null) break
+      page = await requests.nextPageOfCompletePeer(query, page.next)
+    }
+
+    // Join the clocks before the tree walk. Versions that the peer has superseded are then refused, so none can arrive
+    // behind the walk.
+    this.#assertStillOwned()
+    const joinedLsn = replica.joinClock(partition, theirs)
+
+    await buildTree(indexes, partition, new TimeSlicer(clock))
+    this.#assertStillOwned()
+    if (this.#needsTreeWalk(first.root, theirs)) merged += await this.#walkTrees(first.root ?? '')
+    if (this.#hasSkipped) return merged
+
+    await storage.synced(joinedLsn)
+    this.#noteDone(theirs, startedAtMs)
+    return merged
+  }
+
+  /** Whether a record of the partition did not fit on the disk. */
+  get #hasSkipped(): boolean {
+    return this.#round.skips.partitions.has(this.#partition)
+  }
+
+  #noteDone(peerClock: DotSet, startedAtMs: number): void {
+    const { reported, rebuildTracker } = this.#deps
+    const { peer } = this.#round.requests
+    const theirStorage = requireClusterView(this.#deps).storageOf(peer) ?? ''
+    reported.reportPulled(this.#partition, peer, theirStorage, peerClock, startedAtMs)
+    if (this.#wasBootstrapping) rebuildTracker.note(peer, this.#partition, 'done')
+  }
+
+  /** Returns the number of records that the page changed. `from` is absent if the peer is bootstrapping. */
+  #merge(page: SyncReply, from?: CompletePeer): Promise<number> {
+    const { replica, rebuildTracker } = this.#deps
+    const isBootstrapping = replica.isBootstrapping(this.#partition)
+    const sync: SyncInProgress = {
+      partition: this.#partition,
+      peerClock: from?.clock,
+      throttle: this.#round.throttle,
+      skips: this.#round.skips,
+      assertStillOwned: () => this.#assertStillOwned(),
+      noteReceived: ({ bucket, key }, bytes, isPacked) => {
+        if (isBootstrapping) rebuildTracker.progress.noteRecord(bytes, isPacked)
+        from?.evicted.noteSent(bucket, key)
+      },
+      belongs: (name) => this.#belongs(name),
+      conflictOf: (bucket) => this.#conflictOf(bucket),
+    }
+    return mergePage(this.#deps, sync, page)
+  }
+
+  /** Merges the records of a bootstrapping peer, without using or joining its clock. */
+  async #takeFromBootstrappingPeer(query: PageQuery, first: SyncReply): Promise<number> {
+    let page = first
+    let merged = await this.#merge(page)
+    while (page.next !== null) {
+      page = await this.#round.requests.page(query, page.next)
+      merged += await this.#merge(page)
+    }
+    return merged
+  }
+
+  #noteTaken(): void {
+    const { rebuildTracker } = this.#deps
+    const { peer } = this.#round.requests
+    rebuildTracker.note(peer, this.#partition, 'bootstrapping')
+    if (rebuildTracker.noReplicaIsComplete(this.#partition)) rebuildTracker.note(peer, this.#partition, 'taken')
+  }
+
+  /**
+   * Different trees are normal while the clocks differ. They need a walk if the clocks are equal, or if this replica may
+   * have accepted obsolete versions while bootstrapping.
+   */
+  #needsTreeWalk(theirRoot: string | null, theirs: DotSet): boolean {
+    const { storage, indexes } = this.#deps
+    const areClocksEqual = storage.clockOf(this.#partition).equals(theirs)
+    const areTreesEqual = theirRoot === indexes.tree(this.#partition).rootHex
+    return !areTreesEqual && (areClocksEqual || this.#wasBootstrapping)
+  }
+
+  /**
+   * Finds the Merkle leaves that differ and reconciles every record in them, including records that only this node has.
+   * Returns the number of records that changed.
+   */
+  async #walkTrees(theirRoot: string): Promise<number> {
+    const { indexes, replica, storage, clock } = this.#deps
+    const { requests, throttle } = this.#round
+    const partition = this.#partition
+
+    const tree = indexes.tree(partition)
+    let step = beginDiff(tree, theirRoot)
+    while (step.type === 'ask') {
+      const reply = await requests.ask({ type: 'tree', partition, level: step.level, nodes: step.nodes })
+      step = continueDiff(tree, step, reply.digests)
+    }
+    if (step.leaves.length === 0) return 0
+
+    // Reconcile the peer's records in those leaves.
+    const query = { partition, clock: await replica.syncedClock(partition), leaves: step.leaves }
+    let page = await requests.page(query)
+    if (page.bootstrapping || page.clock === null) throw peerLostError(requests.peer)
+    const theirs = decodeDotSet(page.clock)
+    const sent = new Set<string>()
+    let changed = this.#reconcilePage(page, theirs, sent)
+    while (page.next !== null) {
+      page = await requests.nextPageOfCompletePeer(query, page.next)
+      changed += this.#reconcilePage(page, theirs, sent)
+    }
+
+    // Reconcile the local records in those leaves that the peer did not send.
+    const leaves = new Set(step.leaves)
+    const turns = new TimeSlicer(clock)
+    for (const entry of storage.memtable.scan(partition, null)) {
+      if (turns.isOver(WORK.record)) {
+        throttle.noteWork(turns.sliceMs)
+        await turns.next()
+        this.#assertStillOwned()
+      }
+      if (!leaves.has(indexes.leafOf(entry.hash)) || sent.has(idOf(entry))) continue
+      const name = { partition, bucket: entry.bucket, key: entry.key }
+      if (this.#belongs(name) && this.#reconcile(name, EMPTY_KEY_STATE, theirs) === 'changed') changed++
+    }
+    throttle.noteWork(turns.sliceMs)
+    return changed
+  }
+
+  /** Returns the number of records that changed, and adds the ids of the page's keys to `sent`. */
+  #reconcilePage(page: SyncReply, theirs: DotSet, sent: Set<string>): number {
+    this.#assertStillOwned()
+    let changed = 0
+    for (const { bucket, key, keyState } of page.records) {
+      sent.add(idOf({ bucket, key }))
+      const name = { partition: this.#partition, bucket, key }
+      if (!this.#belongs(name)) continue
+      const outcome = this.#reconcile(name, decodeKeyState(keyState), theirs)
+      if (outcome === 'no-room') this.#round.skips.partitions.add(this.#partition)
+      if (outcome === 'changed') changed++
+    }
+    return changed
+  }
+
+  #reconcile(name: KeyName, keyState: KeyState, theirs: DotSet): 'changed' | 'unchanged' | 'no-room' {
+    const conflict = this.#conflictOf(name.bucket)
+    const isChanged = this.#deps.replica.reconcile(name, keyState, theirs, conflict, this.#wasBootstrapping)
+    if (isChanged === undefined) return 'no-room'
+    return isChanged ? 'changed' : 'unchanged'
+  }
+
+  /**
+   * Aborts the sync if a membership change has taken the partition from this node. That includes a partition that was
+   * dropped and has returned: the peer omitted records that this node had at the start and no longer has.
+   */
+  #assertStillOwned(): void {
+    const { bootstrap } = this.#deps
+    const { ring, self } = requireClusterView(this.#deps)
+    const partition = this.#partition
+    const isOwned = ring.isPrimary(partition, self) && !bootstrap.leaving.has(partition)
+    if (isOwned && bootstrap.copyIdOf(partition) === this.#copyId) return
+    throw new QuorateError('refused', `partition ${partition} was moved off this node during the sync`)
+  }
+
+  /**
+   * Rejects a key of a deleted bucket, and a peer's misplaced key. `ReplicaService` assumes that every stored key is in
+   * its correct partition.
+   */
+  #belongs({ partition, bucket, key }: KeyName): boolean {
+    const { ring, settingsOf } = requireClusterView(this.#deps)
+    return !settingsOf(bucket).isDeleted && ring.partitionIdOf(bucket, key, replicationOf(partition)) === partition
+  }
+
+  #conflictOf(bucket: string): Conflict {
+    return policyOf(requireClusterView(this.#deps).settingsOf(bucket).settings).rule
+  }
+}
