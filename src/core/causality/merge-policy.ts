@@ -1,5 +1,6 @@
-// What a bucket's `conflict` setting means to replicas, repair and coordinators. Each mode has one policy, and code
-// asks the policy instead of comparing names.
+// What a bucket's `conflict` setting means to replicas, repair and coordinators. Each mode has one policy, which answers
+// the questions that concern all modes: how versions merge, when they may be purged, and which code serves a request.
+// A rule for particular modes, such as the majority that a listing of atomic keys needs, compares the mode's name.
 
 import type { DotSet } from './dot-set.ts'
 import { compareByTimestamp, type Version } from './version.ts'
