@@ -19,7 +19,6 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'broken-invariant-in-background',
     guarantee: 'crash',
     edits: [
-      edit('dynamo/repair/tombstone-gc.ts', 'import { reportIfBug }', 'import { invariant, reportIfBug }'),
       edit(
         'dynamo/repair/tombstone-gc.ts',
         '    return passed\n',
@@ -303,6 +302,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G4',
     edits: [
       edit('core/causality/record.ts', '  if (!contextOf(record, clock).isSubsetOf(stable)) return record\n', ''),
+      edit('dynamo/replica/pruning.ts', '  if (kept !== record) assertProvedSafe(record, given)\n', ''),
     ],
   },
   {
@@ -400,7 +400,10 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'put-answers-with-the-replicas-context',
     guarantee: 'G2',
-    edits: [edit('dynamo/replica/written.ts', '  if (!holdsOnlyThisWrite) return null\n', '')],
+    edits: [
+      edit('dynamo/replica/written.ts', '  if (!holdsOnlyThisWrite) return null\n', ''),
+      edit('dynamo/replica/written.ts', 'invariant(holds(keyState.versions, held.dot),', 'invariant(true,'),
+    ],
   },
   {
     name: 'time-out-reported-as-not-applied',

@@ -5,6 +5,7 @@
 // them has swept, in whatever order they do it.
 
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
+import { invariant } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import { SIFTED } from '../storage/memtable.ts'
 import type { SetAside } from './set-aside.ts'
@@ -65,7 +66,10 @@ export class BucketSweeper {
       for (const bucket of deleted) if (storage.memtable.usageOf(bucket).keys === 0) deleted.delete(bucket)
       if (deleted.size === 0) return
       for (const entry of storage.memtable.scanMatching(partition, EVERY_HASH, isDeleted)) {
-        if (entry !== null) replica.remove(partition, entry)
+        if (entry !== null) {
+          invariant(deleted.has(entry.bucket), 'only the records of deleted buckets are swept')
+          replica.remove(partition, entry)
+        }
         yield entry === null ? SIFTED * WORK.passedOver : WORK.swept
       }
       yield WORK.partition + (storage.memtable.count(partition) % SIFTED) * WORK.passedOver

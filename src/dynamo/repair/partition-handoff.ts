@@ -6,6 +6,7 @@
 
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import { invariant } from '../../errors.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import { loggedBytesOf } from '../replica/write-limits.ts'
 import type { Hint } from '../storage/hint-store.ts'
@@ -78,6 +79,7 @@ export class PartitionHandoff {
     if (!bootstrap.leaving.has(partition)) await bootstrap.leave(partition)
     const turns = new TimeSlicer(this.#deps.clock)
     for (const { bucket, key } of storage.memtable.scan(partition, null)) {
+      invariant(bootstrap.leaving.has(partition), 'a partition loses its records only while it is marked as leaving')
       storage.putRecord(partition, bucket, key, null, [])
       if (turns.isOver(WORK.removed)) {
         throttle.noteWork(turns.sliceMs)

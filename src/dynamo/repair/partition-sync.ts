@@ -18,7 +18,7 @@ import { type Conflict, decodeKeyState, EMPTY_KEY_STATE, type KeyState } from '.
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import { beginDiff, continueDiff } from '../../core/merkle/diff.ts'
 import { idOf, type KeyName, type PartitionId, replicationOf } from '../../core/ring/partition.ts'
-import { QuorateError } from '../../errors.ts'
+import { invariant, QuorateError } from '../../errors.ts'
 import type { SyncReply } from '../../support/protocol/messages.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import { EvictedWrites } from './evicted-writes.ts'
@@ -109,10 +109,12 @@ export class PartitionSync {
     // Join the clocks before the tree walk. Versions that the peer has superseded are then refused, so none can arrive
     // behind the walk.
     this.#assertStillOwned()
+    invariant(!this.#hasSkipped, "a peer's clock is joined only if none of its records was skipped")
     const joinedLsn = replica.joinClock(partition, theirs)
 
     await buildTree(indexes, partition, new TimeSlicer(clock))
     this.#assertStillOwned()
+    invariant(theirs.isSubsetOf(storage.clockOf(partition)), 'the clock of one copy of a partition only grows')
     if (this.#needsTreeWalk(first.root, theirs)) merged += await this.#walkTrees(first.root ?? '')
     if (this.#hasSkipped) return merged
 

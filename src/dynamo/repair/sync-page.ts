@@ -16,7 +16,7 @@ import { type Hash64, hash64FromHex, hexOf } from '../../core/hash64.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
-import { reportIfBug } from '../../errors.ts'
+import { invariant, reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { SyncReply, SyncRequest } from '../../support/protocol/messages.ts'
 import { type MemtableEntry, type RecordTest, type ScanPosition, SIFTED } from '../storage/memtable.ts'
@@ -100,7 +100,10 @@ class PageReader {
     }
     noteWork(turns.sliceMs)
     const records = await Promise.all(this.#records.map((one) => Promise.resolve(one)))
-    return this.#packed.bytes === 0 ? { records, next } : { records, next, packed: this.#packed.finish() }
+    if (this.#packed.bytes === 0) return { records, next }
+    const { bootstrapping, leaves } = this.#request
+    invariant(bootstrapping && leaves === null, 'records are packed only to fill a bootstrapping replica')
+    return { records, next, packed: this.#packed.finish() }
   }
 
   /** The dots that were stable on the first page and still are. Null if no record may be packed. */

@@ -19,7 +19,7 @@ import { expiryOf } from '../../core/causality/steady-record.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { LEAVES } from '../../core/merkle/merkle-tree.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
-import { reportIfBug } from '../../errors.ts'
+import { invariant, reportIfBug } from '../../errors.ts'
 import type { DueLeaves } from '../replica/due-leaves.ts'
 import type { PruneCriteria, Pruned } from '../replica/pruning.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
@@ -183,6 +183,8 @@ export class TombstoneGc {
     const due = indexes.dueLeaves(partition)
     const stable = reported.stable(partition, clusterView, own) ?? DotSet.empty()
     const pulled = reported.pulled(partition, clusterView, stable) ?? { stable: DotSet.empty(), untilMs: 0 }
+    invariant(stable.isSubsetOf(own), "every stable dot is in this replica's durable clock")
+    invariant(pulled.stable.isSubsetOf(stable), 'waiting for pulls can only postpone a purge')
     const mayMark = this.#deps.mayMark()
     const stableSets = [stable, pulled.stable].map((set) => encodeDotSet(set).toString('latin1'))
     return {
@@ -233,6 +235,7 @@ export class TombstoneGc {
   /** Prunes one record, and notes in its leaf what the next visit waits for. */
   #pruneEntry(entry: MemtableEntry, partition: PartitionId, leaf: number, pass: PartitionPass): void {
     const { replica, storage, clockBoundMs } = this.#deps
+    invariant(!replica.isBootstrapping(partition), 'a bootstrapping replica prunes nothing')
     const rules = this.#rulesFor(entry.bucket, pass)
     const pruned = rules.hasRegisters
       ? this.#pruneRegister(entry, partition, rules)

@@ -12,6 +12,7 @@ import { purge, type KeyRecord, strip } from '../../core/causality/record.ts'
 import type { Version } from '../../core/causality/version.ts'
 import { hasRemovals, MARKER_RETENTION_MS, removedAtMsOf } from '../../core/data-types/data-type.ts'
 import { withExpiryMarkers } from '../../core/data-types/expiry.ts'
+import { invariant } from '../../errors.ts'
 
 export interface PruneCriteria {
   /** The dots that every primary has reported. */
@@ -58,6 +59,7 @@ export function pruneRecord(
   if (record.versions.some(isLockedVersion)) return { ...stripRecord(record, clock, criteria), againAtMs: 0 }
 
   const kept = purge(record, clock, criteria.stable, (version) => mayPurge(version, record, criteria))
+  if (kept !== record) assertProvedSafe(record, given)
   const next = kept && strip(kept, clock, criteria.stable, criteria.forgetTokensBeforeMs)
   const purged = record.versions.length - (next?.versions.length ?? 0)
   if (next === null) return { next, purged, isWaiting: false, againAtMs: Infinity }
@@ -76,6 +78,14 @@ export function pruneRecord(
     purged,
     isWaiting: isOverdue || !isStripped || (needsMarkers && !mayMark),
     againAtMs: Math.min(...ahead, ...expiries),
+  }
+}
+
+/** A purge cannot be undone, so this checks its proof again, against the criteria as the caller gave them. */
+function assertProvedSafe({ versions }: KeyRecord, { stable, floor }: PruneCriteria): void {
+  for (const { dot } of versions) {
+    invariant(stable.has(dot), 'a record is purged only after every primary has reported its versions')
+    invariant(floor === undefined || floor.has(dot), 'a record is purged only below the floor of its change feed')
   }
 }
 

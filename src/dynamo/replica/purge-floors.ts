@@ -13,6 +13,7 @@ import { DotSet } from '../../core/causality/dot-set.ts'
 import { eventIdLagMs } from '../../core/event-id-lag.ts'
 import type { SettingsInForce } from '../../core/membership/cluster-view.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import { invariant } from '../../errors.ts'
 import type { Storage } from '../storage/storage.ts'
 
 interface Floor {
@@ -131,6 +132,8 @@ export class PurgeFloors {
   }
 
   #store(bucket: string, partition: PartitionId, entry: Floor): void {
+    const { floor } = this.#buckets.get(bucket)?.get(partition) ?? NONE
+    invariant(floor.isSubsetOf(entry.floor), 'a purge floor never falls')
     const writer = new ByteWriter()
     entry.floor.encode(writer)
     entry.candidate.encode(writer)

@@ -204,6 +204,7 @@ export class Replica {
 
   /** Merges a key state into the key's record, and returns once the result is as durable as requested. */
   write(name: KeyName, keyState: KeyState, options: WriteOptions): WriteResult | Promise<WriteResult> {
+    invariant(!this.isLeaving(name.partition), 'a partition that is being dropped takes no write')
     const cache = this.#prepareFor(name, keyState, options.intent)
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
@@ -214,7 +215,10 @@ export class Replica {
     const evictedUpTo = cache?.marks.timestampOf(name.partition)
     const proposed = { before, merged, keyState, evictedUpTo, relaxesLimits: options.relaxesLimits }
     const reason = this.#whyNotWrite(proposed, moment, options)
-    if (reason !== null) return { type: 'refused', reason }
+    if (reason !== null) {
+      invariant(options.intent !== 'client' || merged.stored, "a client's write that is already known is never refused")
+      return { type: 'refused', reason }
+    }
 
     // A write that changes nothing still waits for the earlier change that it repeats.
     let lsn = entry?.lsn ?? this.#storage.lastLsn

@@ -7,7 +7,7 @@
 // Invariants: a waiter that timed out leaves nothing behind, and each WAL promise gets one handler however many wait on
 // it. A timeout fires no earlier than its budget and at most three ticks later.
 
-import { QuorateError } from '../../errors.ts'
+import { invariant, QuorateError } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
 
@@ -92,6 +92,7 @@ export class SyncWaits {
   #release(group: Group, complete: (group: Group) => void): void {
     if (this.#recent === group) this.#recent = null
     this.#count -= group.count
+    invariant(this.#count >= 0, 'each waiter for a sync is released once')
     complete(group)
   }
 

@@ -12,7 +12,8 @@ import { type Dot, sameDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { contextOf, type KeyRecord, type Merged } from '../../core/causality/record.ts'
 import type { Version } from '../../core/causality/version.ts'
-import type { KeyState } from '../../core/causality/key-state.ts'
+import { holds, type KeyState } from '../../core/causality/key-state.ts'
+import { invariant } from '../../errors.ts'
 
 /** What a write found on a replica. */
 export interface PriorState {
@@ -74,6 +75,8 @@ function contextForWriter({ record, refused }: Merged, keyState: KeyState, clock
   if (!holdsOnlyThisWrite) return null
   // The context is also withheld if it would cover superseded versions whose token tombstones the writer lacks.
   if (hasOtherTokenTombstones(record, keyState)) return null
+  const held = record.versions[0] as Version
+  invariant(holds(keyState.versions, held.dot), 'the context for a writer covers no version but its own')
   return contextOf(record, clock)
 }
 

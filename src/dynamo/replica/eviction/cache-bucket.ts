@@ -10,6 +10,7 @@ import { decodeRecord, type KeyRecord, type Merged, mergeIntoRecord } from '../.
 import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
 import { partitionOfHash } from '../../../core/ring/key-hash.ts'
 import { type PartitionId, partitionId } from '../../../core/ring/partition.ts'
+import { invariant } from '../../../errors.ts'
 import { INDEX_BYTES_PER_KEY } from '../../storage/index-page.ts'
 import type { MemtableEntry } from '../../storage/memtable.ts'
 import type { Storage } from '../../storage/storage.ts'
@@ -167,6 +168,7 @@ export class CacheBucket {
   }
 
   drop(partition: PartitionId, entry: MemtableEntry, cause: keyof Removals, record?: KeyRecord): void {
+    invariant(entry.bucket === this.name, 'a bucket evicts only its own records')
     for (const version of (record ?? decodeRecord(entry.bytes)).versions) this.marks.cover(partition, version)
     this.#storage.putRecord(partition, this.name, entry.key, null, [])
     this.removals[cause]++

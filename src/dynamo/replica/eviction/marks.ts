@@ -16,6 +16,7 @@ import { hybridFromMs, type HybridTime } from '../../../core/causality/hybrid-cl
 import { Span } from '../../../core/causality/span.ts'
 import type { Version } from '../../../core/causality/version.ts'
 import type { PartitionId } from '../../../core/ring/partition.ts'
+import { invariant } from '../../../errors.ts'
 import type { Storage } from '../../storage/storage.ts'
 
 /** An eviction mark as it is sent to another replica. */
@@ -98,6 +99,7 @@ export class EvictionMarks {
       this.#marks.set(partition, mark)
     }
     mark.timestamp = Math.max(mark.timestamp, timestamp)
+    invariant(mark.timestamp <= this.#stored, 'the logged timestamp bounds every eviction mark of its bucket')
     return mark
   }
 }
