@@ -7,7 +7,7 @@
 // every idempotent write since this one was sent. Atomic buckets need no such read: see `covers` in
 // core/atomic/result-window.ts.
 //
-// Only writes with an idempotency key come here, so it is a step of write path 4 (`key-coordinator.ts`).
+// For a PUT, this is a step of write path 4 (`key-coordinator.ts`).
 
 import { IDEMPOTENCY_WINDOW_MS } from '../../core/causality/attempts.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
