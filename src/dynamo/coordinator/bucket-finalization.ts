@@ -11,6 +11,7 @@
 
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
+import { invariant } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import {
   type Call,
@@ -106,6 +107,10 @@ class BoundCall implements Call {
       return
     }
     if (this.#isRead) this.#generation = deps.generationOf(bucket)
+    invariant(
+      this.#isRead || this.#generation === this.#arrival.generation,
+      'a write stays in the generation in which it arrived',
+    )
     this.options = this.#bind({ ...this.#call.options, timeoutMs })
     run([this])
   }

@@ -14,6 +14,7 @@ import { writeReceipt } from './answers.ts'
 import type { RequestBatch } from './batch.ts'
 import { type Call, optionsAt } from './calls.ts'
 import { answer, type Item } from '../../core/receiver.ts'
+import { invariant } from '../../errors.ts'
 import type { FanOut } from './fan-out.ts'
 import { allocate, type VersionDraft, lifetimeOf, writeAllocated } from './new-version.ts'
 import { type FastPath, FastOperation } from './fast-path.ts'
@@ -85,7 +86,9 @@ export class WriteFastPath implements FastPath<Item> {
   }
 
   release(): void {
-    if (--this.#open > 0) return
+    invariant(this.#open > 0, 'a fast write is released once')
+    this.#open--
+    if (this.#open > 0) return
     this.#actor = null
     for (const end of this.#ends.splice(0)) end()
   }
@@ -207,6 +210,7 @@ class FastWrite extends FastOperation<WriteAnswer> implements OutgoingWrite, Que
   }
 
   #handOver(): void {
+    invariant(this.fanOut !== null, 'a fast write is handed over at most once, and not after its end')
     const { deps, reach, batch, call } = this.#fastPath
     const options = optionsAt(call, this.at)
     const started = { plan: batch.plan(options) as KeyPlan, explanation: null }

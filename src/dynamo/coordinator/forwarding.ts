@@ -5,6 +5,7 @@
 //
 // Invariant: a request goes to a second primary only if the first certainly applied nothing, or if it is repeatable.
 
+import { invariant } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import { type Loss, NOT_SENT } from './replica-answers.ts'
 
@@ -80,6 +81,7 @@ export class Forwarder {
       if (reply !== null) return { reply, losses, mayApply }
       for (const member of primaries) {
         if (deadlineAt <= clock.monotonic() || !request.canAsk(member) || silent.includes(member)) continue
+        invariant(!mayApply || effect === 'idempotent', 'a request that may have run is sent again only if repeatable')
         const isForwarded = member !== self
         let answer: Reply | Loss = NOT_SENT
         const maySend = !isForwarded || this.#takeSlot() || (await this.#waitForSlot(deadlineAt))
@@ -106,6 +108,7 @@ export class Forwarder {
 
   #takeSlot(): boolean {
     if (this.#freeSlots === 0) return false
+    invariant(this.#waiting.size === 0, 'no request waits while a slot is free')
     this.#freeSlots--
     return true
   }

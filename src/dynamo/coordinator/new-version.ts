@@ -14,6 +14,7 @@ import { policyOf } from '../../core/causality/merge-policy.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
 import type { Eventually } from '../../core/receiver.ts'
+import { invariant } from '../../errors.ts'
 import type { RequestsInFlight } from './fast-path.ts'
 import { defaultLifetimeMs, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
@@ -145,6 +146,7 @@ export async function writeAgain(
   attempt: WriteAttempt,
   context: CausalContext,
 ): Promise<WrittenVersion> {
+  invariant(attempt.intent === 'repair', 'an earlier attempt is resent as a repair, so its dot is never abandoned')
   const again = await write(deps, reach, started, attempt)
   const isLatest =
     holds(attempt.keyState.versions, attempt.version.dot) && isProvenLatest(again.effectivePlan, again.result)

@@ -25,6 +25,7 @@ import {
   tallyRead,
 } from '../../core/quorum/read-tally.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
+import { invariant } from '../../errors.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { Explanation } from './explanation.ts'
 import { QuorumRound } from './fan-out.ts'
@@ -319,6 +320,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   }
 
   #finish(verdict: ReadRoundResult['verdict']): void {
+    invariant(verdict.counts.primaries <= this.#primaries.length, 'every primary that counts towards R has been merged')
     // Close the tally, so that further answers are treated as late.
     this.#note(DEADLINE)
     this.end()

@@ -17,6 +17,7 @@ import { FIXED_SETTINGS } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { readGuarantee, readOverlapNeeded, VOLATILE_QUORUM_MS_MAX } from '../../core/quorum/guarantee.ts'
 import { readVerdict } from '../../core/quorum/read-tally.ts'
+import { invariant } from '../../errors.ts'
 import { diagnosticsOf, type Explanation } from './explanation.ts'
 import { FanOut } from './fan-out.ts'
 import type { RequestsInFlight } from './fast-path.ts'
@@ -149,7 +150,7 @@ function withoutOldHints(result: ReadRoundResult, refused: WrittenBack['refused'
   const isLive = hasLiveVersion(keyState, nowMs)
   if (isLive) return { ...result, keyState }
   const verdict = readVerdict(result.tally, isLive)
-  if (verdict.state === 'pending') return { ...result, keyState }
+  invariant(verdict.state !== 'pending', 'a read round closes its tally before it reports')
   return { ...result, keyState, verdict }
 }
 
@@ -163,6 +164,10 @@ function readResultOf(plan: KeyPlan, result: ReadRoundResult, asOfMs: number, pr
     fallbackCount: counts.fallbackCount,
     primariesHolding,
   })
+  invariant(primariesHolding <= plan.n, 'each primary counts once among the holders of a result')
+  const overlapsLaterReads = primariesHolding >= plan.bucketW && primariesHolding + plan.r > plan.n
+  invariant(guarantee !== 'strict' || overlapsLaterReads, 'a strict result is on W primaries, and on N - R + 1')
+  invariant(guarantee !== 'strict' || !result.mayMissWrites, 'a strict read does not rely on a resyncing replica')
   return {
     type: 'read',
     keyState: result.keyState,

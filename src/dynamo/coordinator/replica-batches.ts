@@ -7,6 +7,7 @@
 // Invariant: every request gets exactly one answer, and it could have got the same answer without batching. In any
 // unusual case (a refusal, a stale member table, a bootstrapping replica), the request is sent again on its own.
 
+import { invariant } from '../../errors.ts'
 import type { Schedule } from '../link/outbox.ts'
 import { BATCH_KEYS_MAX } from '../../support/protocol/batch-messages.ts'
 import { FAILED, type Loss } from './replica-answers.ts'
@@ -98,6 +99,7 @@ export class ReplicaBatches<Question, Answer> {
   }
 
   #send({ member, requests }: PeerBatch<Queued<Question, Answer>>, now: number): void {
+    invariant(requests.length <= BATCH_KEYS_MAX, 'a batch has no more keys than a peer accepts')
     const kind = this.#kind
     const { levelOf } = this.#batching
     const keysMin = kind.keysMin ?? this.#batching.keysMin

@@ -10,6 +10,7 @@ import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { readOverlapNeeded } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { type PartitionId, partitionId, partitionOf } from '../../core/ring/partition.ts'
+import { invariant } from '../../errors.ts'
 import {
   type ListPosition,
   listRequestOf,
@@ -194,6 +195,10 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
       if (tally === undefined) break
       tally.open--
       if (ask.isOverdue) tally.overdue--
+      invariant(
+        tally.overdue >= 0 && tally.overdue <= tally.open,
+        'the overdue scans of a partition are among its open ones',
+      )
       if (reply === null || bootstrapping.has(id)) continue
       tally.answered++
       if (!resyncing.has(id)) tally.complete++

@@ -30,6 +30,7 @@ import { type ReadingDeps, type ReadResult, readUnderCurrentSettings } from './r
 import { type StartedRequest, write, type WritingDeps } from './writing.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
+import { invariant } from '../../errors.ts'
 
 export interface TouchDeps extends ReadingDeps, WritingDeps {
   /** The members whose feature level is below the given one. */
@@ -130,6 +131,7 @@ export class Touching {
     at: HybridTime,
     { ttlMs, expiresAtMs: given }: TouchOptions,
   ): Promise<TouchOutcome> {
+    invariant(!started.plan.sloppy, 'a touch goes to primary replicas only')
     const afterTtlMs = ttlMs === null ? null : Math.ceil(msFromHybrid(at) + ttlMs)
     const expiresAtMs = given ?? afterTtlMs
     const version = touched(held, this.#deps.dotAllocator.next(started.plan.name.partition), at, expiresAtMs)

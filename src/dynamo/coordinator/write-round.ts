@@ -23,6 +23,7 @@ import {
   type WriteTally,
   writeVerdict,
 } from '../../core/quorum/write-tally.ts'
+import { invariant } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { Explanation } from './explanation.ts'
@@ -91,6 +92,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   #phase: 'deciding' | 'finishing' = 'deciding'
   readonly #startedAt: number
   #decidedAt = 0
+  #hasReportedMet = false
   /** Null unless a doubted replica has acknowledged; see `WriteRoundResult.doubted`. */
   #doubted: string[] | null = null
   /** The state of the wait for another primary's acknowledgement, if W was met only with a doubted replica. */
@@ -162,6 +164,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   protected send(member: string, hintFor: string | null, done: (answer: WriteAnswer) => void): void {
     const { inFlight } = this.#params
     const isPrimary = hintFor === null
+    invariant(!this.#params.nothingToSend, 'a write without a reachable quorum is sent to nobody')
+    invariant(isPrimary || this.#params.sloppy, 'only a sloppy write goes to a fallback')
     this.#note({ type: 'sent', replica: member })
     if (isPrimary && inFlight && !this.#backedUp?.has(member)) inFlight.adopt(member, done)
     else if (isPrimary && this.#explanation === null) this.#send(member, hintFor, done)
@@ -332,13 +336,15 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
         // No further answer will come, so the round is judged as at its deadline.
         const closed = tallyWrite(this.#tally, { type: 'deadline' })
         const final = writeVerdict(closed)
-        if (final.state !== 'pending') this.#report(final, closed)
+        invariant(final.state !== 'pending', 'a closed tally has a verdict')
+        this.#report(final, closed)
       }
     }
   }
 
   #report(verdict: FinalWriteVerdict, tally: WriteTally<RefusalReason>): void {
     this.#phase = 'finishing'
+    this.#hasReportedMet = verdict.state === 'met'
     this.#decidedAt = this.#deps.clock.monotonic()
     const notAsked = this.#notAsked ?? NOBODY_SKIPPED
     const written = this.#written.slice()
@@ -383,6 +389,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     const isTouch = this.#write.keyState.versions.some(({ touch }) => touch !== undefined)
     if (isTouch) return
     const verdict = writeVerdict(tallyWrite(this.#tally, { type: 'deadline' }))
+    invariant(!this.#hasReportedMet || verdict.state === 'met', 'no later answer takes back a write that has met W')
     if (verdict.state === 'lost' && verdict.outcome === 'not-applied') return
     for (const primary of primariesWithoutCopy(this.#tally)) this.#deps.keepHint(this.#write, primary)
   }

@@ -12,6 +12,7 @@ import type { Dot } from '../../core/causality/dot.ts'
 import type { Version } from '../../core/causality/version.ts'
 import { EMPTY_KEY_STATE, type KeyState } from '../../core/causality/key-state.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import { invariant } from '../../errors.ts'
 import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from './explanation.ts'
 import { FanOut } from './fan-out.ts'
@@ -113,6 +114,7 @@ async function writeInRounds(
   const storedAt: string[] = []
 
   for (let round = 1; ; round++) {
+    invariant(round <= ROUNDS_MAX, 'a write has a limited number of rounds')
     if (round > 1) await reach.enoughToWrite(plan)
     const inFlight = round === 1 ? fromFastPath : null
     const viewAtStart = inFlight ? inFlight.batch.view : deps.clusterView()
@@ -132,6 +134,7 @@ async function writeInRounds(
 
     switch (stepAfter(deps, attempt, round, result, isCurrent)) {
       case 'report':
+        invariant(round === 1 || !isNotApplied(result), 'only the first round can prove that a write was not applied')
         if (attempt.intent === 'client' && isNotApplied(result))
           deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
         return { result, effectivePlan, hadLiveValue }
