@@ -1,11 +1,17 @@
 // How a node becomes a member: it forms a cluster with the other initial members, asks to join an existing cluster, or
 // replaces a known member with a new storage. This ends with the node's first member table; `membership.ts` takes over
 // from there.
+//
+// `EntryState` has the steps. A node that joins takes all but `replacing`, and an initial member goes straight from
+// `searching` to `entered`:
+//
+//   searching → linking → asking → replacing → entered
+//
 // Invariants: a frozen formation view is durable before it is published. A node whose frozen view can no longer form a
 // cluster stops and restarts with a new storage identity.
 
 import { decodeFormationView, encodeFormationView, type FormationView } from '../../core/membership/formation-view.ts'
-import { ClusterFormation, type RefusedCandidate } from '../../core/membership/formation.ts'
+import { ClusterFormation, type FormationStatus, type RefusedCandidate } from '../../core/membership/formation.ts'
 import type { Identity } from '../../core/membership/identity.ts'
 import type { ClusterParams, MemberTable } from '../../core/membership/member-table.ts'
 import { QuorateError } from '../../errors.ts'
@@ -48,25 +54,35 @@ export interface ClusterEntryHooks {
 
 const FORMATION_VIEW_KEY = 'founding'
 
+/**
+ * `cluster` is the table of an existing cluster that does not list this node's name, or lists it with another storage.
+ */
+type EntryState =
+  /** No cluster is known. An initial member tries to form one meanwhile. */
+  | { readonly step: 'searching'; readonly cluster: null }
+  /** This node waits for links to the members. `foundAt` is the monotonic time at which it discovered the cluster. */
+  | { readonly step: 'linking'; readonly cluster: MemberTable; readonly foundAt: number }
+  /** This node asks the members to add it. */
+  | { readonly step: 'asking'; readonly cluster: MemberTable }
+  /** The cluster lists this name, and the storage is being marked for a rebuild. `asking` may have been skipped. */
+  | { readonly step: 'replacing'; readonly cluster: MemberTable; readonly hasAsked: boolean }
+  /** `Membership` has the table. The cluster is kept for the calls that were still waiting for the disk. */
+  | { readonly step: 'entered'; readonly cluster: MemberTable | null }
+
 export class ClusterEntry {
   readonly #deps: ClusterEntryDeps
   readonly #hooks: ClusterEntryHooks
+  #state: EntryState = { step: 'searching', cluster: null }
+  /** Null unless this node is an initial member, that is, was started with `--expect`. */
   #formation: ClusterFormation | null = null
-  #published: FormationView | null = null
-  /** The table of an existing cluster that does not list this node's name, or lists it with another storage. */
-  #cluster: MemberTable | null = null
-  /** The monotonic time at which that cluster was discovered. */
-  #formedAt = 0
-  /** Whether this node is asking the members to add it. */
-  #isAsking = false
-  #isOver = false
-  #isReplacing = false
+  /** The formation view that peers may see. It lags behind a frozen view until that is durable. */
+  #publishedView: FormationView | null = null
   /** Tracks refusals from peers that belong to another cluster. */
   readonly #foreignPeers: PersistentRefusal
   /** Tracks for how long this node's frozen view has been unable to form a cluster. */
   readonly #conflicts: PersistentRefusal
   /** A summary of the formation's progress, and the monotonic time at which it last changed. */
-  #lastProgress = { state: '', at: 0 }
+  #lastProgress = { summary: '', at: 0 }
 
   constructor(deps: ClusterEntryDeps, hooks: ClusterEntryHooks) {
     this.#deps = deps
@@ -95,12 +111,12 @@ export class ClusterEntry {
    * The parameters of the discovered cluster, which override this node's configuration; null until one is discovered.
    */
   get params(): ClusterParams | null {
-    return this.#cluster?.params ?? null
+    return this.#state.cluster?.params ?? null
   }
 
   /** The nodes to link to: the members of the discovered cluster, or else the known initial members. */
   get peers(): readonly Identity[] {
-    return this.#cluster?.members ?? this.#formation?.candidates ?? []
+    return this.#state.cluster?.members ?? this.#formation?.candidates ?? []
   }
 
   /**
@@ -109,32 +125,19 @@ export class ClusterEntry {
    */
   get announcement(): Table {
     const { params, self } = this.#deps
-    if (this.#cluster?.member(self.name)) return { type: 'formed', table: this.#cluster }
-    return {
-      type: 'formation',
-      view: this.#published ?? { ...params, expect: 1, candidates: this.#isAsking ? [self] : [] },
-    }
+    const state = this.#state
+    if (state.cluster?.member(self.name)) return { type: 'formed', table: state.cluster }
+    if (this.#publishedView) return { type: 'formation', view: this.#publishedView }
+    const hasAsked = state.step === 'asking' || (state.step === 'replacing' && state.hasAsked)
+    return { type: 'formation', view: { ...params, expect: 1, candidates: hasAsked ? [self] : [] } }
   }
 
   /** What this node is waiting for, as text for operators; null if nothing. */
   get waitingFor(): string | null {
-    if (this.#cluster?.member(this.#deps.self.name))
-      return 'the cluster lists this name with another storage; replacing it'
-    if (this.#cluster?.transitions.hasWaitingRemoval)
-      return 'asking to join the cluster, which has a pending replacement; if this lasts, "quorate cluster" shows why'
-    if (this.#cluster) return 'asking to join the cluster'
-    if (!this.#formation) return 'no member of the cluster has answered yet'
-    const { status } = this.#formation
-    if (status.state === 'formed') return null
-    const refused = status.refused.map(({ name, reason }) => `; ignoring ${name}: ${REFUSED[reason]}`).join('')
-    if (status.state === 'discovering') {
-      const missing =
-        status.missing > 0 ? `${status.missing} more members are expected` : 'all expected members are present'
-      return `forming the cluster: ${missing} (known: ${status.known.join(', ')})${refused}`
-    }
-    const others =
-      status.disagreeing.length > 0 ? `; forming a different cluster: ${status.disagreeing.join(', ')}` : ''
-    return `forming the cluster: waiting for ${status.silent.join(', ') || 'no other node'}${others}${refused}`
+    const { cluster } = this.#state
+    if (cluster) return describeJoin(cluster, this.#deps.self.name)
+    if (this.#formation) return describeFormation(this.#formation.status)
+    return 'no member of the cluster has answered yet'
   }
 
   /**
@@ -142,14 +145,18 @@ export class ClusterEntry {
    * `--join` names the wrong cluster.
    */
   noteForeignPeer(): boolean {
-    const isAlone = !this.#cluster && (this.#formation?.candidates.length ?? 1) === 1
+    const knowsOtherCandidates = this.#formation !== null && this.#formation.candidates.length > 1
+    const isAlone = this.#state.cluster === null && !knowsOtherCandidates
     return isAlone && this.#foreignPeers.refuse(this.#deps.monotonic())
   }
 
   /** Handles a formation view received directly from its author. Rejects if the disk fails. */
   async receiveView(author: Identity, view: FormationView): Promise<void> {
-    if (!this.#formation || (this.#cluster && !this.#formation.frozen)) return
-    this.#formation.receive(author, view)
+    const formation = this.#formation
+    if (!formation) return
+    // A node that has found a cluster joins it, unless its frozen view binds it.
+    if (this.#state.cluster && !formation.frozen) return
+    formation.receive(author, view)
     await this.#publish()
   }
 
@@ -161,9 +168,13 @@ export class ClusterEntry {
       if (announced !== 'unknown-member') this.#enter(announced, undefined)
       return
     }
-    if (!this.#cluster) this.#formedAt = this.#deps.monotonic()
-    const merged = this.#cluster?.merge(table)
-    this.#cluster = merged === undefined || merged === 'foreign-cluster' ? table : merged
+    const state = this.#state
+    if (state.step === 'searching') {
+      this.#state = { step: 'linking', cluster: table, foundAt: this.#deps.monotonic() }
+      return
+    }
+    const merged = state.cluster?.merge(table) ?? table
+    this.#state = { ...state, cluster: merged === 'foreign-cluster' ? table : merged }
   }
 
   /**
@@ -172,10 +183,11 @@ export class ClusterEntry {
    */
   ask(): void {
     const { monotonic, silenceMs, linkedStorageOf } = this.#deps
-    if (this.#isAsking || !this.#cluster) return
-    const areLinked = this.#cluster.names.every((name) => linkedStorageOf(name) !== null)
-    if (!areLinked && monotonic() - this.#formedAt < silenceMs / 4) return
-    this.#isAsking = true
+    if (this.#state.step !== 'linking') return
+    const { cluster, foundAt } = this.#state
+    const areLinked = cluster.names.every((name) => linkedStorageOf(name) !== null)
+    if (!areLinked && monotonic() - foundAt < silenceMs / 4) return
+    this.#state = { step: 'asking', cluster }
     this.#hooks.onView()
   }
 
@@ -186,26 +198,36 @@ export class ClusterEntry {
    */
   async form(): Promise<void> {
     const formation = this.#formation
-    if (!formation || this.#isOver) return
-    const { monotonic, debounceMs, silenceMs, linkedStorageOf, resetIdentity, onFatal } = this.#deps
+    if (!formation || this.#state.step === 'entered') return
+    const { monotonic, linkedStorageOf, resetIdentity, onFatal } = this.#deps
     const now = monotonic()
-    const { excludedByCount } = formation
-    const state = `${formation.candidates.length} ${excludedByCount}`
-    if (state !== this.#lastProgress.state) this.#lastProgress = { state, at: now }
-    // Nodes that froze a view without this node will soon either add it or start over, so wait longer.
-    const waitMs = excludedByCount > 0 ? silenceMs : debounceMs
-    if (!formation.frozen && !this.#cluster && now - this.#lastProgress.at >= waitMs) {
+    this.#noteProgress(formation, now)
+    if (this.#isDueToFreeze(formation, now)) {
       formation.freeze((name) => linkedStorageOf(name) !== null)
       await this.#publish()
     }
     const { status } = formation
     if (status.state !== 'frozen') return
-    const hasConflict = status.disagreeing.length + status.replaced.length > 0 || this.#cluster !== null
+    const hasConflict = status.disagreeing.length > 0 || status.replaced.length > 0 || this.#state.cluster !== null
     if (!hasConflict) return this.#conflicts.accept()
-    if (!this.#conflicts.refuse(now)) return
+    const isPersistent = this.#conflicts.refuse(now)
+    if (!isPersistent) return
     // A frozen view binds only this storage identity. No data is stored yet, so the identity can be discarded.
     await resetIdentity()
     onFatal(new QuorateError('cluster', 'the cluster was formed without this node; restart it and it will join'))
+  }
+
+  #noteProgress(formation: ClusterFormation, now: number): void {
+    const summary = `${formation.candidates.length} ${formation.excludedByCount}`
+    if (summary !== this.#lastProgress.summary) this.#lastProgress = { summary, at: now }
+  }
+
+  #isDueToFreeze(formation: ClusterFormation, now: number): boolean {
+    if (formation.frozen || this.#state.step !== 'searching') return false
+    const { debounceMs, silenceMs } = this.#deps
+    // Nodes that froze a view without this node will soon either add it or start over, so wait longer.
+    const waitMs = formation.excludedByCount > 0 ? silenceMs : debounceMs
+    return now - this.#lastProgress.at >= waitMs
   }
 
   /**
@@ -215,18 +237,20 @@ export class ClusterEntry {
   async replaceOldStorage(isOverdue: boolean): Promise<void> {
     const { storage, self, linkedStorageOf, onNewStorage, monotonic } = this.#deps
     const { nameTaken } = this.#hooks
-    const cluster = this.#cluster
-    const before = cluster?.member(self.name)
+    const { step, cluster } = this.#state
+    if (step !== 'linking' && step !== 'asking') return
+    const before = cluster.member(self.name)
     // If the cluster does not know this name, the node joins through its announcement instead.
-    if (!cluster || !before || this.#isOver || this.#isReplacing) return
+    if (!before) return
     const others = cluster.names.filter((name) => name !== self.name)
     const linked = others.filter((name) => linkedStorageOf(name) !== null)
     const mayContinue = isOverdue && linked.length > 0 && !nameTaken.isRefused(monotonic())
     if (linked.length < others.length && !mayContinue) return
-    this.#isReplacing = true
+    this.#state = { step: 'replacing', cluster, hasAsked: step === 'asking' }
     nameTaken.accept()
     await onNewStorage()
-    const announced = (this.#cluster ?? cluster).announce(self)
+    // Newer tables may have arrived meanwhile.
+    const announced = this.#state.cluster.announce(self)
     if (announced === 'unknown-member') throw new QuorateError('cluster', 'the name has left the cluster')
     this.#enter(announced, before)
     await storage.synced(storage.lastLsn)
@@ -237,21 +261,41 @@ export class ClusterEntry {
    */
   async #publish(): Promise<void> {
     const formation = this.#formation
-    if (!formation || this.#isOver) return
+    if (!formation || this.#state.step === 'entered') return
     const { storage } = this.#deps
     const { status, view } = formation
     if (status.state === 'formed') return this.#enter(status.table, undefined)
     const bytes = encodeFormationView(view)
-    if (this.#published && encodeFormationView(this.#published).equals(bytes)) return
+    if (this.#publishedView && encodeFormationView(this.#publishedView).equals(bytes)) return
     if (formation.frozen) await storage.synced(storage.setCatalog(FORMATION_VIEW_KEY, bytes))
-    this.#published = view
+    this.#publishedView = view
     this.#hooks.onView()
   }
 
   #enter(table: MemberTable, before: Identity | undefined): void {
-    this.#isOver = true
+    this.#state = { step: 'entered', cluster: this.#state.cluster }
     this.#hooks.enter(table, before)
   }
+}
+
+function describeJoin(cluster: MemberTable, self: string): string {
+  if (cluster.member(self)) return 'the cluster lists this name with another storage; replacing it'
+  if (cluster.transitions.hasWaitingRemoval)
+    return 'asking to join the cluster, which has a pending replacement; if this lasts, "quorate cluster" shows why'
+  return 'asking to join the cluster'
+}
+
+function describeFormation(status: FormationStatus): string | null {
+  if (status.state === 'formed') return null
+  const refused = status.refused.map(({ name, reason }) => `; ignoring ${name}: ${REFUSED[reason]}`).join('')
+  if (status.state === 'discovering') {
+    const missing =
+      status.missing > 0 ? `${status.missing} more members are expected` : 'all expected members are present'
+    return `forming the cluster: ${missing} (known: ${status.known.join(', ')})${refused}`
+  }
+  const silent = status.silent.length > 0 ? status.silent.join(', ') : 'no other node'
+  const others = status.disagreeing.length > 0 ? `; forming a different cluster: ${status.disagreeing.join(', ')}` : ''
+  return `forming the cluster: waiting for ${silent}${others}${refused}`
 }
 
 const REFUSED: Readonly<Record<RefusedCandidate['reason'], string>> = {
