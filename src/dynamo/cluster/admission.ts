@@ -17,7 +17,8 @@ export interface PeerPresence {
   readonly indirectStorageOf: (member: string) => string | null
 }
 
-export interface Known extends PeerPresence {
+/** What this node knows when a peer asks to link. */
+export interface AdmissionFacts extends PeerPresence {
   readonly self: Identity
   /** Whether the peer runs on an older copy of its disk (see `disk-watermarks.ts`). */
   readonly isOutdated: (hello: HelloFrame) => boolean
@@ -29,7 +30,7 @@ type Refusal = Extract<PeerAdmission, { accept: false }>
 
 const ACCEPTED: PeerAdmission = { accept: true }
 
-export function admission(hello: HelloFrame, known: Known): PeerAdmission {
+export function admission(hello: HelloFrame, known: AdmissionFacts): PeerAdmission {
   let theirs: Table
   try {
     theirs = decodeTable(hello.table)
@@ -100,7 +101,7 @@ function ofNewStorage(
   theirs: Table,
   member: Identity,
   table: MemberTable,
-  { self, linkedStorageOf, indirectStorageOf }: Known,
+  { self, linkedStorageOf, indirectStorageOf }: AdmissionFacts,
 ): PeerAdmission {
   const owner = table.ownerOf(hello.storage)
   if (owner !== undefined) return refused('name-taken', `storage ${hello.storage} belongs to ${owner}`)

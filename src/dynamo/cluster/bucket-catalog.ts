@@ -95,7 +95,7 @@ export class BucketCatalog {
 
   /** The names of the buckets that are past their first generation. */
   get rolledOver(): readonly string[] {
-    return [...this.#table].flatMap(([bucket, { generation }]) => (generation > 0 ? bucket : []))
+    return [...this.#table].filter(([, { generation }]) => generation > 0).map(([bucket]) => bucket)
   }
 
   /** The stored names of the generations that a creation has ended while this node held keys (repair/set-aside.ts). */
@@ -127,7 +127,9 @@ export class BucketCatalog {
 
   entryOf(bucket: string): BucketEntry {
     const entry = this.#table.get(bucket)
-    return entry && (entry.revision > 0 || entry.reservation) ? entry : this.unconfigured(entry?.generation ?? 0)
+    if (entry === undefined) return this.unconfigured(0)
+    const hasOwnSettings = entry.revision > 0 || Boolean(entry.reservation)
+    return hasOwnSettings ? entry : this.unconfigured(entry.generation)
   }
 
   /** The entry with which a generation begins. */
@@ -222,14 +224,20 @@ export class BucketCatalog {
     )
     this.#deletedNames = [...table.values()].filter(wasDeleted).length
     this.#message = Buffer.concat([Buffer.of(TABLE), bytes])
-    // Older nodes store a withdrawn reservation as a plain entry, so compute the digest as they do. Otherwise every
-    // heartbeat would start a sync.
-    const withdrawn = [...table].filter(([, entry]) => entry.reservation && !isReserved(entry))
-    const plain = withdrawn.map(([name, { reservation: _, ...entry }]) => [name, entry] as const)
-    const shared = plain.length === 0 ? bytes : encodeBucketTable(new Map([...table, ...plain]))
-    this.#digest = hexOf(hash64(shared.toString('latin1')))
+    this.#digest = digestOf(table, bytes)
     this.#resolved.clear()
   }
+}
+
+/**
+ * `bytes` is the encoded table. Older nodes store a withdrawn reservation as a plain entry, so the digest is computed as
+ * they do. Otherwise every heartbeat would start a sync.
+ */
+function digestOf(table: BucketTable, bytes: Buffer): string {
+  const withdrawn = [...table].filter(([, entry]) => entry.reservation && !isReserved(entry))
+  const plain = withdrawn.map(([name, { reservation: _, ...entry }]) => [name, entry] as const)
+  const shared = plain.length === 0 ? bytes : encodeBucketTable(new Map([...table, ...plain]))
+  return hexOf(hash64(shared.toString('latin1')))
 }
 
 /** A configured bucket in generation 1 does not count, because it may only have been created with a member absent. */

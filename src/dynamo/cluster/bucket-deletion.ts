@@ -57,13 +57,17 @@ export async function deleteBucket(
   { precondition, withoutAbsent = false }: DeletionOptions,
 ): Promise<BucketDeletion> {
   const { catalog, peers, finalizer, membersBelow } = deps
-  const [{ unreachable }, sent] = [peers, catalog.entryOf(bucket)]
-  const absent = unreachable.length > 0 && !withoutAbsent ? unreachable : await peers.exchangeTables(peers.others)
+  const { unreachable } = peers
+  if (unreachable.length > 0 && !withoutAbsent) return { type: 'members-unreachable', members: unreachable }
+  const sent = catalog.entryOf(bucket)
+  const absent = await peers.exchangeTables(peers.others)
   if (absent.length > 0 && !withoutAbsent) return { type: 'members-unreachable', members: absent }
   const { level, feature } = FEATURES[absent.length > 0 ? 'withoutAbsent' : kind]
   const older = membersBelow(level)
   if (older.length > 0) return { type: 'upgrade-required', feature, members: older }
-  const [entry, current] = [catalog.entryOf(bucket), catalog.stateOf(bucket)]
+
+  const entry = catalog.entryOf(bucket)
+  const current = catalog.stateOf(bucket)
   if (precondition?.(current) === false) return { type: 'precondition-failed', current }
   const isRollover = membersBelow(LEVEL_OF.rollovers).length === 0
   // Clearing a bucket that is not configured is deleting it.
@@ -73,22 +77,33 @@ export async function deleteBucket(
   if (!wasDeleted(entry) && catalog.deletedNames >= DELETED_NAMES_MAX)
     return { type: 'deletion-limit', of: 'names', limit: DELETED_NAMES_MAX }
 
-  const skipped = isRollover && withoutAbsent ? absent : null
+  const isCoverEnough = isRollover && withoutAbsent
   if (isRollover) {
-    const refusal = await finalizer.finalize(bucket, next, { isCreation: false, absent: skipped })
+    const refusal = await finalizer.finalize(bucket, next, { isCreation: false, absent: isCoverEnough ? absent : null })
     invariant(refusal?.type !== 'holds-keys', 'keys stand only in the way of a creation')
     if (refusal) return refusal
-  } else if (keepsSettings && entry !== sent) return { type: 'contended', members: peers.others }
-  else catalog.mergeEntry(bucket, next)
+  } else {
+    // A clear must start from an entry that every member has confirmed as its latest.
+    if (keepsSettings && entry !== sent) return { type: 'contended', members: peers.others }
+    catalog.mergeEntry(bucket, next)
+  }
+
   const missed = await peers.spreadTable(absent)
-  const isConfirmed = skipped ? peers.isCoverWithout(entry.settings, missed) : missed.length === 0
+  const isConfirmed = isCoverEnough ? peers.isCoverWithout(entry.settings, missed) : missed.length === 0
   return isConfirmed ? { type: 'deleted' } : { type: 'unconfirmed', members: missed }
 }
 
 function afterDeletion({ catalog, reservation }: BucketDeletionDeps, bucket: string, isRollover: boolean): BucketEntry {
   const { generation, revision } = catalog.entryOf(bucket)
-  return (
-    reservation.afterDeletion(bucket, generation + (isRollover ? 1 : 3)) ??
-    catalog.unconfigured(generation + (isRollover || revision === 0 ? 1 : 2))
-  )
+  const { reserving, plain } = generationsAdded(isRollover, revision > 0)
+  return reservation.afterDeletion(bucket, generation + reserving) ?? catalog.unconfigured(generation + plain)
+}
+
+/**
+ * How far a deletion raises the generation, if it reserves the mode again and if it does not. Without a rollover it must
+ * outrank a concurrent clear, which only a configured bucket can have.
+ */
+function generationsAdded(isRollover: boolean, isConfigured: boolean): { reserving: number; plain: number } {
+  if (isRollover) return { reserving: 1, plain: 1 }
+  return { reserving: 3, plain: isConfigured ? 2 : 1 }
 }

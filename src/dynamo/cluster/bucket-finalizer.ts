@@ -62,6 +62,9 @@ interface Proposal {
   readonly absent: RolloverPlan['absent']
 }
 
+/** The type of a member's reply to a proposal (`bucket-messages.ts`). */
+type Vote = number | 'silent'
+
 const FINALIZING_BUDGET_MS = 5000
 const RELEASE_BUDGET_MS = 500
 
@@ -99,9 +102,12 @@ export class BucketFinalizer {
       const refusal = (await this.#propose(proposal)) ?? (await this.#decide(proposal))
       // The promise stays open, and `tick` resolves it as if the proposer were gone.
       if (refusal?.type === 'unconfirmed') return refusal
-      if (refusal === null) catalog.mergeEntry(bucket, next)
+      if (refusal === null) {
+        catalog.mergeEntry(bucket, next)
+        promises.release(bucket, proposal.promise)
+        return null
+      }
       promises.release(bucket, proposal.promise)
-      if (refusal === null) return null
       // Best effort: members that miss the release ask for the outcome themselves.
       const release = encodeProposal(RELEASE, proposal.promise, bucket, next)
       await Promise.all(proposal.asked.map((member) => peers.ask(member, release, RELEASE_BUDGET_MS)))
@@ -139,23 +145,27 @@ export class BucketFinalizer {
       return peers.isCoverWithout(settings, members) ? null : { type: 'no-cover', members }
     }
     // Check locally first: if this node holds keys, the change can be refused even while other members are unreachable.
-    const votes = new Map<string, number | undefined>([[self, voter.consider(bucket, next, promise)]])
-    if (votes.get(self) === HOLDS_KEYS) return { type: 'holds-keys' }
+    const ownVote = voter.consider(bucket, next, promise)
+    if (ownVote === HOLDS_KEYS) return { type: 'holds-keys' }
     const earlyRefusal = whyTooFew(absent ?? peers.unreachable, [])
     if (earlyRefusal) return earlyRefusal
     const message = encodeProposal(PROPOSAL, promise, bucket, next, promise.rollover)
     const budgetMs = Math.min(this.#deps.budgetMs, FINALIZING_BUDGET_MS)
+    const votes = new Map<string, Vote>([[self, ownVote]])
     await Promise.all(
-      asked.map(async (member) => votes.set(member, (await peers.ask(member, message, budgetMs))?.settings[0])),
+      asked.map(async (member) => {
+        const answer = await peers.ask(member, message, budgetMs)
+        votes.set(member, answer?.settings[0] ?? 'silent')
+      }),
     )
-    const voted = (...replies: (number | undefined)[]): string[] =>
-      [self, ...asked].filter((member) => replies.includes(votes.get(member)))
+    const voted = (...wanted: Vote[]): string[] =>
+      [self, ...asked].filter((member) => wanted.includes(votes.get(member) ?? 'silent'))
     if (voted(HOLDS_KEYS).length > 0) return { type: 'holds-keys' }
     // The rest have committed or promised a competing proposal, perhaps an identical one. The retry will see it.
-    const willing = voted(GRANTED, GRANTED_WHILE_REBUILDING, undefined)
+    const willing = voted(GRANTED, GRANTED_WHILE_REBUILDING, 'silent')
     const busy = [...votes.keys()].filter((member) => !willing.includes(member))
     if (busy.length > 0) return { type: 'contended', members: busy }
-    return whyTooFew([...(absent ?? []), ...voted(undefined)], voted(GRANTED_WHILE_REBUILDING))
+    return whyTooFew([...(absent ?? []), ...voted('silent')], voted(GRANTED_WHILE_REBUILDING))
   }
 
   /** The second phase. Returns null once another member has committed, or if no other was asked. */
@@ -170,12 +180,13 @@ export class BucketFinalizer {
     await catalog.synced()
     const decision = encodeProposal(DECISION, promise, bucket, next)
     const { promise: outcome, resolve } = Promise.withResolvers<FinalizationRefusal | null>()
-    const silent = asked.map(async (member) => {
+    // One commit decides. Without any, the outcome is known only if every member has rejected the decision.
+    const mayHaveCommitted = asked.map(async (member) => {
       const reply = (await peers.ask(member, decision))?.settings[0]
       if (reply === TABLE) resolve(null)
       return reply === CONFLICT ? [] : [member]
     })
-    void Promise.all(silent).then((lists) => {
+    void Promise.all(mayHaveCommitted).then((lists) => {
       const members = lists.flat()
       resolve(members.length > 0 ? { type: 'unconfirmed', members } : contended)
     })

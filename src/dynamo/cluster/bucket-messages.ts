@@ -122,9 +122,12 @@ function writeRollover(writer: ByteWriter, { base, next, membersDigest, isCreati
 }
 
 function readRollover(reader: ByteReader): Rollover {
-  const [[, base], [, next]] = [readEntry(reader), readEntry(reader)]
-  const [membersDigest, isCreation] = [reader.text(), reader.u8() === 1]
-  return { base, next, membersDigest, isCreation, voters: Array.from({ length: reader.count(1) }, () => reader.text()) }
+  const [, base] = readEntry(reader)
+  const [, next] = readEntry(reader)
+  const membersDigest = reader.text()
+  const isCreation = reader.u8() === 1
+  const voters = Array.from({ length: reader.count(1) }, () => reader.text())
+  return { base, next, membersDigest, isCreation, voters }
 }
 
 export const NOTHING_PROPOSED: BucketEntry = { settings: DEFAULT_BUCKET, generation: 0, revision: 0 }
@@ -156,9 +159,13 @@ export function decodePromises(bytes: Uint8Array, areRollovers: boolean): Stored
   const reader = new ByteReader(bytes)
   const open = new Map<string, OpenPromise>()
   for (let left = reader.count(5); left > 0; left--) {
-    const [bucket, by, storage] = [reader.text(), reader.text(), reader.text()]
-    const [attempt, isDecided] = [reader.varint(), reader.u8() === 1]
-    open.set(bucket, { by, storage, attempt, isDecided, rollover: areRollovers ? readRollover(reader) : undefined })
+    const bucket = reader.text()
+    const by = reader.text()
+    const storage = reader.text()
+    const attempt = reader.varint()
+    const isDecided = reader.u8() === 1
+    const rollover = areRollovers ? readRollover(reader) : undefined
+    open.set(bucket, { by, storage, attempt, isDecided, rollover })
   }
   const givenUp = new Map<string, number>()
   for (let left = reader.count(2); left > 0; left--) givenUp.set(reader.text(), reader.varint())

@@ -81,7 +81,8 @@ export class BucketPeers {
   /** Makes the table durable here and on the members that are not `absent`. Returns all members that may lack it. */
   async spreadTable(absent: readonly string[]): Promise<readonly string[]> {
     await this.#catalog.synced()
-    const [told, missed] = [new Set(absent), [...absent]]
+    const told = new Set(absent)
+    const missed = [...absent]
     const untold = (): string[] => this.others.filter((member) => !told.has(member))
     // Repeat for members that join meanwhile: they may have fetched the table from one that lacked the change.
     for (let next = untold(); next.length > 0; next = untold()) {

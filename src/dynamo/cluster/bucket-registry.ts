@@ -160,7 +160,9 @@ export class BucketRegistry extends BucketCatalog {
       // Requests through this node take turns, or they would all retry at the same moments.
       const turn = this.#deleting.get(bucket)?.then(attempt, attempt) ?? attempt()
       this.#deleting.set(bucket, turn)
-      return turn.finally(() => this.#deleting.get(bucket) === turn && this.#deleting.delete(bucket))
+      return turn.finally(() => {
+        if (this.#deleting.get(bucket) === turn) this.#deleting.delete(bucket)
+      })
     })
   }
 
@@ -170,9 +172,9 @@ export class BucketRegistry extends BucketCatalog {
       const current = this.stateOf(bucket)
       if (precondition?.(current) === false) return { type: 'precondition-failed', current }
       const isFree = !fixedSettingChanged(current.settings, { ...current.settings, ...changes })
-      return precondition && isFree && !changesNothing(current, changes)
-        ? this.#changeAlone(bucket, changes, precondition)
-        : this.#change(bucket, changes, isRetry)
+      const wouldMerge = isFree && !changesNothing(current, changes)
+      if (precondition && wouldMerge) return this.#changeAlone(bucket, changes, precondition)
+      return this.#change(bucket, changes, { mayBeOutdated: isRetry })
     })
   }
 
@@ -186,8 +188,10 @@ export class BucketRegistry extends BucketCatalog {
       const startedAt = clock.monotonic()
       const outcome = await run(attempt > 1)
       if (outcome.type !== 'contended' || attempt === ATTEMPTS_MAX) return outcome
-      const ahead = outcome.members.filter((member) => member < self).length
-      await this.#backOff(attempt, Math.min(3 * ahead * (clock.monotonic() - startedAt), YIELD_MS_MAX))
+      const rivalsAhead = outcome.members.filter((member) => member < self).length
+      const attemptMs = clock.monotonic() - startedAt
+      const yieldMs = Math.min(3 * rivalsAhead * attemptMs, YIELD_MS_MAX)
+      await this.#backOff(attempt, yieldMs)
     }
   }
 
@@ -201,9 +205,8 @@ export class BucketRegistry extends BucketCatalog {
     const { others, withdraw } = await this.#deps.intents.announce([subject])
     try {
       const isOvertaken = others.has(subject) || !precondition(this.stateOf(bucket))
-      return isOvertaken
-        ? { type: 'contended', members: this.#peers.others }
-        : await this.#change(bucket, changes, true)
+      if (isOvertaken) return { type: 'contended', members: this.#peers.others }
+      return await this.#change(bucket, changes, { mayBeOutdated: true })
     } finally {
       await withdraw()
     }
@@ -211,31 +214,39 @@ export class BucketRegistry extends BucketCatalog {
 
   #backOff(attempt: number, yieldMs: number = 0): Promise<unknown> {
     const { clock, self } = this.#deps
-    return sleep(clock, yieldMs + 1 + (hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX))
+    const jitterMs = hash64(self, BigInt(attempt)).lo % PAUSE_MS_MAX
+    return sleep(clock, yieldMs + 1 + jitterMs)
   }
 
-  async #change(bucket: string, changes: Partial<BucketSettings>, isRetry: boolean): Promise<BucketChange> {
+  /**
+   * Makes one attempt. `mayBeOutdated` says that a concurrent change may have come after the caller checked `changes`
+   * against the settings.
+   */
+  async #change(
+    bucket: string,
+    changes: Partial<BucketSettings>,
+    { mayBeOutdated }: { readonly mayBeOutdated: boolean },
+  ): Promise<BucketChange> {
     const { settings: before, generation, revision } = this.entryOf(bucket)
     const settings: BucketSettings = { ...before, ...changes }
     const next = { settings, generation, revision: revision + 1 }
     const fixed = fixedSettingChanged(before, settings)
     if (fixed !== undefined && revision > 0) return { type: 'bucket-fixed', property: fixed }
-    // The caller has checked the changes only against the settings from before the concurrent change.
-    const detail = isRetry ? whyContradictory(settings) : null
+    const detail = mayBeOutdated ? whyContradictory(settings) : null
     if (detail !== null) return { type: 'contradictory', detail }
     const proposer = this.#finalizer.proposerOf(bucket)
     if (proposer !== undefined) {
       const isDone = this.isFinalized(bucket) && changesNothing(this.stateOf(bucket), changes)
       return isDone ? { type: 'ok', settings } : { type: 'contended', members: [proposer] }
     }
+
     const isDeleted = (): boolean => this.generationOf(bucket) !== generation
     if (fixed !== undefined) {
       const refusal = await this.#finalizer.finalize(bucket, next)
       if (refusal && !isDeleted()) {
         const last = refusal.type === 'members-unreachable' ? await this.#createWithout(refusal, bucket, next) : refusal
-        return last?.type === 'holds-keys'
-          ? { type: 'bucket-fixed', property: fixed }
-          : (last ?? { type: 'ok', settings })
+        if (last === null) return { type: 'ok', settings }
+        return last.type === 'holds-keys' ? { type: 'bucket-fixed', property: fixed } : last
       }
     } else if (revision === 0) {
       const refusal = await this.#createInPlace(bucket, changes)
@@ -243,6 +254,8 @@ export class BucketRegistry extends BucketCatalog {
     } else if (!changesNothing(this.stateOf(bucket), changes)) {
       this.mergeEntry(bucket, this.#edited(this.entryOf(bucket), changes))
     }
+
+    // The change is made on this node. Spread it, and see whether it survives the merge with the others' tables.
     const lowersW = this.#loweredQuorums.earlierW(bucket) !== undefined
     await this.synced()
     const { others } = this.#peers
@@ -258,8 +271,9 @@ export class BucketRegistry extends BucketCatalog {
   #edited(entry: BucketEntry, changes: Partial<BucketSettings>): BucketEntry {
     const { clock, membersBelow } = this.#deps
     const { settings, generation, revision } = entry
-    const edited = membersBelow(LEVEL_OF.bucketEdits).length === 0 && { edits: editsAfter(entry, changes, clock.now()) }
-    return { settings: { ...settings, ...changes }, generation, revision: revision + 1, ...edited }
+    const edited = { settings: { ...settings, ...changes }, generation, revision: revision + 1 }
+    if (membersBelow(LEVEL_OF.bucketEdits).length > 0) return edited
+    return { ...edited, edits: editsAfter(entry, changes, clock.now()) }
   }
 
   /**

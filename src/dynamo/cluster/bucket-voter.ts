@@ -60,10 +60,10 @@ export class BucketVoter {
     const proposer = { storage: attempt.storage || from.storage, attempt: attempt.attempt }
     const promise = promises.to(from.name, bucket)
     switch (bytes[0]) {
-      case PROPOSAL:
-        return onceDurable(
-          Buffer.of(this.consider(bucket, entry, { by: from.name, ...proposer, isDecided: false, rollover })),
-        )
+      case PROPOSAL: {
+        const vote = this.consider(bucket, entry, { by: from.name, ...proposer, isDecided: false, rollover })
+        return onceDurable(Buffer.of(vote))
+      }
       case DECISION:
         if (promises.isGivenUp(proposer) || promise?.attempt !== proposer.attempt) return Buffer.of(CONFLICT)
         if (promise.rollover) {
@@ -79,9 +79,7 @@ export class BucketVoter {
         await this.#commitIfDecided(bucket)
         return onceDurable(catalog.message)
       case RELEASE:
-        // Older nodes release with their latest number. A later attempt may also follow a rollover that was committed.
-        if (promise && supersedes(proposer, promise) && (!promise.rollover || promise.attempt === proposer.attempt))
-          promises.release(bucket, promise)
+        if (promise && isReleasedBy(proposer, promise)) promises.release(bucket, promise)
         return Buffer.of(RELEASE)
       case QUESTION:
         return promises.to(self, bucket) ? Buffer.of(BEING_FINALIZED) : onceDurable(catalog.message)
@@ -106,9 +104,11 @@ export class BucketVoter {
   consider(bucket: string, proposed: BucketEntry, promise: OpenPromise): number {
     const { catalog, promises, isRebuilding } = this.#deps
     const { rollover } = promise
-    if (!(rollover ? this.#sharesBase(bucket, rollover) : this.#isUnconfigured(bucket, proposed))) return CONFLICT
+    const isApplicable = rollover ? this.#sharesBase(bucket, rollover) : this.#isUnconfigured(bucket, proposed)
+    if (!isApplicable) return CONFLICT
     const open = promises.open.get(bucket)
-    if ((open && !supersedes(promise, open)) || promises.isGivenUp(promise)) return BEING_FINALIZED
+    const isPromisedToRival = open !== undefined && !supersedes(promise, open)
+    if (isPromisedToRival || promises.isGivenUp(promise)) return BEING_FINALIZED
     if (pausesBucket(promise) && catalog.holdsKeys(bucket)) return HOLDS_KEYS
     promises.record(bucket, promise)
     return rollover && isRebuilding() ? GRANTED_WHILE_REBUILDING : GRANTED
@@ -132,16 +132,20 @@ export class BucketVoter {
   /** Asks for the outcome of an open promise, and releases the promise once that is known. */
   async recover(bucket: string, promise: OpenPromise): Promise<void> {
     if (promise.isDecided && promise.by !== this.#deps.self) await this.#commitIfDecided(bucket)
-    else if (await this.#isKnown(bucket, promise)) this.#deps.promises.release(bucket, promise)
+    else if (await this.#learnOutcome(bucket, promise)) this.#deps.promises.release(bucket, promise)
   }
 
-  async #isKnown(bucket: string, promise: OpenPromise): Promise<boolean> {
+  /** Merges the tables of those who may know the outcome. Resolves with whether that has settled it. */
+  async #learnOutcome(bucket: string, promise: OpenPromise): Promise<boolean> {
     const { peers, promises, identity } = this.#deps
     const { by, storage, rollover } = promise
-    const isProposerAway = peers.others.includes(by) && !peers.reachable(by)
-    if (peers.others.includes(by) && !isProposerAway) {
+    const isOtherMember = peers.others.includes(by)
+    const isProposerAway = isOtherMember && !peers.reachable(by)
+    if (isOtherMember && !isProposerAway) {
       const answeringStorage = await this.#askForStatus(by, QUESTION, bucket, promise)
-      if (answeringStorage === null || answeringStorage === storage) return answeringStorage !== null
+      if (answeringStorage === null) return false
+      if (answeringStorage === storage) return true
+      // The proposer has a new storage, which does not know the outcome.
     }
     promises.giveUp(promise)
     const witnesses = peers.others.filter((member) => member !== by)
@@ -152,7 +156,8 @@ export class BucketVoter {
     // the proposer included.
     const heard = [...answers, identity, storage]
     if (rollover?.voters.every((voter) => heard.includes(voter)) === true) return true
-    return !answers.includes(null) && !(rollover && isProposerAway)
+    if (rollover && isProposerAway) return false
+    return !answers.includes(null)
   }
 
   /** Merges the member's table and returns its storage identity; null if it did not reply with a table. */
@@ -164,6 +169,12 @@ export class BucketVoter {
     catalog.mergeMessage(answer.settings)
     return answer.storage
   }
+}
+
+/** Older nodes release with their latest number. A later attempt may also follow a rollover that was committed. */
+function isReleasedBy(released: BucketAttempt, promise: OpenPromise): boolean {
+  if (!supersedes(released, promise)) return false
+  return !promise.rollover || promise.attempt === released.attempt
 }
 
 /** A proposer begins an attempt only when it knows the outcome of its earlier ones on that bucket. */

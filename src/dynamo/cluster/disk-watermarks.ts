@@ -124,7 +124,8 @@ export function claimIn(hello: HelloFrame): DiskClaim {
 function isBehindWatermark(claim: DiskClaim, watermark: RunPosition): boolean {
   // Between two processes without a history, only the clocks tell an original that reconnects from a copy.
   const isOriginal = claim.endedRuns === undefined && watermark.number === UNNUMBERED && claim.run < watermark.run
-  return !isOriginal && (isBehindByHistory(claim, watermark) ?? isShorter(claim, watermark))
+  if (isOriginal) return false
+  return isBehindByHistory(claim, watermark) ?? isShorter(claim, watermark)
 }
 
 function isBehindVerdict(claim: DiskClaim, verdict: DiskVerdict): boolean {

@@ -45,9 +45,8 @@ export class FeatureLevels {
     const { self, ownLevel, table } = this.#deps
     if (member === self) return ownLevel
     const advertised = this.#advertised.get(member)
-    return advertised !== undefined && advertised.storage === table()?.storageOf(member)
-      ? advertised.level
-      : NO_FEATURE_LEVEL
+    if (advertised === undefined || advertised.storage !== table()?.storageOf(member)) return NO_FEATURE_LEVEL
+    return advertised.level
   }
 
   /** The level in the member's latest hello, even if the member table does not know that storage yet. */
@@ -98,7 +97,9 @@ export class FeatureLevels {
           peers.request(witness.name, { type: 'level', storage }, { budgetMs }).catch(reportIfBug),
         ),
       )
-      const levels = answers.flatMap((answer) => (answer?.reply.type === 'level' ? (answer.reply.level ?? []) : []))
+      const levels = answers
+        .map((answer) => (answer?.reply.type === 'level' ? answer.reply.level : null))
+        .filter((level) => typeof level === 'number')
       if (levels.length === 0 || !isUnheard()) return
       this.#advertised.set(name, { storage, level: Math.min(...levels) })
       this.persist()

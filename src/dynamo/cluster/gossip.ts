@@ -52,7 +52,7 @@ export class Gossip {
   readonly #probeOrder: ProbeOrder
   #timer: Timer | null = null
   /** The base of the delta: the table that every member is assumed to have. */
-  #old: MemberTable | null = null
+  #base: MemberTable | null = null
   /** The packed delta, or null until it is needed. Most deltas are superseded before they are sent. */
   #news: Uint8Array | null = NOTHING
   /** The last delta received, which is already merged. */
@@ -61,7 +61,7 @@ export class Gossip {
   /** Whether there are new rumors that have not been broadcast yet. */
   #hasRumors = false
   /** The targets of the broadcast in progress. */
-  #listeners: ReadonlySet<string> = new Set()
+  #broadcastTargets: ReadonlySet<string> = new Set()
   /** The table revision that each member last reported. */
   readonly #revisions = new Map<string, string>()
   /**
@@ -86,12 +86,13 @@ export class Gossip {
     const suspicion = detector.suspicionOf(member)
     const rumors = [...(suspicion === null ? [] : [suspicion]), ...this.#rumorQueue.next(current.members.length)]
     const isPeerOutdated = this.#revisions.get(member) !== current.revision
-    const news = isPeerOutdated && (isAnswer || this.#listeners.has(member)) ? this.#newsIn(current) : NOTHING
+    const getsNews = isPeerOutdated && (isAnswer || this.#broadcastTargets.has(member))
+    const news = getsNews ? this.#newsIn(current) : NOTHING
     return rumors.length + news.length === 0 ? null : encodeGossip(rumors, news)
   }
 
   #newsIn(table: MemberTable): Uint8Array {
-    return (this.#news ??= packNews(table.since(this.#old ?? table)))
+    return (this.#news ??= packNews(table.since(this.#base ?? table)))
   }
 
   /** Handles the payload of a heartbeat. Throws `protocol`. */
@@ -106,8 +107,10 @@ export class Gossip {
       const isKnown = [NOTHING, this.#news ?? NOTHING, this.#lastReceived].some(
         (known) => Buffer.compare(known, news) === 0,
       )
-      if (!isKnown) receive(from, unpackNews(news))
-      if (!isKnown) this.#lastReceived = Buffer.from(news)
+      if (!isKnown) {
+        receive(from, unpackNews(news))
+        this.#lastReceived = Buffer.from(news)
+      }
     } catch (error) {
       if (error instanceof MalformedBytes) throw new QuorateError('protocol', error.message, { cause: error })
       throw error
@@ -117,14 +120,14 @@ export class Gossip {
 
   /** Queues the failure detector's new rumors for broadcast. */
   spreadRumors(): void {
-    const news = this.#deps.detector.news()
-    for (const rumor of news) {
+    const rumors = this.#deps.detector.news()
+    for (const rumor of rumors) {
       this.#rumorQueue.put(rumor)
       // Contact the suspect directly: it can then refute the rumor, and this node tests its own link without waiting
       // for the probe order.
       if (rumor.liveness !== 'alive') this.#deps.beat(rumor.member)
     }
-    if (news.length === 0) return
+    if (rumors.length === 0) return
     this.#hasRumors = true
     this.#broadcastSoon()
   }
@@ -133,8 +136,8 @@ export class Gossip {
   spreadTable(): void {
     const table = this.#deps.table()
     if (table === null) return
-    this.#old ??= table
-    if (table === this.#old) return
+    this.#base ??= table
+    if (table === this.#base) return
     this.#news = null
     this.#changedAt = this.#deps.clock.monotonic()
     this.#broadcastSoon()
@@ -150,7 +153,8 @@ export class Gossip {
     if (mine === undefined) return
     this.#revisions.set(member, revision)
     const revisions = `${mine} ${revision}`
-    const [known, now] = [this.#differing.get(member), clock.monotonic()]
+    const known = this.#differing.get(member)
+    const now = clock.monotonic()
     const isPersistent = known?.revisions === revisions && now - known.since > SPREAD_INTERVALS * debounceMs
     if (revision === mine || isPersistent) this.#differing.delete(member)
     else if (known?.revisions !== revisions) this.#differing.set(member, { revisions, since: now })
@@ -164,7 +168,7 @@ export class Gossip {
   tick(): void {
     const { clock, holdMs, table } = this.#deps
     if (this.#news !== NOTHING && clock.monotonic() - this.#changedAt > holdMs) {
-      this.#old = table()
+      this.#base = table()
       this.#news = NOTHING
     }
     const linked = new Set(this.#deps.linked())
@@ -189,9 +193,9 @@ export class Gossip {
       const isPeerOutdated = (member: string): boolean => this.#revisions.get(member) !== revision
       const candidates = this.#hasRumors ? linked() : linked().filter(isPeerOutdated)
       this.#hasRumors = false
-      this.#listeners = new Set(this.#probeOrder.next(new Set(candidates), fanOut(1 + linked().length)))
-      for (const member of this.#listeners) beat(member)
-      this.#listeners = new Set()
+      this.#broadcastTargets = new Set(this.#probeOrder.next(new Set(candidates), fanOut(1 + linked().length)))
+      for (const member of this.#broadcastTargets) beat(member)
+      this.#broadcastTargets = new Set()
     })
   }
 }

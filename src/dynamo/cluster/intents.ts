@@ -41,7 +41,8 @@ export class Intents {
 
   /** Records or withdraws an announcement, and returns the subjects of all others. */
   answer(from: string, { id, subjects }: IntentRequest): readonly string[] {
-    const [own, now] = [`${from} ${id}`, this.#deps.clock.monotonic()]
+    const own = `${from} ${id}`
+    const now = this.#deps.clock.monotonic()
     for (const [key, { at }] of this.#held) if (key === own || now - at > KEPT_MS) this.#held.delete(key)
     const others = new Set(this.#held.values().flatMap((held) => held.subjects))
     if (subjects.length > 0) this.#held.set(own, { subjects, at: now })

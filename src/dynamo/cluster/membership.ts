@@ -18,7 +18,7 @@ import type { PeerAdmission } from '../link/settings.ts'
 import type { GoodbyeFrame, HelloFrame } from '../../support/protocol/messages.ts'
 import { tryToStore } from '../storage/storage.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
-import { admission, type PeerPresence, type Known } from './admission.ts'
+import { admission, type AdmissionFacts, type PeerPresence } from './admission.ts'
 import { Departure } from './departure.ts'
 import { ClusterEntry, type ClusterEntryDeps } from './cluster-entry.ts'
 import { HeldChanges } from './held-changes.ts'
@@ -27,7 +27,7 @@ import { PlacementCache } from './placement-cache.ts'
 import { PersistentRefusal } from './persistent-refusal.ts'
 import { decodeTable, encodeTable, type Table } from './tables.ts'
 
-export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<Known, 'isOutdated'> {
+export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<AdmissionFacts, 'isOutdated'> {
   readonly logger: Logger
   /** Whether this node may leave: it has no client request in progress and holds nothing for other members. */
   readonly isFree: () => boolean
@@ -64,7 +64,7 @@ export class Membership {
   /** Tracks refusals from members that still reach another node under this node's name. */
   readonly #nameTaken: PersistentRefusal
   /** A change of this node's weight or zone, to be proposed as soon as it is a ring member. */
-  #attributes: Change | null = null
+  #pendingAttributes: Change | null = null
   readonly #listeners: ((before: MemberTable | null) => void)[] = []
 
   constructor(deps: MembershipDeps) {
@@ -94,7 +94,7 @@ export class Membership {
   load(): void {
     const { storage } = this.#deps
     const kept = storage.catalog(TABLE)
-    const table = kept ? readable(kept) : null
+    const table = kept ? decodeStoredTable(kept) : null
     this.#requireOwn(table)
     if (!table) return this.#entry?.load()
     this.#placements.load(table.params.partitions)
@@ -102,7 +102,7 @@ export class Membership {
     this.#noteAttributes(table.member(this.#self.name))
     // A node that has left keeps its table: it may have crashed before sending the acknowledgement that the others are
     // waiting for.
-    this.#keep(announced === 'unknown-member' ? table : announced)
+    this.#adopt(announced === 'unknown-member' ? table : announced)
   }
 
   #enter(table: MemberTable, before: Identity | undefined): void {
@@ -111,7 +111,7 @@ export class Membership {
     if (merged === 'foreign-cluster') return
     if (before === undefined) this.#deps.onFirstEntry()
     this.#noteAttributes(before)
-    this.#keep(merged)
+    this.#adopt(merged)
   }
 
   /**
@@ -125,7 +125,7 @@ export class Membership {
     if (before === undefined) return
     if (before.weight === weight && before.zone === zone && storage.catalog(ATTRIBUTES) === undefined) return
     storage.setCatalog(ATTRIBUTES, Buffer.alloc(0))
-    this.#attributes = { type: 'set', name, weight, zone }
+    this.#pendingAttributes = { type: 'set', name, weight, zone }
   }
 
   /** Refuses to start under another member's name, where this storage's records would be mistaken for that member's. */
@@ -181,9 +181,8 @@ export class Membership {
 
   /** The table or formation view, as sent in hellos and push/pull syncs. */
   get encoded(): Buffer {
-    return encodeTable(
-      this.#table ? { type: 'formed', table: this.#table } : (this.#entry as ClusterEntry).announcement,
-    )
+    if (this.#table) return encodeTable({ type: 'formed', table: this.#table })
+    return encodeTable((this.#entry as ClusterEntry).announcement)
   }
 
   /** The table revision sent in heartbeats. Any difference between two tables gives different revisions. */
@@ -218,26 +217,39 @@ export class Membership {
 
   /** Handles a peer's reason for closing a link. `peer` is null if it has not sent its name. */
   onGoodbye(peer: string | null, reason: GoodbyeFrame['reason'], detail: string): void {
-    const { monotonic, onFatal } = this.#deps
     const table = this.#table
     if (reason === 'unknown-member' && peer !== null && table && this.#departure.hasSentFinalAck(table))
       return this.#noteDepartureKnown(peer, table)
-    const refused = new QuorateError(
-      'cluster',
-      table && !this.belongs
-        ? `${this.#self.name} has left this cluster; with an empty directory it may join again`
-        : `this node may not join: ${reason} (${peer === null ? '' : `${peer}: `}${detail})`,
-    )
-    if (reason === 'replaced') onFatal(refused)
-    if (reason === 'name-taken' && this.#nameTaken.refuse(monotonic(), peer)) onFatal(refused)
-    if (
-      reason === 'unknown-member' &&
-      (!table || this.belongs || peer === null || this.#departure.noteInformed(peer, table))
-    )
-      onFatal(refused)
-    // If this node has found no other peer, `--join` may name the wrong cluster. Otherwise the refusing peer is the
-    // stray one.
-    if (reason === 'wrong-cluster' && this.#entry?.noteForeignPeer()) onFatal(refused)
+    if (this.#mustStopAfterGoodbye(peer, reason)) this.#deps.onFatal(this.#refusedError(peer, reason, detail))
+  }
+
+  /** Records the refusal, and returns whether it is final. */
+  #mustStopAfterGoodbye(peer: string | null, reason: GoodbyeFrame['reason']): boolean {
+    switch (reason) {
+      case 'replaced':
+        return true
+      case 'name-taken':
+        return this.#nameTaken.refuse(this.#deps.monotonic(), peer)
+      case 'unknown-member':
+        if (!this.#table || this.belongs || peer === null) return true
+        // A node that has left stays until enough members know that.
+        return this.#departure.noteInformed(peer, this.#table)
+      case 'wrong-cluster':
+        // If this node has found no other peer, `--join` may name the wrong cluster. Otherwise the refusing peer is the
+        // stray one.
+        return this.#entry?.noteForeignPeer() ?? false
+      default:
+        return false
+    }
+  }
+
+  #refusedError(peer: string | null, reason: GoodbyeFrame['reason'], detail: string): QuorateError {
+    const { name } = this.#self
+    const hasLeft = this.#table !== null && !this.belongs
+    if (hasLeft)
+      return new QuorateError('cluster', `${name} has left this cluster; with an empty directory it may join again`)
+    const explanation = peer === null ? detail : `${peer}: ${detail}`
+    return new QuorateError('cluster', `this node may not join: ${reason} (${explanation})`)
   }
 
   /** Handles a peer's member table or formation view. */
@@ -258,7 +270,7 @@ export class Membership {
     }
     const merged = this.#table.merge(theirs.table)
     if (merged === 'foreign-cluster') this.#deps.onForeignTable(from, theirs.table)
-    else if (merged !== this.#table) this.#keep(merged)
+    else if (merged !== this.#table) this.#adopt(merged)
   }
 
   /**
@@ -270,13 +282,14 @@ export class Membership {
     if (merged === 'foreign-cluster' || merged.syncDigest === table.syncDigest) return table
     const me = this.#self.name
     const isSameTransition = merged.transitions.layouts.length === table.transitions.layouts.length
-    return isSameTransition && table.transitions.mayExtend(me) && merged.transitions.mayExtend(me) ? merged : table
+    const mayAdopt = isSameTransition && table.transitions.mayExtend(me) && merged.transitions.mayExtend(me)
+    return mayAdopt ? merged : table
   }
 
   #receiveView(author: Identity, view: FormationView): void {
     // A node with a frozen view may become a member of another cluster at any moment, so it must not be added.
     const mayBeAdded = view.expect === 1 || view.candidates.length < view.expect
-    if (this.#entry) this.#entry.receiveView(author, view).catch((error: unknown) => this.#failedDisk(error))
+    if (this.#entry) this.#entry.receiveView(author, view).catch((error: unknown) => this.#stopOnDiskFailure(error))
     else if (mayBeAdded) this.#proposeJoin(author)
   }
 
@@ -300,9 +313,11 @@ export class Membership {
     const { name, weight, zone } = joiningNode
     const change = { type: 'join', name, weight, zone } as const
     const me = this.#self.name
-    const isDue = (table: MemberTable): boolean => !table.member(name) && this.#isHeard(table)
-    const invite = (table: MemberTable): MemberTable => this.#withZones(table.invite(me, joiningNode, change), change)
-    this.#proposeUnlessHeld(change, (table) => (isDue(table) ? invite(table) : table)).catch(reportIfBug)
+    const withJoin = (table: MemberTable): MemberTable => {
+      if (table.member(name) || !this.#isHeard(table)) return table
+      return this.#withZones(table.invite(me, joiningNode, change), change)
+    }
+    this.#proposeUnlessHeld(change, withJoin).catch(reportIfBug)
   }
 
   /**
@@ -318,7 +333,8 @@ export class Membership {
       let isHeld = false
       await this.#publish((table) => {
         const after = withChange(table)
-        isHeld = after !== table && table.transitions.hasWaitingRemoval && table.digest !== approvedDigest
+        const setsOffRemoval = after !== table && table.transitions.hasWaitingRemoval
+        isHeld = setsOffRemoval && table.digest !== approvedDigest
         if (isHeld) this.held.hold({ change, propose })
         return isHeld ? table : after
       })
@@ -335,10 +351,10 @@ export class Membership {
   /** Proposes a change of the ring layout. Resolves once the proposal is durable on this node. */
   propose(change: Change): Promise<void> {
     invariant(isChange(change), 'a proposed change is one that peers can decode')
-    return this.#publish((table) => this.#with(table, change))
+    return this.#publish((table) => this.#withProposal(table, change))
   }
 
-  #with(table: MemberTable, change: Change): MemberTable {
+  #withProposal(table: MemberTable, change: Change): MemberTable {
     const { transitions } = table
     const me = this.#self.name
     const { participants, removed } = transitions
@@ -354,7 +370,7 @@ export class Membership {
   }
 
   #withZones(table: MemberTable, change: Change): MemberTable {
-    return zonesToAdd(table, change).reduce((after, added) => this.#with(after, added), table)
+    return zonesToAdd(table, change).reduce((after, added) => this.#withProposal(after, added), table)
   }
 
   /**
@@ -403,9 +419,9 @@ export class Membership {
       await storage.synced(storage.setCatalog(TABLE, after.encode()))
       this.#unpublished = null
       const merged = (this.#table as MemberTable).merge(after)
-      if (merged !== 'foreign-cluster' && merged !== this.#table) this.#keep(merged)
+      if (merged !== 'foreign-cluster' && merged !== this.#table) this.#adopt(merged)
     })
-    this.#publishing = published.catch((error: unknown) => this.#failedDisk(error))
+    this.#publishing = published.catch((error: unknown) => this.#stopOnDiskFailure(error))
     return published
   }
 
@@ -419,28 +435,23 @@ export class Membership {
     return this.#table?.members ?? this.#entry?.peers ?? []
   }
 
-  #failedDisk(error: unknown): void {
+  #stopOnDiskFailure(error: unknown): void {
     if (!(error instanceof QuorateError)) throw error
     this.#deps.onFatal(error)
   }
 
-  #keep(given: MemberTable): void {
+  /** Makes the table this node's own: stores it, tells the listeners, and proposes whatever it makes due. */
+  #adopt(given: MemberTable): void {
     const { storage, logger, onFatal } = this.#deps
     const before = this.#table
-    const current = given.storageOf(this.#self.name)
-    // After a restore from an older disk, peers may hold a later revision of this node's addresses than its own, so
-    // announce them again.
-    const announced = before && current === this.#self.storage ? given.announce(this.#self) : given
-    const table = announced === 'unknown-member' ? given : announced
-    if (before && current !== undefined && current !== this.#self.storage) {
-      onFatal(
-        new QuorateError(
-          'cluster',
-          `${this.#self.name} has another storage now: ${current}; start this one with an empty directory`,
-        ),
-      )
-      return
+    const { name } = this.#self
+    const listedStorage = given.storageOf(name)
+    const isReplaced = listedStorage !== undefined && listedStorage !== this.#self.storage
+    if (before && isReplaced) {
+      const detail = `${name} has another storage now: ${listedStorage}; start this one with an empty directory`
+      return onFatal(new QuorateError('cluster', detail))
     }
+    const table = before ? this.#withOwnAddresses(given) : given
     if (before) {
       invariant(table.clusterId === before.clusterId, "the table is never replaced by another cluster's")
       invariant(table.transitions.layouts.length >= before.transitions.layouts.length, 'a commit is never undone')
@@ -450,15 +461,29 @@ export class Membership {
     this.#entry = null
     if (before?.transitions.digest !== table.transitions.digest) this.#ring = ringOf(table)
     try {
-      const all = this.#unpublished?.merge(table) ?? table
-      storage.setCatalog(TABLE, (all === 'foreign-cluster' ? table : all).encode())
+      storage.setCatalog(TABLE, this.#withUnpublished(table).encode())
     } catch (error) {
       // This runs while a peer's frame is handled, where no caller could handle the error.
-      return this.#failedDisk(error)
+      return this.#stopOnDiskFailure(error)
     }
     if (!before) logger.info({ cluster: table.clusterId, members: table.names }, 'cluster known')
     this.#notify(before)
     this.tick()
+  }
+
+  /**
+   * After a restore from an older disk, peers may hold a later revision of this node's addresses than its own, so it
+   * announces them again.
+   */
+  #withOwnAddresses(table: MemberTable): MemberTable {
+    if (table.storageOf(this.#self.name) !== this.#self.storage) return table
+    const announced = table.announce(this.#self)
+    return announced === 'unknown-member' ? table : announced
+  }
+
+  #withUnpublished(table: MemberTable): MemberTable {
+    const merged = this.#unpublished?.merge(table) ?? table
+    return merged === 'foreign-cluster' ? table : merged
   }
 
   /** Call periodically; see `placement-cache.ts`. */
@@ -467,34 +492,43 @@ export class Membership {
     if (ring) tryToStore(() => this.#placements.keep(ring, replicationFactors))
   }
 
-  /**
-   * Proposes pending attribute changes and overdue removals, and acknowledges a cutover. A leaving node acknowledges
-   * only once `isFree`.
-   */
+  /** Publishes whatever has become due. It runs periodically, and after every change of the table. */
   tick(): void {
-    const attributes = this.#attributes
-    if (
-      attributes &&
-      this.#table?.transitions.mayPropose(this.#self.name) &&
-      !this.#mustDefer(this.#table, attributes)
-    ) {
-      this.#attributes = null
-      this.#proposeUnlessHeld(
-        attributes,
-        (table) => this.#withZones(this.#with(table, attributes), attributes),
-        () => this.#deps.storage.setCatalog(ATTRIBUTES, null),
-      ).catch(reportIfBug)
-    }
+    this.#proposeAttributes()
+    this.#proposeOverdueRemovals()
+    this.#acknowledgeCutover()
+  }
+
+  #proposeAttributes(): void {
+    const attributes = this.#pendingAttributes
+    if (!attributes || !this.#table) return
+    if (!this.#table.transitions.mayPropose(this.#self.name) || this.#mustDefer(this.#table, attributes)) return
+    this.#pendingAttributes = null
+    this.#proposeUnlessHeld(
+      attributes,
+      (table) => this.#withZones(this.#withProposal(table, attributes), attributes),
+      () => this.#deps.storage.setCatalog(ATTRIBUTES, null),
+    ).catch(reportIfBug)
+  }
+
+  #proposeOverdueRemovals(): void {
     for (const removal of this.#table?.transitions.overdueRemovals ?? [])
       this.#publishInBackground((table) => {
-        const after = this.#with(table, removal)
+        const after = this.#withProposal(table, removal)
         return after.revision === table.revision ? table : after
       })
+  }
+
+  /** A leaving node acknowledges only once `isFree`. */
+  #acknowledgeCutover(): void {
     if (this.#table?.transitions.step !== 'cutover') return
+    const me = this.#self.name
     this.#publishInBackground((table) => {
       const { transitions } = table
-      const isBusy = transitions.isLeaving(this.#self.name) && !this.#deps.isFree()
-      return transitions.step !== 'cutover' || isBusy ? table : table.moved(transitions.acknowledge(this.#self.name))
+      const isBusy = transitions.isLeaving(me) && !this.#deps.isFree()
+      // Earlier updates may have ended the cutover while this one waited for its turn.
+      if (isBusy || transitions.step !== 'cutover') return table
+      return table.moved(transitions.acknowledge(me))
     })
   }
 }
@@ -503,7 +537,7 @@ export class Membership {
  * Decodes the stored table. One in another format comes from a version that placed keys differently, so its data is
  * unusable.
  */
-function readable(bytes: Uint8Array): MemberTable {
+function decodeStoredTable(bytes: Uint8Array): MemberTable {
   try {
     return MemberTable.decode(bytes)
   } catch (error) {
@@ -515,9 +549,6 @@ function readable(bytes: Uint8Array): MemberTable {
 
 function ringOf({ transitions, params }: MemberTable): Ring {
   const { layouts, next, step } = transitions
-  return new Ring(
-    layouts,
-    params.partitions,
-    step === 'committed' ? null : { layout: next, isRead: step === 'cutover' },
-  )
+  const pending = step === 'committed' ? null : { layout: next, isRead: step === 'cutover' }
+  return new Ring(layouts, params.partitions, pending)
 }

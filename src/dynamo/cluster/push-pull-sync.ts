@@ -11,7 +11,7 @@ import { bucketDefaults } from './cluster-view.ts'
 import type { Membership } from './membership.ts'
 import { decodeTable } from './tables.ts'
 
-type Kind = 'members' | 'settings'
+type TableKind = 'members' | 'settings'
 
 export interface PushPullSyncDeps {
   readonly peers: Peers
@@ -66,32 +66,32 @@ export class PushPullSync {
    * A member table sent in return is not awaited: later requests on the same link arrive after it, or are refused once
    * more.
    */
-  async sync(member: string, what: Kind, correction: Uint8Array | null): Promise<void> {
-    if (correction) this.#take(member, what, correction)
+  async sync(member: string, what: TableKind, correction: Uint8Array | null): Promise<void> {
+    if (correction) this.#merge(member, what, correction)
     if (what === 'settings' || correction === null) return this.#sync(member, what)
     const theirs = decodeTable(correction)
     const isUpToDate = theirs.type === 'formed' && theirs.table.revision === this.#deps.membership.revision
     if (!isUpToDate) this.#deps.background(this.#sync(member, what))
   }
 
-  #sync(member: string, what: Kind): Promise<void> {
+  #sync(member: string, what: TableKind): Promise<void> {
     const at = `${what} ${member}`
     const inProgress = this.#inProgress.get(at)
     if (inProgress) return inProgress
-    const sync = this.#ask(member, what).finally(() => this.#inProgress.delete(at))
+    const sync = this.#exchange(member, what).finally(() => this.#inProgress.delete(at))
     this.#inProgress.set(at, sync)
     return sync
   }
 
-  async #ask(member: string, what: Kind): Promise<void> {
+  async #exchange(member: string, what: TableKind): Promise<void> {
     const { peers, membership, buckets, budgetMs } = this.#deps
     try {
       if (what === 'members') {
         const { reply } = await peers.request(member, { type: 'members', table: membership.encoded }, { budgetMs })
-        if (reply.type === 'members') this.#take(member, what, reply.table)
+        if (reply.type === 'members') this.#merge(member, what, reply.table)
       } else {
         const { reply } = await peers.request(member, { type: 'settings', settings: buckets.message }, { budgetMs })
-        if (reply.type === 'settings') this.#take(member, what, reply.settings)
+        if (reply.type === 'settings') this.#merge(member, what, reply.settings)
       }
     } catch (error) {
       // The next heartbeat finds the difference again.
@@ -99,7 +99,7 @@ export class PushPullSync {
     }
   }
 
-  #take(member: string, what: Kind, bytes: Uint8Array): void {
+  #merge(member: string, what: TableKind, bytes: Uint8Array): void {
     const { membership, buckets } = this.#deps
     if (what === 'members') return membership.receive(member, decodeTable(bytes))
     buckets.mergeMessage(bytes)

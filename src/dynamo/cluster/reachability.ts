@@ -107,7 +107,9 @@ export class Reachability {
   /** Answers a `probe` request: an indirect probe of another member, or a direct one of this node. */
   async answer(member: string, budgetMs: number): Promise<string | null> {
     const { self, storage } = this.#deps
-    return member === self ? storage : ((await this.#ask(member, member, budgetMs * BUDGET_PART)) ?? null)
+    if (member === self) return storage
+    const reply = await this.#ask(member, member, budgetMs * BUDGET_PART)
+    return reply?.storage ?? null
   }
 
   async #probeIndirectly(member: string): Promise<void> {
@@ -115,33 +117,34 @@ export class Reachability {
     const since = clock.monotonic()
     this.#probing.add(member)
     const others = members().filter((name) => name !== self && name !== member)
-    const within = new Set(others.filter((name) => peers.reachable(name)))
+    const reachable = new Set(others.filter((name) => peers.reachable(name)))
     let denials = 0
     let hasIndirectAck = false
-    const asked = this.#witnesses.next(within, WITNESSES).map(async (witness) => {
-      const storage = await this.#ask(witness, member, 2 * heartbeatMs)
-      if (storage === undefined) return
-      if (storage === null) denials++
+    const asked = this.#witnesses.next(reachable, WITNESSES).map(async (witness) => {
+      const reply = await this.#ask(witness, member, 2 * heartbeatMs)
+      if (reply === null) return
+      if (reply.storage === null) denials++
       else {
         hasIndirectAck = true
-        this.#indirectAcks.set(member, { storage, at: clock.monotonic() })
+        this.#indirectAcks.set(member, { storage: reply.storage, at: clock.monotonic() })
       }
     })
     await Promise.all(asked)
     this.#probing.delete(member)
     const hasResponded = hasIndirectAck || (peers.lastHeardAt(member) ?? -Infinity) > since
-    if (hasResponded || (denials === 0 && others.length > 0) || !members().includes(member)) return
+    const mayBeCutOff = denials === 0 && others.length > 0
+    if (hasResponded || mayBeCutOff || !members().includes(member)) return
     this.#indirectAcks.delete(member)
     detector.suspect(member, clock.monotonic())
     for (const listener of this.#listeners) listener()
   }
 
   /**
-   * Asks `there` to probe the member. Returns the storage that answered, null if none did, or undefined if `there` did
-   * not reply.
+   * Asks `witness` to probe the member. Returns null if the witness does not reply. In a reply, `storage` is null if the
+   * member did not answer the witness.
    */
-  async #ask(there: string, member: string, budgetMs: number): Promise<string | null | undefined> {
-    const answer = await this.#deps.peers.request(there, { type: 'probe', member }, { budgetMs }).catch(reportIfBug)
-    return answer?.reply.type === 'probe' ? answer.reply.storage : undefined
+  async #ask(witness: string, member: string, budgetMs: number): Promise<{ readonly storage: string | null } | null> {
+    const answer = await this.#deps.peers.request(witness, { type: 'probe', member }, { budgetMs }).catch(reportIfBug)
+    return answer?.reply.type === 'probe' ? answer.reply : null
   }
 }

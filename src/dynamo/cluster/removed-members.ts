@@ -105,7 +105,9 @@ export class RemovedMembers {
     const before = membership.table?.transitions
     if (!before || this.awaited.length === 0 || this.#isChecking) return
     this.#isChecking = true
-    const hasHeardAll = await this.#hearParticipants(before).finally(() => (this.#isChecking = false))
+    const hasHeardAll = await this.#hearParticipants(before).finally(() => {
+      this.#isChecking = false
+    })
     const { ring, table } = membership
     if (!hasHeardAll || !ring || table?.transitions.digest !== before.digest) return
     const { transitions } = table
@@ -149,7 +151,10 @@ export class RemovedMembers {
     if (this.#notes.has(note)) return
     this.#notes.add(note)
     const { storage } = this.#deps
-    tryToStore(() => void storage.synced(storage.setCatalog(CATALOG_PREFIX + note, Buffer.alloc(0))).catch(reportIfBug))
+    tryToStore(() => {
+      const lsn = storage.setCatalog(CATALOG_PREFIX + note, Buffer.alloc(0))
+      storage.synced(lsn).catch(reportIfBug)
+    })
   }
 
   #dropNote(note: string): void {
