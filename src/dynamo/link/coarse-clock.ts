@@ -87,7 +87,8 @@ export class CoarseClock implements Clock {
   /** Runs the ticks that are due, and discards those whose deadlines have all been cancelled. */
   #expire(): void {
     const now = Math.max(this.#wakeAt, this.#clock.monotonic())
-    this.#timer = this.#recent = null
+    this.#timer = null
+    this.#recent = null
     this.#wakeAt = Infinity
     const due: Tick[] = []
     let next = Infinity

@@ -38,7 +38,10 @@ function countedAs(message: Request | Reply): string {
 
 function add(byType: Map<string, Traffic>, type: string, frames: number, bytes: number): void {
   let traffic = byType.get(type)
-  if (traffic === undefined) byType.set(type, (traffic = { frames: 0, bytes: 0 }))
+  if (traffic === undefined) {
+    traffic = { frames: 0, bytes: 0 }
+    byType.set(type, traffic)
+  }
   traffic.frames += frames
   traffic.bytes += bytes
 }

@@ -44,8 +44,8 @@ interface Target {
 interface Seed {
   readonly backoff: Backoff
   busy: boolean
-  /** The member that answered at this address; null for this node itself, undefined if unknown. */
-  owner: string | null | undefined
+  /** Null until the first attempt has ended. */
+  lastOutcome: DialOutcome | null
   seenAt: number
   notBefore: number
 }
@@ -153,7 +153,9 @@ export class Dialing {
   }
 
   async #tryMember(member: string, target: Target): Promise<void> {
-    const address = target.addresses[target.attempt++ % Math.max(1, target.addresses.length)]
+    // The attempts go round the known addresses, of which there may be none.
+    const address = target.addresses[target.attempt % Math.max(1, target.addresses.length)]
+    target.attempt++
     if (!this.#running || this.#options.linked(member) || target.busy) return
     if (address !== undefined) {
       target.busy = true
@@ -209,11 +211,12 @@ export class Dialing {
     let seed = this.#seeds.get(address)
     if (seed === undefined) {
       const backoff = new Backoff(random, settings.backoffMinMs, settings.backoffMaxMs)
-      seed = { backoff, busy: false, owner: undefined, seenAt: 0, notBefore: 0 }
+      seed = { backoff, busy: false, lastOutcome: null, seenAt: 0, notBefore: 0 }
       this.#seeds.set(address, seed)
     }
-    const recent = now - seed.seenAt < KNOWN_SEED_MS
-    if (seed.owner === null ? recent : seed.owner !== undefined && linked(seed.owner)) return true
+    const { lastOutcome } = seed
+    if (lastOutcome?.kind === 'self' && now - seed.seenAt < KNOWN_SEED_MS) return true
+    if (lastOutcome?.kind === 'open' && linked(lastOutcome.found)) return true
     for (const [member, target] of this.#targets) {
       if (!target.addresses.includes(address) || !linked(member)) continue
       this.#problems.delete(address)
@@ -229,21 +232,31 @@ export class Dialing {
     seed.busy = false
     const now = this.#options.clock.monotonic()
     seed.seenAt = now
-    seed.owner = outcome.kind === 'self' ? null : outcome.kind === 'open' ? outcome.found : undefined
+    seed.lastOutcome = outcome
     if (outcome.kind !== 'failed') seed.backoff.reset()
     if (outcome.kind === 'open') this.#remember(outcome.found, address)
     seed.notBefore = now + seed.backoff.nextMs()
+    this.#noteProblem(given, address, this.#problemOf(outcome))
+  }
+
+  #problemOf(outcome: DialOutcome): JoinProblem | null {
+    if (outcome.kind === 'open') return null
+    if (outcome.kind === 'failed') return outcome.problem
     // A list of all nodes, or a DNS name for all of them, legitimately includes this node.
-    const isOnlySelf = outcome.kind === 'self' && this.#seeds.size === 1 && this.#options.seeds.length === 1
-    this.#noteProblem(given, address, outcome.kind === 'failed' ? outcome.problem : isOnlySelf ? OWN_ADDRESS : null)
+    const isOnlySeed = this.#seeds.size === 1 && this.#options.seeds.length === 1
+    return isOnlySeed ? OWN_ADDRESS : null
   }
 
   #noteProblem(given: string, address: string, problem: JoinProblem | null): void {
-    if (problem === null) return void this.#problems.delete(address)
+    if (problem === null) {
+      this.#problems.delete(address)
+      return
+    }
     const { clock, settings, onPersistentProblem } = this.#options
     const now = clock.monotonic()
     const since = this.#problems.get(address)?.since ?? now
-    const sentence = `--join ${given}${given === address ? '' : ` (${address})`} ${problem.text}`
+    const seed = given === address ? given : `${given} (${address})`
+    const sentence = `--join ${seed} ${problem.text}`
     this.#problems.set(address, { sentence, problem, since })
     if (problem.isMisconfigured || now - since >= settings.seedIntervalMs) onPersistentProblem(sentence, problem)
   }

@@ -6,15 +6,18 @@ import type { PeerLink } from './peer-link.ts'
 
 /** Whether the newly opened `link` replaces `duplicate`, the one in use. `here` is this node's name. */
 export function isPreferred(link: PeerLink, duplicate: PeerLink, here: string): boolean {
-  const [peer, before] = [link.peer, duplicate.peer]
+  const { peer } = link
+  const before = duplicate.peer
   if (peer === null || before === null || !duplicate.fresh) return true
   // The peer has restarted, so the old link is only a stale socket.
   if (incarnationOf(peer) !== incarnationOf(before)) return true
   // The same side dialed twice, because it lost the first link or tried two addresses: the later connection wins.
-  const [begun, begunBefore] = [link.initiatorHello, duplicate.initiatorHello]
+  const begun = link.initiatorHello
+  const begunBefore = duplicate.initiatorHello
   if (link.role === duplicate.role && begun !== null && begunBefore !== null) {
     return connectionNumberOf(begun) > connectionNumberOf(begunBefore)
   }
   // Both sides dialed at once: the link initiated by the smaller name wins.
-  return (link.role === 'initiator') === here < peer.name
+  const hasSmallerName = here < peer.name
+  return link.role === (hasSmallerName ? 'initiator' : 'acceptor')
 }

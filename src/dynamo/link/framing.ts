@@ -83,22 +83,27 @@ export class FrameReader {
       }
       if (this.#available < LENGTH_BYTES) return false
       const length = this.#peekLength()
-      if (length < PART) return this.#advance(this.#allowed(length))
-      const partBytes = this.#allowed(length - PART)
-      if (this.#parts === null) {
-        if (this.#available < 2 * LENGTH_BYTES) return false
-        this.#take(LENGTH_BYTES)
-        const frameBytes = this.#allowed(lengthAt(this.#take(LENGTH_BYTES), 0))
-        this.#parts = { whole: Buffer.allocUnsafeSlow(frameBytes), filled: 0 }
-        this.#partLeft = partBytes - LENGTH_BYTES
-      } else {
-        this.#take(LENGTH_BYTES)
-        this.#partLeft = partBytes
-      }
-      const { whole, filled } = this.#parts
-      if (this.#partLeft < 0 || this.#partLeft > whole.length - filled)
-        throw new QuorateError('protocol', `a part of ${partBytes} bytes is not allowed`)
+      if (length < PART) return this.#takeWhole(this.#allowed(length))
+      if (!this.#beginPart(this.#allowed(length - PART))) return false
     }
+  }
+
+  /** Consumes the length of a part and, for a first part, that of its frame. Returns false if more bytes are needed. */
+  #beginPart(partBytes: number): boolean {
+    if (this.#parts === null) {
+      if (this.#available < 2 * LENGTH_BYTES) return false
+      this.#take(LENGTH_BYTES)
+      const frameBytes = this.#allowed(lengthAt(this.#take(LENGTH_BYTES), 0))
+      this.#parts = { whole: Buffer.allocUnsafeSlow(frameBytes), filled: 0 }
+      this.#partLeft = partBytes - LENGTH_BYTES
+    } else {
+      this.#take(LENGTH_BYTES)
+      this.#partLeft = partBytes
+    }
+    const { whole, filled } = this.#parts
+    if (this.#partLeft < 0 || this.#partLeft > whole.length - filled)
+      throw new QuorateError('protocol', `a part of ${partBytes} bytes is not allowed`)
+    return true
   }
 
   #allowed(length: number): number {
@@ -127,7 +132,8 @@ export class FrameReader {
     return true
   }
 
-  #advance(length: number): boolean {
+  /** Consumes a frame that is not in parts. Returns false if more bytes are needed. */
+  #takeWhole(length: number): boolean {
     if (this.#available < LENGTH_BYTES + length) return false
     const first = this.#chunks[0] as Buffer
     const from = this.#offset + LENGTH_BYTES
@@ -201,7 +207,10 @@ export class FrameReader {
 
   #dropFirst(): void {
     this.#offset = 0
-    if (this.#chunks.length > 1) return void this.#chunks.shift()
+    if (this.#chunks.length > 1) {
+      this.#chunks.shift()
+      return
+    }
     // There is usually one chunk, and unlike `pop`, `shift` calls into V8's runtime.
     this.#chunks.pop()
     this.#coalesced = null
@@ -217,12 +226,14 @@ function lengthAt(bytes: Buffer, at: number): number {
 
 /** Returns the offset after the length. */
 export function writeLength(target: Buffer, at: number, length: number): number {
-  return target.writeUInt32LE(~length >>> 0, target.writeUInt32LE(length, at))
+  const complementAt = target.writeUInt32LE(length, at)
+  return target.writeUInt32LE(~length >>> 0, complementAt)
 }
 
 /** Writes the length and the CRC-32 (`check`) of a frame. Returns the offset of the body. */
 export function writeHead(target: Buffer, at: number, bodyBytes: number, check: number): number {
-  return target.writeUInt32LE(check, writeLength(target, at, CHECK_BYTES + bodyBytes))
+  const checkAt = writeLength(target, at, CHECK_BYTES + bodyBytes)
+  return target.writeUInt32LE(check, checkAt)
 }
 
 /** Frames several bodies into one buffer, so that they can be sent in one write. */

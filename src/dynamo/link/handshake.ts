@@ -113,7 +113,7 @@ export class Handshake {
     if (Math.min(hello.version, PROTOCOL_VERSION) < VERSION_MIN)
       return refuse('protocol', `protocol version ${hello.version} is no longer supported`)
     if (hello.clusterName !== mine.clusterName) return refuse('wrong-cluster', clusterNamesDiffer(mine, hello))
-    this.#transcript = this.#role === 'initiator' ? join(sent, body) : join(body, sent)
+    this.#transcript = this.#role === 'initiator' ? transcriptOf(sent, body) : transcriptOf(body, sent)
     if (isForeign(hello, mine))
       return this.#isAnonymous ? { step: 'wait' } : refuse('wrong-cluster', CLUSTER_IDS_DIFFER)
     if (this.#isAnonymous) return refuse('closing', 'another peer was expected here')
@@ -122,7 +122,7 @@ export class Handshake {
   }
 
   #receiveProof(frame: ProofFrame, hello: HelloFrame): HandshakeStep {
-    if (!this.#proven(frame.proof)) return refuse('bad-secret', SECRETS_DIFFER)
+    if (!this.#verifies(frame.proof)) return refuse('bad-secret', SECRETS_DIFFER)
     const mine = this.hello
     // The proof covers both hellos, so unlike the transport's negotiation they cannot have been altered.
     if (mine.encryptsLinks && hello.encryptsLinks && !this.#isEncrypted) return refuse('protocol', DOWNGRADED)
@@ -144,7 +144,7 @@ export class Handshake {
     return { step: 'greeted', hello }
   }
 
-  #proven(proof: Uint8Array): boolean {
+  #verifies(proof: Uint8Array): boolean {
     if (this.#secrets.length === 0) return proof.length === 0
     const role = this.#role === 'initiator' ? 'acceptor' : 'initiator'
     return this.#secrets.some((secret) => {
@@ -220,7 +220,7 @@ function refuse(reason: GoodbyeFrame['reason'], detail: string): HandshakeStep {
 }
 
 // The lengths are included so that no two pairs of hellos give the same bytes.
-function join(first: Uint8Array, second: Uint8Array): Uint8Array {
+function transcriptOf(first: Uint8Array, second: Uint8Array): Uint8Array {
   const lengths = Buffer.alloc(8)
   lengths.writeUInt32LE(first.length, 0)
   lengths.writeUInt32LE(second.length, 4)

@@ -111,18 +111,16 @@ export class Heartbeats {
     // The hooks may have closed the link.
     if (this.#adaptiveTimeout === null) return
     slowMembers.hear(this.#peer, frame.slowness ?? 0)
-    if (frame.echo === null) this.beat(frame.sentAt)
-    else {
-      const rttMs = clock.monotonic() - frame.echo
-      // An echo of something never sent would be a negative or absurd round trip.
-      if (rttMs >= 0 && rttMs <= settings.failureTimeoutMs * 4) {
-        this.rttMs = rttMs
-        this.offsetMs = frame.wall - (clock.now() - rttMs / 2)
-        this.#adaptiveTimeout.answered(rttMs)
-        slowMembers.sample(this.#peer, frame.echo, frame.echo + rttMs)
-        hooks.onClockSample(this.#peer, this.offsetMs, rttMs)
-      }
-    }
+    if (frame.echo === null) return this.beat(frame.sentAt)
+    const rttMs = clock.monotonic() - frame.echo
+    // An echo of something never sent would be a negative or absurd round trip.
+    const isPlausible = rttMs >= 0 && rttMs <= settings.failureTimeoutMs * 4
+    if (!isPlausible) return
+    this.rttMs = rttMs
+    this.offsetMs = frame.wall - (clock.now() - rttMs / 2)
+    this.#adaptiveTimeout.answered(rttMs)
+    slowMembers.sample(this.#peer, frame.echo, frame.echo + rttMs)
+    hooks.onClockSample(this.#peer, this.offsetMs, rttMs)
   }
 
   #check(): void {

@@ -2,7 +2,7 @@
 // `cluster` module decides through hooks which peers are admitted, and `dialing.ts` decides where to connect.
 // Invariant: at most one link per member carries new requests, and both ends choose the same one.
 
-import { LEVEL_OF, NO_FEATURE_LEVEL } from '../../core/feature-levels.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { invariant, QuorateError, reportIfBug } from '../../errors.ts'
 import type { Connection, EncryptionRefusal, Listener, Transport } from '../../support/ports/transport.ts'
 import type { Clock, Timer } from '../../support/ports/clock.ts'
@@ -85,11 +85,13 @@ export class PeerLinks implements Peers {
   readonly #dialing: Dialing
   /** Limits the logging of refusals, because a refused peer retries forever. */
   readonly #refusals: LogRateLimiter
+  /** By member, the link that carries new requests. */
   readonly #links = new Map<string, PeerLink>()
   /** Every link that is not closed, in any stage. */
   readonly #all = new Set<PeerLink>()
   /** The links for which a successor is being dialed. */
   readonly #renewing = new Set<PeerLink>()
+  /** By member, when its last closed link had last received anything. */
   readonly #heardAt = new Map<string, number>()
   readonly #adaptiveTimeouts = new Map<string, AdaptiveTimeout>()
   /** Members whose link timed out, with the incarnation at the other end. */
@@ -101,6 +103,7 @@ export class PeerLinks implements Peers {
   readonly #reported = new Map<string, { readonly software: string | null; readonly clientTls: boolean }>()
   readonly #listeners = new Set<(member: string, reachable: boolean) => void>()
   #listener: Listener | null = null
+  /** The accepted connections whose handshake is in progress. */
   #greetings = 0
   #nextConnection = 1
   #closed = false
@@ -320,7 +323,8 @@ export class PeerLinks implements Peers {
     const now = clock.monotonic()
     const present = new Set(this.#links.keys())
     slowMembers.judge(self, present, lastTurn, Math.max(0, now - dueAt))
-    const turn = pauseDetector.isOver(now) ? [...present] : this.#probeOrder.next(present, settings.probesPerInterval)
+    const wasPaused = pauseDetector.noticePause(now)
+    const turn = wasPaused ? [...present] : this.#probeOrder.next(present, settings.probesPerInterval)
     const watched = this.#watchOrder.next(slowMembers.watched, settings.probesPerInterval)
     for (const member of new Set([...turn, ...watched])) this.probe(member)
     for (const [member, link] of this.#links) if (link.records >= settings.recordsMax / 2) this.#renew(member, link)
@@ -333,7 +337,7 @@ export class PeerLinks implements Peers {
    * dialed it does this, because only then do both ends prefer the successor.
    */
   #renew(member: string, link: PeerLink): void {
-    if (link.role !== 'initiator' || (link.peer?.featureLevel ?? NO_FEATURE_LEVEL) < LEVEL_OF.linkRenewal) return
+    if (link.role !== 'initiator' || link.peerLevel < LEVEL_OF.linkRenewal) return
     const { logger, settings } = this.#environment
     if (link.records >= settings.recordsMax) {
       logger.warn({ peer: member }, "the link has reached its keys' limit, and no new connection to the peer succeeded")
@@ -403,19 +407,19 @@ export class PeerLinks implements Peers {
     return !this.#closed && hello?.clusterName === localHello().clusterName && foreignPeers?.isUnestablished === true
   }
 
-  /** `isDone` runs once: when the link opens, or when it closes without having opened. */
+  /** `onGreeted` runs once: when the link opens, or when it closes without having opened. */
   #add(
     connection: Connection,
     role: 'initiator' | 'acceptor',
     expected: string | null,
     helloMode: HelloMode,
-    isDone: (link: PeerLink, reason: CloseReason | null) => void,
+    onGreeted: (link: PeerLink, reason: CloseReason | null) => void,
   ): void {
     let pending = true
     const complete = (link: PeerLink, reason: CloseReason | null): void => {
       if (!pending) return
       pending = false
-      isDone(link, reason)
+      onGreeted(link, reason)
     }
     const hello: HelloFrame = {
       ...this.#environment.hooks.localHello(),
@@ -446,8 +450,9 @@ export class PeerLinks implements Peers {
   #refusalOfDuplicate(hello: HelloFrame): PeerAdmission | null {
     const link = this.#links.get(hello.name)
     const before = link?.peer
-    if (!link?.fresh || !before || before.storage !== hello.storage || incarnationOf(hello) === incarnationOf(before))
-      return null
+    if (!link?.fresh || !before) return null
+    const isSecondProcess = before.storage === hello.storage && incarnationOf(hello) !== incarnationOf(before)
+    if (!isSecondProcess) return null
     // A long-standing link wins regardless of the start times, because the clone's clock may be behind.
     const { clock, settings } = this.#environment
     const isEstablished = clock.monotonic() - link.openedAt > 2 * settings.failureTimeoutMs
@@ -459,38 +464,48 @@ export class PeerLinks implements Peers {
   }
 
   #opened(link: PeerLink): void {
-    const { logger, hooks, settings, slowMembers } = this.#environment
+    const { logger, hooks, settings } = this.#environment
     const peer = link.peer
     if (peer === null) return
-    this.#dialing.learn(peer.name, peer.peerAddress)
-    const software = peer.software ?? this.softwareOf(peer.name)
-    this.#reported.set(peer.name, { software, clientTls: peer.clientTls === true })
-    slowMembers.meet(peer.name, incarnationOf(peer))
-    if (this.#givenUp.get(peer.name) === incarnationOf(peer)) {
-      const silentMs = link.heardAt - (this.#heardAt.get(peer.name) ?? link.heardAt)
-      this.#adaptiveTimeoutFor(peer.name).noteFalseTimeout(silentMs)
-      slowMembers.sample(peer.name, link.heardAt - Math.min(silentMs, settings.failureTimeoutMs / 2), link.heardAt)
-    }
-    this.#givenUp.delete(peer.name)
+    this.#notePeer(peer, link.heardAt)
     const duplicate = this.#links.get(peer.name)
-    if (duplicate !== undefined && duplicate.isOpen && !isPreferred(link, duplicate, hooks.localHello().name))
-      return this.#retire(link, 0)
-    this.#links.set(peer.name, link)
-    // Drain the old link only after a renewal. After a simultaneous dial the two ends may disagree on the winner, and
-    // each would keep the other's duplicate busy.
-    if (duplicate !== undefined) this.#retire(duplicate, duplicate.role === link.role ? settings.drainMsMax : 0)
-    else {
+    if (duplicate === undefined) {
+      this.#links.set(peer.name, link)
       logger.info(
         { peer: peer.name, storage: peer.storage, remote: link.remote, encrypted: link.isEncrypted },
         'peer linked',
       )
-      this.#announce(peer.name, true)
+      return this.#announce(peer.name, true)
     }
+    if (duplicate.isOpen && !isPreferred(link, duplicate, hooks.localHello().name)) return this.#retire(link, 0)
+    this.#links.set(peer.name, link)
+    // Drain the old link only after a renewal. After a simultaneous dial the two ends may disagree on the winner, and
+    // each would keep the other's duplicate busy.
+    const isRenewal = duplicate.role === link.role
+    this.#retire(duplicate, isRenewal ? settings.drainMsMax : 0)
+  }
+
+  /** Records what a newly opened link shows about its peer. */
+  #notePeer(peer: HelloFrame, heardAt: number): void {
+    const { settings, slowMembers } = this.#environment
+    this.#dialing.learn(peer.name, peer.peerAddress)
+    const software = peer.software ?? this.softwareOf(peer.name)
+    this.#reported.set(peer.name, { software, clientTls: peer.clientTls === true })
+    slowMembers.meet(peer.name, incarnationOf(peer))
+    // If the process that timed out is back, it was only slow.
+    const wasFalseTimeout = this.#givenUp.get(peer.name) === incarnationOf(peer)
+    if (wasFalseTimeout) {
+      const silentMs = heardAt - (this.#heardAt.get(peer.name) ?? heardAt)
+      this.#adaptiveTimeoutFor(peer.name).noteFalseTimeout(silentMs)
+      const delayMs = Math.min(silentMs, settings.failureTimeoutMs / 2)
+      slowMembers.sample(peer.name, heardAt - delayMs, heardAt)
+    }
+    this.#givenUp.delete(peer.name)
   }
 
   #refused(link: PeerLink, reason: GoodbyeFrame['reason'], detail: string): void {
     const { logger, hooks } = this.#environment
-    const peer = link.claimed && printable(link.claimed.name, NAME_BYTES_MAX)
+    const peer = link.claimed === null ? null : printable(link.claimed.name, NAME_BYTES_MAX)
     // Both ends send their hello at once, so either may refuse first. On a link that this node dialed, handle its own
     // refusal as if the peer had sent it.
     const isOurs = link.role === 'initiator' && (reason === 'wrong-cluster' || reason === 'bad-secret')
@@ -500,7 +515,9 @@ export class PeerLinks implements Peers {
   }
 
   #refusedByTransport(peer: string | null, remote: string, why: EncryptionRefusal): void {
-    const [reason, detail] = why === 'plain-text' ? [why, PLAIN_TEXT_REFUSED] : ['bad-secret', SECRETS_DIFFER]
+    const isPlainText = why === 'plain-text'
+    const reason = isPlainText ? 'plain-text' : 'bad-secret'
+    const detail = isPlainText ? PLAIN_TEXT_REFUSED : SECRETS_DIFFER
     const host = remote.slice(0, remote.lastIndexOf(':'))
     if (this.#refusals.isDue(peer ?? host, reason))
       this.#environment.logger.warn({ peer, remote, reason, detail }, 'peer refused')

@@ -22,7 +22,7 @@ const PIECE_BYTES = 64 * 1024
 const PASSED_PARTS = 4
 
 /** A frame that is sent in parts. `chunks` holds the bytes still to be sent, which must not be modified. */
-interface Large {
+interface LargeFrame {
   readonly chunks: Uint8Array[]
   readonly length: number
   begun: boolean
@@ -39,7 +39,7 @@ export class Outbox {
   #pieces: Buffer[] = []
   #pieceBytes = 0
   readonly #partBytes: number
-  #large: Large[] = []
+  #large: LargeFrame[] = []
   #largeBytes = 0
   /** The bytes of small frames sent since the last part. */
   #passedBytes = 0
@@ -92,7 +92,8 @@ export class Outbox {
 
   readonly flush = (): void => {
     this.#scheduled = false
-    if (!this.#full && this.#large.length > 0 && this.#passedBytes >= PASSED_PARTS * this.#partBytes) this.#sendPart()
+    const isPartOverdue = this.#large.length > 0 && this.#passedBytes >= PASSED_PARTS * this.#partBytes
+    if (isPartOverdue && !this.#full) this.#sendPart()
     this.#flushSmall()
     while (!this.#full && this.#large.length > 0) this.#sendPart(true)
   }
@@ -117,7 +118,7 @@ export class Outbox {
 
   /** `continues`: the caller goes on with the next part, if there is one and the connection is not full. */
   #sendPart(continues: boolean = false): void {
-    const large = this.#large[0] as Large
+    const large = this.#large[0] as LargeFrame
     this.#passedBytes = 0
     const prefix = Buffer.allocUnsafe(large.begun ? LENGTH_BYTES : 2 * LENGTH_BYTES)
     const part: Uint8Array[] = []
@@ -172,6 +173,7 @@ export class Outbox {
     }
     // The old buffer is left untouched, since it may still be queued for sending.
     this.#buffer = Buffer.allocUnsafeSlow(Math.max(PIECE_BYTES, bytes))
-    this.#from = this.#to = 0
+    this.#from = 0
+    this.#to = 0
   }
 }

@@ -13,7 +13,7 @@ export class PauseDetector {
   }
 
   /** Returns true if a pause has just ended. Call it much more often than once per `longMs`. */
-  isOver(now: number): boolean {
+  noticePause(now: number): boolean {
     const isLong = now - this.#seenAt > this.#longMs
     if (isLong) this.#endedAt = now
     this.#seenAt = now
@@ -21,10 +21,10 @@ export class PauseDetector {
   }
 
   /**
-   * Whether no pause has occurred since `heardAt`. This includes one that `isOver` has not seen yet, as requests may be
+   * Whether no pause has occurred since `heardAt`. This includes one that `noticePause` has not seen yet, as requests may be
    * read before timers run.
    */
-  isSince(heardAt: number, now: number): boolean {
+  hasRunSince(heardAt: number, now: number): boolean {
     return heardAt >= this.#endedAt && now - this.#seenAt <= this.#longMs
   }
 }

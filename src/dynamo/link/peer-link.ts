@@ -38,6 +38,10 @@ const RESUMED_AT = 0.75
  */
 const SENT_BEFORE_AUTHENTICATION: ReadonlySet<GoodbyeFrame['reason']> = new Set(['wrong-cluster', 'bad-secret'])
 
+/**
+ * `greeting`: the handshake is in progress. `admitted`: this side has admitted the peer, and waits for the first frame,
+ * which shows that the peer has admitted it too. Only an `open` link carries this node's requests.
+ */
 type Stage = 'greeting' | 'admitted' | 'open' | 'closed'
 
 export class PeerLink {
@@ -62,8 +66,7 @@ export class PeerLink {
   #reading = false
   /** This node's HLC time, cached for one batch of received frames and advanced by the times in them. */
   #time = 0
-  /** The handshake timeout. */
-  readonly #greeting: Timer
+  readonly #greetingTimer: Timer
 
   constructor(
     environment: LinkEnvironment,
@@ -96,21 +99,20 @@ export class PeerLink {
     this.requests = new InFlight(clock, environment.counters)
     this.#inboundRequests = new InboundRequests(
       environment,
-      (reply) => this.#stage === 'closed' || this.#send(reply),
+      (reply) => this.#sendReply(reply),
       () => this.#adjustReading(),
     )
     this.#heartbeats = new Heartbeats(environment, {
-      send: (heartbeat) => void this.#send(heartbeat),
+      send: (heartbeat) => {
+        this.#send(heartbeat)
+      },
       suspect: () => environment.hooks.onSuspect(this.#from.name),
       silent: () => this.#end('silent'),
       paused: () => this.#paused && this.inbound > settings.inboundMax * RESUMED_AT,
       waiting: () => this.requests.count > 0,
-      slowness: () =>
-        (this.#peer?.featureLevel ?? NO_FEATURE_LEVEL) < LEVEL_OF.slowness
-          ? 0
-          : environment.slowMembers.slownessFor(this.#from.name),
+      slowness: () => (this.peerLevel < LEVEL_OF.slowness ? 0 : environment.slowMembers.slownessFor(this.#from.name)),
     })
-    this.#greeting = clock.after(settings.greetingTimeoutMs, () => this.#end('greeting-timeout'))
+    this.#greetingTimer = clock.after(settings.greetingTimeoutMs, () => this.#end('greeting-timeout'))
     connection.onData = (bytes) => this.#receive(bytes)
     connection.onDrain = () => {
       // While reading is paused by a full send queue, a drain is the only sign that the peer is alive.
@@ -125,6 +127,11 @@ export class PeerLink {
   /** The peer's hello; null until it is authenticated. */
   get peer(): HelloFrame | null {
     return this.#peer
+  }
+
+  /** The feature level in that hello. */
+  get peerLevel(): number {
+    return this.#peer?.featureLevel ?? NO_FEATURE_LEVEL
   }
 
   /** The hello that the peer sent, even if it was refused. */
@@ -210,8 +217,7 @@ export class PeerLink {
     const { clock, hooks } = this.#environment
     const { budgetMs, time = hooks.hybridTime() } = options
     let trace = options.trace ?? null
-    if (trace !== null && (this.#peer?.featureLevel ?? NO_FEATURE_LEVEL) < LEVEL_OF.tracestate)
-      trace = trace.replace(/ .*/, '')
+    if (trace !== null && this.peerLevel < LEVEL_OF.tracestate) trace = trace.replace(/ .*/, '')
     const now = clock.monotonic()
     const refused = this.#refusal(now)
     if (refused !== null) return done(refused)
@@ -227,10 +233,9 @@ export class PeerLink {
       if (error instanceof QuorateError) return done(error)
       throw error
     }
-    if (sent) {
-      this.requests.add(id, { request, budgetMs, done }, now)
-      this.#heartbeats.watch()
-    } else done(this.#overloaded(`${pending} bytes are waiting to be sent`))
+    if (!sent) return done(this.#overloaded(`${pending} bytes are waiting to be sent`))
+    this.requests.add(id, { request, budgetMs, done }, now)
+    this.#heartbeats.watch()
   }
 
   /** The reason why no request can be sent now, or null. */
@@ -249,7 +254,7 @@ export class PeerLink {
   #freshAt(now: number): boolean {
     const { pauseDetector } = this.#environment
     const heartbeats = this.#heartbeats
-    return this.#stage === 'open' && !heartbeats.isOverdue(now) && pauseDetector.isSince(heartbeats.heardAt, now)
+    return this.#stage === 'open' && !heartbeats.isOverdue(now) && pauseDetector.hasRunSince(heartbeats.heardAt, now)
   }
 
   /** Sends a goodbye with the reason, best effort, and closes the link. */
@@ -265,7 +270,7 @@ export class PeerLink {
 
   #receive(bytes: Uint8Array): void {
     if (this.#stage === 'closed') return
-    if (!this.#isolated()) this.#heartbeats.noteActivity()
+    if (!this.#isCutOff()) this.#heartbeats.noteActivity()
     this.#reader.push(bytes)
     this.#read()
   }
@@ -284,12 +289,12 @@ export class PeerLink {
       while (this.#stage !== 'closed' && !this.#paused && reader.advance()) {
         const { body } = reader
         const frame = decodeFrame(body)
-        if (this.#isolated()) continue
+        if (this.#isCutOff()) continue
         counters.countReceived(frame, body.length + HEAD_BYTES)
         if (this.#stage === 'greeting') this.#greet(frame, body)
         else this.#accept(frame)
-        if (this.inbound >= settings.inboundMax || onWire + this.#outbox.unwrittenBytes > this.#limits.pendingBytesMax)
-          this.#adjustReading()
+        const pendingBytes = onWire + this.#outbox.unwrittenBytes
+        if (this.inbound >= settings.inboundMax || pendingBytes > this.#limits.pendingBytesMax) this.#adjustReading()
       }
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'protocol') throw error
@@ -341,7 +346,8 @@ export class PeerLink {
     this.#reader.setLimit(settings.oversizeFrameBytesMax)
     this.#limits.setPeerLevel(hello.featureLevel ?? NO_FEATURE_LEVEL)
     hooks.onHello(hello)
-    if (this.#is('closed')) return
+    // The hook may have closed the link.
+    if (this.#isClosed()) return
     // The first heartbeat tells the peer that it is admitted.
     this.#heartbeats.beat(null)
   }
@@ -372,7 +378,7 @@ export class PeerLink {
     this.#stage = 'open'
     this.openedAt = this.#environment.clock.monotonic()
     this.#environment.counters.opened++
-    this.#greeting.cancel()
+    this.#greetingTimer.cancel()
     this.#heartbeats.start(this.#from.name, this.#environment.adaptiveTimeoutFor(this.#from.name))
     this.#events.onOpen(this)
   }
@@ -404,6 +410,12 @@ export class PeerLink {
     this.#end(frame.reason)
   }
 
+  /** Like `#send`, but a reply that is ready only after the link has closed is dropped. */
+  #sendReply(reply: Frame): boolean {
+    if (this.#stage === 'closed') return true
+    return this.#send(reply)
+  }
+
   /**
    * Returns false if the frame is too large, and throws `protocol` if encoding refuses one of its values. In both cases
    * nothing is sent.
@@ -432,7 +444,7 @@ export class PeerLink {
     return body.length
   }
 
-  #isolated(): boolean {
+  #isCutOff(): boolean {
     const name = this.#peer?.name
     return name !== undefined && this.#environment.impairment.isCut(name)
   }
@@ -459,14 +471,14 @@ export class PeerLink {
     }
   }
 
-  #is(stage: Stage): boolean {
-    return this.#stage === stage
+  #isClosed(): boolean {
+    return this.#stage === 'closed'
   }
 
   #end(reason: CloseReason): void {
     if (this.#stage === 'closed') return
     this.#stage = 'closed'
-    this.#greeting.cancel()
+    this.#greetingTimer.cancel()
     this.#heartbeats.stop()
     this.#connection.close()
     this.#environment.counters.countClosed(reason)

@@ -8,16 +8,16 @@ import { QuorateError } from '../../errors.ts'
 const HALF = 2 ** 31
 
 export class RequestDeduplicator {
-  readonly #openMax: number
+  readonly #missingMax: number
   #highest = 0
   /** The ids below the highest that have not arrived yet, in ascending order. */
-  readonly #open = new Set<number>()
-  /** For ids up to this one that are not in `#open`, it is no longer known whether they arrived. */
+  readonly #missing = new Set<number>()
+  /** For ids up to this one that are not in `#missing`, it is no longer known whether they arrived. */
   #forgotten = 0
 
-  /** `openMax` is how many overtaken or lost ids are remembered. */
-  constructor(openMax: number) {
-    this.#openMax = openMax
+  /** `missingMax` is how many overtaken or lost ids are remembered. */
+  constructor(missingMax: number) {
+    this.#missingMax = missingMax
   }
 
   /**
@@ -29,26 +29,34 @@ export class RequestDeduplicator {
       this.#highest = id
       return true
     }
-    if (id <= this.#highest && this.#highest - id < HALF) return this.#isOpen(id)
-    if (id < this.#highest) {
-      this.#open.clear()
+    const isOvertaken = id <= this.#highest && this.#highest - id < HALF
+    if (isOvertaken) return this.#takeMissing(id)
+    const hasWrapped = id < this.#highest
+    if (hasWrapped) {
+      this.#missing.clear()
       this.#highest = 0
       this.#forgotten = 0
     }
-    const from = Math.max(this.#highest + 1, id - this.#openMax)
-    if (from > this.#highest + 1) this.#forgotten = from - 1
-    for (let passed = from; passed < id; passed++) this.#open.add(passed)
-    this.#highest = id
-    for (const lowest of this.#open) {
-      if (this.#open.size <= this.#openMax) break
-      this.#open.delete(lowest)
-      this.#forgotten = Math.max(this.#forgotten, lowest)
-    }
+    this.#skipTo(id)
     return true
   }
 
-  #isOpen(id: number): boolean {
-    if (this.#open.delete(id)) return true
+  /** Makes `id` the highest, and remembers as many of the ids that it has overtaken as the limit allows. */
+  #skipTo(id: number): void {
+    const from = Math.max(this.#highest + 1, id - this.#missingMax)
+    if (from > this.#highest + 1) this.#forgotten = from - 1
+    for (let passed = from; passed < id; passed++) this.#missing.add(passed)
+    this.#highest = id
+    for (const lowest of this.#missing) {
+      if (this.#missing.size <= this.#missingMax) break
+      this.#missing.delete(lowest)
+      this.#forgotten = Math.max(this.#forgotten, lowest)
+    }
+  }
+
+  /** Returns whether the id was missing. It is not from then on. */
+  #takeMissing(id: number): boolean {
+    if (this.#missing.delete(id)) return true
     if (id > this.#forgotten) return false
     throw new QuorateError('protocol', `request ${id} came after too many others`)
   }

@@ -96,30 +96,48 @@ export class SlowMembers {
   /** Runs once per heartbeat interval, `lateMs` later than it should. `probed` had their turn in that interval. */
   judge(self: string, linked: ReadonlySet<string>, probed: readonly string[], lateMs: number): void {
     this.#ownDelays.add(lateMs)
-    const [peers, declared, watched] = [new Set<string>(), new Set<string>(), new Set<string>()]
+    const peers = new Set<string>()
+    const declared = new Set<string>()
+    const watched = new Set<string>()
     let accusers = 0
     for (const [member, peer] of this.#known) {
       if (!linked.has(member)) continue
-      const { delays, says } = peer
-      if (peer.isFoundSlow || delays.mean > (MARGIN * this.#heartbeatMs) / 2) {
-        const others = probed.flatMap(
-          (one) => (one !== member && linked.has(one) && this.#known.get(one)?.delays) || [],
-        )
-        const standsOut = delays.mean > this.#limitMs(others, ({ trimmedMean }) => trimmedMean) / 2
-        peer.isFoundSlow = peer.isFoundSlow
-          ? standsOut
-          : delays.trimmedMean > this.#limitMs(others, ({ mean, last }) => Math.max(mean, last))
+      // No limit is below the margin, so a peer within half of it needs no comparison.
+      const mayStandOut = peer.isFoundSlow || peer.delays.mean > (MARGIN * this.#heartbeatMs) / 2
+      if (mayStandOut) {
+        const others = this.#delaysOf(probed.filter((one) => one !== member && linked.has(one)))
+        const standsOut = this.#standsOut(peer.delays, others)
+        // A slow peer recovers at a lower limit than the one at which it became slow.
+        peer.isFoundSlow = peer.isFoundSlow ? standsOut : this.#exceedsLimit(peer.delays, others)
         if (standsOut) watched.add(member)
       }
-      if (says & RECEIVER_IS_SLOW) accusers++
-      if (says & SENDER_IS_SLOW) for (const set of [declared, watched, peers]) set.add(member)
-      if (peer.isFoundSlow) peers.add(member)
+      if (peer.says & RECEIVER_IS_SLOW) accusers++
+      const declaresItself = (peer.says & SENDER_IS_SLOW) !== 0
+      if (declaresItself) {
+        declared.add(member)
+        watched.add(member)
+      }
+      if (declaresItself || peer.isFoundSlow) peers.add(member)
     }
     this.#isSelfSlow = 2 * accusers > linked.size
     if (this.#isSelfSlow) declared.add(self)
     this.peers = peers
     this.declared = declared
     this.watched = watched
+  }
+
+  #delaysOf(members: readonly string[]): Delays[] {
+    return members.flatMap((member) => this.#known.get(member)?.delays ?? [])
+  }
+
+  /** Whether the delays exceed half of the limit. Doubt counts against the peer: only the others' pauses are left out. */
+  #standsOut(delays: Delays, others: readonly Delays[]): boolean {
+    return delays.mean > this.#limitMs(others, ({ trimmedMean }) => trimmedMean) / 2
+  }
+
+  /** Whether the delays exceed the limit. Doubt counts for the peer: only its own pause is left out. */
+  #exceedsLimit(delays: Delays, others: readonly Delays[]): boolean {
+    return delays.trimmedMean > this.#limitMs(others, ({ mean, last }) => Math.max(mean, last))
   }
 
   #limitMs(others: readonly Delays[], measure: (delays: Delays) => number): number {

@@ -48,10 +48,10 @@ test('the probe order covers every member once per round, also when members come
 
 test('after a long pause of this process, earlier activity does not count, even before a timer has noticed the pause', () => {
   const pauseDetector = new PauseDetector(2000, 0)
-  expect([pauseDetector.isOver(1900), pauseDetector.isSince(100, 2000)]).toEqual([false, true])
+  expect([pauseDetector.noticePause(1900), pauseDetector.hasRunSince(100, 2000)]).toEqual([false, true])
   // A request is read before any timer runs.
-  expect(pauseDetector.isSince(1950, 20_000)).toBe(false)
-  expect(pauseDetector.isOver(20_001)).toBe(true)
-  expect([pauseDetector.isSince(1950, 20_002), pauseDetector.isSince(20_001.5, 20_002)]).toEqual([false, true])
-  expect(pauseDetector.isOver(20_500)).toBe(false)
+  expect(pauseDetector.hasRunSince(1950, 20_000)).toBe(false)
+  expect(pauseDetector.noticePause(20_001)).toBe(true)
+  expect([pauseDetector.hasRunSince(1950, 20_002), pauseDetector.hasRunSince(20_001.5, 20_002)]).toEqual([false, true])
+  expect(pauseDetector.noticePause(20_500)).toBe(false)
 })
