@@ -35,6 +35,10 @@ const SPARE_MAX = 2
 /** A segment number and an offset in units, packed into 32 bits. 0 is the null reference. */
 export type Ref = number
 
+function refAt(segment: number, offset: number): Ref {
+  return ((segment << OFFSET_BITS) | (offset / UNIT_BYTES)) >>> 0
+}
+
 interface Segment {
   readonly number: number
   readonly buffer: Buffer
@@ -148,7 +152,7 @@ export class Arena {
     segment.used += bytes
     segment.live += bytes
     this.#live += bytes
-    return ((segment.number << OFFSET_BITS) | (offset / UNIT_BYTES)) >>> 0
+    return refAt(segment.number, offset)
   }
 
   #newSegment(bytes: number): Segment {
@@ -189,7 +193,8 @@ export class Arena {
   /** Notes an item for `visitMarked`. Only one offset is kept for each segment and group, as in a card table. */
   mark(ref: Ref, group: number): void {
     const segment = this.#segments[ref >>> OFFSET_BITS] as Segment
-    const [first, offset] = [segment.marks.get(group), this.offsetOf(ref)]
+    const first = segment.marks.get(group)
+    const offset = this.offsetOf(ref)
     if (first === undefined) this.#marked.add(segment)
     if (first === undefined || offset < first) segment.marks.set(group, offset)
   }
@@ -199,13 +204,14 @@ export class Arena {
    * lie among them, live or dead. Stops and returns true once `visit` returns true. `visit` must not change the arena.
    */
   visitMarked(groups: ReadonlySet<number>, visit: (ref: Ref) => boolean): boolean {
-    for (const segment of groups.size > 0 ? this.#marked : []) {
+    if (groups.size === 0) return false
+    for (const segment of this.#marked) {
       const { marks, buffer, number, used } = segment
       const due = [...marks].filter(([group]) => groups.has(group))
       let offset = due.reduce((least, [, first]) => Math.min(least, first), used)
       let isEnough = false
       for (; offset < used && !isEnough; offset += this.#owner.sizeAt(buffer, offset))
-        isEnough = visit(((number << OFFSET_BITS) | (offset / UNIT_BYTES)) >>> 0)
+        isEnough = visit(refAt(number, offset))
       for (const [group] of due)
         if (offset < used) marks.set(group, offset)
         else marks.delete(group)
@@ -240,7 +246,8 @@ export class Arena {
 
   /** Call after freeing `deadBytes`. Runs one compaction step if too much is dead. */
   compactSome(deadBytes: number): void {
-    const victim = (this.#victim ??= this.#nextVictim())
+    this.#victim ??= this.#nextVictim()
+    const victim = this.#victim
     if (victim === null) return
     this.#debt += deadBytes * this.#effort
     const end = Math.min(victim.used, this.#compactedTo + Math.min(this.#debt, STEP_BYTES_MAX))
@@ -254,7 +261,7 @@ export class Arena {
   #compactNext(victim: Segment): void {
     const offset = this.#compactedTo
     const bytes = this.#owner.sizeAt(victim.buffer, offset)
-    this.#owner.compact(((victim.number << OFFSET_BITS) | (offset / UNIT_BYTES)) >>> 0, victim.buffer, offset, bytes)
+    this.#owner.compact(refAt(victim.number, offset), victim.buffer, offset, bytes)
     // Advance only after the move, so that the item is retried if its allocation throws.
     this.#compactedTo += bytes
   }

@@ -60,11 +60,13 @@ export class BucketNumbers {
   }
 
   markTagged(number: number): void {
-    ;(this.#byNumber[number] as BucketUse).isTagged = true
+    const use = this.#byNumber[number] as BucketUse
+    use.isTagged = true
   }
 
   addOnDisk(number: number, bytes: number): void {
-    ;(this.#byNumber[number] as BucketUse).diskBytes += bytes
+    const use = this.#byNumber[number] as BucketUse
+    use.diskBytes += bytes
   }
 
   add(number: number, keys: number, bytes: number): void {

@@ -128,7 +128,9 @@ export class CheckpointFiles {
     const checkpoints = this.#checkpoints.filter((file) => !effective.has(file))
     const own = [...this.#wal.segments].map(([number, { bytes, batch }]) => ({
       name: segmentName(number),
-      ...{ number, bytes, batch },
+      number,
+      bytes,
+      batch,
     }))
     const all = [...this.#segments, ...own].sort((a, b) => a.number - b.number)
     const needed = firstNeeded(all, firstBatchOf(this.#layers))

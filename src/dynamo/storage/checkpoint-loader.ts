@@ -30,7 +30,7 @@ export interface CheckpointFile {
   readonly bytes: number
 }
 
-export interface Loaded {
+export interface LoadedCheckpoints {
   readonly state: StorageState
   readonly layers: readonly Layer<Coverage>[]
   /**
@@ -73,7 +73,7 @@ interface Source extends Coverage {
 }
 
 /** A file may turn out to be corrupt after most of it has been applied. Loading then restarts from an empty state. */
-export async function loadCheckpoints(work: LoaderWork): Promise<Loaded> {
+export async function loadCheckpoints(work: LoaderWork): Promise<LoadedCheckpoints> {
   const faulty = new Set(work.files.filter(({ header }) => header === null))
   for (const { name } of faulty) work.onCorruption(name, 0, HEADER_BYTES, 'the header is corrupt')
   const reported = new Set<CheckpointFile>()
@@ -93,7 +93,7 @@ async function loadOnce(
   work: LoaderWork,
   faulty: ReadonlySet<CheckpointFile>,
   found: (file: CheckpointFile, faults: readonly Fault[]) => void,
-): Promise<Loaded> {
+): Promise<LoadedCheckpoints> {
   const state = work.newState()
   const layers = sourcesOf(work, faulty)
   const effective = new Set<string>()

@@ -93,11 +93,13 @@ async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolea
   if (from === FACTS) {
     for (const [name, bytes] of state.catalog) {
       encodeCatalogEntry(frame, name, bytes)
-      if (blocks.isFullAfter('catalog') && !(await blocks.flush())) return false
+      blocks.count('catalog')
+      if (blocks.isFull && !(await blocks.flush())) return false
     }
     for (const hint of state.hints.all()) {
       encodeHintEntry(frame, hint)
-      if (blocks.isFullAfter('hints') && !(await blocks.flush())) return false
+      blocks.count('hints')
+      if (blocks.isFull && !(await blocks.flush())) return false
     }
   }
   for (const partition of state.partitions()) {
@@ -108,19 +110,21 @@ async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolea
       beginRecordEntry(frame, 0, partition, bucket)
       frame.writer.range(buffer, keyAt, at)
       frame.writer.range(buffer, at, at + bytes)
-      blocks.isFullAfter('records')
+      blocks.count('records')
       return false
     }
     for (const entry of state.memtable.scanMatching(partition, EVERY_HASH, isLeftOver)) {
       if (entry === null) continue
       encodeRecordEntry(frame, partition, entry.bucket, entry.key, entry.bytes, NO_DOTS)
-      if (blocks.isFullAfter('records') && !(await blocks.flush())) return false
+      blocks.count('records')
+      if (blocks.isFull && !(await blocks.flush())) return false
     }
     // The clock is written after the partition's records, so that it covers all of their dots.
     const clock = state.clockOf(partition)
     if (clock.isEmpty) continue
     encodeClockEntry(frame, partition, clock, true)
-    if (blocks.isFullAfter('clocks') && !(await blocks.flush())) return false
+    blocks.count('clocks')
+    if (blocks.isFull && !(await blocks.flush())) return false
   }
   if (frame.count > 0 && !(await blocks.flush())) return false
   frame.restart(lsn)
@@ -152,10 +156,13 @@ class Blocks {
     return this.frame.bytes + bytes < this.#blockBytes
   }
 
-  /** Counts the entry that was just encoded, and returns whether the block is full. */
-  isFullAfter(kind: keyof CheckpointCounts): boolean {
+  /** Counts the entry that was just encoded. */
+  count(kind: keyof CheckpointCounts): void {
     this.counts[kind]++
     this.frame.count++
+  }
+
+  get isFull(): boolean {
     return this.frame.bytes >= this.#blockBytes
   }
 

@@ -78,7 +78,8 @@ export class Checkpoints {
   #stopping = false
   #starved = false
   /** Rejected when the WAL runs out of space, which aborts the checkpoint in progress. */
-  #space: PromiseWithResolvers<never> | null = null
+  #walNeedsSpace: PromiseWithResolvers<never> | null = null
+  /** The WAL's last LSN at the last ENOSPC, and the size of the WAL from which the next attempt does not wait. */
   #starvedLsn = 0
   #retryBytes = 0
   #retryMs = STARVED_RETRY_MS.min
@@ -159,13 +160,15 @@ export class Checkpoints {
 
   #measure(loggedBytes: number): void {
     const { state, budget } = this.#options
-    if ((this.#largest.loggedBytes += loggedBytes) > this.rangeBytes / 2) {
+    this.#largest.loggedBytes += loggedBytes
+    if (this.#largest.loggedBytes > this.rangeBytes / 2) {
       const bytes = state.memtable.partitions().reduce((most, one) => Math.max(most, this.#bytesOf(one)), 0)
       this.#largest = { bytes, loggedBytes: 0 }
     }
     // The boundaries of ranges shift, so a replaced file may stay until the next range is written too.
     const rewritten = 2 * this.rangeBytes + Math.max(this.#largest.bytes, state.hints.bytes)
-    this.#owedBytes = this.#unsavedBytes + Math.max(0, rewritten - budget.reserveBytes * (1 - DEPTH.syncedRemovals))
+    const reservedForCheckpoints = budget.reserveBytes * (1 - DEPTH.syncedRemovals)
+    this.#owedBytes = this.#unsavedBytes + Math.max(0, rewritten - reservedForCheckpoints)
     this.#peakBytes = Math.max(this.#peakBytes, this.#liveBytes)
   }
 
@@ -232,7 +235,7 @@ export class Checkpoints {
       this.#staleLsn = wal.lastLsn
       this.#retryBytes = 0
     }
-    if (this.#isDue && this.#frees) this.#begin()
+    if (this.#isDue && this.#canFree) this.#begin()
   }
 
   /** Checkpoints the changes so far, however small the WAL is, for as long as the files hold mostly dead data. */
@@ -249,19 +252,26 @@ export class Checkpoints {
 
   get #isDue(): boolean {
     const { walBytes, bytes } = this
-    if (this.#starved)
-      return walBytes > this.#retryBytes || (this.#options.wal.lastLsn > this.#starvedLsn && this.#shrunk() !== null)
+    if (this.#starved) return this.#isWorthRetrying
     if (walBytes > this.#walBytesMax || this.#isReclaiming) return true
-    if (bytes > STALE_SHARE * this.#liveBytes + this.#options.checkpointBytesMin) return true
-    if (this.#staleLsn > 0 && this.#oldest().by.lsn <= this.#staleLsn) return true
+    const isMostlyStale = bytes > STALE_SHARE * this.#liveBytes + this.#options.checkpointBytesMin
+    if (isMostlyStale) return true
+    const holdsRemovedData = this.#staleLsn > 0 && this.#oldest().by.lsn <= this.#staleLsn
+    if (holdsRemovedData) return true
     return this.segments > SPARE_SEGMENTS_MAX + (2 * walBytes) / this.segmentBytes
+  }
+
+  /** After ENOSPC, whether enough has changed for another attempt before the backoff ends. */
+  get #isWorthRetrying(): boolean {
+    if (this.walBytes > this.#retryBytes) return true
+    return this.#options.wal.lastLsn > this.#starvedLsn && this.#shrunk() !== null
   }
 
   /**
    * Whether a checkpoint can free anything: a change is newer than the oldest range, or segments of earlier runs
    * remain.
    */
-  get #frees(): boolean {
+  get #canFree(): boolean {
     const { wal } = this.#options
     return this.#oldest().by.lsn <= wal.lastLsn || this.segments > wal.segments.size
   }
@@ -319,8 +329,8 @@ export class Checkpoints {
    * the WAL to sync.
    */
   noteWalOutOfSpace(): void {
-    const running = this.#space
-    this.#space = null
+    const running = this.#walNeedsSpace
+    this.#walNeedsSpace = null
     running?.reject(new NoSpaceError('the WAL needs the remaining disk space'))
     this.#pace.wake()
   }
@@ -336,16 +346,15 @@ export class Checkpoints {
     // The estimate of the live data is too high by up to twice `ENTRY_BYTES` a key.
     const unsavedBytesMin = this.#unsavedBytes - 2 * ENTRY_BYTES * state.memtable.totalKeys
     // The WAL cannot be freed now, so more checkpoints would only take the space that deletes and a restart need.
-    if (
-      !shrunk &&
-      budget.freeBytes < Math.min(unsavedBytesMin, this.rangeBytes + budget.reserveBytes * WASTE_SHARE_MIN)
-    )
+    const neededBytes = Math.min(unsavedBytesMin, this.rangeBytes + budget.reserveBytes * WASTE_SHARE_MIN)
+    if (!shrunk && budget.freeBytes < neededBytes)
       throw new NoSpaceError('the remaining disk space is kept for deletes')
     // The active segment cannot be freed, so close it first if it is large.
     const isRotated = this.#mustRotate || wal.currentBytes > this.segmentBytes
     this.#mustRotate = false
     if (isRotated) await wal.rotate()
-    await this.#take((shrunk ?? this.#oldest()).from, shrunk?.to)
+    if (shrunk) await this.#take(shrunk.from, shrunk.to)
+    else await this.#take(this.#oldest().from)
     await this.#files.clear()
     // Until the file system has reported the removals, the replaced files would count as well as the new one.
     await budget.ask()
@@ -356,12 +365,7 @@ export class Checkpoints {
     await this.#options.wal.rotate()
     this.#files.discardAll()
     try {
-      for (
-        let from = FACTS;
-        from < UNITS_END;
-        from = this.#files.layers.find(({ by }) => by === NOTHING)?.from ?? UNITS_END
-      )
-        await this.#take(from)
+      for (let from = FACTS; from < UNITS_END; from = this.#firstUncovered()) await this.#take(from)
     } catch (error) {
       // A partial set of checkpoints cannot replace the corrupt files, and the next attempt needs its space.
       await this.#files.withdraw()
@@ -371,16 +375,26 @@ export class Checkpoints {
     this.#files.noteCorruptionReplaced()
   }
 
+  /** The first unit without a checkpoint, or `UNITS_END` if all have one. */
+  #firstUncovered(): Unit {
+    return this.#files.layers.find(({ by }) => by === NOTHING)?.from ?? UNITS_END
+  }
+
   async #take(from: Unit, to = this.#endOf(from)): Promise<void> {
     const { disk, state, wal, logger } = this.#options
     const number = this.#files.takeNumber()
     const coverage = { from, to, ...wal.position }
     const space = Promise.withResolvers<never>()
     space.promise.catch(reportIfBug)
-    this.#space = space
-    const isOver = (): boolean => this.#isOver || this.#space !== space
+    this.#walNeedsSpace = space
+    const isOver = (): boolean => this.#isOver || this.#walNeedsSpace !== space
     const bytes = await writeCheckpoint({
-      ...{ disk, clock: this.#options.clock, keys: wal.keys, state, number, coverage },
+      disk,
+      clock: this.#options.clock,
+      keys: wal.keys,
+      state,
+      number,
+      coverage,
       lastLsn: () => wal.lastLsn,
       syncWal: () => race([wal.synced(wal.lastLsn), space.promise]),
       pace: (written) => {
@@ -390,10 +404,10 @@ export class Checkpoints {
       blockBytes: () => this.#pace.blockBytes,
       abandoned: isOver,
     })
-    if (bytes === null)
-      throw this.#isOver
-        ? new QuorateError('closed', 'the storage is closing')
-        : new NoSpaceError('the WAL needs the remaining disk space')
+    if (bytes === null) {
+      if (this.#isOver) throw new QuorateError('closed', 'the storage is closing')
+      throw new NoSpaceError('the WAL needs the remaining disk space')
+    }
     this.#files.published(number, coverage, bytes)
     this.#published++
     this.#metadataBytes = this.#options.state.bytesBesideRecords
@@ -423,8 +437,12 @@ export class Checkpoints {
     for (const partition of memtable.partitions()) {
       if (unitOf(partition) < from) continue
       const size = this.#bytesOf(partition)
-      if (to !== null) rest += size
-      else if ((bytes += size) >= wanted) to = unitOf(partition) + 1
+      if (to !== null) {
+        rest += size
+        continue
+      }
+      bytes += size
+      if (bytes >= wanted) to = unitOf(partition) + 1
     }
     return to === null || rest < wanted / 2 ? UNITS_END : to
   }

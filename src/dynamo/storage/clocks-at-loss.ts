@@ -24,7 +24,7 @@ const NOTHING: DotSet = DotSet.empty()
 export class ClocksAtLoss {
   #losses: Loss[] = []
 
-  get isAny(): boolean {
+  get hasGaps(): boolean {
     return this.#losses.length > 0
   }
 

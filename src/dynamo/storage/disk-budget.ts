@@ -118,7 +118,8 @@ export class DiskBudget {
   /** Whether a removal may log this much. The budget does not count, so that a directory above it can shrink. */
   hasRoomForRemoval(bytes: number, isSynced: boolean = false): boolean {
     const left = this.#freeAmong(this.#options.sharers) - this.#committedBytes - bytes
-    return left >= this.reserveBytes * (1 - (isSynced ? DEPTH.syncedRemovals : DEPTH.removals))
+    const depth = isSynced ? DEPTH.syncedRemovals : DEPTH.removals
+    return left >= this.reserveBytes * (1 - depth)
   }
 
   #freeAmong(sharers = 1): number {

@@ -118,15 +118,10 @@ export function encodeRecordEntry(
   seen: DotSet | null = null,
 ): void {
   const { writer } = sink
-  const [dot] = received
-  const own =
-    dot !== undefined &&
-    received.length === 1 &&
-    record !== null &&
-    startsWithDot(record instanceof Split ? record.head : record, dot)
-  const isListed = received.length > 0 && !own
+  const isOwnDot = isOnlyOwnDot(received, record)
+  const isListed = received.length > 0 && !isOwnDot
   let flags = record === null ? RECORD.removed : 0
-  if (own) flags |= RECORD.ownDot
+  if (isOwnDot) flags |= RECORD.ownDot
   else if (isListed) flags |= RECORD.received
   if (seen !== null) flags |= RECORD.seen
   beginRecordEntry(sink, flags, partition, bucket)
@@ -143,6 +138,13 @@ export function encodeRecordEntry(
   if (seen !== null) sink.writer.prefixed(seen)
 }
 
+/** Whether the only received dot is that of the record's own version. */
+function isOnlyOwnDot(received: readonly Dot[], record: Uint8Array | Split | null): boolean {
+  if (received.length !== 1 || record === null) return false
+  const head = record instanceof Split ? record.head : record
+  return startsWithDot(head, received[0] as Dot)
+}
+
 /** The key and the record follow, each with its length. */
 export function beginRecordEntry(
   { writer, last }: EntrySink,
@@ -150,8 +152,12 @@ export function beginRecordEntry(
   partition: PartitionId,
   bucket: string,
 ): void {
-  const [isSamePartition, isSameBucket] = [partition === last.partition, bucket === last.bucket]
-  writer.u8(CODE.record | flags | (isSamePartition ? RECORD.samePartition : 0) | (isSameBucket ? RECORD.sameBucket : 0))
+  const isSamePartition = partition === last.partition
+  const isSameBucket = bucket === last.bucket
+  let code = CODE.record | flags
+  if (isSamePartition) code |= RECORD.samePartition
+  if (isSameBucket) code |= RECORD.sameBucket
+  writer.u8(code)
   if (!isSamePartition) writer.varint(partition)
   if (!isSameBucket) writer.text(bucket)
   last.partition = partition

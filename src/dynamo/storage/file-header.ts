@@ -96,7 +96,9 @@ function decodeHeader(kind: FileKind, input: Uint8Array): FileHeader | null {
       `the data directory has format ${version}; this version of Quorate reads formats ${OLDEST_READ} to ${FORMAT_VERSION}`,
     )
   }
-  const [number, batch, lsn] = [36, 44, 52].map((at) => Number(bytes.readBigUInt64LE(at))) as [number, number, number]
+  const number = Number(bytes.readBigUInt64LE(36))
+  const batch = Number(bytes.readBigUInt64LE(44))
+  const lsn = Number(bytes.readBigUInt64LE(52))
   if (Math.max(number, batch, lsn) > COUNTED_MAX) return null
   const isSegment = kind === 'segment'
   const first = bytes.readUInt32LE(60)

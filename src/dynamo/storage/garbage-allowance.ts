@@ -30,8 +30,10 @@ export class GarbageAllowance {
   next(now: number, storedBytes: number, residentBytes: number): number {
     const last = this.#last
     this.#last = { at: now, storedBytes }
-    if (last !== null && storedBytes - last.storedBytes >= (BUSY_BYTES_PER_SECOND * (now - last.at)) / 1000)
-      this.#busyAt = now
+    if (last !== null) {
+      const busyBytes = (BUSY_BYTES_PER_SECOND * (now - last.at)) / 1000
+      if (storedBytes - last.storedBytes >= busyBytes) this.#busyAt = now
+    }
     if (now - this.#busyAt > LINGER_MS) return 0
     const unusedBytes = this.#bytesMax - residentBytes
     const marginBytes = Math.min(this.#bytesMax * MARGIN_SHARE, unusedBytes)

@@ -59,7 +59,10 @@ export interface HintWal {
   hintsDropped(target: string): Lsn
 }
 
-interface Adding {
+/** `lsn` is the change that makes the hint durable. */
+type AddOutcome = { readonly held: true; readonly lsn: Lsn } | { readonly held: false }
+
+interface AddOptions {
   readonly mergedBytesMax: number
   readonly bytesMax: number
   readonly mergedAway?: DotSet
@@ -110,7 +113,7 @@ export class HintStore {
   /**
    * The lowest actor among each hint's versions. A recovered hint has no entry and is assumed to hold the oldest actor.
    */
-  readonly #since = new WeakMap<StoredHint, Actor>()
+  readonly #lowestActor = new WeakMap<StoredHint, Actor>()
   readonly #bytesByBucket = new Map<string, number>()
   #wal: HintWal | null = null
   #order = 0
@@ -157,7 +160,7 @@ export class HintStore {
     conflict: Conflict,
     keyState: KeyState,
     mergedBytesMax: number = MERGED_BYTES_MAX,
-  ): { readonly held: true; readonly lsn: Lsn } | { readonly held: false } {
+  ): AddOutcome {
     return this.#add(target, address, conflict, keyState, {
       mergedBytesMax,
       bytesMax: Math.min(this.bytesMax, this.cap()),
@@ -176,8 +179,8 @@ export class HintStore {
     let isHeld = false
     for (const target of targets) {
       const bytesMax = isHeld ? this.bytesMax : Math.max(this.bytesMax, this.#bytes + 2 * bytes)
-      if (this.#add(target, hint, conflict, keyState, { mergedBytesMax: MERGED_BYTES_MAX, bytesMax, mergedAway }).held)
-        isHeld = true
+      const given = { mergedBytesMax: MERGED_BYTES_MAX, bytesMax, mergedAway }
+      if (this.#add(target, hint, conflict, keyState, given).held) isHeld = true
     }
     if (isHeld) this.remove(hint)
     return isHeld
@@ -193,13 +196,7 @@ export class HintStore {
     return this.#add(hint.target, hint, hint.conflict, keyState, given).held
   }
 
-  #add(
-    target: string,
-    address: KeyName,
-    conflict: Conflict,
-    keyState: KeyState,
-    given: Adding,
-  ): { readonly held: true; readonly lsn: Lsn } | { readonly held: false } {
+  #add(target: string, address: KeyName, conflict: Conflict, keyState: KeyState, given: AddOptions): AddOutcome {
     const held = this.#queues.get(target)?.hints.get(addressKey(address))
     const before = held && decodeKeyState(held.keyState)
     const after = before && !given.replaces ? mergeKeyStates(before, keyState, conflict) : keyState
@@ -223,9 +220,10 @@ export class HintStore {
       sinceMs: held?.sinceMs ?? Math.max(0, Math.floor(this.#now())),
       order: held?.order ?? this.#order + 1,
     }
-    if (this.#bytes + sizeOf(hint) - (held ? sizeOf(held) : 0) > given.bytesMax) return { held: false }
+    const grown = sizeOf(hint) - (held ? sizeOf(held) : 0)
+    if (this.#bytes + grown > given.bytesMax) return { held: false }
     const lsn = wal.hint(hint)
-    if (after.versions[0]) this.#since.set(hint, after.versions[0].dot.actor)
+    if (after.versions[0]) this.#lowestActor.set(hint, after.versions[0].dot.actor)
     this.restore(hint)
     return { held: true, lsn }
   }
@@ -249,7 +247,7 @@ export class HintStore {
     const found: Hint[] = []
     for (const { hints } of this.#queues.values()) {
       const hint = hints.get(at)
-      if (hint) found.push(opened(hint))
+      if (hint) found.push(decoded(hint))
     }
     return found
   }
@@ -257,7 +255,7 @@ export class HintStore {
   /** Whether any hint may hold a version from `last` or an earlier actor. */
   holdsUpTo(last: Actor): boolean {
     for (const { hints } of this.#queues.values())
-      for (const hint of hints.values()) if ((this.#since.get(hint) ?? NONE_RETIRED) <= last) return true
+      for (const hint of hints.values()) if ((this.#lowestActor.get(hint) ?? NONE_RETIRED) <= last) return true
     return false
   }
 
@@ -283,7 +281,7 @@ export class HintStore {
       if (hint.order <= after) continue
       bytes += sizeOf(hint)
       if (page.length > 0 && bytes > bytesMax) break
-      page.push(opened(hint))
+      page.push(decoded(hint))
     }
     return page
   }
@@ -330,7 +328,10 @@ export class HintStore {
   /** Installs a hint without logging it. Its `keyState` must not alias a larger buffer. */
   restore(hint: StoredHint): void {
     let queue = this.#queues.get(hint.target)
-    if (!queue) this.#queues.set(hint.target, (queue = { hints: new Map(), bytes: 0 }))
+    if (!queue) {
+      queue = { hints: new Map(), bytes: 0 }
+      this.#queues.set(hint.target, queue)
+    }
     const at = addressKey(hint)
     const held = queue.hints.get(at)
     if (held && held.order !== hint.order) queue.hints.delete(at)
@@ -381,7 +382,7 @@ export class HintStore {
   }
 }
 
-function opened(hint: StoredHint): Hint {
+function decoded(hint: StoredHint): Hint {
   return {
     target: hint.target,
     partition: hint.partition,

@@ -67,7 +67,8 @@ export class IndexPage {
 
   #homeSlot(hash: number): number {
     const place = Math.floor((hash - this.#low) * this.#scale)
-    return place < 0 ? 0 : place < this.#homeSlots ? place : this.#homeSlots - 1
+    if (place < 0) return 0
+    return place < this.#homeSlots ? place : this.#homeSlots - 1
   }
 
   /** The slot of the first entry with this hash, or where such an entry would be inserted. */

@@ -118,9 +118,9 @@ export function ownOnly(files: readonly StoredFile[], keys: StorageKeys, corrupt
     const name = file.header.kind === 'segment' ? segmentName(file.number) : checkpointName(file.number)
     if (!own) corruption(file.name, 0, file.bytes, `belongs to storage ${file.header.identity}`)
     else if (file.name !== name) corruption(file.name, 0, file.bytes, `is a copy of ${name}, or was renamed`)
-    const repeated = seen.has(file.number)
+    const isStrayCopy = seen.has(file.number) && file.name !== name
     seen.add(file.number)
-    return own && !(repeated && file.name !== name)
+    return own && !isStrayCopy
   })
 }
 
@@ -156,7 +156,8 @@ export async function markCorrupted(disk: Disk, names: Iterable<string>): Promis
   for (const name of names) {
     const marker = MARKER + name
     if (!there.has(name) || there.has(marker) || !isMarker(marker)) continue
-    await (await disk.open(marker, 'create')).close()
+    const file = await disk.open(marker, 'create')
+    await file.close()
     there.add(marker)
   }
   await disk.syncDirectory()

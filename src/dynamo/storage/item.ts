@@ -29,7 +29,11 @@ export const TAG_AT = 3
 const TAIL_NUMBER_BYTES = 4
 
 function varintBytes(value: number): number {
-  return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x20_0000 ? 3 : value < 0x1000_0000 ? 4 : 5
+  if (value < 0x80) return 1
+  if (value < 0x4000) return 2
+  if (value < 0x20_0000) return 3
+  if (value < 0x1000_0000) return 4
+  return 5
 }
 
 /** The size of an item, including padding. */

@@ -76,6 +76,7 @@ export class MemoryBudget {
   canEvict: () => boolean = () => false
   canSpill: () => boolean = () => false
   readonly #options: MemoryBudgetOptions
+  /** The storage becomes full at `#limit`, and stays so until its use has fallen to `#headroom`. */
   readonly #limit: number
   readonly #headroom: number
   readonly #floor: number
@@ -98,7 +99,8 @@ export class MemoryBudget {
   #collectMs = COLLECT_MS.min
   /** Whether resident memory has been below `#near` at some time since the last forced collection. */
   #wasWithin = true
-  #isCollected = false
+  /** Whether the next sample replaces the estimate of the overhead. */
+  #restartsEstimate = false
 
   constructor(options: MemoryBudgetOptions) {
     const { bytesMax, processMemory } = options
@@ -142,30 +144,48 @@ export class MemoryBudget {
   isFullAt(now: number): boolean {
     const { dataBytes, processMemory } = this.#options
     const data = dataBytes()
-    if (processMemory !== null && now - this.#sampledAt >= SAMPLE_MS) this.#take(now, processMemory(), data)
-    const used =
-      processMemory === null ? data : this.#sample.buffers + Math.max(0, data - this.#dataThen) + this.#overhead
-    if (used >= this.#limit && data >= this.#floor) this.#isFull = !this.canEvict() && !this.canSpill()
-    else if (used <= this.#headroom || data <= this.#floor * (1 - HYSTERESIS)) this.#isFull = false
-    else this.#isFull &&= !this.canSpill()
-    this.#dataMax = this.#isFull ? Math.max(this.#dataMax, data) : 0
-    const isBeyond = this.#sample.resident > this.#near
-    // If the overhead leaves less than the floor, a collection helps only briefly, and it discards compiled code.
-    const isCramped = this.#overhead + this.#floor > this.#limit && this.canSpill()
-    if (!this.#isFull) this.#fullSince = now
-    const isStuck = now - this.#fullSince >= Math.max(FULL_MS, 2 * (this.#collectedAt - this.#fullSince))
-    if (!isBeyond && !isCramped) this.#wasWithin = true
-    const isGiven = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
-    if (isBeyond || isGiven || isStuck) this.#collectGarbage(now, isGiven)
+    if (processMemory !== null && now - this.#sampledAt >= SAMPLE_MS) this.#addSample(now, processMemory(), data)
+    this.#updateIsFull(data)
+    this.#collectIfDue(now, data)
     return this.#isFull
+  }
+
+  /** The data and the overhead. Data that has shrunk since the last sample counts until the next one. */
+  #usedBytes(data: number): number {
+    if (!this.isSampled) return data
+    return this.#sample.buffers + Math.max(0, data - this.#dataThen) + this.#overhead
+  }
+
+  #updateIsFull(data: number): void {
+    const used = this.#usedBytes(data)
+    const isAboveLimit = used >= this.#limit && data >= this.#floor
+    const isWellBelow = used <= this.#headroom || data <= this.#floor * (1 - HYSTERESIS)
+    if (isAboveLimit) this.#isFull = !this.canEvict() && !this.canSpill()
+    else if (isWellBelow) this.#isFull = false
+    else if (this.#isFull) this.#isFull = !this.canSpill()
   }
 
   /**
    * Forces a collection in three cases. Resident memory is near the budget, where V8 would let garbage grow to several
-   * times the live heap. Or data has released enough memory (`isGiven`), or the storage has been full for `FULL_MS`: a
-   * process that refuses writes makes little garbage and would not collect for a long time.
+   * times the live heap. Or data has released enough memory, or the storage has been full for `FULL_MS`: a process that
+   * refuses writes makes little garbage and would not collect for a long time.
    */
-  #collectGarbage(now: number, isGiven: boolean): void {
+  #collectIfDue(now: number, data: number): void {
+    if (this.#isFull) this.#dataMax = Math.max(this.#dataMax, data)
+    else {
+      this.#dataMax = 0
+      this.#fullSince = now
+    }
+    const isNearBudget = this.#sample.resident > this.#near
+    // If the overhead leaves less than the floor, a collection helps only briefly, and it discards compiled code.
+    const isCramped = this.#overhead + this.#floor > this.#limit && this.canSpill()
+    if (!isNearBudget && !isCramped) this.#wasWithin = true
+    const hasReleasedMuch = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
+    const isFullForLong = now - this.#fullSince >= Math.max(FULL_MS, 2 * (this.#collectedAt - this.#fullSince))
+    if (isNearBudget || hasReleasedMuch || isFullForLong) this.#collectGarbage(now, hasReleasedMuch)
+  }
+
+  #collectGarbage(now: number, hasReleasedMuch: boolean): void {
     const { collectGarbage } = this.#options
     if (collectGarbage === null || now - this.#collectedAt < this.#collectMs) return
     this.#collectMs = this.#wasWithin ? COLLECT_MS.min : Math.min(2 * this.#collectMs, COLLECT_MS.max)
@@ -174,14 +194,14 @@ export class MemoryBudget {
     collectGarbage()
     // After data has released much memory, earlier peaks say nothing, so restart the estimate. Otherwise keep it,
     // because the peaks will recur.
-    this.#isCollected = isGiven
+    this.#restartsEstimate = hasReleasedMuch
   }
 
-  #take(now: number, sample: ProcessMemory, data: number): void {
+  #addSample(now: number, sample: ProcessMemory, data: number): void {
     const isFirst = this.#sampledAt === -Infinity
     // The allocator may keep freed buffers for reuse, and the system still counts them as resident.
-    const given = isFirst ? 0 : this.#sample.buffers - sample.buffers
-    this.#kept = Math.max(0, this.#kept + given)
+    const freed = isFirst ? 0 : this.#sample.buffers - sample.buffers
+    this.#kept = Math.max(0, this.#kept + freed)
     let native = Math.max(0, sample.resident - sample.buffers - sample.heap - this.#kept)
     if (native < this.#native) {
       // Attribute memory that was returned to the system to `#kept` first.
@@ -191,16 +211,21 @@ export class MemoryBudget {
     }
     this.#native = native
     const rest = sample.heap + native
-    const isNew = isFirst || this.#isCollected
-    this.#isCollected = false
-    const share = isNew ? 1 : rest > this.#overhead ? RISE : 1 - Math.exp((this.#sampledAt - now) / FALL_MS)
-    this.#overhead += (rest - this.#overhead) * share
+    const weight = isFirst || this.#restartsEstimate ? 1 : this.#weightOf(rest, now)
+    this.#restartsEstimate = false
+    this.#overhead += (rest - this.#overhead) * weight
     const other = Math.min(Math.max(0, sample.buffers - data), this.#options.bytesMax * OTHER_BUFFERS.shareMax)
     this.#otherBuffers += (other - this.#otherBuffers) * OTHER_BUFFERS.weight
     this.#sample = sample
     this.#dataThen = data
     this.#sampledAt = now
     this.#options.onSample?.(now, sample)
+  }
+
+  /** How far the estimate moves towards a new sample of the overhead; see `RISE`. */
+  #weightOf(overhead: number, now: number): number {
+    if (overhead > this.#overhead) return RISE
+    return 1 - Math.exp((this.#sampledAt - now) / FALL_MS)
   }
 
   get metrics(): MemoryMetrics {

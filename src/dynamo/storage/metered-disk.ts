@@ -31,7 +31,9 @@ export class MeteredDisk implements Disk {
 
   /** The files that have been measured, with their sizes. */
   sizes(): Map<string, number> {
-    return new Map([...this.#files].flatMap(([name, { bytes }]) => (bytes === null ? [] : [[name, bytes]])))
+    const sizes = new Map<string, number>()
+    for (const [name, { bytes }] of this.#files) if (bytes !== null) sizes.set(name, bytes)
+    return sizes
   }
 
   space(): Promise<Space> {
@@ -40,7 +42,11 @@ export class MeteredDisk implements Disk {
 
   /** Measures the listed files that have not been opened yet, so that they count too. */
   async measureRest(): Promise<void> {
-    for (const [name, file] of this.#files) if (file.bytes === null) await (await this.open(name, 'existing')).close()
+    for (const [name, { bytes }] of this.#files) {
+      if (bytes !== null) continue
+      const file = await this.open(name, 'existing')
+      await file.close()
+    }
   }
 
   /** Accounts for files removed from outside, such as quarantined files that an operator deleted to free space. */

@@ -110,7 +110,7 @@ export class PackedMemtable implements Memtable {
     return this.#arena.isExhausted
   }
 
-  /** Returns the key's item, or `NO_REF`. Also sets `#sought`, `#ref`, `#page` and `#slot`. */
+  /** Returns the key's item, or `NO_REF`. Also sets `#lastLookup`, `#ref`, `#page` and `#slot`. */
   #find(partition: PartitionId, bucket: string, key: KeyText): Ref {
     const sought = this.#lastLookup
     const isSame =
@@ -222,7 +222,7 @@ export class PackedMemtable implements Memtable {
     { from, to }: HashRange,
     isWanted: RecordTest | null,
   ): IterableIterator<MemtableEntry | null> {
-    let passed = 0
+    let passedOver = 0
     let position = after
     let moves = -1
     let number = 0
@@ -230,6 +230,7 @@ export class PackedMemtable implements Memtable {
     for (;;) {
       const table = this.#tables.get(partition)
       if (table === undefined) return
+      // The slot is still valid unless the index has changed since the last step. Otherwise seek the position again.
       if (moves === this.#moves) slot++
       else {
         number = table.numberOf(position?.hash.hi ?? from)
@@ -238,19 +239,26 @@ export class PackedMemtable implements Memtable {
         moves = this.#moves
       }
       let page = table.pages[number] as IndexPage
-      while ((slot = page.next(slot)) >= page.size) {
-        const following = table.pages[++number]
+      slot = page.next(slot)
+      while (slot >= page.size) {
+        number++
+        const following = table.pages[number]
         if (following === undefined) return
         page = following
-        slot = 0
+        slot = page.next(0)
       }
       if (page.hash(slot) > to) return
       const ref = page.ref(slot)
-      if (isWanted !== null && !this.#isWanted(ref, page.hash(slot), isWanted) && ++passed < SIFTED) continue
+      const isPassedOver = isWanted !== null && !this.#isWanted(ref, page.hash(slot), isWanted)
+      if (isPassedOver) {
+        passedOver++
+        if (passedOver < SIFTED) continue
+        // Yield null now and then, so that the caller can pause.
+        passedOver = 0
+      }
       const entry = this.#entryAt(ref)
       position = entry
-      yield passed < SIFTED ? entry : null
-      if (passed === SIFTED) passed = 0
+      yield isPassedOver ? null : entry
     }
   }
 
@@ -347,46 +355,48 @@ export class PackedMemtable implements Memtable {
 
   #put(partition: PartitionId, bucket: string, key: KeyText, record: Uint8Array | Split, lsn: Lsn): void {
     const before = this.#find(partition, bucket, key)
+    const isNew = before === NO_REF
     const number = this.#buckets.numberOf(bucket)
-    const bytesBefore = before === NO_REF ? 0 : this.#sizeOf(before)
-    const keyBytes = before === NO_REF ? bytesOfKey(key) : this.#head.keyBytes
+
+    // What the old item held. `#sizeOf` decodes its head into `#head`, where the lines after it read it.
+    const bytesBefore = isNew ? 0 : this.#sizeOf(before)
+    const keyBytes = isNew ? bytesOfKey(key) : this.#head.keyBytes
+    const tailBefore = isNew ? -1 : this.#head.tail
+    const tag = !isNew && this.#buckets.isTagged(number) ? this.#tagAt(before) : -1
+    const refsBefore = isNew ? NO_REFS : this.#refsOf(before)
+
+    // Write the new item. One of the same size is overwritten in place.
     const refs = refsOf(record)
     const tail = record instanceof Split ? record.tail : null
     const head = record instanceof Split ? record.head : record
-    const bytes = itemBytes(partition, number, keyBytes, head.length, tail !== null)
-    const tailBefore = before === NO_REF ? -1 : this.#head.tail
-    const tag = before !== NO_REF && this.#buckets.isTagged(number) ? this.#tagAt(before) : -1
-    const refsBefore = before === NO_REF ? NO_REFS : this.#refsOf(before)
+    const hasTail = tail !== null
+    const bytes = itemBytes(partition, number, keyBytes, head.length, hasTail)
     if (lsn > this.#lastLsn) this.#lastLsn = lsn
-    const tailNumber = tail === null ? -1 : this.#tails.add(tail)
-    // An item of the same size is overwritten in place.
-    const ref = bytes === bytesBefore ? before : this.#allocate(bytes, tailNumber)
+    const tailNumber = hasTail ? this.#tails.add(tail) : -1
+    const isInPlace = bytes === bytesBefore
+    const ref = isInPlace ? before : this.#allocate(bytes, tailNumber)
     const buffer = this.#arena.bufferOf(ref)
-    const keyAt = writeHead(
-      buffer,
-      this.#arena.offsetOf(ref),
-      lsn,
-      partition,
-      number,
-      keyBytes,
-      head.length,
-      tailNumber >= 0,
-    )
-    if (tag >= 0) buffer[this.#arena.offsetOf(ref) + TAG_AT] = tag
-    if (ref !== before || keyAt !== this.#head.keyAt) writeKey(buffer, keyAt, key)
+    const offset = this.#arena.offsetOf(ref)
+    const keyAt = writeHead(buffer, offset, lsn, partition, number, keyBytes, head.length, hasTail)
+    if (tag >= 0) buffer[offset + TAG_AT] = tag
+    const isKeyInPlace = isInPlace && keyAt === this.#head.keyAt
+    if (!isKeyInPlace) writeKey(buffer, keyAt, key)
     const recordAt = keyAt + keyBytes
     buffer.set(head, recordAt)
-    if (tailNumber >= 0) writeU32(buffer, recordAt + head.length, tailNumber)
+    if (hasTail) writeU32(buffer, recordAt + head.length, tailNumber)
     if (record.length >= this.#largeBytes) this.#arena.mark(ref, number)
+
+    // Update the counts and the index, and release what the old item held.
     this.#refer(number, refsBefore, -1)
     this.#refer(number, refs, 1)
-    const grown = bytes - bytesBefore + (tail?.length ?? 0) - (tailBefore < 0 ? 0 : this.#release(tailBefore))
-    if (ref !== before && before === NO_REF) this.#insert(ref)
-    else if (ref !== before) (this.#page as IndexPage).setRef(this.#slot, ref)
-    else if (grown === 0) return
+    const tailBytesBefore = this.#release(tailBefore)
+    const grown = bytes + (tail?.length ?? 0) - (bytesBefore + tailBytesBefore)
+    if (isInPlace && grown === 0) return
+    if (isNew) this.#insert(ref)
+    else if (!isInPlace) (this.#page as IndexPage).setRef(this.#slot, ref)
     this.#ref = ref
-    this.#account(partition, number, before === NO_REF ? 1 : 0, grown)
-    if (before !== NO_REF && ref !== before) this.#free(before, bytesBefore)
+    this.#account(partition, number, isNew ? 1 : 0, grown)
+    if (!isNew && !isInPlace) this.#free(before, bytesBefore)
   }
 
   /** The references to value files in the item whose head is in `#head`. */
@@ -415,8 +425,9 @@ export class PackedMemtable implements Memtable {
     return sizeOf(this.#head, this.#arena.offsetOf(ref))
   }
 
-  /** Releases a tail and returns its length. */
+  /** Releases an item's tail, if it has one, and returns the tail's length. */
   #release(tail: number): number {
+    if (tail < 0) return 0
     const { length } = this.#tails.get(tail)
     this.#tails.remove(tail)
     return length
@@ -458,7 +469,8 @@ export class PackedMemtable implements Memtable {
     table.remove(this.#page as IndexPage, this.#slot)
     this.#indexBytes += table.indexBytes
     this.#moves++
-    this.#account(partition, this.#buckets.numberOf(bucket), -1, -bytes - (tail < 0 ? 0 : this.#release(tail)))
+    const tailBytes = this.#release(tail)
+    this.#account(partition, this.#buckets.numberOf(bucket), -1, -(bytes + tailBytes))
     if (table.count === 0) {
       this.#indexBytes -= table.indexBytes
       this.#tables.delete(partition)
@@ -469,7 +481,8 @@ export class PackedMemtable implements Memtable {
 
   #account(partition: PartitionId, bucket: number, keys: number, bytes: number): void {
     this.#totalKeys += keys
-    ;(this.#tables.get(partition) as PartitionTable).bytes += bytes
+    const table = this.#tables.get(partition) as PartitionTable
+    table.bytes += bytes
     this.#buckets.add(bucket, keys, bytes)
   }
 

@@ -8,7 +8,7 @@ import type { Clock } from '../../support/ports/clock.ts'
 import type { Disk, DiskFile } from '../../support/ports/disk.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
-import { type Loaded, loadCheckpoints, ReplayFilter } from './checkpoint-loader.ts'
+import { type LoadedCheckpoints, loadCheckpoints, ReplayFilter } from './checkpoint-loader.ts'
 import type { Fault } from './checkpoint-reader.ts'
 import {
   type FileHeader,
@@ -102,7 +102,7 @@ class Recovery {
   async run(): Promise<Recovered> {
     const { manifest, keys: known, files, marked } = await takeInventory(this.#disk, this.#corruption)
     const keys = known ?? newKeys(this.#work.random)
-    const mine = (kind: StoredFile['kind'], from: number): StoredFile[] => {
+    const ownFiles = (kind: StoredFile['kind'], from: number): StoredFile[] => {
       const own = ownOnly(
         // Report foreign files whatever their number, so that they are not removed as obsolete files of this storage.
         files.filter((file) => file.kind === kind && (file.number >= from || isForeign(file.header, keys))),
@@ -122,7 +122,7 @@ class Recovery {
     const loaded = await loadCheckpoints({
       disk: this.#disk,
       saltCrc: saltChecksum(keys),
-      files: mine('checkpoint', 0),
+      files: ownFiles('checkpoint', 0),
       walFrom: Math.min(...places.map(({ batch }) => batch)),
       newState: this.#work.newState,
       onCorruption: this.#corruption,
@@ -130,7 +130,7 @@ class Recovery {
     })
     const { state } = loaded
     const from = loaded.isWhole ? firstNeeded(places, loaded.batch) : 0
-    const wal = await this.#readWal(mine('segment', from), unusedSegment, loaded, keys, manifest)
+    const wal = await this.#readWal(ownFiles('segment', from), unusedSegment, loaded, keys, manifest)
 
     const { nextBatch, nextLsn, replayLsn } = wal.position
     const corrupted = this.#corrupted.length > 0
@@ -139,7 +139,8 @@ class Recovery {
     if (corrupted) await markCorrupted(this.#disk, toQuarantine)
     // Remove even an intact one: if its sync failed it exists only in the page cache, and would look corrupt after a
     // power loss.
-    const removed = unusedSegment && (unusedSegment.header === null || !corrupted) ? unusedSegment : null
+    const isKeptAsEvidence = corrupted && unusedSegment?.header !== null
+    const removed = isKeptAsEvidence ? null : unusedSegment
     if (removed) await this.#removeTorn(removed)
     // Obsolete files remain if a crash came between publishing a checkpoint and removing what it replaced.
     const outdated = corrupted ? [] : files.filter((file) => isOutdated(file, from, loaded))
@@ -157,6 +158,8 @@ class Recovery {
     const kept = files.filter((file) => file !== removed && !outdated.includes(file))
     state.hints.sort()
     const newest = Math.max(manifest?.number ?? 0, highestOf(files, 'segment'))
+    const start = { segment: newest + 1, batch: nextBatch, lsn: nextLsn }
+    const isLastKept = last !== null && kept.some(({ name }) => name === last.name)
     const hasRefs = manifest?.format === FORMAT_VERSION || state.memtable.references.byFile.size > 0
     return {
       keys: hasRefs ? { ...keys, format: FORMAT_VERSION } : keys,
@@ -166,18 +169,9 @@ class Recovery {
       corrupted: this.#corrupted,
       toQuarantine,
       tornBytes: this.#tornBytes,
-      start: {
-        segment: newest + 1,
-        // Skip one batch number. The gap makes every later recovery report the corruption, until checkpoints replace
-        // this WAL.
-        batch: corrupted ? Math.max(nextBatch, loaded.reaches.batch) + 1 : nextBatch,
-        // Skip LSNs too, so that a file that is unreadable now and readable later cannot appear to contain newer
-        // changes.
-        lsn: corrupted ? Math.max(nextLsn, loaded.reaches.lsn, loaded.lastLsn) + LSN_SKIP : nextLsn,
-      },
+      start: corrupted ? startAfterCorruption(start, loaded) : start,
       repeat: repeat && Buffer.concat(repeat),
-      repeatAt:
-        last && kept.some(({ name }) => name === last.name) ? { name: last.name, offset: last.frame.offset } : null,
+      repeatAt: isLastKept ? { name: last.name, offset: last.frame.offset } : null,
       files: kept,
     }
   }
@@ -193,7 +187,9 @@ class Recovery {
   ): Promise<StoredFile | null> {
     const own = files.filter(({ kind, header }) => kind === 'segment' && !isForeign(header, keys))
     const last = own.sort((a, b) => a.number - b.number).at(-1)
-    if (!last || (manifest ? manifest.number >= last.number : last.bytes > HEADER_BYTES)) return null
+    if (!last) return null
+    const isInUse = manifest ? manifest.number >= last.number : last.bytes > HEADER_BYTES
+    if (isInUse) return null
     // Check the contents too: a manifest that was rolled back may fail to name a segment that is in use.
     return (await isUnusedSegment(this.#disk, saltChecksum(keys), last.name, last.header)) ? last : null
   }
@@ -201,7 +197,7 @@ class Recovery {
   async #readWal(
     files: readonly StoredFile[],
     unusedSegment: StoredFile | null,
-    loaded: Loaded,
+    loaded: LoadedCheckpoints,
     keys: StorageKeys,
     manifest: FileHeader | null,
   ): Promise<WalReader> {
@@ -256,7 +252,8 @@ class Recovery {
    * if both copies are lost it is a torn tail. Every other batch before the segment was synced and must be present.
    */
   async #readUnusedSegment({ name, header, bytes }: StoredFile, wal: WalReader, state: StorageState): Promise<void> {
-    await wal.read(name, header, header ? header.batch - Number(header.repeats) : 0)
+    const requiredBelow = header ? header.batch - Number(header.repeats) : 0
+    await wal.read(name, header, requiredBelow)
     this.#progress.read(bytes, state)
   }
 
@@ -268,7 +265,7 @@ class Recovery {
     wal: WalReader,
     manifest: FileHeader | null,
     gap: number,
-    reaches: Loaded['reaches'],
+    reaches: LoadedCheckpoints['reaches'],
   ): Promise<void> {
     const { nextBatch, nextLsn } = wal.position
     const last = files.at(-1)
@@ -315,7 +312,15 @@ class Recovery {
   }
 }
 
-function isOutdated(file: StoredFile, firstSegment: number, { effective }: Loaded): boolean {
+/**
+ * Skips one batch number. The gap makes every later recovery report the corruption, until checkpoints replace this WAL.
+ * It skips LSNs too, so that a file that is unreadable now and readable later cannot appear to contain newer changes.
+ */
+function startAfterCorruption({ segment, batch, lsn }: WalStart, { reaches, lastLsn }: LoadedCheckpoints): WalStart {
+  return { segment, batch: Math.max(batch, reaches.batch) + 1, lsn: Math.max(lsn, reaches.lsn, lastLsn) + LSN_SKIP }
+}
+
+function isOutdated(file: StoredFile, firstSegment: number, { effective }: LoadedCheckpoints): boolean {
   return file.kind === 'segment' ? file.number < firstSegment : !effective.has(file.name)
 }
 

@@ -9,7 +9,9 @@ import { NO_FILE, refOf, type ValueRef } from '../../core/causality/value-ref.ts
 export const NO_REFS: readonly ValueRef[] = []
 
 export function hasRefs(record: Uint8Array | Split): boolean {
-  return (((record instanceof Split ? record.head : record)[0] ?? 0) & HAS_REFS) !== 0
+  const head = record instanceof Split ? record.head : record
+  const flags = head[0] ?? 0
+  return (flags & HAS_REFS) !== 0
 }
 
 /** The record's references to value files. Bytes that do not decode as a record have none. */

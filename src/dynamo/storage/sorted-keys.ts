@@ -42,6 +42,12 @@ export class SortedKeys {
     if (at === page.used || compareAt(page, at, key) !== 0) return
     page.buffer.copyWithin(at, endOf(page, at), page.used)
     page.used -= LENGTH_BYTES + key.length
+    this.#mergeIfSparse(number)
+  }
+
+  /** Merges the page with a neighbour if it is empty, or if the two fill at most half a page. */
+  #mergeIfSparse(number: number): void {
+    const page = this.#pages[number] as Page
     const first = Math.max(0, number - 1)
     const [left, right] = this.#pages.slice(first, first + 2) as [Page, Page?]
     if (right === undefined || (page.used > 0 && left.used + right.used > PAGE_BYTES / 2)) return
@@ -51,7 +57,8 @@ export class SortedKeys {
 
   /** The keys in [`from`, `to`). They alias the pages, so the set must not change during the iteration. */
   *range(from: Uint8Array, to: Uint8Array, isDescending: boolean): Generator<Buffer> {
-    const [first, last] = [this.#pageOf(from), this.#pageOf(to)]
+    const first = this.#pageOf(from)
+    const last = this.#pageOf(to)
     for (let done = 0; done <= last - first; done++) {
       const number = isDescending ? last - done : first + done
       const page = this.#pages[number] as Page
@@ -65,7 +72,8 @@ export class SortedKeys {
 
   /** The last page whose first key is not above `key`, or else the first. */
   #pageOf(key: Uint8Array): number {
-    let [low, high] = [0, this.#pages.length - 1]
+    let low = 0
+    let high = this.#pages.length - 1
     while (low < high) {
       const middle = (low + high + 1) >> 1
       if (compareAt(this.#pages[middle] as Page, 0, key) <= 0) low = middle
@@ -75,7 +83,8 @@ export class SortedKeys {
   }
 
   #split(number: number): void {
-    const [page, next] = [this.#pages[number] as Page, newPage()]
+    const page = this.#pages[number] as Page
+    const next = newPage()
     let at = 0
     while (at < page.used / 2) at = endOf(page, at)
     next.used = page.buffer.copy(next.buffer, 0, at, page.used)

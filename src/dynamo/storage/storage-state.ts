@@ -113,9 +113,12 @@ export class StorageState implements EntryTarget {
       const clock = this.clockOf(partition)
       for (const dot of received) clock.add(dot)
     }
-    if (record === null) return void this.memtable.remove(partition, bucket, key)
+    if (record === null) {
+      this.memtable.remove(partition, bucket, key)
+      return
+    }
     // After a gap the clock lacks the dots from the lost entries, so the record must carry its own context.
-    const kept = seen !== null && this.#atLoss.isAny ? withPast(record, seen, received) : withTail(record)
+    const kept = seen !== null && this.#atLoss.hasGaps ? withPast(record, seen, received) : withTail(record)
     this.memtable.put(partition, bucket, key, kept, lsn)
   }
 

@@ -74,11 +74,13 @@ export interface StorageOptions extends Partial<ValueLimits> {
   readonly allowGarbage?: ((bytes: number, heapBytes: number) => void) | undefined
 }
 
+export type RecordChange = 'created' | 'replaced' | 'removed'
+
 export type RecordListener = (
   partition: PartitionId,
   bucket: string,
   key: string,
-  change: 'created' | 'replaced' | 'removed',
+  change: RecordChange,
   received: readonly Dot[],
 ) => void
 
@@ -109,7 +111,7 @@ export class Storage {
   onRecord: RecordListener = () => {}
   readonly #options: StorageOptions
   readonly #state: StorageState
-  readonly #listeners: ((error: Error) => void)[] = []
+  readonly #failureListeners: ((error: Error) => void)[] = []
   /** These four are null for an in-memory storage. */
   directory: Disk | null = null
   values: ValueStore | null = null
@@ -171,29 +173,17 @@ export class Storage {
    */
   static async open(options: StorageOptions): Promise<Storage> {
     const { clock, random, logger } = options
-    const from = clock.monotonic()
+    const startedAt = clock.monotonic()
     const deadBytesMin = Math.min(options.deadBytesMin ?? 0, options.bytesMax * DEAD_SHARE_MAX)
     const limits = { ...DEFAULT_VALUE_LIMITS, ...options }
     const largeBytes = options.disk === null ? Infinity : limits.diskValueBytesMin
     const newState = (): StorageState =>
       new StorageState(new HintStore(options.hintBytesMax, () => clock.now()), deadBytesMin, largeBytes)
-    if (options.disk === null) {
-      const nothing = { isNew: true, wasClean: true, corrupted: [], tornBytes: 0, keys: 0, hints: 0, elapsedMs: 0 }
-      const state = newState()
-      const inMemory = new Storage(
-        options,
-        newKeys(random).identity,
-        state,
-        nothing,
-        memoryBudget(options, state),
-        null,
-      )
-      inMemory.#capacity.begin()
-      return inMemory
-    }
+    if (options.disk === null) return Storage.#inMemory(options, newState())
+
     const disk = new MeteredDisk(options.disk)
     const recovered = await recover({ disk, clock, random, logger, newState })
-    const { state, keys, isNew, wasClean, corrupted, tornBytes } = recovered
+    const { state, keys, isNew, wasClean, corrupted, tornBytes, repeatAt } = recovered
     const report = {
       isNew,
       wasClean,
@@ -201,10 +191,13 @@ export class Storage {
       tornBytes,
       keys: state.memtable.totalKeys,
       hints: state.hints.count,
-      elapsedMs: clock.monotonic() - from,
+      elapsedMs: clock.monotonic() - startedAt,
     }
     const budget: DiskBudget = new DiskBudget({
-      ...{ disk, clock, bytesMax: options.diskBytesMax ?? null, sharers: options.diskSharers },
+      disk,
+      clock,
+      bytesMax: options.diskBytesMax ?? null,
+      sharers: options.diskSharers,
       owedBytes: () => storage.#checkpoints?.owedBytes ?? 0,
       rangeBytes: () => Math.max(storage.#checkpoints?.rangeBytes ?? 0, storage.values?.fileBytes ?? 0),
       pendingBytes: () => storage.#wal?.pendingBytes ?? 0,
@@ -216,8 +209,8 @@ export class Storage {
       await budget.ask()
       let { repeat } = recovered
       // A full disk has no space to spare for a second copy of the last batch, so the first is made durable instead.
-      if (repeat && recovered.repeatAt && options.disk.rewrite && !budget.hasRoomForRemoval(repeat.length)) {
-        await options.disk.rewrite(recovered.repeatAt.name, recovered.repeatAt.offset, repeat)
+      if (repeat && repeatAt && options.disk.rewrite && !budget.hasRoomForRemoval(repeat.length)) {
+        await options.disk.rewrite(repeatAt.name, repeatAt.offset, repeat)
         repeat = null
       }
       storage.#wal = await WriteAheadLog.start({
@@ -227,16 +220,9 @@ export class Storage {
         segmentBytes: () => storage.#checkpoints?.segmentBytes ?? options.segmentBytesMax,
         start: recovered.start,
         repeat,
-        onSynced: (bytes) => {
-          storage.#checkpoints?.synced(bytes)
-          storage.values?.noteWritten(bytes)
-          storage.#capacity.check()
-        },
-        onFailed: (error) => storage.#failed(error),
-        onOutOfSpace: () => {
-          storage.#checkpoints?.noteWalOutOfSpace()
-          storage.#capacity.check()
-        },
+        onSynced: (bytes) => storage.#walSynced(bytes),
+        onFailed: (error) => storage.#walFailed(error),
+        onOutOfSpace: () => storage.#walOutOfSpace(),
       })
     } catch (error) {
       throw asStorageError(error)
@@ -261,18 +247,36 @@ export class Storage {
     return storage
   }
 
+  static #inMemory(options: StorageOptions, state: StorageState): Storage {
+    const { identity } = newKeys(options.random)
+    const report = { isNew: true, wasClean: true, corrupted: [], tornBytes: 0, keys: 0, hints: 0, elapsedMs: 0 }
+    const storage = new Storage(options, identity, state, report, memoryBudget(options, state), null)
+    storage.#capacity.begin()
+    return storage
+  }
+
   #openValues(directory: MeteredDisk, disk: DiskBudget, wal: WriteAheadLog, limits: ValueLimits): void {
     this.directory = directory
     const { clock, random, logger, bytesMax } = this.#options
-    const [state, memory] = [this.#state, this.#memory]
+    const state = this.#state
+    const memory = this.#memory
     const hintBytes = (): number =>
       memory.isSampled ? Math.max(0, state.hints.bytes - bytesMax * HINT_SHARE.sampled) : 0
     const values = new ValueStore({
-      ...{ clock, random, logger, state, memory, directory, disk, wal, limits },
+      clock,
+      random,
+      logger,
+      state,
+      memory,
+      directory,
+      disk,
+      wal,
+      limits,
       liveBytes: () => this.space.liveBytes + hintBytes(),
       targetBytes: () => this.space.targetBytes,
-      rewrite: ({ partition, bucket, key }, record, seen, durableAt) =>
-        void this.#putRecord(partition, bucket, key, record, [], seen, durableAt ?? this.lastLsn + 1),
+      rewrite: ({ partition, bucket, key }, record, seen, durableAt) => {
+        this.#putRecord(partition, bucket, key, record, [], seen, durableAt ?? this.lastLsn + 1)
+      },
     })
     this.values = values
     memory.canSpill = () => values.spiller.makesRoom
@@ -331,15 +335,10 @@ export class Storage {
     isDeferred = false,
   ): Lsn {
     const { memtable } = this.#state
-    const keys = memtable.totalKeys
+    const keysBefore = memtable.totalKeys
     const lsn = this.#putRecord(partition, bucket, key, record, received, seen, this.lastLsn + 1, isDeferred)
-    this.onRecord(
-      partition,
-      bucket,
-      key,
-      record === null ? 'removed' : memtable.totalKeys > keys ? 'created' : 'replaced',
-      received,
-    )
+    const change = changeOf(record === null, memtable.totalKeys > keysBefore)
+    this.onRecord(partition, bucket, key, change, received)
     return lsn
   }
 
@@ -441,7 +440,8 @@ export class Storage {
 
   /** Whether `synced` would resolve immediately. For hot paths, where a promise per change costs too much. */
   isSynced(lsn: Lsn): boolean {
-    return this.#wal === null || (this.#wal.failed === null && lsn <= this.#wal.syncedLsn)
+    if (this.#wal === null) return true
+    return this.#wal.failed === null && lsn <= this.#wal.syncedLsn
   }
 
   /** Resolves when the change is durable. After a failed write or sync it always rejects with `storage-failed`. */
@@ -455,7 +455,7 @@ export class Storage {
    */
   onFailed(listener: (error: Error) => void): void {
     if (this.#wal?.failed) listener(this.#wal.failed)
-    else this.#listeners.push(listener)
+    else this.#failureListeners.push(listener)
   }
 
   /**
@@ -484,7 +484,9 @@ export class Storage {
   async #close(): Promise<void> {
     this.#capacity.stop()
     await Promise.all([this.#checkpoints?.stop(), this.values?.stop()])
-    if (!this.#wal || this.#wal.failed || (await this.#wal.close())) return
+    if (!this.#wal || this.#wal.failed) return
+    const isRecorded = await this.#wal.close()
+    if (isRecorded) return
     this.#options.logger.warn(
       {},
       'the disk is full, so the clean shutdown was not recorded. No data is lost; free disk space before the next start',
@@ -508,10 +510,21 @@ export class Storage {
     return this.#wal ? this.#wal.added(isDeferred) : ++this.#memoryLsn
   }
 
-  #failed(error: QuorateError): void {
+  #walSynced(bytes: number): void {
+    this.#checkpoints?.synced(bytes)
+    this.values?.noteWritten(bytes)
+    this.#capacity.check()
+  }
+
+  #walOutOfSpace(): void {
+    this.#checkpoints?.noteWalOutOfSpace()
+    this.#capacity.check()
+  }
+
+  #walFailed(error: QuorateError): void {
     this.#checkpoints?.failed()
     this.#options.logger.error({ error: error.message }, 'the storage failed and accepts no more changes')
-    for (const listener of this.#listeners.splice(0)) listener(error)
+    for (const listener of this.#failureListeners.splice(0)) listener(error)
   }
 }
 
@@ -527,6 +540,11 @@ export function tryToStore(change: () => void): boolean {
     if (error instanceof QuorateError) return false
     throw error
   }
+}
+
+function changeOf(isRemoval: boolean, isNewKey: boolean): RecordChange {
+  if (isRemoval) return 'removed'
+  return isNewKey ? 'created' : 'replaced'
 }
 
 const NO_WAL = { pendingBytes: 0, isOutOfSpace: false }

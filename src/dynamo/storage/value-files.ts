@@ -79,9 +79,8 @@ export class ValueFiles {
     if (this.#waiting.length >= READS.waitingMax)
       throw new QuorateError('overloaded', 'too many reads wait for the disk')
     file.pins++
-    if (this.#waiting.length > 0 || !this.#mayRead)
-      await new Promise<void>((resolve) => this.#waiting.push(() => resolve(this.#count(ref, 1))))
-    else this.#count(ref, 1)
+    if (this.#waiting.length === 0 && this.#mayRead) this.#count(ref, 1)
+    else await this.#waitForTurn(ref)
     // Read twice, to tell a transient error from a permanent one.
     const bytes = (await this.#readOnce(file, ref)) ?? (await this.#readOnce(file, ref))
     file.pins--
@@ -89,6 +88,16 @@ export class ValueFiles {
     while (this.#waiting.length > 0 && this.#mayRead) this.#waiting.shift()?.()
     if (this.#isClosed) throw new QuorateError('closed', 'the storage is closed')
     return bytes
+  }
+
+  /** The read is counted when it is woken, before it continues, so that no more are woken than may run. */
+  #waitForTurn(ref: ValueRef): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiting.push(() => {
+        this.#count(ref, 1)
+        resolve()
+      })
+    })
   }
 
   get #mayRead(): boolean {
@@ -117,10 +126,7 @@ export class ValueFiles {
   #use(file: ValueFile, mode: 'existing' | 'create'): Handle {
     let handle = this.#handles.get(file)
     if (handle === undefined) {
-      // A second handle would not see the appends of the first, so only sealed files are closed.
-      for (const [other, { users }] of this.#handles)
-        if (this.#handles.size < this.#openMax) break
-        else if (users === 0 && other.isSealed) void this.#close(other)
+      this.#closeIdleHandles()
       handle = { opened: this.#disk.open(valuesName(file.number), mode), users: 0 }
       handle.opened.catch(() => this.#handles.delete(file))
     }
@@ -128,6 +134,14 @@ export class ValueFiles {
     this.#handles.set(file, handle)
     handle.users++
     return handle
+  }
+
+  /** Makes room for one more handle. A second handle would not see the appends of the first, so only sealed files are closed. */
+  #closeIdleHandles(): void {
+    for (const [file, { users }] of this.#handles) {
+      if (this.#handles.size < this.#openMax) return
+      if (users === 0 && file.isSealed) void this.#close(file)
+    }
   }
 
   async #close(file: ValueFile): Promise<void> {
@@ -146,7 +160,7 @@ export class ValueFiles {
     fileBytes: number,
     refer: (file: number, offset: number) => void,
   ): Promise<void> {
-    const isNew = appender.file?.isSealed !== false
+    const isNew = appender.file === null || appender.file.isSealed
     if (isNew) appender.file = { number: ++this.#lastNumber, bytes: 0, isSealed: false, pins: 0, deadAt: null }
     const file = appender.file as ValueFile
     invariant(file.deadAt === null, 'a file that awaits removal takes no more values')

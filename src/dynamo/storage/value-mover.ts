@@ -74,8 +74,8 @@ export class ValueMover {
       let offset = start
       for (const move of moves) {
         const { length } = move.bytes
-        if (this.#swap(move, { file, offset, length, checksum: move.from?.checksum ?? crc32(move.bytes) }))
-          moved += length
+        const checksum = move.from?.checksum ?? crc32(move.bytes)
+        if (this.#swap(move, { file, offset, length, checksum })) moved += length
         offset += length
       }
     })
@@ -102,7 +102,8 @@ export class ValueMover {
     const next = { ...record, versions: record.versions.map((one) => (one === held ? moved : one)) }
     const seen = contextFromClock(next, state.clockOf(name.partition))
     // After a move to a file, reads need not wait for this entry: the old location stays intact until it is durable.
-    rewrite(name, splitRecord(next), seen, refOf(moved) === null ? undefined : entry.lsn)
+    const durableAt = refOf(moved) === null ? undefined : entry.lsn
+    rewrite(name, splitRecord(next), seen, durableAt)
     return true
   }
 }

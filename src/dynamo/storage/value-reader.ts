@@ -94,15 +94,25 @@ export class ValueReader {
     const ref = refOf(version)
     if (ref === null) return version
     this.reads++
-    const value =
-      (await this.read(ref)) ?? (recourse === 'none' ? 'lost' : await this.fetchCopy({ name, dot: version.dot, ref }))
-    if (value === 'expired') return expiryMarkerOf(version)
-    if (
-      recourse === 'conclusive'
-        ? value === 'unknown' || value === 'replaced'
-        : recourse === 'exhaustive' && value === 'unknown'
-    )
+    const local = await this.read(ref)
+    if (local !== null) return withValue(version, local)
+    const fetched = recourse === 'none' ? 'lost' : await this.fetchCopy({ name, dot: version.dot, ref })
+    if (typeof fetched !== 'string') return withValue(version, fetched)
+    if (fetched === 'expired') return expiryMarkerOf(version)
+    if (!mayReturnAsLost(fetched, recourse))
       throw new QuorateError('storage-damaged', 'a value is damaged, and no other replica has supplied it')
-    return withValue(version, typeof value === 'string' ? { ...ref, file: NO_FILE, offset: 0 } : value)
+    return withValue(version, { ...ref, file: NO_FILE, offset: 0 })
+  }
+}
+
+function mayReturnAsLost(fetched: 'lost' | 'replaced' | 'unknown', recourse: Recourse): boolean {
+  switch (recourse) {
+    case 'none':
+    case 'best-effort':
+      return true
+    case 'exhaustive':
+      return fetched !== 'unknown'
+    case 'conclusive':
+      return fetched === 'lost'
   }
 }

@@ -67,7 +67,10 @@ export class ValueSpiller {
 
   /** Null unless writers should wait. The promise resolves when they may go on. */
   get lag(): Promise<void> | null {
-    return this.#hasBacklog && this.roomBytes(0) < 0 ? (this.#caughtUp ??= Promise.withResolvers()).promise : null
+    const isLagging = this.#hasBacklog && this.roomBytes(0) < 0
+    if (!isLagging) return null
+    this.#caughtUp ??= Promise.withResolvers()
+    return this.#caughtUp.promise
   }
 
   /** Whether spilling keeps the data within its limit, whatever garbage the process holds at the moment. */
@@ -121,13 +124,16 @@ export class ValueSpiller {
   #collect(): void {
     const { state, mover, valueBytesMin } = this.#options
     const isPressed = this.roomBytes() < 0
-    let [bytes, staged] = [0, 0]
+    let bytes = 0
+    let staged = 0
     const stage = (value: Uint8Array): Uint8Array => {
       if (this.#staging.length < mover.batchBytes)
         this.#staging = Buffer.allocUnsafeSlow(2 * Math.ceil(mover.batchBytes))
       if (staged + value.length > this.#staging.length) return Buffer.from(value)
-      this.#staging.set(value, staged)
-      return this.#staging.subarray(staged, (staged += value.length))
+      const copy = this.#staging.subarray(staged, staged + value.length)
+      copy.set(value)
+      staged += value.length
+      return copy
     }
     this.#hasBacklog = state.memtable.visitLarge(this.#bucketsToSpill(isPressed), (partition, entry) => {
       const tail = entry.bytes instanceof Split ? entry.bytes.tail : null
@@ -135,12 +141,9 @@ export class ValueSpiller {
         const value = isAt(version, null) ? version.content?.bytes : undefined
         if (value === undefined || value.length < valueBytesMin) continue
         const name = { partition, bucket: entry.bucket, key: entry.key }
-        this.#moves.push({
-          name,
-          dot: version.dot,
-          from: null,
-          bytes: value.buffer === tail?.buffer ? value : stage(value),
-        })
+        // A tail is immutable, so it needs no copy.
+        const isTail = value.buffer === tail?.buffer
+        this.#moves.push({ name, dot: version.dot, from: null, bytes: isTail ? value : stage(value) })
         bytes += value.length
       }
       return mover.isBatch(this.#moves.length, bytes)

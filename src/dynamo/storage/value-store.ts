@@ -55,9 +55,20 @@ export interface ValueStats {
 }
 
 export const NO_VALUE_STATS: ValueStats = {
-  ...{ values: 0, liveBytes: 0, deadBytes: 0, files: 0, unreadable: 0, reads: 0 },
-  ...{ spilledBytes: 0, compactedBytes: 0, scrubbedBytes: 0, corrupt: 0, repaired: 0 },
-  ...{ damagedFiles: 0, scrubsRequested: 0, scrubsFinished: 0 },
+  values: 0,
+  liveBytes: 0,
+  deadBytes: 0,
+  files: 0,
+  unreadable: 0,
+  reads: 0,
+  spilledBytes: 0,
+  compactedBytes: 0,
+  scrubbedBytes: 0,
+  corrupt: 0,
+  repaired: 0,
+  damagedFiles: 0,
+  scrubsRequested: 0,
+  scrubsFinished: 0,
 }
 
 export interface ValueStoreOptions
@@ -68,6 +79,12 @@ export interface ValueStoreOptions
   readonly directory: MeteredDisk
   readonly logger: Logger
   readonly limits: ValueLimits
+}
+
+export interface StalledMove {
+  readonly bucket: string
+  readonly to: ValueDestination
+  readonly lacks: 'memory' | 'disk'
 }
 
 /** What the storage needs to know from the cluster. */
@@ -94,7 +111,11 @@ export class ValueStore {
   /** How many requests for a full-speed scrub have reached each stage. */
   readonly #scrubs = { requested: 0, read: 0, finished: 0 }
   #placeOf: ValueSources['placeOf'] = () => 'stay'
+  /** The WAL bytes since the spiller was last woken. */
   #writtenBytes = 0
+  /** The monotonic times of the next search for missing files, and of the next slow scrub. */
+  #listingDueAt = -Infinity
+  #scrubDueAt = -Infinity
 
   constructor(options: ValueStoreOptions) {
     const { state, directory, disk, clock, limits, logger } = options
@@ -114,7 +135,11 @@ export class ValueStore {
     this.#mover = mover
     this.reader = new ValueReader(files, references, logger)
     this.spiller = new ValueSpiller({
-      ...{ ...options, mover, placeOf, spillAtBytes: limits.spillAtBytes, valueBytesMin: limits.diskValueBytesMin },
+      ...options,
+      mover,
+      placeOf,
+      spillAtBytes: limits.spillAtBytes,
+      valueBytesMin: limits.diskValueBytesMin,
       diskSpareBytes,
     })
     this.#sweeper = new ValueSweeper({
@@ -130,33 +155,36 @@ export class ValueStore {
 
   /** Starts the background work. Corruption that recovery found must have been resolved. */
   begin({ placeOf, fetchCopy }: ValueSources): void {
-    const { clock, state } = this.#options
-    const { references } = state.memtable
     this.#placeOf = placeOf
     this.reader.fetchCopy = fetchCopy
-    const due = { listingAt: -Infinity, scrubAt: -Infinity }
     this.#loop('spill', (signal) => this.spiller.run(signal))
-    this.#loop('sweep', async (signal) => {
-      if (references.count > 0 && clock.monotonic() >= due.listingAt) {
-        due.listingAt = clock.monotonic() + EVERY_MS.listing
-        for (const file of await this.#files.missing()) this.reader.noteDamage(file, 'the file is missing')
-      }
-      const { read } = this.#scrubs
-      // The scrub may have found more damage in a file whose repair is backing off.
-      if (read > this.#scrubs.finished) this.#sweeper.retrySoon()
-      await this.#sweeper.run(signal)
-      if (!signal.aborted) this.#scrubs.finished = read
-    })
-    this.#loop('scrub', async (signal) => {
-      const { requested, read } = this.#scrubs
-      if (references.count > 0 && (requested > read || clock.monotonic() >= due.scrubAt)) {
-        await this.#sweeper.scrub(signal)
-        due.scrubAt = clock.monotonic() + EVERY_MS.scrub
-      }
-      // If a full-speed scrub was requested during this pass, keep the flag, so that a complete pass follows.
-      this.#sweeper.scrubsAtFullSpeed = this.#scrubs.requested > requested
-      this.#scrubs.read = requested
-    })
+    this.#loop('sweep', (signal) => this.#sweep(signal))
+    this.#loop('scrub', (signal) => this.#scrub(signal))
+  }
+
+  async #sweep(signal: AbortSignal): Promise<void> {
+    const { clock, state } = this.#options
+    if (state.memtable.references.count > 0 && clock.monotonic() >= this.#listingDueAt) {
+      this.#listingDueAt = clock.monotonic() + EVERY_MS.listing
+      for (const file of await this.#files.missing()) this.reader.noteDamage(file, 'the file is missing')
+    }
+    const { read } = this.#scrubs
+    // The scrub may have found more damage in a file whose repair is backing off.
+    if (read > this.#scrubs.finished) this.#sweeper.retrySoon()
+    await this.#sweeper.run(signal)
+    if (!signal.aborted) this.#scrubs.finished = read
+  }
+
+  async #scrub(signal: AbortSignal): Promise<void> {
+    const { clock, state } = this.#options
+    const { requested, read } = this.#scrubs
+    if (state.memtable.references.count > 0 && (requested > read || clock.monotonic() >= this.#scrubDueAt)) {
+      await this.#sweeper.scrub(signal)
+      this.#scrubDueAt = clock.monotonic() + EVERY_MS.scrub
+    }
+    // If a full-speed scrub was requested during this pass, keep the flag, so that a complete pass follows.
+    this.#sweeper.scrubsAtFullSpeed = this.#scrubs.requested > requested
+    this.#scrubs.read = requested
   }
 
   #loop(name: string, work: (signal: AbortSignal) => Promise<void>): void {
@@ -164,8 +192,10 @@ export class ValueStore {
     const { signal } = this.#abort
     const run = async (): Promise<void> => {
       while (!signal.aborted && wal.failed === null) {
-        // A `QuorateError` says that the storage is closing, has failed or is overloaded.
-        await work(signal).catch((error: unknown) => void (error instanceof QuorateError || wal.fail(error)))
+        await work(signal).catch((error: unknown) => {
+          // A `QuorateError` says that the storage is closing, has failed or is overloaded.
+          if (!(error instanceof QuorateError)) wal.fail(error)
+        })
         const pause = new AbortController()
         this.#wakers.set(name, () => pause.abort())
         if (!signal.aborted) await sleep(clock, EVERY_MS.work, pause.signal)
@@ -176,7 +206,8 @@ export class ValueStore {
 
   /** Called after every WAL sync with the number of bytes synced. */
   noteWritten(bytes: number): void {
-    if ((this.#writtenBytes += bytes) < Math.min(this.#mover.batchBytes, this.spiller.marginBytes / 2)) return
+    this.#writtenBytes += bytes
+    if (this.#writtenBytes < Math.min(this.#mover.batchBytes, this.spiller.marginBytes / 2)) return
     this.#writtenBytes = 0
     this.#wakers.get('spill')?.()
   }
@@ -203,14 +234,15 @@ export class ValueStore {
   }
 
   /** The buckets whose values cannot move to where their settings put them, and what the move lacks. */
-  get stalled(): { readonly bucket: string; readonly to: ValueDestination; readonly lacks: 'memory' | 'disk' }[] {
+  get stalled(): StalledMove[] {
     const { memtable } = this.#options.state
     const unspilled = new Set(this.spiller.stalled)
     const lacks = this.#sweeper.shortageForReload()
-    return memtable.buckets().flatMap((bucket): ValueStore['stalled'] => {
+    return memtable.buckets().flatMap((bucket): StalledMove[] => {
       const to = this.#placeOf(bucket)
       if ((to === 'disk' || to === 'auto') && unspilled.has(bucket)) return [{ bucket, to: 'disk', lacks: 'disk' }]
-      return to === 'memory' && lacks && memtable.usageOf(bucket).diskBytes > 0 ? [{ bucket, to, lacks }] : []
+      const awaitsReload = to === 'memory' && memtable.usageOf(bucket).diskBytes > 0
+      return awaitsReload && lacks ? [{ bucket, to, lacks }] : []
     })
   }
 
@@ -228,8 +260,17 @@ export class ValueStore {
     const { reads, corrupt } = this.reader
     const { compactedBytes, scrubbedBytes, repaired, unreadable } = this.#sweeper
     return {
-      ...{ values, liveBytes, deadBytes, files: all.size, unreadable, reads },
-      ...{ spilledBytes: this.spiller.spilledBytes, compactedBytes, scrubbedBytes, corrupt, repaired },
+      values,
+      liveBytes,
+      deadBytes,
+      files: all.size,
+      unreadable,
+      reads,
+      spilledBytes: this.spiller.spilledBytes,
+      compactedBytes,
+      scrubbedBytes,
+      corrupt,
+      repaired,
       damagedFiles: this.reader.damagedFiles().length,
       scrubsRequested: this.#scrubs.requested,
       scrubsFinished: this.#scrubs.finished,

@@ -212,7 +212,8 @@ export class ValueSweeper {
     let bytesToMove = 0
     // The first file may exceed `bytesMax`, or a large one would never be emptied.
     const chooseIfFits = (file: ValueFile, bytesMax: number): boolean => {
-      if (bytesToMove + liveIn(file) > (bytesToMove === 0 ? freeBytes * PASS.freeShare : bytesMax)) return false
+      const limitBytes = bytesToMove === 0 ? freeBytes * PASS.freeShare : bytesMax
+      if (bytesToMove + liveIn(file) > limitBytes) return false
       bytesToMove += liveIn(file)
       file.isSealed = true
       chosen.add(file.number)

@@ -78,8 +78,10 @@ export class WriteAheadLog {
   #hasDeferredTimer = false
   #rotation: PromiseWithResolvers<WalStart> | null = null
   #failed: QuorateError | null = null
-  #closed = false
+  /** `close` has been called, so no append waits for space. Entries are still accepted until all are synced. */
   #closing = false
+  /** The shutdown record is the last entry. */
+  #closed = false
   #outOfSpace: PromiseWithResolvers<void> | null = null
   /** Extra bytes allowed in the active segment, because there was no space to create the next one. */
   #grace = 0
@@ -93,7 +95,8 @@ export class WriteAheadLog {
     this.#groupCommit = new GroupCommit(options.clock)
     this.#saltCrc = saltChecksum(options.keys)
     this.#segments = segments
-    this.#keys = this.#segmentKeys = options.keys
+    this.#keys = options.keys
+    this.#segmentKeys = options.keys
     this.#nextBatch = options.start.batch
     this.#nextLsn = options.start.lsn
     this.#syncedLsn = options.start.lsn - 1
@@ -195,8 +198,11 @@ export class WriteAheadLog {
     invariant(batch !== undefined && !this.#closed, 'an entry is added to an open batch')
     batch.frame.count++
     if (isDeferred) this.#runLater()
-    else this.#groupCommit.holds(++batch.urgent)
-    if (!isDeferred && !this.#running) void this.#run()
+    else {
+      batch.urgent++
+      this.#groupCommit.holds(batch.urgent)
+      if (!this.#running) void this.#run()
+    }
     return this.#nextLsn++
   }
 
@@ -314,12 +320,7 @@ export class WriteAheadLog {
     this.#syncedLsn = frame.firstLsn + frame.count - 1
     invariant(this.#syncedLsn < this.#nextLsn, 'only assigned LSNs are synced')
     this.#inFlight = null
-    this.#stats.batches++
-    this.#stats.entries += frame.count
-    this.#stats.bytesWritten += bytes
-    this.#stats.batchEntriesMax = Math.max(this.#stats.batchEntriesMax, frame.count)
-    this.#stats.syncMsTotal += syncMs
-    this.#stats.syncMsMax = Math.max(this.#stats.syncMsMax, syncMs)
+    this.#countBatch(frame.count, bytes, syncMs)
     batch.waiters?.resolve()
     if (bytes <= SPARE_BYTES_MAX) {
       // Drop the frame's references to large values now.
@@ -327,6 +328,16 @@ export class WriteAheadLog {
       this.#spare = frame
     }
     this.#options.onSynced(bytes)
+  }
+
+  #countBatch(entries: number, bytes: number, syncMs: number): void {
+    const stats = this.#stats
+    stats.batches++
+    stats.entries += entries
+    stats.bytesWritten += bytes
+    stats.batchEntriesMax = Math.max(stats.batchEntriesMax, entries)
+    stats.syncMsTotal += syncMs
+    stats.syncMsMax = Math.max(stats.syncMsMax, syncMs)
   }
 
   /**
@@ -367,7 +378,8 @@ export class WriteAheadLog {
   }
 
   async #nextSegment(): Promise<void> {
-    const [{ disk }, keys] = [this.#options, this.#keys]
+    const { disk } = this.#options
+    const keys = this.#keys
     const rotation = this.#rotation
     invariant(this.#inFlight === null, 'a segment ends between two batches')
     // Entries may arrive while the segment is being created. It starts with the batches that are queued now.
@@ -400,12 +412,14 @@ export class WriteAheadLog {
       cause: error,
     })
     this.#failed = failure
-    for (const batch of [...(this.#inFlight ? [this.#inFlight] : []), ...this.#queue]) batch.waiters?.reject(failure)
+    this.#inFlight?.waiters?.reject(failure)
+    for (const batch of this.#queue) batch.waiters?.reject(failure)
     this.#rotation?.reject(failure)
     this.#queue = []
     this.#inFlight = null
     // Once the log is closed, only the shutdown record is left to write. `close` reports a lack of space for it.
-    if (!(this.#closed && isNoSpace(error))) this.#options.onFailed(failure)
+    const isOnlyShutdownRecord = this.#closed && isNoSpace(error)
+    if (!isOnlyShutdownRecord) this.#options.onFailed(failure)
     return failure
   }
 }
