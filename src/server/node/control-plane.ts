@@ -142,7 +142,9 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     onFirstEntry: () => lostCluster.noteFirstMembership(),
     onForeignTable: (peer, theirs) => lostCluster.stopIfFragmentOf(peer, theirs),
     onNewStorage: () => bootstrap.begin(rebuildIdOf(identity)),
-    resetIdentity: async () => void (await newIdentity(storage, random)),
+    resetIdentity: async () => {
+      await newIdentity(storage, random)
+    },
   })
   const levelOf = (member: string): number => featureLevels.of(member)
   const intents = new Intents({ self, clock, peers: links, members, levelOf, budgetMs: failureTimeoutMs })
@@ -233,8 +235,10 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
   attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, handler, serving })
   const sharedHosts = watchSharedHosts(
-    () =>
-      membership.table && membership.ring && [membership.ring, membership.table.members, buckets.replicationFactors],
+    () => {
+      if (!membership.table || !membership.ring) return null
+      return [membership.ring, membership.table.members, buckets.replicationFactors]
+    },
     (warning) => logger.warn({}, warning),
   )
   return { ...built, membershipChanges, requests, sharedHosts, setAside }

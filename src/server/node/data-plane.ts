@@ -104,7 +104,9 @@ export function buildDataPlane(
     reachGraceMs: timings.reachGraceMs,
     readAllRate: options.repairOptions.readAllRate,
     readRepair: options.repairOptions.readRepair,
-    onReadRepair: () => void readRepairs++,
+    onReadRepair: () => {
+      readRepairs++
+    },
     keepHint: (write, target) => {
       if (options.repairOptions.handoff) keepHint(hintWrites, write, target)
     },
@@ -127,7 +129,9 @@ export function buildDataPlane(
       replica,
       isFull: () => storage.space.isFull,
       background: lifecycle.background.own,
-      wantRetired: (actor) => void (wantedRetired = actor > wantedRetired ? actor : wantedRetired),
+      wantRetired: (actor) => {
+        if (actor > wantedRetired) wantedRetired = actor
+      },
     },
     keys,
   )
@@ -169,7 +173,9 @@ export function buildDataPlane(
     clock,
     isFinalized: (bucket) => buckets.isFinalized(bucket),
     generationOf: (bucket) => buckets.generationOf(bucket),
-    onInFlight: (change) => void (lifecycle.inFlight += change),
+    onInFlight: (change) => {
+      lifecycle.inFlight += change
+    },
   }
   const run = dispatcher({ ...deps, buckets, engines, hotKeys, leases, list: (options) => list(listing, options) })
   const coordinator = coordinatorOf(onceFinalized(finalizing, run))

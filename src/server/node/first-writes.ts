@@ -50,7 +50,8 @@ export class FirstWrites {
     this.#waiting.set(bucket, waiting.add(late.resolve))
     const outcome = await Promise.race([running, late.promise]).finally(() => {
       timer.cancel()
-      if (waiting.delete(late.resolve) && waiting.size === 0) this.#waiting.delete(bucket)
+      waiting.delete(late.resolve)
+      if (waiting.size === 0) this.#waiting.delete(bucket)
     })
     // Whatever became of this attempt, another node's may have succeeded.
     return this.#components.buckets.configured.has(bucket) ? READY : outcome
@@ -74,10 +75,10 @@ export class FirstWrites {
       return outcome.type === 'no-cover' ? READY : this.#outcomeOf(outcome)
     }
     if (stored.has(storedNameOf(bucket, generation))) return keepMode()
-    if (mode === null)
-      return readersOverlapWrites(clusterView().ring, bucketDefaults(membership), missing)
-        ? { type: 'no-such-bucket' }
-        : { type: 'no-cover', members: missing }
+    if (mode === null) {
+      const isKnownEmpty = readersOverlapWrites(clusterView().ring, bucketDefaults(membership), missing)
+      return isKnownEmpty ? { type: 'no-such-bucket' } : { type: 'no-cover', members: missing }
+    }
     if (buckets.configured.size >= CREATED_BUCKETS_MAX) return { type: 'no-such-bucket', limit: CREATED_BUCKETS_MAX }
     const outcome = await put(mode)
     return outcome.type === 'bucket-fixed' ? keepMode() : this.#outcomeOf(outcome)
@@ -85,11 +86,11 @@ export class FirstWrites {
 
   #outcomeOf(outcome: BucketOutcome): FirstWriteOutcome {
     if (outcome.type === 'ok' || outcome.type === 'precondition-failed') return READY
+    if (outcome.type !== 'upgrade-required') return outcome
     // A member that was never reached counts as feature level 0, so report it as unreachable instead of outdated.
     const { links } = this.#components
-    return outcome.type === 'upgrade-required' && !outcome.members.some((member) => links.reachable(member))
-      ? { type: 'members-unreachable', members: outcome.members }
-      : outcome
+    const isAnyReachable = outcome.members.some((member) => links.reachable(member))
+    return isAnyReachable ? outcome : { type: 'members-unreachable', members: outcome.members }
   }
 
   /** One poll runs at a time, and all callers that arrive meanwhile share the next, so writes cannot multiply the peer traffic. */
@@ -101,6 +102,10 @@ export class FirstWrites {
       await this.#components.buckets.exchangeTables(held.answered)
       return held
     }
-    return (this.#nextPoll ??= this.#lastPoll = this.#lastPoll.then(poll, poll))
+    if (this.#nextPoll === null) {
+      this.#nextPoll = this.#lastPoll.then(poll, poll)
+      this.#lastPoll = this.#nextPoll
+    }
+    return this.#nextPoll
   }
 }

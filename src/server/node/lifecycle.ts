@@ -14,7 +14,9 @@ import { rememberPlacement } from '../../core/ring/placement.ts'
 import { codeOf, QuorateError } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import { SteadyTime } from '../../dynamo/repair/steady-time.ts'
+import type { RecoveryReport } from '../../dynamo/storage/storage.ts'
 import { LatencyRecorder } from '../../support/telemetry/latency.ts'
+import type { Logger } from '../../support/telemetry/log.ts'
 import type { Readiness } from './api.ts'
 import { AutoRemoval } from './membership/auto-removal.ts'
 import { Background } from './background.ts'
@@ -94,24 +96,25 @@ export class NodeLifecycle implements LifecycleState {
   async start(): Promise<void> {
     const { clock, timings, logger } = this.#options
     const startedAt = clock.monotonic()
+
+    // Recover the storage and what it knows of the cluster, and link to the peers.
     const components = await openComponents(this.#options, this)
     this.#components = components
-    if (components.storage.durable) {
-      const { isNew, wasClean, tornBytes, keys, hints, elapsedMs } = components.storage.recovery
-      const what = isNew ? 'a new storage' : wasClean ? 'recovered, closed cleanly' : 'recovered, not closed cleanly'
-      logger.info({ keys, hints, tornBytes, elapsedMs: Math.round(elapsedMs) }, what)
-    }
+    const { membership, storage } = components
+    if (storage.durable) logRecovery(logger, storage.recovery)
     this.#throwIfStopped()
     components.lostCluster.load()
     components.diskHistory.load()
-    components.membership.load()
+    membership.load()
     await components.links.start()
-    await components.membership.entry?.start()
-    const { membership, storage, bootstrap } = components
+
+    // Become a member, unless this node is one already (cluster/cluster-entry.ts).
+    await membership.entry?.start()
     let lastLogged: string | null = null
-    for (let hasPlacements = false; !membership.belongs;) {
+    let hasPlacements = false
+    while (!membership.belongs) {
       this.#throwIfStopped()
-      hasPlacements ||= await this.#learnPlacements(components)
+      if (!hasPlacements) hasPlacements = await this.#learnPlacements(components)
       const waitingFor = this.#waitingFor
       // Log each new reason, so that the operator can see why the node does not become ready.
       if (waitingFor !== null && waitingFor !== lastLogged)
@@ -120,18 +123,22 @@ export class NodeLifecycle implements LifecycleState {
       await sleep(clock, timings.heartbeatMs / 5)
       membership.entry?.ask()
       await membership.entry?.form()
-      await membership.entry?.replaceOldStorage(clock.monotonic() - startedAt > 2 * timings.failureTimeoutMs)
+      const isOverdue = clock.monotonic() - startedAt > 2 * timings.failureTimeoutMs
+      await membership.entry?.replaceOldStorage(isOverdue)
     }
     await storage.synced(storage.lastLsn)
-    if (storage.recovery.isNew || storage.recovery.corrupted.length > 0) await this.#fetchBuckets(components)
-    if (!storage.recovery.isNew) {
+
+    // Learn what this node has missed, and give the peers the chance to refuse it.
+    const { isNew, corrupted } = storage.recovery
+    if (isNew || corrupted.length > 0) await this.#fetchBuckets(components)
+    if (!isNew) {
       await this.#awaitAdmission(components)
       await this.#catchUpOnBuckets(components)
     }
     // Before the restart, this node may have reported a time that it adopted from a peer whose clock was ahead. Wait
     // until the local clock has passed that time, so that an expired value does not become live again.
     const stableAt = startedAt + TIME_AHEAD_BOUNDS * timings.clockBoundMs
-    if (!storage.recovery.isNew && clock.monotonic() < stableAt) await sleep(clock, stableAt - clock.monotonic())
+    if (!isNew && clock.monotonic() < stableAt) await sleep(clock, stableAt - clock.monotonic())
     while (membership.isContested && !this.#failure) await sleep(clock, timings.heartbeatMs / 5)
     this.#throwIfStopped()
     await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
@@ -139,12 +146,30 @@ export class NodeLifecycle implements LifecycleState {
     // Reserving the mode needs all members. Do it before reporting ready, so that the cluster can lose a member right
     // afterwards.
     if (this.#options.reservedMode) await this.#waitFor(this.#reserveMode(components), timings.failureTimeoutMs)
-    for (; this.#whyDirectoryIsRefused !== null; this.#throwIfStopped()) await sleep(clock, timings.heartbeatMs)
+    while (this.#whyDirectoryIsRefused !== null) {
+      await sleep(clock, timings.heartbeatMs)
+      this.#throwIfStopped()
+    }
     this.#throwIfStopped()
+
+    this.#beginServing(components)
+  }
+
+  #beginServing(components: Components): void {
     this.#state = 'serving'
     components.diskHistory.recordRunIfDue()
     this.pauses.start()
     components.repairScheduler.begin()
+    this.#scheduleClusterWork(components)
+    for (const listener of this.#servingListeners) listener(components)
+    const { bootstrap, storage } = components
+    this.#options.logger.info({ filling: bootstrap.isActive, keys: storage.memtable.totalKeys }, 'serving')
+  }
+
+  /** Starts the periodic work of the control plane. */
+  #scheduleClusterWork(components: Components): void {
+    const { timings } = this.#options
+    const { membership } = components
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(components.buckets.replicationFactors)
       membership.tick()
@@ -168,8 +193,6 @@ export class NodeLifecycle implements LifecycleState {
       const removal = new AutoRemoval(components, this.#options, this.#options.autoRemoval)
       this.background.every('removal', timings.heartbeatMs, async () => (this.isReady() ? removal.pass() : undefined))
     }
-    for (const listener of this.#servingListeners) listener(components)
-    logger.info({ filling: bootstrap.isActive, keys: storage.memtable.totalKeys }, 'serving')
   }
 
   /**
@@ -256,8 +279,10 @@ export class NodeLifecycle implements LifecycleState {
     await components?.storage.close()
   }
 
-  readonly serving = (): boolean =>
-    this.#state !== 'stopped' && this.#failure === null && (this.#state !== 'starting' || this.#isNewPrimary)
+  readonly serving = (): boolean => {
+    if (this.#state === 'stopped' || this.#failure !== null) return false
+    return this.#state !== 'starting' || this.#isNewPrimary
+  }
 
   readonly isReady = (): boolean => this.readiness().ready
 
@@ -297,7 +322,7 @@ export class NodeLifecycle implements LifecycleState {
     if (this.#whyDirectoryIsRefused !== null) return this.#whyDirectoryIsRefused
     if (this.#components?.membership.table?.transitions.isLeaving(this.#options.name))
       return 'this node is leaving the cluster'
-    if (this.#isRemoved) return 'another node runs under this name'
+    if (this.#isNameTaken) return 'another node runs under this name'
     if (this.#state === 'starting') return this.#waitingFor ?? 'starting'
     if (this.clockWatch.isOff)
       return `this node's clock is ${Math.round(this.clockWatch.offsetMs)} ms away from its peers'`
@@ -336,7 +361,7 @@ export class NodeLifecycle implements LifecycleState {
    * Whether another node has taken this name. Once serving, this node believes that only if it has no links left: a
    * single member may be mistaken, because it was paused during this node's restart and still holds the old link.
    */
-  get #isRemoved(): boolean {
+  get #isNameTaken(): boolean {
     if (!this.#components?.membership.isContested) return false
     return this.#state === 'starting' || this.#components.links.members.length === 0
   }
@@ -360,6 +385,16 @@ export class NodeLifecycle implements LifecycleState {
       throw error
     }
   }
+}
+
+function logRecovery(logger: Logger, recovery: RecoveryReport): void {
+  const { keys, hints, tornBytes, elapsedMs } = recovery
+  logger.info({ keys, hints, tornBytes, elapsedMs: Math.round(elapsedMs) }, describeRecovery(recovery))
+}
+
+function describeRecovery({ isNew, wasClean }: RecoveryReport): string {
+  if (isNew) return 'a new storage'
+  return wasClean ? 'recovered, closed cleanly' : 'recovered, not closed cleanly'
 }
 
 /** Tells the operator what to do. The operating system's error is the cause of `error`. */

@@ -106,53 +106,73 @@ export class RepairScheduler {
   }
 
   begin(): void {
-    const { options, background, links, tombstoneGc, bootstrap, partitionHandoff, actorRetirement, clusterView } =
-      this.#deps
-    const { timings, repairOptions } = options
+    const { options, background, switches } = this.#deps
     this.#begunAt = options.clock.monotonic()
     this.#progressLoggedAt = this.#begunAt
-    this.#deps.switches.onResumed((repair) => background.wake(repair === 'handoff' ? 'hints' : 'anti-entropy'))
-    if (repairOptions.handoff) {
-      background.every('hints', timings.hintIntervalMs, () => {
-        if (this.#deps.switches.current.handoff) background.own(this.#deliverAll())
-        return Promise.resolve()
-      })
-      background.every('hint trimming', timings.purgeIntervalMs, (signal) => this.#deps.hintTrimming.pass(signal))
-      links.onChange((_member, reachable) => {
-        if (reachable) background.wake('hints')
-      })
-    }
-    this.#deps.storage.values?.begin(this.#deps.valueSources)
-    links.onChange((_member, reachable) => {
-      if (reachable) this.#deps.storage.values?.repairSoon(false)
-    })
+    switches.onResumed((repair) => background.wake(repair === 'handoff' ? 'hints' : 'anti-entropy'))
+    if (options.repairOptions.handoff) this.#scheduleHintedHandoff()
+    this.#beginValueWork()
     this.#sweepIfDue()
-    background.every('partition handoff', timings.heartbeatMs, (signal) => {
+    this.#schedulePartitionHandoff()
+    if (options.repairOptions.antiEntropy) this.#scheduleAntiEntropy()
+  }
+
+  #scheduleHintedHandoff(): void {
+    const { options, background, links, switches, hintTrimming } = this.#deps
+    background.every('hints', options.timings.hintIntervalMs, () => {
+      if (switches.current.handoff) background.own(this.#deliverAll())
+      return Promise.resolve()
+    })
+    background.every('hint trimming', options.timings.purgeIntervalMs, (signal) => hintTrimming.pass(signal))
+    links.onChange((_member, reachable) => {
+      if (reachable) background.wake('hints')
+    })
+  }
+
+  /** Starts the storage's work on value files. A member that returns may have the copy of a damaged value. */
+  #beginValueWork(): void {
+    const { storage, links, valueSources } = this.#deps
+    storage.values?.begin(valueSources)
+    links.onChange((_member, reachable) => {
+      if (reachable) storage.values?.repairSoon(false)
+    })
+  }
+
+  /** The task also does the small jobs that are due once per heartbeat. */
+  #schedulePartitionHandoff(): void {
+    const { options, background, reports, partitionHandoff } = this.#deps
+    background.every('partition handoff', options.timings.heartbeatMs, (signal) => {
       this.#beginReclaiming()
-      this.#deps.reports.reportIfDue()
+      reports.reportIfDue()
       this.#logProgressIfDue()
       for (const stall of this.stalls) if (this.#logLimiter.isDue(stall)) options.logger.warn({}, stall)
       return partitionHandoff.pass(signal)
     })
-    if (repairOptions.antiEntropy) {
-      background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => {
-        const mayRun = this.#deps.switches.current.antiEntropy || this.#isRoundAwaited
-        this.#isRoundAwaited = false
-        if (mayRun) await this.#roundWithAll()
-      })
-      let beatsWithJoiningNodes = 0
-      background.every('bootstrap', timings.heartbeatMs, async () => {
-        beatsWithJoiningNodes = clusterView().ring.hasJoiningNodes ? beatsWithJoiningNodes + 1 : 0
-        const mayMoreJoin =
-          beatsWithJoiningNodes > 0 && beatsWithJoiningNodes <= JOINING_NODES_BEATS && !bootstrap.isOfStorage
-        if (bootstrap.isActive ? !mayMoreJoin : this.#isResyncDue) await this.#roundWithAll()
-      })
-      background.every('actor retirement', timings.heartbeatMs, async () => {
-        // The epoch cannot end while a member is unreachable, so do not sync on every heartbeat until it is back.
-        if ((await actorRetirement.pass()) === 'needs-sync' && this.#areAllReachable) await this.#roundWithAll()
-      })
-      background.every('tombstone GC', timings.purgeIntervalMs, (signal) => tombstoneGc.pass(signal))
-    }
+  }
+
+  /** Schedules the regular rounds, and the work that needs rounds of its own or depends on their results. */
+  #scheduleAntiEntropy(): void {
+    const { options, background, switches, bootstrap, actorRetirement, tombstoneGc, clusterView } = this.#deps
+    const { timings } = options
+    background.every('anti-entropy', timings.antiEntropyIntervalMs, async () => {
+      const mayRun = switches.current.antiEntropy || this.#isRoundAwaited
+      this.#isRoundAwaited = false
+      if (mayRun) await this.#roundWithAll()
+    })
+    let beatsWithJoiningNodes = 0
+    background.every('bootstrap', timings.heartbeatMs, async () => {
+      beatsWithJoiningNodes = clusterView().ring.hasJoiningNodes ? beatsWithJoiningNodes + 1 : 0
+      const mayMoreJoin =
+        beatsWithJoiningNodes > 0 && beatsWithJoiningNodes <= JOINING_NODES_BEATS && !bootstrap.isOfStorage
+      const isDue = bootstrap.isActive ? !mayMoreJoin : this.#isResyncDue
+      if (isDue) await this.#roundWithAll()
+    })
+    background.every('actor retirement', timings.heartbeatMs, async () => {
+      const outcome = await actorRetirement.pass()
+      // The epoch cannot end while a member is unreachable, so do not sync on every heartbeat until it is back.
+      if (outcome === 'needs-sync' && this.#areAllReachable) await this.#roundWithAll()
+    })
+    background.every('tombstone GC', timings.purgeIntervalMs, (signal) => tombstoneGc.pass(signal))
   }
 
   /** Starts the eviction task once the first bucket with eviction exists. */
@@ -185,7 +205,10 @@ export class RepairScheduler {
   #sweepIfDue(): void {
     if (!this.#isSweepDue || this.#isSweeping || this.#begunAt === null) return
     this.#isSweeping = true
-    this.#deps.background.own(this.#sweep().finally(() => (this.#isSweeping = false)))
+    const sweep = this.#sweep().finally(() => {
+      this.#isSweeping = false
+    })
+    this.#deps.background.own(sweep)
   }
 
   async #sweep(): Promise<void> {
@@ -295,8 +318,10 @@ export class RepairScheduler {
 
   get #lastError(): string | null {
     const failing = [...this.#peers].filter(([, { error }]) => error !== null)
-    const last = failing.sort(([, a], [, b]) => b.failedAt - a.failedAt)[0]
-    return last === undefined ? null : `${last[0]}: ${last[1].error}`
+    const [last] = failing.sort(([, a], [, b]) => b.failedAt - a.failedAt)
+    if (last === undefined) return null
+    const [peer, { error }] = last
+    return `${peer}: ${error}`
   }
 
   /** Delivers to each target independently, so that a slow target or a growing queue delays no other. */
@@ -315,8 +340,11 @@ export class RepairScheduler {
   async #deliver(target: string): Promise<void> {
     const { handoff, links, clusterView, reports } = this.#deps
     // This node can hold a hint for itself, if its own replica refused a write that another primary accepted.
-    const here = target === clusterView().self
-    for (let more = true; more && (here || links.reachable(target));) more = await handoff.deliver(target)
+    const isSelf = target === clusterView().self
+    while (isSelf || links.reachable(target)) {
+      const hasMore = await handoff.deliver(target)
+      if (!hasMore) break
+    }
     reports.noteDelivery(target, handoff.takeDelivered(target))
   }
 
@@ -366,10 +394,9 @@ export class RepairScheduler {
     const { links, options, tombstoneGc, clusterView, bootstrap, rebuildTracker } = this.#deps
     const now = options.clock.monotonic()
     const { ring, self } = clusterView()
-    const oldestAt = ring.members
+    const syncedAts = ring.members
       .filter((member) => member !== self)
       .map((member) => this.#peers.get(member)?.lastAt ?? this.#begunAt ?? now)
-      .reduce<number | null>((least, at) => Math.min(least ?? at, at), null)
     return {
       running: this.#round !== null,
       rounds: this.#rounds,
@@ -381,7 +408,7 @@ export class RepairScheduler {
       bytesReceived: repairBytes(links.counters.received),
       readRepairs: this.#deps.readRepairs(),
       collected: tombstoneGc.purged,
-      oldestComparisonMs: oldestAt === null ? null : Math.round(now - oldestAt),
+      oldestComparisonMs: syncedAts.length === 0 ? null : Math.round(now - Math.min(...syncedAts)),
       roundFailures: this.#failures,
       peers: [...this.#peers].map(([node, { lastAt, differing, error }]) => ({
         node,

@@ -68,9 +68,15 @@ export class Sentinels {
         const last = this.#announced.get(member)
         if (last && !isReachable) this.#announced.set(member, { ...last, isMaster: false })
       })
-      lifecycle.background.every('sentinel announcements', REPEAT_MS, () => Promise.resolve(this.#told.clear()))
+      lifecycle.background.every('sentinel announcements', REPEAT_MS, () => {
+        this.#told.clear()
+        return Promise.resolve()
+      })
       this.#check(components)
-      lifecycle.background.every('sentinels', CHECK_MS, () => Promise.resolve(this.#check(components)))
+      lifecycle.background.every('sentinels', CHECK_MS, () => {
+        this.#check(components)
+        return Promise.resolve()
+      })
       lifecycle.background.every('sentinel switches', CHECK_MS, () => this.#publishDueSwitches(components))
     })
   }
@@ -97,7 +103,8 @@ export class Sentinels {
 
   /** Call when a client asks where to connect. */
   noteClient(): void {
-    this.#wasAsked = this.#hasClients = true
+    this.#wasAsked = true
+    this.#hasClients = true
   }
 
   /** Null if this node knows of no member that could serve. */
@@ -113,12 +120,22 @@ export class Sentinels {
     return [...this.#announced]
       .map(([member, announcement]) => ({ ...announcement, isReachable: links?.reachable(member) === true }))
       .sort((a, b) => Number(b.isReachable) - Number(a.isReachable) || Number(b.isMaster) - Number(a.isMaster))
-      .filter((other) => !seen.has(keyOf(other)) && seen.add(keyOf(other)))
+      .filter((other) => {
+        const isFirst = !seen.has(keyOf(other))
+        seen.add(keyOf(other))
+        return isFirst
+      })
   }
 
   get #isMaster(): boolean {
     const { components, isReady } = this.#lifecycle
     return components !== null && isReady() && whyNoQuorum(components) === null
+  }
+
+  /** This node if it serves, or else another that does. */
+  #servingMaster(): RedisAddress | null {
+    if (this.#isMaster) return this.#own?.address ?? null
+    return this.#pick(this.#servingOthers())
   }
 
   #servingOthers(): RedisAddress[] {
@@ -151,7 +168,7 @@ export class Sentinels {
   /** Does nothing while no member is known to serve, so the switch follows once one does. */
   #switchFrom(from: RedisAddress): void {
     if (!this.#inUse.has(keyOf(from))) return
-    const to = this.#isMaster ? (this.#own?.address ?? null) : this.#pick(this.#servingOthers())
+    const to = this.#servingMaster()
     if (to === null) return
     this.#inUse.delete(keyOf(from))
     for (const listener of this.#switchListeners) listener({ from, to })
@@ -163,8 +180,12 @@ export class Sentinels {
     this.#announce(components, { type: 'sentinel', ...this.#own.address, isMaster, wasAsked: this.#wasAsked })
     const now = this.#options.clock.monotonic()
     this.#planSwitches([...(isMaster ? [this.#own.address] : []), ...this.#servingOthers()], now)
-    this.#disconnectAt = isMaster || !this.#hasClients ? null : (this.#disconnectAt ?? now + GRACE_MS)
-    if (this.#disconnectAt === null || now < this.#disconnectAt) return
+    if (isMaster || !this.#hasClients) {
+      this.#disconnectAt = null
+      return
+    }
+    this.#disconnectAt ??= now + GRACE_MS
+    if (now < this.#disconnectAt) return
     this.#disconnectAt = now + DISCONNECT_AGAIN_MS
     this.publishOwnSwitch()
     this.#own.disconnect()

@@ -5,7 +5,7 @@ import { type Call, type Coordinator, coordinatorOf, singlesOf } from '../../dyn
 import type { Receipt } from '../../dynamo/coordinator/operations.ts'
 import { QuorateError } from '../../errors.ts'
 import type { RequestHandler } from '../../dynamo/link/peers.ts'
-import { type Reply, carriedTypeOf } from '../../support/protocol/messages.ts'
+import { type Reply, type Request, carriedTypeOf } from '../../support/protocol/messages.ts'
 import type { Span, SpanAttributes, Tracer } from '../../support/telemetry/tracer.ts'
 
 interface Outcome {
@@ -45,7 +45,7 @@ export function tracedCoordinator({ run }: Coordinator, tracer: Tracer, node: st
 /** Background work, such as gossip and anti-entropy, carries no trace and gets no span. A batch gets one for each trace. */
 export function tracedHandler(handler: RequestHandler, tracer: Tracer, node: string): RequestHandler {
   return (from, request, context) => {
-    const traces = context.trace !== null ? [context.trace] : 'extension' in request && request.extension?.traces
+    const traces = context.trace === null ? tracesInBatch(request) : [context.trace]
     if (!traces || traces.length === 0) return handler(from, request, context)
     const attributes = { 'quorate.node': node, 'quorate.coordinator': from.name }
     const spans = traces.map((trace) => tracer.start(`quorate.replica.${carriedTypeOf(request)}`, trace, attributes))
@@ -63,6 +63,10 @@ export function tracedHandler(handler: RequestHandler, tracer: Tracer, node: str
       throw ended(spans, error)
     }
   }
+}
+
+function tracesInBatch(request: Request): readonly string[] | undefined {
+  return 'extension' in request ? request.extension?.traces : undefined
 }
 
 function attributesOf({ type, receipt }: Outcome): SpanAttributes {

@@ -33,7 +33,8 @@ export function valueSourcesOf(
       const inForce = clusterView()?.settingsOf(bucket)
       if (inForce === undefined || inForce.isDeleted || inForce.version === NOT_FINALIZED) return 'stay'
       const place = placeOfValues(inForce.settings)
-      return place === 'memory' || featureLevels.cluster >= LEVEL_OF.valueFiles ? place : 'stay'
+      const isSupported = place === 'memory' || featureLevels.cluster >= LEVEL_OF.valueFiles
+      return isSupported ? place : 'stay'
     },
     fetchCopy: (value) => fetchValue({ clusterView, read }, value),
   }

@@ -47,7 +47,7 @@ export class AutoRemoval {
     const { table } = membership
     if (!table?.transitions.mayPropose(self) || removalNotices.outranks(self)) return
     const gone = table.names.filter((name) => name !== self && !links.reachable(name))
-    const removals = gone.length > 0 ? await this.#attend(table, gone) : []
+    const removals = gone.length > 0 ? await this.#advanceRemovals(table, gone) : []
     if (removals.length + this.#announced.length === 0) return
     this.#announced = removals
     removalNotices.receive(self, removals)
@@ -56,7 +56,7 @@ export class AutoRemoval {
         void poll(links, name, { type: 'removals', removals }, timings.failureTimeoutMs)
   }
 
-  async #attend(table: MemberTable, gone: readonly string[]): Promise<Removal[]> {
+  async #advanceRemovals(table: MemberTable, gone: readonly string[]): Promise<Removal[]> {
     const { removed } = table.transitions
     const removals = this.#announced.filter(({ state, host }) => state === 'removing' && removed.has(host))
     if (gone.every((name) => removed.has(name))) return removals
@@ -69,7 +69,7 @@ export class AutoRemoval {
       if (changes.length === 0) continue
       let obstacle = obstacleAmongMembers(survey, members) ?? (await this.#obstacleInPlan(survey, changes))
       if (remainingMs === 0) obstacle ??= await this.#remove(survey, changes)
-      const state = obstacle !== null ? 'blocked' : remainingMs > 0 ? 'waiting' : 'removing'
+      const state = stateOf(obstacle, remainingMs)
       removals.push({ host: members[0] ?? '', members, state, remainingMs, obstacle })
     }
     return removals
@@ -111,4 +111,9 @@ export class AutoRemoval {
     const outcome = await guardedChange(this.#parts, this.#options, table, changes, true, { isStillWanted: isStillDue })
     return outcome?.type === 'ok' ? null : 'The members changed during the last check. It is repeated in a moment.'
   }
+}
+
+function stateOf(obstacle: string | null, remainingMs: number): Removal['state'] {
+  if (obstacle !== null) return 'blocked'
+  return remainingMs > 0 ? 'waiting' : 'removing'
 }

@@ -33,8 +33,8 @@ export async function guardedChange(
   const { membership, intents, buckets } = components
   const unknown = unknownIn(table, changes)
   if (unknown !== null) return { type: 'unknown-member', name: unknown }
-  const odd = changes.find((change) => !isChange(change))
-  if (odd) return { type: 'bad-change', name: odd.name }
+  const invalid = changes.find((change) => !isChange(change))
+  if (invalid) return { type: 'bad-change', name: invalid.name }
 
   const requested = changes.filter((change) => change.type === 'remove')
   const setOff = setOffBy(table, changes)
@@ -44,7 +44,8 @@ export async function guardedChange(
 
   // A name can join again, so a removal is announced by its storage.
   const subjectOf = (name: string): string => `remove ${table.storageOf(name)}`
-  const { others, withdraw } = await intents.announce(isMade ? requested.map(({ name }) => subjectOf(name)) : [])
+  const subjects = isMade ? requested.map(({ name }) => subjectOf(name)) : []
+  const { others, withdraw } = await intents.announce(subjects)
   const isRepeated = gone.every((name) => table.transitions.removed.has(name)) && !table.transitions.hasWaitingRemoval
   const waitMs = isMade && isGuarded && !isRepeated ? options.timings.repairBudgetMs : 0
   const unsynced = gone.length > 0 ? await unsyncedWithout(components, options, gone, waitMs) : []

@@ -150,11 +150,10 @@ function joins(changes: readonly Change[], node: string | null | undefined): boo
 /** Adds a join for each replacement node, with the attributes of the member that it replaces. */
 function withReplacements({ transitions: { next } }: MemberTable, changes: readonly Change[]): readonly Change[] {
   const joining = changes.flatMap((change) => {
-    const [name, place] = [
-      replacementOf(change),
-      next.ringMembers.find((ringMember) => ringMember.name === change.name),
-    ]
-    return name !== null && place && !joins(changes, name) ? [{ ...place, type: 'join', name } as const] : []
+    const name = replacementOf(change)
+    const replaced = next.ringMembers.find((ringMember) => ringMember.name === change.name)
+    if (name === null || !replaced || joins(changes, name)) return []
+    return [{ ...replaced, type: 'join', name } as const]
   })
   return [...joining, ...changes]
 }
@@ -178,14 +177,18 @@ export function memberThatMustStay(table: MemberTable, changes: readonly Change[
     !transitions.hasAllData(name)
   if (changes.every(removesJoiningNode)) return null
   // Whether a member may be removed depends on which others are removed with it.
-  const [now, all] = [layouts.at(-1) ?? next, [...inProgress, ...withReplacements(table, changes)]]
+  const now = layouts.at(-1) ?? next
+  const all = [...inProgress, ...withReplacements(table, changes)]
   const { ringMembers } = layoutAfter(now, all)
   // The removal may take effect in the current transition or in the next.
-  const [removed, removedLater] = [removedBy(all, now), removedBy(changes, next)]
-  const isStaying = (change: Change): boolean =>
-    change.type === 'remove'
-      ? !removed.has(change.name) || (changes.includes(change) && !removedLater.has(change.name))
-      : change.type === 'leave' && ringMembers.some(({ name }) => name === change.name)
+  const removed = removedBy(all, now)
+  const removedLater = removedBy(changes, next)
+  const isStaying = (change: Change): boolean => {
+    if (change.type === 'leave') return ringMembers.some(({ name }) => name === change.name)
+    if (change.type !== 'remove') return false
+    if (!removed.has(change.name)) return true
+    return changes.includes(change) && !removedLater.has(change.name)
+  }
   // A new removal can invalidate an earlier one, so check those in progress too.
   const isRemoval = changes.some(({ type }) => type === 'remove')
   return (isRemoval ? all : changes).find(isStaying)?.name ?? null

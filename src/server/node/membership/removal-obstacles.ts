@@ -25,9 +25,17 @@ export interface Survey {
   readonly nMax: number
 }
 
+/** An obstacle that stands if `applies` holds for any member that would remain. */
+interface Rule {
+  readonly applies: (name: string) => boolean
+  readonly what: string
+  readonly advice: string
+}
+
 /** The host of each member, although the addresses of those that are `gone` may be outdated. */
 export function hostsDespite(gone: readonly string[], members: MemberTable['members']): ReadonlyMap<string, string> {
-  const inUse = new Set(members.flatMap(({ name, peerAddress }) => (gone.includes(name) ? [] : peerAddress)))
+  const live = members.filter(({ name }) => !gone.includes(name))
+  const inUse = new Set(live.map(({ peerAddress }) => peerAddress))
   // A live member on the very same port has inherited the address, as containers do.
   const byAddress = hostsOf(members.filter(({ name, peerAddress }) => !gone.includes(name) || !inUse.has(peerAddress)))
   // The processes of a node are on one host, even if a dead one still has the node's earlier address.
@@ -47,36 +55,45 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
   // A new node that has taken over the address of a dead host is not a part of it.
   const sharesHost = (name: string, member: string): boolean =>
     transitions.mayPropose(name) ? hosts.get(name) === hosts.get(member) : nodeNameOf(name) === nodeNameOf(member)
-  const rules: readonly (readonly [(name: string) => boolean, string, string])[] = [
-    [
-      (name) => gone.includes(name),
-      'Other members are unreachable too',
-      'Start them or repair the network, or use "quorate cluster remove" for those that are gone for good.',
-    ],
-    [
-      (name) => members.some((member) => sharesHost(name, member)),
-      'Its host still runs other members',
-      'Start the dead member again, or use "quorate cluster remove".',
-    ],
-    [(name) => outdated.includes(name), 'Some members run a release before 0.4.0', 'Upgrade them.'],
-    [(name) => !replies.get(name), 'Some members do not answer', 'If this lasts, check their logs.'],
-    [
-      (name) => members.some((member) => !unreachableFrom(name).includes(member)),
-      'Some members still reach it',
-      'Repair its links to the others.',
-    ],
-    [
-      (name) => unreachableFrom(name).some((peer) => others.includes(peer)),
-      'Links between other members are down',
-      'Repair the network.',
-    ],
-    [
-      (name) => conditions.get(name) === 'away',
-      'Some members are rebuilding and need its data',
-      'Start the dead host again if its disk still exists. Otherwise use "quorate cluster remove", which may need --force.',
-    ],
+  const rules: readonly Rule[] = [
+    {
+      applies: (name) => gone.includes(name),
+      what: 'Other members are unreachable too',
+      advice: 'Start them or repair the network, or use "quorate cluster remove" for those that are gone for good.',
+    },
+    {
+      applies: (name) => members.some((member) => sharesHost(name, member)),
+      what: 'Its host still runs other members',
+      advice: 'Start the dead member again, or use "quorate cluster remove".',
+    },
+    {
+      applies: (name) => outdated.includes(name),
+      what: 'Some members run a release before 0.4.0',
+      advice: 'Upgrade them.',
+    },
+    {
+      applies: (name) => !replies.get(name),
+      what: 'Some members do not answer',
+      advice: 'If this lasts, check their logs.',
+    },
+    {
+      applies: (name) => members.some((member) => !unreachableFrom(name).includes(member)),
+      what: 'Some members still reach it',
+      advice: 'Repair its links to the others.',
+    },
+    {
+      applies: (name) => unreachableFrom(name).some((peer) => others.includes(peer)),
+      what: 'Links between other members are down',
+      advice: 'Repair the network.',
+    },
+    {
+      applies: (name) => conditions.get(name) === 'away',
+      what: 'Some members are rebuilding and need its data',
+      advice:
+        'Start the dead host again if its disk still exists. Otherwise use "quorate cluster remove", which may need --force.',
+    },
   ]
-  for (const [applies, what, advice] of rules)
+  for (const { applies, what, advice } of rules)
     if (others.some(applies)) return `${what}: ${named(others.filter(applies))}. ${advice}`
   const left = new Set(others.filter((name) => !transitions.leaving.includes(name)).map((name) => hosts.get(name))).size
   if (left >= Math.max(hostsMin, nMax)) return null
@@ -85,32 +102,44 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
 }
 
 /** `ownedBy` gives the partition replicas that a member holds now, for all replication factors in use. */
-export function obstacleInPlan(
-  { table, gone, replies }: Survey,
-  plan: Prediction,
-  ownedBy: (member: string) => number,
-): string | null {
+export function obstacleInPlan(survey: Survey, plan: Prediction, ownedBy: (member: string) => number): string | null {
   const byForce = 'Start the dead host again, or use "quorate cluster remove --force".'
-  const resyncing = plan.away.filter((name) => !gone.includes(name))
+  const resyncing = plan.away.filter((name) => !survey.gone.includes(name))
   if (resyncing.length > 0) return `Some members are resyncing or being removed: ${named(resyncing)}. ${byForce}`
   if (plan.quorumsAtRisk > 0)
     return `It may hold the only copies of writes, because a bucket has w=1 or several replicas are on it. ${byForce}`
   if (plan.needsForce) return `It has half of the members or more. ${byForce}`
   for (const resource of ['disk', 'memory'] as const) {
-    const rooms = plan.members.flatMap(({ name, after }) => {
-      const room = replies.get(name)?.[resource]
-      return room ? [{ ...room, name, after, owned: table.transitions.mayPropose(name) ? ownedBy(name) : 0 }] : []
-    })
-    const total = (of: 'dataBytes' | 'owned'): number => rooms.reduce((sum, one) => sum + (one.owned && one[of]), 0)
-    const bytesEach = total('dataBytes') / Math.max(1, total('owned'))
-    // A joining node has received a part of its share already.
-    const cramped = rooms.filter(
-      ({ after, owned, dataBytes, freeBytes }) =>
-        ROOM_FACTOR * ((after - owned) * bytesEach - (owned === 0 ? dataBytes : 0)) > freeBytes,
-    )
+    const cramped = membersWithoutRoom(survey, plan, ownedBy, resource)
     if (cramped.length === 0) continue
-    const [lacks, names] = [resource === 'disk' ? 'disk space' : 'memory', named(cramped.map(({ name }) => name))]
-    return `Some members lack the ${lacks} for its data: ${names}. Start a new host with --join, give them more, or delete data.`
+    const lacks = resource === 'disk' ? 'disk space' : 'memory'
+    return `Some members lack the ${lacks} for its data: ${named(cramped)}. Start a new host with --join, give them more, or delete data.`
   }
   return null
+}
+
+/** Estimates what each member would receive from the size of the average partition. */
+function membersWithoutRoom(
+  { table, replies }: Survey,
+  plan: Prediction,
+  ownedBy: (member: string) => number,
+  resource: 'disk' | 'memory',
+): string[] {
+  const rooms = plan.members.flatMap(({ name, after }) => {
+    const room = replies.get(name)?.[resource]
+    if (!room) return []
+    const owned = table.transitions.mayPropose(name) ? ownedBy(name) : 0
+    return [{ ...room, name, after, owned }]
+  })
+  const owners = rooms.filter(({ owned }) => owned > 0)
+  const totalBytes = owners.reduce((sum, { dataBytes }) => sum + dataBytes, 0)
+  const totalOwned = owners.reduce((sum, { owned }) => sum + owned, 0)
+  const bytesEach = totalBytes / Math.max(1, totalOwned)
+  const cramped = rooms.filter(({ after, owned, dataBytes, freeBytes }) => {
+    // A joining node has received a part of its share already.
+    const receivedBytes = owned === 0 ? dataBytes : 0
+    const incomingBytes = (after - owned) * bytesEach - receivedBytes
+    return ROOM_FACTOR * incomingBytes > freeBytes
+  })
+  return cramped.map(({ name }) => name)
 }

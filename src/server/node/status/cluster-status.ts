@@ -31,21 +31,23 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
   const members = table.members.map((member): MemberStatus => {
     const isSelf = member.name === self.name
     const heardAt = links.lastHeardAt(member.name)
+    const silentMs = heardAt === null ? null : Math.round(self.clock.monotonic() - heardAt)
     const { weight, zone } = attributes.findLast(({ name }) => name === member.name) ?? member
+    const usesTls = links.clientTlsOf(member.name) ?? self.clientTls
     return {
       name: member.name,
       host: hosts.get(member.name) ?? member.name,
       storage: member.storage,
       peerAddress: member.peerAddress,
       clientAddress: member.clientAddress,
-      clientUrl: `${(links.clientTlsOf(member.name) ?? self.clientTls) ? 'https' : 'http'}://${member.clientAddress}`,
+      clientUrl: `${usesTls ? 'https' : 'http'}://${member.clientAddress}`,
       linkEncrypted: links.isEncrypted(member.name),
       zone: zone === '' ? null : zone,
       weight,
       status: statusOf(member.name),
       reachableFrom: reachability.from(member.name),
       slow: isSelf ? links.declaredSlow.has(self.name) : links.slow.has(member.name) && links.reachable(member.name),
-      lastHeartbeatMs: isSelf ? 0 : heardAt === null ? null : Math.round(self.clock.monotonic() - heardAt),
+      lastHeartbeatMs: isSelf ? 0 : silentMs,
       ownedPartitions: ring.ownedPartitions(member.name, n).length,
       version: isSelf ? self.version : links.softwareOf(member.name),
       featureLevel: featureLevels.of(member.name),

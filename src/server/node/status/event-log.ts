@@ -57,7 +57,9 @@ export class EventLog {
     const { self } = this.#parts.clusterView()
     this.#noteAlerts(null, this.#parts.sharedHosts().warnings)
     const others = this.#cluster.members.map(({ name }) => name).filter((name) => name !== self)
-    for (const name of [self, ...others.splice(this.#checks++ % others.length, 1)]) {
+    const next = others[this.#checks % others.length]
+    this.#checks++
+    for (const name of next === undefined ? [self] : [self, next]) {
       const { vitals } = await reportOf(this.#parts, name)
       if (vitals === null) continue
       this.#noteAlerts(name, alertsOf(name, vitals, this.#traffic.get(name)))
@@ -87,13 +89,15 @@ export class EventLog {
   #noteMembers(): void {
     const { table } = this.#parts.membership
     if (!table) return
-    const [before, after] = [this.#cluster, this.#status()]
+    const before = this.#cluster
+    const after = this.#status()
     this.#cluster = after
     for (const name of table.transitions.removed) this.#removed.add(name)
     for (const { name, weight, zone, storage } of after.members) {
       const note = (what: string): void => this.#add('membership', name, `${name} ${what}.`)
       const old = before.members.find((member) => member.name === name)
-      const [wasJoining, isJoining] = [before, after].map(({ change }) => change?.joining.includes(name))
+      const wasJoining = before.change?.joining.includes(name)
+      const isJoining = after.change?.joining.includes(name)
       if (!old && isJoining) note('began to join')
       if ((!old || wasJoining) && !isJoining) note('joined the cluster')
       if (old && old.storage !== storage) note('returned with a new data directory')
@@ -103,7 +107,8 @@ export class EventLog {
         note(this.#removed.has(name) ? 'is being removed' : 'began to leave')
     }
     for (const { name } of before.members.filter((member) => !table.names.includes(member.name))) {
-      this.#add('membership', name, `${name} ${this.#removed.delete(name) ? 'was removed from' : 'left'} the cluster.`)
+      const wasRemoved = this.#removed.delete(name)
+      this.#add('membership', name, `${name} ${wasRemoved ? 'was removed from' : 'left'} the cluster.`)
       this.#down.delete(name)
       this.#traffic.delete(name)
       this.#alerts = this.#alerts.filter(({ member }) => member !== name)
@@ -132,14 +137,14 @@ function alertsOf(name: string, vitals: Vitals, earlier: Vitals['traffic'] = vit
   const { notReady, full, memory, evictableBytes, disk, traffic } = vitals
   const isTight = (usedBytes = 0, bytesMax = 0): boolean => bytesMax > 0 && usedBytes >= NEARLY_FULL * bytesMax
   const isPlanned = /^starting$|^this node (?:is shutting down|is leaving|has left)/.test(notReady ?? '')
-  return [
-    notReady !== null && !isPlanned && `does not serve clients: ${notReady.replaceAll('this node', name)}`,
-    full !== null && `refuses writes, because its storage is full (${full})`,
-    isTight(memory.usedBytes - evictableBytes, memory.bytesMax) && 'has used over 90% of its memory',
-    isTight(disk?.usedBytes, disk?.bytesMax) && 'has used over 90% of its disk',
-    traffic.failed > earlier.failed && 'answers some requests with errors',
-    traffic.shed > earlier.shed && 'is overloaded and refuses some requests',
-  ].flatMap((what) => (what ? [`${name} ${what}.`] : []))
+  const alerts: string[] = []
+  if (notReady !== null && !isPlanned) alerts.push(`does not serve clients: ${notReady.replaceAll('this node', name)}`)
+  if (full !== null) alerts.push(`refuses writes, because its storage is full (${full})`)
+  if (isTight(memory.usedBytes - evictableBytes, memory.bytesMax)) alerts.push('has used over 90% of its memory')
+  if (isTight(disk?.usedBytes, disk?.bytesMax)) alerts.push('has used over 90% of its disk')
+  if (traffic.failed > earlier.failed) alerts.push('answers some requests with errors')
+  if (traffic.shed > earlier.shed) alerts.push('is overloaded and refuses some requests')
+  return alerts.map((what) => `${name} ${what}.`)
 }
 
 /** Null if only a reservation changed. */

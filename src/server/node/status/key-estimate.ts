@@ -37,9 +37,15 @@ export function estimateHeld({ storage, buckets, clusterView }: EstimateDeps, bu
     ring.isPrimary(id, self),
   )
   const { keys: records, bytes, diskBytes } = memtable.usageOf(stored)
-  let [visited, sampled, live, withTtl, ttlMs] = [0, 0, 0, 0, 0]
-  const isWanted = (_buffer: Buffer, _at: number, _bytes: number, name: string): boolean =>
-    ++visited > 0 && name === stored
+  let visited = 0
+  let sampled = 0
+  let live = 0
+  let withTtl = 0
+  let ttlMs = 0
+  const isWanted = (_buffer: Buffer, _at: number, _bytes: number, name: string): boolean => {
+    visited++
+    return name === stored
+  }
   const isEnough = (): boolean => sampled >= Math.min(records, SAMPLE_MAX) || visited >= VISITED_MAX
   for (const partition of own) {
     if (isEnough()) break
@@ -49,7 +55,10 @@ export function estimateHeld({ storage, buckets, clusterView }: EstimateDeps, bu
       const version = decodeRecord(entry.bytes).versions.find((one) => isLive(one, nowMs))
       sampled++
       if (version) live++
-      if (version?.expiresAtMs) [withTtl, ttlMs] = [withTtl + 1, ttlMs + version.expiresAtMs - nowMs]
+      if (version?.expiresAtMs) {
+        withTtl++
+        ttlMs += version.expiresAtMs - nowMs
+      }
     }
   }
   const scaled = (count: number): number => (records * count) / Math.max(1, sampled)

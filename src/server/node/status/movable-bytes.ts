@@ -27,7 +27,8 @@ export function movableBytesOf(
   if (!storage.durable || featureLevels.cluster < LEVEL_OF.valueFiles) return 0
   const movable = new Set(memtable.buckets().filter((one) => placeOfValues(buckets.resolve(one).settings) !== 'memory'))
   if (movable.size === 0) return 0
-  let [records, staying] = [0, 0]
+  let records = 0
+  let staying = 0
   for (const partition of memtable.partitions().slice(0, SAMPLE.partitions))
     for (const { bucket, key, bytes } of Iterator.from(memtable.scan(partition, null)).take(SAMPLE.recordsEach)) {
       if (!movable.has(bucket)) continue

@@ -16,7 +16,8 @@ type Json = Record<string, unknown>
 
 export function publicStats(components: Components, lifecycle: LifecycleState, bytesMax: number): Json {
   const { storage, links, repairScheduler } = components
-  const [hotKeys, leases] = [components.hotKeys.stats, components.leases.stats]
+  const hotKeys = components.hotKeys.stats
+  const leases = components.leases.stats
   return {
     storage: { ...storageJson(storage, bytesMax), values: valuesJson(components) },
     buckets: bucketsJson(components),

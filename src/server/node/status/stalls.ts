@@ -12,8 +12,8 @@ import { waitsOf } from './waits.ts'
 const BUCKETS_MAX = 8
 
 const LACKS = {
-  disk: ['disk space', 'Free disk space, raise --disk-bytes-max if it is set, or delete data.'],
-  memory: ['memory', 'Raise --memory-bytes-max, delete data, or set values=auto.'],
+  disk: { what: 'disk space', advice: 'Free disk space, raise --disk-bytes-max if it is set, or delete data.' },
+  memory: { what: 'memory', advice: 'Raise --memory-bytes-max, delete data, or set values=auto.' },
 } as const
 
 export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEntropy: AntiEntropy }): string[] {
@@ -22,7 +22,7 @@ export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEnt
   if (!clusterView) return []
   const { self, ring } = clusterView
   const stall = (lacks: keyof typeof LACKS, purpose: string): string =>
-    `${self} has no ${LACKS[lacks][0]} ${purpose}. ${LACKS[lacks][1]}`
+    `${self} has no ${LACKS[lacks].what} ${purpose}. ${LACKS[lacks].advice}`
   const stalls = (storage.values?.stalled ?? [])
     .slice(0, BUCKETS_MAX)
     .map(({ bucket, to, lacks }) => stall(lacks, `to move the values of ${bucketNameOf(bucket)} to ${to}`))
@@ -30,7 +30,8 @@ export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEnt
     stalls.push(stall('disk', `to set aside the writes that the creation of ${bucket} left behind`))
   const isAnotherLeaving = clusterViewCache.table?.transitions.leaving.some((member) => member !== self)
   if (antiEntropy.lacksSpace) {
-    const work = !bootstrap.isActive ? 'repair' : ring.pending ? 'the membership change' : 'its rebuild'
+    const bootstrapWork = ring.pending ? 'the membership change' : 'its rebuild'
+    const work = bootstrap.isActive ? bootstrapWork : 'repair'
     stalls.push(stall('disk', `for the data that it lacks, so ${work} cannot finish`))
   } else if (isAnotherLeaving && storage.status.capacity.exceeded.disk)
     stalls.push(stall('disk', 'for the hints of a leaving member, which can hold up the membership change'))

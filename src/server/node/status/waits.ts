@@ -18,7 +18,8 @@ export function waitsOf(parts: StorageLayer & ControlPlane): string[] {
     if (away.length === 0) return []
     if (dead.length === 0)
       return [`${work} is waiting for the link from ${self} to ${named(away)}. Repair the network between them.`]
-    const [them, one, member] = dead.length === 1 ? ['it', 'it', dead[0]] : ['them', 'one', '<member>']
+    const { them, one, member } =
+      dead.length === 1 ? { them: 'it', one: 'it', member: dead[0] } : { them: 'them', one: 'one', member: '<member>' }
     const advice = `If ${one} is gone for good, run "quorate cluster remove ${member}"${removal}.`
     return [`${work} is waiting for ${named(dead)}. Start ${them} or repair the network. ${advice}`]
   }
