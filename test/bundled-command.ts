@@ -1,8 +1,8 @@
-// Makes the `quorate` processes of the long suites start from a bundle of the current sources, as the package does.
+// Makes the `quorate` processes of the long suites and of `torture --bundle` start from a bundle of the current sources, as the package does.
 //
 // These suites start hundreds of nodes, and most of a start goes into finding and loading more than a thousand modules.
 // Tests, examples and supervisors all run `src/main.ts`, so a preload in `NODE_OPTIONS` redirects that file to the
-// bundle. The package and image tests run the real build, and `npm run test:release` uses no bundle.
+// bundle. The package and image tests run the real build.
 
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,13 +18,14 @@ export function bundleCommand(entry: string, root: string = ROOT): Promise<void>
   return bundleServer(dirname(entry), basename(entry), (source) => pathToFileURL(join(root, 'src', source)).href)
 }
 
-/** A process that preloads a TypeScript file keeps the sources, because that file may patch their classes. */
+/** A process that preloads a TypeScript file keeps the sources, because that file may patch or mutate them. */
 function preload(folder: string): string {
   return `
     import { existsSync } from 'node:fs'
     import module from 'node:module'
     const [main, folder, url] = ${JSON.stringify([MAIN, folder, pathToFileURL(join(folder, 'main.mjs'))])}
-    if (process.argv[1] === main && existsSync(folder) && !process.execArgv.some((flag) => flag.includes('.ts'))) {
+    const flags = [...process.execArgv, process.env.NODE_OPTIONS ?? '']
+    if (process.argv[1] === main && existsSync(folder) && !flags.some((flag) => flag.includes('.ts'))) {
       module.enableCompileCache?.(folder)
       const hooks = module.registerHooks?.({
         resolve(specifier, context, next) {

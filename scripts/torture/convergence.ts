@@ -1,5 +1,5 @@
-// Measures how long replicas take to converge after the faults end, and checks the time against a bound that grows with
-// the number of divergent keys.
+// Measures how long replicas take to converge after the faults end, and compares the time with a target that grows with
+// the number of divergent keys. Replicas that have not converged after a multiple of that time abort the scenario.
 //
 // A long run only observes the nodes until they report that they agree, so that it tests background repair. It then
 // triggers a repair, which must find nothing more.
@@ -50,9 +50,10 @@ export async function converge(cluster: Cluster, verdict: Verdict, params: Conve
     `${keys}, ${seconds.toFixed(1)}`
   verdict.hold(unaided === null || isDone, `${repaired - (unaided?.repaired ?? 0)} keys were repaired only on request`)
   verdict.hold(keys >= (params.hintsMin ?? 0), `only ${keys} keys diverged; the scenario needs ${params.hintsMin}`)
-  verdict.hold(
-    params.short || seconds * 1000 <= boundMs(keys),
-    `${keys} divergent keys took ${seconds.toFixed(1)} s to converge; the limit is ${(boundMs(keys) / 1000).toFixed(0)} s`,
+  if (params.short) return
+  verdict.latency.expect(
+    seconds * 1000 <= boundMs(keys),
+    `${keys} divergent keys took ${seconds.toFixed(1)} s to converge; the target is ${(boundMs(keys) / 1000).toFixed(0)} s`,
   )
 }
 

@@ -1,14 +1,16 @@
 // The summary table at the end of a run. It has one row per scenario, with the faults injected, write outcomes,
-// convergence times, violations and skipped parts.
+// convergence times, violations and skipped parts. Latency and throughput follow in a section of their own.
 
 import Table from 'cli-table3'
 import { counted } from '../../src/tools/command/text.ts'
+import { latencyNotesOf } from './latency-notes.ts'
 import type { Convergence, Verdict } from './verdict.ts'
 
 export interface Row {
   readonly name: string
-  /** The verdict, or the error message if the scenario was aborted. */
-  readonly verdict: Verdict | string
+  readonly verdict: Verdict
+  /** The error message, if the scenario was aborted. */
+  readonly abortedBy?: string
   readonly seconds: number
 }
 
@@ -17,11 +19,18 @@ const WIDTHS = [13, 36, 16, 15, 22, 26, 6]
 
 export function tableOf(rows: readonly Row[]): string {
   const table = new Table({ head: HEAD, colWidths: WIDTHS, wordWrap: true, style: { head: [], border: [] } })
-  for (const { name, verdict, seconds } of rows) {
-    const cells = typeof verdict === 'string' ? ['', '', '', '', `aborted: ${verdict}`] : cellsOf(verdict)
+  for (const { name, verdict, abortedBy, seconds } of rows) {
+    const cells = abortedBy === undefined ? cellsOf(verdict) : ['', '', '', '', `aborted: ${abortedBy}`]
     table.push([name, ...cells, seconds.toFixed(0)])
   }
   return table.toString()
+}
+
+export function latencySectionOf(rows: readonly Row[]): string {
+  const judged = rows.reduce((sum, { verdict }) => sum + verdict.latency.judged, 0)
+  const missed = rows.reduce((sum, { verdict }) => sum + verdict.latency.missed, 0)
+  const title = `Latency and throughput, which do not fail the run: ${judged - missed} of ${counted(judged, 'target')} met`
+  return [title, ...rows.flatMap(({ name, verdict }) => latencyNotesOf(name, verdict))].join('\n')
 }
 
 function cellsOf(verdict: Verdict): string[] {

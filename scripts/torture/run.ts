@@ -1,66 +1,21 @@
 // The entry point of `npm run torture`. Runs the chosen scenarios against real processes and prints their results. The
-// exit status is 0 only if no guarantee was violated.
+// exit status is 0 only if no guarantee was violated. A missed latency is printed, but does not change it.
 
 import { randomInt } from 'node:crypto'
 import { counted } from '../../src/tools/command/text.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import { setup as startNodesFromBundle } from '../../test/bundled-command.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
-import { type Row, sloppyRate, tableOf } from './report.ts'
-import type { Scenario } from './scenario.ts'
-import { atomic } from './scenarios/atomic.ts'
-import { checkpoints } from './scenarios/checkpoints.ts'
-import { disk } from './scenarios/disk.ts'
-import { elastic } from './scenarios/elastic.ts'
-import { hostile } from './scenarios/hostile.ts'
-import { identity } from './scenarios/identity.ts'
-import { kill } from './scenarios/kill.ts'
-import { listing } from './scenarios/listing.ts'
-import { members } from './scenarios/members.ts'
-import { overload } from './scenarios/overload.ts'
-import { partition } from './scenarios/partition.ts'
-import { pause } from './scenarios/pause.ts'
-import { power, powerWithoutFsync } from './scenarios/power.ts'
-import { reachability } from './scenarios/reachability.ts'
-import { steps } from './scenarios/steps.ts'
-import { transactions } from './scenarios/transactions.ts'
-import { upgrade, upgradeNoSecret } from './scenarios/upgrade.ts'
-import { wipe } from './scenarios/wipe.ts'
+import { latencySectionOf, type Row, sloppyRate, tableOf } from './report.ts'
+import { powerWithoutFsync } from './scenarios/power.ts'
+import { SCENARIOS } from './scenarios.ts'
 import { Verdict } from './verdict.ts'
-
-interface Entry {
-  readonly scenario: Scenario
-  readonly seconds: number
-  /** The default number of faults of each kind, or 0 if the scenario does not count faults. */
-  readonly cycles: number
-  readonly shortCycles?: number
-}
-
-const SCENARIOS: ReadonlyMap<string, Entry> = new Map([
-  ['kill', { scenario: kill, seconds: 0, cycles: 200, shortCycles: 5 }],
-  ['partition', { scenario: partition, seconds: 0, cycles: 60, shortCycles: 3 }],
-  ['pause', { scenario: pause, seconds: 0, cycles: 40, shortCycles: 3 }],
-  ['reachability', { scenario: reachability, seconds: 0, cycles: 10, shortCycles: 2 }],
-  ['disk', { scenario: disk, seconds: 0, cycles: 10 }],
-  ['identity', { scenario: identity, seconds: 0, cycles: 5 }],
-  ['members', { scenario: members, seconds: 0, cycles: 10, shortCycles: 1 }],
-  ['elastic', { scenario: elastic, seconds: 0, cycles: 0 }],
-  ['steps', { scenario: steps, seconds: 0, cycles: 1, shortCycles: 4 }],
-  ['checkpoints', { scenario: checkpoints, seconds: 0, cycles: 30, shortCycles: 4 }],
-  ['wipe', { scenario: wipe, seconds: 30, cycles: 0 }],
-  ['atomic', { scenario: atomic, seconds: 0, cycles: 30, shortCycles: 2 }],
-  ['transactions', { scenario: transactions, seconds: 0, cycles: 20 }],
-  ['listing', { scenario: listing, seconds: 0, cycles: 0 }],
-  ['hostile', { scenario: hostile, seconds: 0, cycles: 0 }],
-  ['overload', { scenario: overload, seconds: 60, cycles: 0 }],
-  ['upgrade', { scenario: upgrade, seconds: 60, cycles: 0 }],
-  ['upgrade-no-secret', { scenario: upgradeNoSecret, seconds: 60, cycles: 0 }],
-  ['power', { scenario: power, seconds: 0, cycles: 50 }],
-])
 
 const describeCounts = (): string =>
   [...SCENARIOS].flatMap(([name, { cycles }]) => (cycles > 0 ? [`${name} ${cycles}`] : [])).join(', ')
 
 const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync] [--from VERSION]
+        [--bundle] [--no-skips]
 
   scenario         ${[...SCENARIOS.keys()].join(', ')}, or all (the default)
   --cycles N       faults of each kind, for scenarios that count faults (defaults: ${describeCounts()})
@@ -69,6 +24,8 @@ const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--see
   --without-fsync  in the power scenario, only check that a build without fsync is caught
   --from VERSION   in the upgrade scenarios, the recorded release to start from (default: the latest)
   --seed N         repeat the random choices of the run that printed this seed
+  --bundle         start the nodes from a bundle of the sources, which takes a third of the CPU time
+  --no-skips       fail a scenario that skips a part because this machine lacks something
 `
 
 const { values, positionals } = readArguments(
@@ -81,6 +38,8 @@ const { values, positionals } = readArguments(
       'without-fsync': { type: 'boolean', default: false },
       from: { type: 'string' },
       seed: { type: 'string' },
+      bundle: { type: 'boolean', default: false },
+      'no-skips': { type: 'boolean', default: false },
     },
   },
   USAGE,
@@ -97,6 +56,7 @@ if (unknown.length > 0) {
 }
 // Exiting closes the IPC channels, which makes the nodes exit too.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
+if (values.bundle) process.once('exit', await startNodesFromBundle())
 
 let violated = 0
 const rows: Row[] = []
@@ -107,14 +67,17 @@ for (const name of names) {
   const secondsSoFar = (): number => (performance.now() - startedAt) / 1000
   const printStatus = (line: string): void => console.log(`${secondsSoFar().toFixed(1).padStart(6)} s  ${line}`)
   console.log(`── ${name}, --seed ${seed}`)
+  const verdict = new Verdict()
   try {
     const seconds = wanted ?? (values.short ? 0 : entry.seconds)
     const usual = wanted !== null ? 0 : values.short ? (entry.shortCycles ?? 1) : entry.cycles
     const cycles = entry.cycles === 0 ? 0 : (wantedCycles ?? usual)
     const random = new SeededRandom(seed).fork(name)
     const scenario = values['without-fsync'] && name === 'power' ? powerWithoutFsync : entry.scenario
-    const verdict = new Verdict()
     await scenario({ seconds, cycles, short: values.short, from: values.from, random, verdict, printStatus })
+    if (values['no-skips']) {
+      for (const what of Object.keys(verdict.skipped)) verdict.violate(`this run may not skip ${what}`)
+    }
     for (const [metric, value] of Object.entries(verdict.metrics)) console.log(`  ${metric}: ${value}`)
     if (verdict.sloppy.sent > 0)
       console.log(`  sloppy puts on coordinators that could reach W nodes: ${sloppyRate(verdict)}`)
@@ -127,10 +90,13 @@ for (const name of names) {
     )
   } catch (error) {
     violated++
-    rows.push({ name, verdict: error instanceof Error ? error.message : String(error), seconds: secondsSoFar() })
+    const abortedBy = error instanceof Error ? error.message : String(error)
+    rows.push({ name, verdict, abortedBy, seconds: secondsSoFar() })
+    for (const violation of verdict.violations) console.log(`  VIOLATED ${violation}`)
     printStatus(`${name}: aborted: ${error instanceof Error ? error.stack : String(error)}`)
   }
 }
 console.log(tableOf(rows))
+console.log(latencySectionOf(rows))
 // Exit explicitly, because an aborted scenario may have left clients running.
 process.exit(violated === 0 ? 0 : 1)

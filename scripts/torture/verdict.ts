@@ -1,5 +1,8 @@
 // The result of a scenario: violations, injected faults and metrics. Every violation is counted, but
 // only the first messages are kept.
+//
+// A violation says that the store broke a guarantee or stopped making progress. A target for latency or throughput also
+// depends on the machine, so a miss is kept apart and fails nothing.
 
 /** One convergence after faults: the number of divergent keys and the time to repair them. */
 export interface Convergence {
@@ -8,6 +11,29 @@ export interface Convergence {
 }
 
 const MESSAGES_MAX = 50
+const MISSES_MAX = 10
+
+/** The targets for latency and throughput. Where the store must get there at all, a timeout checks that separately. */
+export class LatencyVerdict {
+  judged = 0
+  missed = 0
+  /** The messages of the first misses. */
+  readonly misses: string[] = []
+  /** The targets that mean nothing on this machine, each with the reason. */
+  readonly unjudged: string[] = []
+
+  /** Records the one-line message `miss` unless `isMet` is true. */
+  expect(isMet: boolean, miss: string): void {
+    this.judged++
+    if (isMet) return
+    this.missed++
+    if (this.misses.length < MISSES_MAX) this.misses.push(miss)
+  }
+
+  skip(what: string, why: string): void {
+    this.unjudged.push(`${what}, because ${why}`)
+  }
+}
 
 export class Verdict {
   readonly #messages: string[] = []
@@ -22,6 +48,7 @@ export class Verdict {
   /** Sloppy puts whose coordinator could reach W nodes for the whole request. */
   readonly sloppy: Record<'sent' | 'acknowledged', number> = { sent: 0, acknowledged: 0 }
   readonly convergences: Convergence[] = []
+  readonly latency: LatencyVerdict = new LatencyVerdict()
 
   violate(what: string): void {
     this.#violations++

@@ -1,6 +1,6 @@
 // Grows and shrinks a cluster under a steady load. Three nodes become six, one dies and is replaced, all restart in
-// turn, and three leave. No request may fail, no write may be lost, no strict read may be stale, and latencies must stay
-// within the limits in `elastic/latencies.ts`.
+// turn, and three leave. No request may fail, no write may be lost, no strict read may be stale, and latencies are compared
+// with the targets in `elastic/latencies.ts`.
 //
 // All nodes share one machine, so they start at low CPU priority; otherwise the results would measure competition for
 // the CPU. Latencies are compared with a baseline taken while no change is in progress. The six-node baseline is taken
@@ -102,8 +102,9 @@ export async function elastic(options: ScenarioOptions): Promise<void> {
   // Latencies are only meaningful on a machine of its own, at a rate derived from that machine's capacity.
   if (short) return
   const { maxMs } = load.latencies.between(0, performance.now())
-  verdict.hold(maxMs <= LONGEST_MS_MAX, `a request took ${maxMs.toFixed(0)} ms; the limit is ${LONGEST_MS_MAX} ms`)
-  if (SHARES_CORES) return verdict.skip('the p99 limits', `they need ${CORES_MIN} cores`)
+  const miss = `a request took ${maxMs.toFixed(0)} ms; the target is ${LONGEST_MS_MAX} ms`
+  verdict.latency.expect(maxMs <= LONGEST_MS_MAX, miss)
+  if (SHARES_CORES) return verdict.latency.skip('the p99 targets', `they need ${CORES_MIN} cores`)
   compare(verdict, joining, withThree.p99Ms)
   for (const phase of [replacing, restarting, leaving])
     compare(verdict, phase, (withSix.p99Ms + withSixAgain.p99Ms) / 2)
@@ -125,6 +126,7 @@ async function capacityOfSix(options: ScenarioOptions): Promise<number> {
   await load.fill(CONCURRENCY)
   await load.fullSpeed(calmSeconds / 2, CONCURRENCY)
   const atMost = await load.fullSpeed(calmSeconds, CONCURRENCY)
+  const lowestRate = atMost / 4
   let kept = 0
   const keepsUp = async (rate: number): Promise<boolean> => {
     const from = performance.now()
@@ -134,13 +136,14 @@ async function capacityOfSix(options: ScenarioOptions): Promise<number> {
     return load.latencies.between(from, from + STEP_MS).p99Ms <= KEEPING_UP_MS
   }
   // Try each rate twice, because one failure may be noise from the machine.
-  for (let rate = atMost / 4; rate < atMost && ((await keepsUp(rate)) || (await keepsUp(rate))); rate *= 1.15)
+  for (let rate = lowestRate; rate < atMost && ((await keepsUp(rate)) || (await keepsUp(rate))); rate *= 1.15)
     kept = rate
   const metrics = `${Math.round(kept)} requests per second sustained; ${Math.round(atMost)} with ${CONCURRENCY} closed-loop clients`
   verdict.metrics['capacity of six nodes'] = metrics
-  verdict.hold(kept > 0, 'six nodes cannot sustain a quarter of their closed-loop throughput')
+  verdict.latency.expect(kept > 0, 'six nodes cannot sustain a quarter of their closed-loop throughput')
   printStatus(`capacity of six nodes: ${metrics}`)
-  return kept
+  // The safety checks need a load even if no rate was sustained.
+  return Math.max(kept, lowestRate)
 }
 
 interface Phase extends Stretch {
@@ -165,8 +168,8 @@ async function measured(
   return { what, ...times }
 }
 
-function compare(verdict: Verdict, { what, p99Ms, spanP99Ms }: Phase, calmMs: number): void {
-  verdict.hold(isUnnoticed(calmMs, p99Ms), `${what}: p99 ${p99Ms.toFixed(1)} ms, baseline ${calmMs.toFixed(1)} ms`)
+function compare({ latency }: Verdict, { what, p99Ms, spanP99Ms }: Phase, calmMs: number): void {
+  latency.expect(isUnnoticed(calmMs, p99Ms), `${what}: p99 ${p99Ms.toFixed(1)} ms, baseline ${calmMs.toFixed(1)} ms`)
   const isServed = spanP99Ms <= SPAN_P99_MS_MAX
-  verdict.hold(isServed, `${what}: overall p99 ${spanP99Ms.toFixed(1)} ms; the limit is ${SPAN_P99_MS_MAX} ms`)
+  latency.expect(isServed, `${what}: overall p99 ${spanP99Ms.toFixed(1)} ms; the target is ${SPAN_P99_MS_MAX} ms`)
 }

@@ -44,7 +44,10 @@ export async function reachability(options: ScenarioOptions): Promise<void> {
   }
   const killMs = median(killTimes)
   verdict.metrics['median time to detect a kill, ms'] = killMs
-  verdict.hold(short || killMs <= KILL_NOTICED_MS, `the median time to detect a kill is ${killMs} ms`)
+  if (!short) {
+    const miss = `the median time to detect a kill is ${killMs} ms; the target is ${KILL_NOTICED_MS} ms`
+    verdict.latency.expect(killMs <= KILL_NOTICED_MS, miss)
+  }
   printStatus('pausing a node')
   await stop(cluster, verdict, random.pick(cluster.nodes), short ? 0 : PAUSE_MS)
   if (network) await lossy(cluster, network, verdict)

@@ -109,6 +109,9 @@ async function interrupt(
   const ms = Math.round(performance.now() - signaledAt)
   const metric = `longest wait for keys after ${signal} of their coordinator, ms`
   verdict.metrics[metric] = Math.max(ms, Number(verdict.metrics[metric] ?? 0))
-  verdict.hold(short || ms <= USABLE_WITHIN_MS, `keys were usable only ${ms} ms after ${signal} of their coordinator`)
+  if (!short) {
+    const miss = `keys were usable ${ms} ms after ${signal} of their coordinator; the target is ${USABLE_WITHIN_MS} ms`
+    verdict.latency.expect(ms <= USABLE_WITHIN_MS, miss)
+  }
   await load.stop()
 }

@@ -29,6 +29,8 @@ export function testScenario(title: string, { scenario, cycles = 1, from, atLeas
     const random = new SeededRandom(seed).fork(scenario.name)
     await scenario({ seconds: 0, cycles, short: true, from, random, verdict, printStatus: (line) => log.push(line) })
     expect(verdict.violations).toEqual([])
+    // A short form judges no latency, so nothing may hide there.
+    expect(verdict.latency.judged).toBe(0)
     for (const [what, why] of Object.entries(verdict.skipped)) skip(`${what}: ${why}`)
     const counts = { ...verdict.metrics, ...verdict.injected }
     for (const [name, least] of Object.entries(atLeast)) expect(counts[name] ?? 0, name).toBeGreaterThanOrEqual(least)
