@@ -1,4 +1,5 @@
-// vitest runs this before each test file. It makes fast-check and `Math.random` follow the run's seed.
+// vitest runs this before each test file. It makes fast-check and `Math.random` follow the run's seed, and
+// makes warnings part of the output of the test that caused them.
 
 import { relative } from 'node:path'
 import fc from 'fast-check'
@@ -17,3 +18,6 @@ Math.random = () => random.next()
 beforeEach(() => {
   random = ofFile.fork(expect.getState().currentTestName ?? '')
 })
+
+// Node's own listener writes past vitest, which then cannot hide the warnings of a passing test.
+process.removeAllListeners('warning').on('warning', (warning) => console.warn(`${warning.name}: ${warning.message}`))

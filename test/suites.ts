@@ -1,6 +1,13 @@
 // Which test files are long, and which may share a process. `npm run test:long` runs the long ones, and `npm test` all
 // others.
 
+import { availableParallelism } from 'node:os'
+
+/** A worker and its nodes can take more than a gigabyte. */
+const WORKERS_MAX = 8
+/** Many tests wait for timers and other processes, so one more worker than cores keeps the cores busy. */
+export const WORKERS: number = Math.min(availableParallelism() + 1, WORKERS_MAX)
+
 /** Whether this is `npm run test:release`, which also runs the cases that take too long for every commit. */
 export const IS_RELEASE: boolean = process.env['QUORATE_TEST_RELEASE'] === '1'
 
@@ -35,7 +42,26 @@ export const LONG_SUITES: readonly string[] = [
   'test/system/scenarios/cluster/{absent-members,bucket-deletion,removals}.test.ts',
   // Scenarios that simulate minutes or move megabytes.
   'test/system/scenarios/cluster/{attempts,auto-removal,clock-steps,disk-reserve,eviction,large-values,member-down,members,watching}.test.ts',
+  // Other files that take more than about six seconds on two slow cores. The core's property tests stay quick.
+  'test/system/scenarios/cluster/{actors,atomic,commands,event-ids,event-log,expired-removals,first-writes,formation}.test.ts',
+  'test/system/scenarios/cluster/{full-replica,hints,one-write,pending-replacements,reachability,reads-while-primaries-move}.test.ts',
+  'test/system/scenarios/cluster/{reserved-mode,settings,slow-members,tombstones,touch,watched-repairs}.test.ts',
+  'test/system/scenarios/cluster/{transaction-contention,transaction-reads,transactions}.test.ts',
+  'test/simulator/{faults,followers,partitions,shrink,values-on-disk}.test.ts',
+  'test/simulator/merge/merge-client.test.ts',
+  'test/core/causality/naive-model.test.ts',
+  'test/dynamo/coordinator/fast-path.property.test.ts',
+  'test/dynamo/link/request-reordering.test.ts',
+  'test/dynamo/storage/{arena,exhaustion,limits,ranges}.test.ts',
+  'test/server/http/{fuzz,hostile-bytes,pipelining,watch}.test.ts',
+  'test/clients/client/{dispatcher-retries,handles,slow-nodes}.test.ts',
+  'test/tools/cli/cluster.test.ts',
+  'test/tools/transfer/{files,input,redis-source}.test.ts',
+  'test/tooling/ci/{fresh-seed,release-check}.test.ts',
 ]
+
+/** The long files that the release check leaves out, because it runs the same scenarios in their long form. */
+export const SHORT_TORTURE_SUITES: readonly string[] = ['test/system/integration/torture-*.test.ts']
 
 /**
  * Files that run one after another in the same process, so that the sources are loaded and optimized once and not
@@ -51,9 +77,17 @@ export const SHARING_SUITES: readonly string[] = [
   'test/tools/capacity/**/*.test.ts',
 ]
 
-/** The files in those folders that need a process of their own, because they replace a module or measure the heap. */
+/** Folders in which only the quick files share a process. The long ones start real nodes. */
+export const QUICK_SHARING_SUITES: readonly string[] = [
+  'test/server/resp/**/*.test.ts',
+  'test/tooling/{bench,mutants,torture}/**/*.test.ts',
+  'test/tools/{cli,transfer}/**/*.test.ts',
+]
+
+/** The files in those folders that need their own process, as they replace a module, set V8 flags or measure the heap. */
 export const ISOLATED_SUITES: readonly string[] = [
   'test/core/ring/placement.test.ts',
   'test/server/http/{listeners,watch}.test.ts',
   'test/dynamo/storage/item.test.ts',
+  'test/tools/cli/{engine-flags,runtime}.test.ts',
 ]

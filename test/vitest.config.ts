@@ -2,23 +2,22 @@
 // `--project` all run. Paths on the command line select files: `npm run test:only -- test/core`.
 
 import { globSync } from 'node:fs'
-import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
 import { testSeed } from '../scripts/ci/seed.ts'
-import { IS_RELEASE, ISOLATED_SUITES, LONG_SUITES, SHARING_SUITES } from './suites.ts'
-
-/** A worker and its nodes can take more than a gigabyte. */
-const WORKERS_MAX = 8
+import { ISOLATED_SUITES, LONG_SUITES, QUICK_SHARING_SUITES, SHARING_SUITES, WORKERS } from './suites.ts'
 
 // A fresh seed is drawn here, so that all workers inherit the same one.
 testSeed()
 
 const root = resolve(import.meta.dirname, '..')
-const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES })
 const long = globSync(LONG_SUITES, { cwd: root })
+const sharing = [
+  ...globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES }),
+  ...globSync(QUICK_SHARING_SUITES, { cwd: root, exclude: [...ISOLATED_SUITES, ...LONG_SUITES] }),
+]
 const longSharing = long.filter((file) => sharing.includes(file))
-const globalSetup = IS_RELEASE ? [] : ['test/bundled-command.ts']
+const globalSetup = ['test/bundled-command.ts']
 
 const config: ViteUserConfig = defineConfig({
   root,
@@ -32,8 +31,7 @@ const config: ViteUserConfig = defineConfig({
     globals: false,
     setupFiles: ['test/setup.ts'],
     pool: 'forks',
-    // Many tests wait for timers and other processes, so one more worker than cores keeps the cores busy.
-    maxWorkers: Math.min(availableParallelism() + 1, WORKERS_MAX),
+    maxWorkers: WORKERS,
     reporters: ['default', './scripts/ci/skip-reporter.ts', './scripts/ci/seed-reporter.ts'],
     testTimeout: 60_000,
     hookTimeout: 60_000,

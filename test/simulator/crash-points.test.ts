@@ -42,7 +42,7 @@ describe('crash points', () => {
       }
       expect(failures).toEqual([])
       expect(points.length).toBe(sample)
-      process.stdout.write(`${workload}: ${points.length} of ${all.length} crashes, ${operations.length} operations\n`)
+      console.log(`${workload}: ${points.length} of ${all.length} crashes, ${operations.length} operations`)
       expect(operations.length).toBeGreaterThan(100)
       if (OF_HINTS.has(workload)) expect(metrics['hints delivered']).toBeGreaterThan(0)
       if (OF_BULK.has(workload)) expect(metrics['keys packed']).toBeGreaterThan(10)

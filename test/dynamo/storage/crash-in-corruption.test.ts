@@ -121,7 +121,7 @@ test.each(LAYOUTS)('$name', { timeout: 120_000 }, async (plan) => {
       wrong.push(...(await crashAt(diskFault, dieAt, how, known)))
     }
   }
-  process.stdout.write(`${plan.name}: ${crashes} crashes\n`)
+  console.log(`${plan.name}: ${crashes} crashes`)
   expect(wrong.slice(0, 10)).toEqual([])
   expect(crashes).toBeGreaterThan(75)
 })

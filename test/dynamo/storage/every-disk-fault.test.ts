@@ -78,5 +78,5 @@ test('the plans yield more than 10,000 faults', async () => {
 
 afterAll(() => {
   const all = Object.values(counts).reduce((sum, count) => sum + count, 0)
-  process.stdout.write(`${all} disk faults: ${JSON.stringify(counts)}\n`)
+  console.log(`${all} disk faults: ${JSON.stringify(counts)}`)
 })

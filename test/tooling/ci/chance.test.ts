@@ -1,9 +1,7 @@
 // A commit gets the same verdict in every run: all random choices follow one seed, which is fixed by default.
 
-import { execFile } from 'node:child_process'
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { PROJECT } from '../../../scripts/check/process.ts'
@@ -16,25 +14,9 @@ const drawnAtLoad = Math.random()
 
 test('fast-check follows the seed of the run', () => {
   expect(fc.check(fc.property(fc.nat(), () => true)).seed).toBe(testSeed())
-  // The next test starts runs of this one, and compares what they print.
+  // `fresh-seed.test.ts` starts runs of this one, and compares what they print.
   const draws = [drawnAtLoad, Math.random(), seededBytes(8).toString('hex'), fc.sample(fc.uuid(), 1)]
   if (process.env['QUORATE_TEST_PRINT_DRAWS']) process.stdout.write(`draws: ${draws.join(' ')}\n`)
-})
-
-test('a run with a fresh seed draws other values, and prints what repeats them', { timeout: 300_000 }, async () => {
-  const run = async (seed: string): Promise<{ draws: string[]; advice: string | undefined }> => {
-    const vitest = [join(PROJECT, 'node_modules/vitest/vitest.mjs'), 'run', '--config', 'test/vitest.config.ts']
-    const args = [...vitest, 'test/tooling/ci/chance.test.ts', '-t', '^fast-check follows']
-    const env = { QUORATE_TEST_SEED: seed, QUORATE_TEST_PRINT_DRAWS: '1', NO_COLOR: '1' }
-    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: PROJECT, env })
-    const draws = /draws: (.*)/.exec(stdout)?.[1]?.split(' ') ?? []
-    return { draws, advice: /QUORATE_TEST_SEED=(\d+) repeats/.exec(stdout)?.[1] }
-  }
-  const fixed = await run('')
-  const fresh = await run('fresh')
-  expect(fixed.advice).toBeUndefined()
-  expect(new Set([...fixed.draws, ...fresh.draws]).size).toBe(8)
-  expect(await run(fresh.advice ?? 'missing')).toEqual(fresh)
 })
 
 test('the seed is fixed without the variable, and a fresh one is drawn only once', () => {

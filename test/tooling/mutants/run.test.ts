@@ -7,13 +7,17 @@ import { edit, type Edit } from '../../../scripts/mutants/mutant.ts'
 import { Search, type Verdict } from '../../../scripts/mutants/search.ts'
 import { shareOf } from '../../../scripts/mutants/selection.ts'
 import { runScript } from '../../simulator/run-script.ts'
+import { IS_RELEASE } from '../../suites.ts'
 
-test('a twentieth of the mutants is caught', { timeout: 1_800_000 }, async () => {
-  const { status, stdout, stderr } = await runScript('scripts/mutants/run.ts', '--share', '20', '--jobs', '1')
-  process.stdout.write(stdout)
-  expect(status, stdout + stderr).toBe(0)
-  expect(stdout.match(/: caught by /g)).toHaveLength(shareOf(MUTANTS, 20, testSeed()).length)
-})
+// The release check runs all mutants in steps of their own.
+if (!IS_RELEASE) {
+  test('a twentieth of the mutants is caught', { timeout: 1_800_000 }, async () => {
+    const { status, stdout, stderr } = await runScript('scripts/mutants/run.ts', '--share', '20', '--jobs', '1')
+    console.log(stdout)
+    expect(status, stdout + stderr).toBe(0)
+    expect(stdout.match(/: caught by /g)).toHaveLength(shareOf(MUTANTS, 20, testSeed()).length)
+  })
+}
 
 /** Replaces the simulation, so that a seed costs nothing. */
 const seedRuns = (code: string): Edit => edit('simulator/workloads.ts', 'ordinary: runSeed', `ordinary: () => ${code}`)
