@@ -34,5 +34,5 @@ export function megabytes(bytes: number): string {
 
 /** Prints progress to stderr, so that stdout holds only the results. */
 export function printStatus(line: string): void {
-  process.stderr.write(`${line}\n`)
+  console.error(line)
 }
