@@ -106,6 +106,7 @@ async function writeInRounds(
 ): Promise<QuorumWriteResult> {
   let { plan } = started
   let { keyState } = attempt
+  const { partition } = plan.name
   const linksComingUp = fromFastPath ? undefined : reach.enoughToWrite(plan)
   if (linksComingUp) await linksComingUp
   // If too few replicas are reachable after the wait, fail without sending anything instead of leaving a partial write.
@@ -128,15 +129,17 @@ async function writeInRounds(
     const view = deps.clusterView()
     plan = planAgain(effectivePlan, view)
     const isCurrent = plan === effectivePlan && !hasClusterChanged(effectivePlan, membersDigest, view)
+    // A bucket that is created with another n has other partitions, in which the dot may name a different write.
+    const mayRepeat = round < ROUNDS_MAX && plan.name.partition === partition
 
-    const mayRetry = round <= LINK_RETRIES_MAX && isInterrupted(result)
+    const mayRetry = mayRepeat && round <= LINK_RETRIES_MAX && isInterrupted(result)
     if (mayRetry && (await linksRecover(deps, reach, plan))) continue
 
-    switch (stepAfter(deps, attempt, round, result, isCurrent)) {
+    switch (stepAfter(deps, attempt, round, result, isCurrent, mayRepeat)) {
       case 'report':
         invariant(round === 1 || !isNotApplied(result), 'only the first round can prove that a write was not applied')
         if (attempt.intent === 'client' && isNotApplied(result))
-          deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
+          deps.dotAllocator.abandon(partition, attempt.version.dot)
         return { result, effectivePlan, hadLiveValue }
       case 'report-unknown':
         return { result: withUnknownOutcome(result), effectivePlan, hadLiveValue }
@@ -157,8 +160,8 @@ function stepAfter(
   round: number,
   result: WriteRoundResult,
   isCurrent: boolean,
+  mayRepeat: boolean,
 ): StepAfterRound {
-  const mayRepeat = round < ROUNDS_MAX
   if (result.verdict.state === 'met') {
     if (isCurrent) return 'report'
     return mayRepeat ? 'repeat' : 'report-unknown'

@@ -9,6 +9,7 @@ import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { Content, Version } from '../../../src/core/causality/version.ts'
 import { mergeKeyStates } from '../../../src/core/causality/key-state.ts'
 import { epochBoundsIn } from '../../../src/core/membership/actor-epochs.ts'
+import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
 import { DotAllocator } from '../../../src/dynamo/coordinator/dot-allocator.ts'
 import { idempotencyTokenOf } from '../../../src/dynamo/coordinator/idempotency.ts'
 import { FullReplicas } from '../../../src/dynamo/coordinator/full-replicas.ts'
@@ -52,8 +53,9 @@ async function putWhile(
   options: Partial<PutOptions> = {},
   reported: string[] = [],
   isEnding = false,
+  settings = { bucket: DEFAULT_BUCKET, version: 0 },
 ): Promise<PutOutcome> {
-  const primaries = await memoryPrimaries(['x', 'y', 'z'])
+  const primaries = await memoryPrimaries(['x', 'y', 'z'], settings)
   const { clusterView } = primaries[0]!
   let asked = 0
   const replicas: Pick<Replicas, 'write' | 'reachable' | 'onChange' | 'full'> = {
@@ -135,6 +137,25 @@ test.each([true, false])(
       isEnding,
     )
     expect(reported).toHaveLength(isEnding ? 3 : 9)
+  },
+)
+
+// Another n means another partition, in which the same dot may name a different write.
+test.each<WriteAnswer>([{ type: 'failed' }, { type: 'refused', reason: 'not-home' }, WRITTEN])(
+  'a write is not resent with its dot once its bucket has another n (the first answers are $type)',
+  async (first) => {
+    const settings = { bucket: DEFAULT_BUCKET, version: 0 }
+    const reported: string[] = []
+    const answer = (round: number): WriteAnswer => {
+      Object.assign(settings, { bucket: { ...DEFAULT_BUCKET, n: 4 }, version: 1 })
+      return round === 1 ? first : WRITTEN
+    }
+    const outcome = await putWhile(() => false, answer, {}, reported, false, settings)
+    expect(reported).toHaveLength(3)
+    expect(outcome).toMatchObject({
+      type: 'quorum-not-met',
+      outcome: first.type === 'refused' ? 'not-applied' : 'unknown',
+    })
   },
 )
 
