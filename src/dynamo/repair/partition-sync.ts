@@ -225,7 +225,7 @@ export class PartitionSync {
       }
       if (!leaves.has(indexes.leafOf(entry.hash)) || sent.has(idOf(entry))) continue
       const name = { partition, bucket: entry.bucket, key: entry.key }
-      if (this.#belongs(name) && this.#reconcile(name, EMPTY_KEY_STATE, theirs) === 'changed') changed++
+      if (this.#belongs(name) && this.#reconcile(name, EMPTY_KEY_STATE, theirs)) changed++
     }
     throttle.noteWork(turns.sliceMs)
     return changed
@@ -238,19 +238,17 @@ export class PartitionSync {
     for (const { bucket, key, keyState } of page.records) {
       sent.add(idOf({ bucket, key }))
       const name = { partition: this.#partition, bucket, key }
-      if (!this.#belongs(name)) continue
-      const outcome = this.#reconcile(name, decodeKeyState(keyState), theirs)
-      if (outcome === 'no-room') this.#round.skips.partitions.add(this.#partition)
-      if (outcome === 'changed') changed++
+      if (this.#belongs(name) && this.#reconcile(name, decodeKeyState(keyState), theirs)) changed++
     }
     return changed
   }
 
-  #reconcile(name: KeyName, keyState: KeyState, theirs: DotSet): 'changed' | 'unchanged' | 'no-room' {
+  /** Returns whether the record changed. One for which the disk has no room counts as skipped. */
+  #reconcile(name: KeyName, keyState: KeyState, theirs: DotSet): boolean {
     const conflict = this.#conflictOf(name.bucket)
     const isChanged = this.#deps.replica.reconcile(name, keyState, theirs, conflict, this.#wasBootstrapping)
-    if (isChanged === undefined) return 'no-room'
-    return isChanged ? 'changed' : 'unchanged'
+    if (isChanged === undefined) this.#round.skips.partitions.add(this.#partition)
+    return isChanged === true
   }
 
   /**

@@ -45,6 +45,25 @@ test('a bootstrapping replica does not keep an obsolete version that arrives dur
   expect(await y!.texts(key)).toEqual(['new'])
 })
 
+test('a replica keeps bootstrapping while its disk has no room to drop an obsolete sibling', async () => {
+  const [x, y, z] = await syncingPrimaries(NAMES)
+  const key = keyIn(y!.clusterView, 0)
+  const purged = { actor: A, counter: 1 }
+  for (const peer of [x!, z!]) peer.replica.joinClock(key.partition, DotSet.of(purged))
+  await y!.bootstrap.begin('epoch')
+  await y!.receive(key, write(version(purged, 'old')))
+  await y!.receive(key, write(version({ actor: B, counter: 1 }, 'new')))
+
+  const full = vi.spyOn(y!.storage.space, 'fitsOnDisk').mockReturnValue(false)
+  for (const peer of ['x', 'z']) await expect(y!.antiEntropy.round(peer)).rejects.toThrow('no disk space')
+  expect(y!.replica.isBootstrapping(key.partition)).toBe(true)
+
+  full.mockRestore()
+  for (const peer of ['x', 'z']) await y!.antiEntropy.round(peer)
+  expect(y!.bootstrap.isActive).toBe(false)
+  expect(await y!.texts(key)).toEqual(['new'])
+})
+
 // A bootstrapping peer returns an empty page, which looks like the end of the sync.
 test('a sync fails if the peer loses its storage between two pages', async () => {
   const [x, y] = await syncingPrimaries(NAMES)
