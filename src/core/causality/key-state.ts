@@ -2,8 +2,13 @@
 // the dots of those versions. Replicas always exchange it whole, because one sibling sent with the full `seen` would
 // make the receiver drop the other siblings.
 //
-// Invariant: `seen`, restricted to the key's own dots, is causally closed, and the dots of `versions` are its maxima.
-// The union of two such sets preserves this, and every merge rule below is that union.
+// For example, two clients write a key at once, with the dots a:1 and b:1. Neither write has seen the other, so their
+// merge holds both as siblings. A third client reads them and writes a:2, with `seen` = {a:1, a:2, b:1}. That state has
+// seen both siblings and holds neither, so a merge with it leaves only a:2.
+//
+// Invariant: if `seen` has a write of this key, it also has every write that this one superseded, and `versions` are the
+// seen writes that nothing has superseded. The union of two such states preserves this, and every merge below is that
+// union.
 
 import { ByteReader, ByteWriter, MalformedBytes, type Split } from '../bytes.ts'
 import {

@@ -1,11 +1,18 @@
-// A record is one key as a primary replica stores it, next to the partition clock K. It keeps only what K does not
-// already say:
-// - S, the versions;
-// - the past, the dots of the key's history that K lacks;
-// - the span (actor → highest counter in the key's history), which clips K to this key's context.
+// A record is one key as a primary replica stores it. A key state has all the dots that were seen for its key, but a
+// record need not: the partition clock K, which is the set of all dots that the replica has received, has nearly all of
+// them. So a record keeps only what K does not say:
+// - Its versions, S.
+// - Its past: the dots of the key's history that K lacks.
+// - Its span: for each actor, the highest counter in the key's history. The key's context is K cut off there, which
+//   keeps the context small. A record is *stripped* if the dots of its versions imply the span.
+//
+// For example, let K be a:1-9, and let this key have been written at a:3 and overwritten at a:7. The record holds the
+// version a:7, and its context is a:1-7. If a write arrives that has also seen b:2, which K lacks, b:2 goes into the past.
+// The context includes dots of other keys, such as a:4. That is harmless: a dot names one write of one key, so it can
+// supersede nothing else.
 //
 // Invariants: dots(S) ⊆ K, and past ∩ K = ∅. The second is restored lazily, whenever the record is touched, since K
-// only grows. The dots known for the key are H = K ∪ past ∪ dots(S).
+// only grows.
 
 import { ByteReader, ByteWriter, MalformedBytes, Split } from '../bytes.ts'
 import { sameDot, type Dot, type Actor, ACTOR_BYTES } from './dot.ts'
@@ -74,7 +81,7 @@ export function contextFromClock(record: KeyRecord, clock: DotSet): DotSet {
   return clock.clip(spanOf(record))
 }
 
-/** ctx(key) = {(a, c) ∈ K ∪ past : c ≤ span[a]} ∪ past ∪ dots(S). */
+/** The clock up to the record's span, together with its past and the dots of its versions. */
 export function contextOf(record: KeyRecord, clock: DotSet): DotSet {
   const context = contextFromClock(record, clock)
   if (!record.past.isEmpty) context.addAll(record.past)
@@ -176,7 +183,8 @@ export function mergeAny(
   }
   // Create no token tombstone or stub record, which would spread the trust in this clock to other replicas.
   if (record === undefined) return refusedAll(keyState)
-  // The peer may have dropped what this replica holds, too. Both then keep theirs until `Replica.reconcile` picks one.
+  // Only `lww` gets here. The peer may have dropped what this replica holds, too. Both then keep theirs until
+  // `Replica.reconcile` picks one.
   return mergedFrom(ownVersionsOf(record, keyState), record, clock, keyState)
 }
 

@@ -1,6 +1,8 @@
 // The Merkle tree of one (partition, n). It shows two replicas in which leaves (subranges of the hash space) they
-// differ. Invariant: a node's digest is the sum, in two 32-bit lanes, of the digests of all keys below it, whatever the
-// order of insertions and removals.
+// differ. The digest of a key is a hash of the key and the dots of its versions (`key-digest.ts`).
+//
+// Invariant: a node's digest is the sum, in two 32-bit lanes, of the digests of all keys below it, whatever the order of
+// insertions and removals.
 //
 //   level 0                [ root ]
 //   level 1      [ 0 ] [ 1 ]  …   [ 15 ]            16 children each

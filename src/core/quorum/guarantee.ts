@@ -1,7 +1,7 @@
 // Decides from the final counts which guarantee a receipt may claim: strict, sloppy or eventual.
 //
-// Invariant: of two strict operations on a key, the later one gets a reply from a primary replica that holds the
-// earlier one's result, and so includes it.
+// Invariant: a strict read gets a reply from a primary replica that holds the result of each earlier strict read or
+// write of the key, and so includes that result.
 //
 // R + W > N is not enough, because each request chooses its own R and W. A strict read cannot know the writer's W and
 // relies on the bucket's, so every strict result must be on W(bucket) primary replicas. A write relies on R(bucket) in
@@ -10,6 +10,9 @@
 //   a strict result is held by   h ≥ max(N − R + 1, W(bucket)) replicas   (R: the bucket's, or the read's own)
 //   a strict read counts         R(request) > N − W(bucket) replicas
 //   so h + R(request) > N, and the two sets overlap.
+//
+// That proof needs only h ≥ W(bucket). The term N − R + 1 adds that a later read at that R overlaps the result too, even
+// in a bucket whose own R + W ≤ N.
 //
 // The overlap is worthless on a replica that may have lost the result in a crash, so a resyncing replica
 // (replica/resync-state.ts) is not counted.

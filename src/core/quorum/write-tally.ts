@@ -90,6 +90,7 @@ export type WriteVerdict<Reason extends string = string> =
   | { readonly state: 'pending'; readonly counts: WriteCounts }
   | { readonly state: 'met'; readonly counts: WriteCounts }
   | {
+      /** The quorum is lost: W cannot be met any more. The write itself may still be stored. */
       readonly state: 'lost'
       readonly counts: WriteCounts
       /** `not-applied`: nothing was sent, or every attempted replica refused. */

@@ -84,7 +84,7 @@ export class Ring {
     return partitionId(partitionOfHash(keyHash(bucket, key), this.partitions), n)
   }
 
-  /** The preference list: all primary replicas of the partition, with those that serve reads first. */
+  /** All primary replicas of the partition, with those that serve reads first. */
   primaries(id: PartitionId): readonly string[] {
     return this.#placed(id).all
   }

@@ -14,6 +14,8 @@
 //                               or `delete`, then `reading.ts`, and on as path 3. A touch (`touching.ts`) and a lease
 //                               write (`lease-writing.ts`) also go this way, with their own reads and versions.
 //
+// With `latest` in place of a context, a client asks to supersede whatever the key holds.
+//
 // Path 3 is the write of the paper, so read it first. Paths 1 and 2 are shortcuts for 3 and 4, and hand over to them
 // when a replica differs, refuses or is slow. A GET has two paths in the same way: `fast-read.ts`, and `get`.
 //

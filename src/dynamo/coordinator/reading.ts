@@ -55,7 +55,7 @@ export interface ReadResult {
   readonly mayMissWrites: boolean
 }
 
-// A round is repeated only after a concurrent write or an expiry during the previous one.
+/** Nearly every read needs one round. Steps 2 and 4 of `read` have the reasons for another. */
 const ROUNDS_MAX = 4
 
 /**
@@ -93,8 +93,9 @@ export async function read(
     let back = writeBack(deps, plan, merged, aimsAtStrict)
     if (back instanceof Promise) back = await bypassingFull(deps, plan, merged, await back)
 
-    // 4. Deal with versions that a primary refused as superseded. The last round keeps overtaken ones, so that a key
-    // under constant overwrites still returns the value that it had when the primaries were asked.
+    // 4. A primary may have refused a version of step 3 as superseded. If a newer write has overtaken the read, read
+    // again. If no round is left, return the overtaken value, which the key did have when the primaries were asked.
+    // If the version came from an outdated hint, leave it out.
     const refusal = refusalIn(back, merged)
     if (refusal === 'overtaken' && mayRepeat(deps, plan, round)) continue
     const result = refusal === 'old-hints' ? withoutOldHints(merged, back.refused, nowMs) : merged

@@ -2,7 +2,7 @@
 //
 // Only a full round asks fallbacks, so this belongs to write paths 3 and 4 (`key-coordinator.ts`).
 //
-// Invariant: each fallback is asked at most once, in the order of the preference list.
+// Invariant: each fallback is asked at most once, in the order of `Ring.fallbacks`.
 
 import { neediestOf, type WriteTally } from '../../core/quorum/write-tally.ts'
 

@@ -66,7 +66,10 @@ export interface RoundDeps {
 /** How often a write tries again to enter the full send queue of a primary. */
 const RESEND_MS = 50
 
-/** The `Role` of a request is the primary that it stores a hint for, or null. The round ends with its last request. */
+/**
+ * Each request carries `hintFor`: the primary that a fallback stands in for, or null in a request to a primary. `ask`,
+ * `after` and `open` come from `QuorumRound`, and `ask` calls `send`. The round ends with its last request.
+ */
 export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   readonly #deps: RoundDeps
   readonly #write: OutgoingWrite
@@ -93,7 +96,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
   readonly #startedAt: number
   #decidedAt = 0
   #hasReportedMet = false
-  /** Null unless a doubted replica has acknowledged; see `WriteRoundResult.doubted`. */
+  /** The primaries whose acknowledgement counts towards W but not towards `strict`. Null while there are none. */
   #doubted: string[] | null = null
   /** The state of the wait for another primary's acknowledgement, if W was met only with a doubted replica. */
   #strictWait: 'not-begun' | 'running' | 'elapsed' = 'not-begun'
@@ -119,6 +122,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     this.#onComplete = onComplete
     this.#needsRoom = write.intent === 'client' && bringsValue(write.keyState)
     const { primaries, fallbacks, required, sloppy, moving } = params
+    // A replica answers only once the write is as durable as its bucket requires, so every acknowledgement counts.
     const quorum = { primaries, fallbacks, required, sloppy, durable: false }
     this.#tally = beginWrite(moving ? { ...quorum, moving } : quorum)
     this.#startedAt = write.durable ? 0 : (params.inFlight?.batch.startedAt ?? deps.clock.monotonic())
@@ -131,7 +135,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
       return
     }
     if (this.#needsRoom && this.#needsFullReplica()) this.#waiting = []
-    for (const primary of primaries) this.#ask(primary, null)
+    for (const primary of primaries) this.#askIfReachable(primary, null)
     for (const primary of primaries) if (silent?.has(primary)) this.#fallbacks.cover(primary)
   }
 
@@ -150,14 +154,14 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
     this.#note({ type: 'deadline' })
   }
 
-  #ask(member: string, hintFor: string | null): void {
+  #askIfReachable(member: string, hintFor: string | null): void {
     const { replicas, clock } = this.#deps
     if (this.#skips(member)) {
       const why = this.#notAsked?.has(member) ? 'not-asked' : 'unreachable'
       this.#explanation?.note(member, hintFor, why, clock.monotonic())
       return this.#replace(member, hintFor)
     }
-    if (this.#waiting && !replicas.full.has(member)) this.#waiting.push(() => this.#ask(member, hintFor))
+    if (this.#waiting && !replicas.full.has(member)) this.#waiting.push(() => this.#askIfReachable(member, hintFor))
     else this.ask(member, hintFor)
   }
 
@@ -293,7 +297,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, string | null> {
       tally: () => this.#tally,
       isUndecided: () => this.#phase === 'deciding',
       skips: (fallback) => this.#skips(fallback),
-      ask: (fallback, primary) => this.#ask(fallback, primary),
+      ask: (fallback, primary) => this.#askIfReachable(fallback, primary),
     })
     return this.#fallbacksInUse
   }

@@ -1,6 +1,7 @@
 // A quorum write, repeated until its result is stable. Nearly always one round (`write-round.ts`) is enough. It is
-// repeated if links broke during it, a storage was replaced, or the ring or bucket settings changed. Every round
-// carries the same dot, so asking a replica again is harmless, and cheap if it already holds the write.
+// repeated if links broke during it, if the ring or the bucket's settings changed, or if a member's storage was replaced,
+// as when it returns with an empty disk. Every round carries the same dot, so asking a replica again is harmless, and
+// cheap if it already holds the write.
 //
 // Write paths 3 and 4 (`key-coordinator.ts`) come here once `new-version.ts` has made the version. Paths 1 and 2 come
 // here only if the fast path hands over, and the first round then adopts the requests that are in flight.
@@ -66,7 +67,7 @@ export interface QuorumWriteResult {
   readonly hadLiveValue: boolean | null
 }
 
-// A round is repeated only after a storage replacement or a membership change during the previous one.
+/** Nearly every write needs one round. `stepAfter` has the reasons for another. */
 const ROUNDS_MAX = 5
 /** The maximum number of retries after broken links. */
 const LINK_RETRIES_MAX = 2

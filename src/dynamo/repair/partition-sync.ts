@@ -1,9 +1,10 @@
-// Syncs one partition from a peer to this node. A full sync has three steps:
+// Syncs one partition from a peer to this node. A sync has three steps:
 //
 // 1. It merges the peer's records that the local partition clock lacks, page by page.
 // 2. It joins the peer's clock into the local one.
-// 3. If the Merkle trees still differ, it walks them. They find the differences that clocks cannot: records lost to
-//    corruption, and obsolete versions that a bootstrapping replica accepted.
+// 3. It walks the Merkle trees, if they differ although the clocks are equal or if this replica is bootstrapping. They
+//    find the differences that clocks cannot: records lost to corruption, and obsolete versions that a bootstrapping
+//    replica accepted.
 //
 // Invariant: the clocks are joined only after every record in the peer's snapshot that the local clock lacked has been
 // merged and the writes that the peer has evicted are accounted for, and never if the peer is bootstrapping.
@@ -82,6 +83,7 @@ export class PartitionSync {
     const startedAtMs = clock.now()
     const first = await requests.page(query)
 
+    // A peer that is bootstrapping has no clock to join, so the three steps do not apply.
     if (first.bootstrapping || first.clock === null) {
       this.#round.isPartial = true
       reported.retract(partition, requests.peer)
@@ -93,6 +95,7 @@ export class PartitionSync {
       return taken
     }
 
+    // 1. Merge the peer's records.
     const theirs = decodeDotSet(first.clock)
     const evicted = new EvictedWrites(this.#deps, partition, () => this.#assertStillOwned())
     let merged = 0
@@ -106,12 +109,13 @@ export class PartitionSync {
       page = await requests.nextPageOfCompletePeer(query, page.next)
     }
 
-    // Join the clocks before the tree walk. Versions that the peer has superseded are then refused, so none can arrive
-    // behind the walk.
+    // 2. Join the clocks. Versions that the peer has superseded are refused from then on, so none can arrive behind the
+    // tree walk.
     this.#assertStillOwned()
     invariant(!this.#hasSkipped, "a peer's clock is joined only if none of its records was skipped")
     const joinedLsn = replica.joinClock(partition, theirs)
 
+    // 3. Walk the trees.
     await buildTree(indexes, partition, new TimeSlicer(clock))
     this.#assertStillOwned()
     invariant(theirs.isSubsetOf(storage.clockOf(partition)), 'the clock of one copy of a partition only grows')

@@ -17,6 +17,7 @@ test('the steps are numbered in order, and the introduction says how many there 
 })
 
 test.each(steps)('step $number names only what is in $file', ({ file, names }) => {
-  const words = new Set(readFileSync(new URL(file, TOUR), 'utf8').match(/#?\w+/g))
+  const code = readFileSync(new URL(file, TOUR), 'utf8').replaceAll(/^ *(\/\/|\/?\*).*/gm, '')
+  const words = new Set(code.match(/#?\w+/g))
   expect(names.filter((name) => !words.has(name))).toEqual([])
 })
