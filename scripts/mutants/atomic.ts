@@ -148,7 +148,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-program-commits-unconditionally',
     guarantee: 'G19',
-    edits: [edit('extensions/atomic/cell-stores.ts', "base.value === null ? 'absent' : 'revision'", "'always'")],
+    edits: [edit('extensions/atomic/register-store.ts', "base.value === null ? 'absent' : 'revision'", "'always'")],
   },
   {
     name: 'atomic-program-repeats-after-unknown',
@@ -164,7 +164,9 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-timed-out-program-commits',
     guarantee: 'G19',
-    edits: [edit('extensions/atomic/serial-batch.ts', '      if (jobs.some(({ isOver }) => isOver)) continue\n', '')],
+    edits: [
+      edit('extensions/key-commands/serial-batch.ts', '      if (jobs.some(({ isOver }) => isOver)) continue\n', ''),
+    ],
   },
   {
     name: 'atomic-guard-skips-nothing',

@@ -153,7 +153,7 @@ const CHANGES: Readonly<Record<Op, Change>> = {
     return written(content, value?.expiresAtMs ?? null, at)
   },
   strlen: (value) => value ?? 'absent',
-  // `atomic/serial-batch.ts` runs programs, outside any round.
+  // `key-commands/serial-batch.ts` runs programs, outside any round.
   program: () => 'unmet',
   // Like `delete`, but raises the revision even if the key is absent, because a program may have set and then deleted it.
   clear: () => null,

@@ -21,11 +21,11 @@ import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
 import type { Random } from '../../support/ports/random.ts'
-import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import { type CommandTally, failureOf, type Job, NO_TALLY } from '../key-commands/job.ts'
 import type { Stored } from './acceptor.ts'
 import type { Collisions } from './collisions.ts'
 import type { GenerationFloors } from './generation-floors.ts'
-import { PaxosRound, type PaxosRoundDeps, type VoteTally } from './round.ts'
+import { PaxosRound, type PaxosRoundDeps } from './round.ts'
 
 export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly clusterView: () => ClusterView
@@ -58,26 +58,6 @@ export interface BatchKey {
   readonly id: string
   /** The lock that the key had when the last batch succeeded. */
   lock: Lock | null
-}
-
-/** A command that waits for its result. A command without steps just forces a write of the register. */
-export interface Job {
-  readonly command: Command
-  /** In monotonic time. */
-  readonly arrivedAt: number
-  /** The time in transit, give or take the clock skew, if a peer forwarded the command; otherwise null. */
-  readonly transitMs: number | null
-  readonly deadlineAt: number
-  readonly trace: string | null
-  /** Whether this node proposes it, instead of forwarding it, only because its key seemed uncontended. */
-  readonly isOptimistic: boolean
-  /** The number of proposals that contain this command and that an acceptor may have stored. Above 0, a failure is in doubt. */
-  exposures: number
-  /** Whether it has waited for a lock. */
-  isBlocked: boolean
-  isOver: boolean
-  /** With the verdict `locked`, the job may instead wait for a later batch. */
-  end(reply: CommandReply): void
 }
 
 /** The jobs of one proposal, and the result of each. */
@@ -119,7 +99,7 @@ export class ProposalBatch {
     this.#done = done
   }
 
-  get tally(): VoteTally | null {
+  get tally(): CommandTally | null {
     return this.#round?.tally ?? null
   }
 
@@ -316,16 +296,6 @@ export class ProposalBatch {
     this.#done = null
     done?.()
   }
-}
-
-export const NO_TALLY: VoteTally = { answers: [], granted: 0, durable: 0 }
-
-export function failureOf(
-  job: Job,
-  verdict: 'no-quorum' | 'storage-full' | 'locked',
-  tally: VoteTally | null,
-): CommandReply {
-  return { type: 'command', verdict, mayApply: job.exposures > 0, results: [], ...(tally ?? NO_TALLY) }
 }
 
 export function ownCopyOf(held: Stored): OwnCopy {

@@ -12,7 +12,8 @@
 import { ageOf, hidesValue, type Lock, takesLock } from '../../core/atomic/lock.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Timer } from '../../support/ports/clock.ts'
-import type { Job, ProposalBatchDeps } from './batch.ts'
+import type { Job } from '../key-commands/job.ts'
+import type { ProposalBatchDeps } from './batch.ts'
 
 export interface LockQueueDeps extends Pick<ProposalBatchDeps, 'clock' | 'nowMs' | 'canAsk'> {
   readonly levelOf: (member: string) => number

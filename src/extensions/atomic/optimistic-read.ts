@@ -14,10 +14,10 @@ import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import { hidesValue } from '../../core/atomic/lock.ts'
 import { isQuorum } from '../../core/atomic/paxos.ts'
 import { afterExpiry, type Cell, type Cells } from '../../core/atomic/steps.ts'
+import type { CommandTally } from '../key-commands/job.ts'
 import type { ProposalBatchDeps } from './batch.ts'
 import type { KeyGroups } from './key-groups.ts'
 import type { Locks } from './locks.ts'
-import type { VoteTally } from './round.ts'
 import type { Observation, Route } from './router.ts'
 
 export interface OptimisticReadDeps extends Pick<ProposalBatchDeps, 'clock' | 'nowMs'> {
@@ -39,7 +39,7 @@ export interface OptimisticRead {
   /** The time at which the keys had these states. No value had expired by then. */
   readonly nowMs: number
   /** That of the first key. */
-  readonly tally: VoteTally
+  readonly tally: CommandTally
 }
 
 /** The observations of one pass, in the order of the keys. */

@@ -1,24 +1,25 @@
 // Queues the commands for each key, and proposes all that have arrived as one batch. The cost of a round is therefore
 // shared by all clients of a contended key, and this node never competes with itself.
 //
-// Commands with a program, and those in a cache, wait in the same queue, but run as a `SerialBatch`. Commands that
-// meet a transaction's lock move to a `LockQueue`.
+// Commands with a program wait in the same queue, but run as a `SerialBatch`. Commands that meet a transaction's lock
+// move to a `LockQueue`. The keys of caches only borrow the queue: `cache/cache-commands.ts` runs their batches.
 //
 // Invariant: one batch at a time runs for a key, and every command is answered by its deadline.
 
 import { FanOut, type Timed } from '../../dynamo/coordinator/fan-out.ts'
-import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
 import type { Lock } from '../../core/atomic/lock.ts'
 import type { Command } from '../../core/atomic/proposal.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
-import { type BatchKey, failureOf, type Job, type OwnCopy, ProposalBatch, type ProposalBatchDeps } from './batch.ts'
-import { cacheStore, registerStore } from './cell-stores.ts'
+import { failureOf, type Job } from '../key-commands/job.ts'
+import { type CellStore, hasProgram, type Programs, SerialBatch } from '../key-commands/serial-batch.ts'
+import { type BatchKey, type OwnCopy, ProposalBatch, type ProposalBatchDeps } from './batch.ts'
 import { LockQueue, type Waiter } from './lock-queue.ts'
-import { hasProgram, type Programs, SerialBatch } from './serial-batch.ts'
+import { registerStore } from './register-store.ts'
 
 export interface ProposerDeps extends ProposalBatchDeps {
-  readonly keys: KeyCoordinator
+  readonly cacheBatchOf: (name: KeyName, settings: BucketSettings, jobs: readonly Job[]) => SerialBatch
   readonly programs: Programs | undefined
   readonly levelOf: (member: string) => number
   /** Keeps the node from stopping until the returned function is called. */
@@ -164,25 +165,31 @@ export class Proposer {
    */
   #nextBatch(lane: Lane, done: () => void): ProposalBatch | SerialBatch {
     const deps = this.#deps
-    const { clock, keys, programs } = deps
     const { settings } = deps.clusterView().settingsOf(lane.name.bucket)
     const taken = lane.waiting.splice(0, BATCH_COMMANDS_MAX)
-    if (settings.eviction) return new SerialBatch(deps, programs, cacheStore(keys, clock, lane.name, settings), taken)
+    if (settings.eviction) return deps.cacheBatchOf(lane.name, settings, taken)
     if (!taken.some(isSerial)) return new ProposalBatch(deps, lane, taken, done)
-    if (taken.some(({ command }) => command.locking !== undefined))
-      lane.waiting.unshift(...taken.splice(taken.findIndex((job) => isSerial(job) !== isSerial(taken[0] as Waiter))))
-    const [serial, plain] = [taken.filter(isSerial), taken.filter((job) => !isSerial(job))]
-    const isSerialFirst = serial[0] === taken[0]
-    lane.waiting.unshift(...(isSerialFirst ? plain : serial))
-    if (!isSerialFirst) return new ProposalBatch(deps, lane, plain, done)
-    const store = registerStore(async (steps, deadlineAt) => {
+
+    const isSerialFirst = isSerial(taken[0] as Waiter)
+    const isOfOtherKind = (job: Job): boolean => isSerial(job) !== isSerialFirst
+    const keepsOrder = taken.some(({ command }) => command.locking !== undefined)
+    if (keepsOrder) lane.waiting.unshift(...taken.splice(taken.findIndex(isOfOtherKind)))
+    lane.waiting.unshift(...taken.filter(isOfOtherKind))
+    const jobs = taken.filter((job) => !isOfOtherKind(job))
+    if (isSerialFirst) return new SerialBatch(deps, deps.programs, this.#storeOf(lane), jobs)
+    return new ProposalBatch(deps, lane, jobs, done)
+  }
+
+  /** A serial batch has the lane's turn, so its own read and write are proposed without queueing. */
+  #storeOf(lane: Lane): CellStore {
+    const deps = this.#deps
+    return registerStore(async (steps, deadlineAt) => {
       const reply = Promise.withResolvers<CommandReply>()
       const command = { steps, token: null, ageMs: 0 }
-      const job = this.#jobOf(lane, command, deadlineAt - clock.monotonic(), null, null, reply.resolve)
+      const job = this.#jobOf(lane, command, deadlineAt - deps.clock.monotonic(), null, null, reply.resolve)
       await new Promise<void>((ended) => new ProposalBatch(deps, lane, [job], ended).start(null))
       return reply.promise
     })
-    return new SerialBatch(deps, programs, store, serial)
   }
 }
 

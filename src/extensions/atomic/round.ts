@@ -29,10 +29,10 @@ import type { Clock } from '../../support/ports/clock.ts'
 import {
   type AcceptRequest,
   type AtomicAddress,
-  type CommandReply,
   isReadOnlyPrepare,
   type PrepareRequest,
 } from '../../support/protocol/atomic-messages.ts'
+import type { CommandTally } from '../key-commands/job.ts'
 import type { Acceptor, Stored } from './acceptor.ts'
 import type { Ballots } from './ballots.ts'
 import { type AcceptingRound, type Answer, FastAccept, isGranted, withoutBase } from './fast-accept.ts'
@@ -49,9 +49,6 @@ export interface PaxosRoundDeps {
   readonly inProgress: (dot: Dot) => () => void
   readonly hedgeMs: number
 }
-
-/** The acceptors' answers in the last phase, for receipts and errors. */
-export type VoteTally = Pick<CommandReply, 'answers' | 'granted' | 'durable'>
 
 export type Offer = Pick<AcceptRequest, 'ballot' | 'after' | 'addsData' | 'register'>
 
@@ -338,7 +335,7 @@ export class PaxosRound implements AcceptingRound {
     return this.acceptors.some((member) => isOutvoted(this.#answers?.get(member)))
   }
 
-  get tally(): VoteTally {
+  get tally(): CommandTally {
     let granted = 0
     let durable = 0
     const answers = this.acceptors.map((node) => {

@@ -1,6 +1,7 @@
 // Routes a command to the node that executes it. A read first asks the acceptors directly. A primary replica proposes a
 // write of an uncontended key itself. Everything else goes to the first reachable primary replica in the key's preference
 // list, so that a contended key has one proposer. Members that have declared themselves slow come last, on every node.
+// Commands on caches are forwarded in the same way, and share these forwarding slots, but never ask the acceptors.
 //
 // Invariant: a write goes to a second proposer only if the first certainly applied nothing, or if it has an idempotency
 // token. In that case it carries its age, and a proposer refuses it if the result of the other attempt may have been
@@ -24,9 +25,10 @@ import type { CommandReply, CommandRequest } from '../../support/protocol/atomic
 import type { KeyOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import type { Refused } from '../../dynamo/replica/replica.ts'
+import type { CommandTally } from '../key-commands/job.ts'
 import { type OwnCopy, ownCopyOf } from './batch.ts'
 import { DEADLINES_APART_MS, type Proposer, type ProposerDeps } from './proposer.ts'
-import { PaxosRound, type VoteTally } from './round.ts'
+import { PaxosRound } from './round.ts'
 
 export interface RouterDeps extends ProposerDeps {
   /** How long to keep trying while links come up or member tables are synced. */
@@ -61,7 +63,7 @@ export interface Observation {
   readonly primaries: Primaries
   /** See `PaxosRound.sweepStamps`. */
   readonly sweepStamps: ReadonlyMap<string, number>
-  readonly tally: VoteTally
+  readonly tally: CommandTally
 }
 
 export class Router {

@@ -1,4 +1,4 @@
-// Builds the parts of the data plane that serve atomic buckets, and registers their peer requests.
+// Builds the parts of the data plane that serve atomic buckets and commands on caches, and registers their peer requests.
 
 import { Acceptor } from '../../extensions/atomic/acceptor.ts'
 import { AtomicCoordinator } from '../../extensions/atomic/atomic-coordinator.ts'
@@ -7,9 +7,10 @@ import { registerAtomicBatchHandler } from '../../extensions/atomic/batch-handle
 import { Collisions } from '../../extensions/atomic/collisions.ts'
 import { GenerationFloors } from '../../extensions/atomic/generation-floors.ts'
 import { Locks } from '../../extensions/atomic/locks.ts'
-import { Proposer, type ProposerDeps } from '../../extensions/atomic/proposer.ts'
+import { Proposer } from '../../extensions/atomic/proposer.ts'
 import { Router } from '../../extensions/atomic/router.ts'
 import { Sweeper } from '../../extensions/atomic/sweeper.ts'
+import { cacheBatchOf, type CacheCommandsDeps } from '../../extensions/cache/cache-commands.ts'
 import type { KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
 import { RUNS } from '../../core/atomic/register.ts'
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
@@ -39,7 +40,7 @@ const FLOORS_PER_PASS = 32
 const FLOOR_BUDGET_MS = 1000
 
 export function buildAtomicPlane(
-  shared: KeyCoordinatorDeps & Pick<ProposerDeps, 'keys' | 'programs'>,
+  shared: KeyCoordinatorDeps & Pick<CacheCommandsDeps, 'keys' | 'programs'>,
   service: ReplicaService,
   lifecycle: LifecycleState,
   below: StorageLayer & ControlPlane,
@@ -64,6 +65,7 @@ export function buildAtomicPlane(
   buckets.promises.onRollover((bucket, ended) => floors.noteRollover(bucket, ended))
   const currentNameOf = (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket))
   let floorsTried = 0
+  const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
   const deps = {
     ...shared,
     acceptor,
@@ -77,7 +79,8 @@ export function buildAtomicPlane(
     canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= LEVEL_OF.atomicBuckets,
     run,
     mayKeepDecisions: () => featureLevels.cluster >= LEVEL_OF.contention,
-    nowMs: () => msFromHybrid(hybrid.read(clock.now())),
+    nowMs,
+    cacheBatchOf: cacheBatchOf.bind(null, { clock, random, nowMs, keys: shared.keys, programs: shared.programs }),
     background: lifecycle.background.own,
     beginWork: () => lifecycle.background.begin(),
     isServing: () => lifecycle.whyNotServing() === null,
@@ -121,7 +124,9 @@ export function buildAtomicPlane(
     locks,
     sweeper: new Sweeper({ ...deps, locks }, proposer),
     floors,
-    learnFloor: async (bucket) => void (await floors.learn(currentNameOf(bucket))),
+    learnFloor: async (bucket) => {
+      await floors.learn(currentNameOf(bucket))
+    },
     learnMissingFloors: async (signal) => {
       const missing = buckets.rolledOver.map(currentNameOf).filter((stored) => !floors.isKnown(stored))
       const until = clock.monotonic() + FLOOR_BUDGET_MS

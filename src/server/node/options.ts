@@ -1,7 +1,7 @@
 // A node's settings and ports (clock, transport, disk, randomness). A node reaches the outside world only through
 // these.
 
-import type { Programs } from '../../extensions/atomic/serial-batch.ts'
+import type { Programs } from '../../extensions/key-commands/serial-batch.ts'
 import type { SentinelRequest, ScriptRequest } from '../../support/protocol/messages.ts'
 import type { ReservedMode } from '../../dynamo/cluster/bucket-reservation.ts'
 import type { Schedule } from '../../dynamo/link/outbox.ts'

@@ -1,4 +1,4 @@
-// Copies of keys, on which commands run synchronously. `atomic/serial-batch.ts` or a transaction stores the outcome.
+// Copies of keys, on which commands run synchronously. `key-commands/serial-batch.ts` or a transaction stores the outcome.
 
 import { applyStep, type Cell, type Cells, GET, type Step, type StepResult } from '../../core/atomic/steps.ts'
 import type { Content } from '../../core/causality/version.ts'

@@ -2,7 +2,7 @@
 // transactions of its own clients. Scripts, transactions and commands on large values have queues of their own, so that
 // commands on a small key do not wait behind them.
 
-import type { Interpreter, Programs } from '../../extensions/atomic/serial-batch.ts'
+import type { Interpreter, Programs } from '../../extensions/key-commands/serial-batch.ts'
 import type { Cell, Cells } from '../../core/atomic/steps.ts'
 import { hash64, seedOf } from '../../core/hash64.ts'
 import type { ScriptRequest } from '../node/api.ts'

@@ -1,7 +1,7 @@
 // The programs that simulated nodes run in place of Lua scripts: a limiter, the release and the renewal of a lock, and a
 // write that is deleted again. Each replies with its answer for the linearizability checker, as JSON.
 
-import type { Interpreter, Programs } from '../../extensions/atomic/serial-batch.ts'
+import type { Interpreter, Programs } from '../../extensions/key-commands/serial-batch.ts'
 import { applyStep, GET, type Step } from '../../core/atomic/steps.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { SeededRandom } from '../seeded-random.ts'

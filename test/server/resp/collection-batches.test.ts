@@ -1,8 +1,8 @@
 // The commands of one commit on a large collection, with a store that the test controls.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
-import type { Job, ProposalBatchDeps } from '../../../src/extensions/atomic/batch.ts'
-import { type CellStore, SerialBatch } from '../../../src/extensions/atomic/serial-batch.ts'
+import type { Job } from '../../../src/extensions/key-commands/job.ts'
+import { type CellStore, SerialBatch, type SerialBatchDeps } from '../../../src/extensions/key-commands/serial-batch.ts'
 import { decodeCollection, encodeHash, HASH } from '../../../src/core/atomic/collections.ts'
 import { Collection } from '../../../src/core/atomic/decoded-collection.ts'
 import type { Content } from '../../../src/core/causality/version.ts'
@@ -40,7 +40,7 @@ async function commit(
     return { command: { steps }, exposures: 0, isOver: false, end } as unknown as Job
   })
   const programs = new RedisPrograms(VALUE_BYTES_MAX, vi.fn(), Math.random, () => [])
-  await new SerialBatch({ nowMs: () => 0 } as ProposalBatchDeps, programs, store, jobs).run()
+  await new SerialBatch({ nowMs: () => 0 } as SerialBatchDeps, programs, store, jobs).run()
   return { replies, written }
 }
 

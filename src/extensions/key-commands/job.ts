@@ -1,0 +1,37 @@
+// A command that waits in its key's queue, and the reply with which it fails.
+
+import type { Command } from '../../core/atomic/proposal.ts'
+import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+
+/** A command that waits for its result. A command without steps just forces a write of the register. */
+export interface Job {
+  readonly command: Command
+  /** In monotonic time. */
+  readonly arrivedAt: number
+  /** The time in transit, give or take the clock skew, if a peer forwarded the command; otherwise null. */
+  readonly transitMs: number | null
+  readonly deadlineAt: number
+  readonly trace: string | null
+  /** Whether this node proposes it, instead of forwarding it, only because its key seemed uncontended. */
+  readonly isOptimistic: boolean
+  /** The number of writes that contain this command and that a replica may have stored. Above 0, a failure is in doubt. */
+  exposures: number
+  /** Whether it has waited for a lock. */
+  isBlocked: boolean
+  isOver: boolean
+  /** With the verdict `locked`, the job may instead wait for a later batch. */
+  end(reply: CommandReply): void
+}
+
+/** What the replicas answered last, for receipts and errors. */
+export type CommandTally = Pick<CommandReply, 'answers' | 'granted' | 'durable'>
+
+export const NO_TALLY: CommandTally = { answers: [], granted: 0, durable: 0 }
+
+export function failureOf(
+  job: Job,
+  verdict: 'no-quorum' | 'storage-full' | 'locked',
+  tally: CommandTally | null,
+): CommandReply {
+  return { type: 'command', verdict, mayApply: job.exposures > 0, results: [], ...(tally ?? NO_TALLY) }
+}
