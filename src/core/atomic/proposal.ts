@@ -158,7 +158,8 @@ function replayed({ status, existed, revision, number }: Remembered, { op }: Ste
   const sum = op === 'increment' && status === 'done' ? number : null
   const version = sum === null ? Number(number) : revision
   const current = value?.version === version ? value : null
-  const [writtenAtMs, expiresAtMs] = [current?.writtenAtMs ?? 0, current?.expiresAtMs ?? null]
+  const writtenAtMs = current?.writtenAtMs ?? 0
+  const expiresAtMs = current?.expiresAtMs ?? null
   return { status, existed, revision, version, writtenAtMs, expiresAtMs, content: null, sum }
 }
 

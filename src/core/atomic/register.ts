@@ -160,11 +160,16 @@ export function decodeLock(bytes: Uint8Array): Lock {
 }
 
 function readLock(reader: ByteReader): Lock {
-  const [attempt, anchor, owner] = [reader.hex(LOCK_ID_BYTES), reader.text(), reader.text()]
-  const [lockedAtMs, patienceMs] = [reader.varint(), reader.varint()]
+  const attempt = reader.hex(LOCK_ID_BYTES)
+  const anchor = reader.text()
+  const owner = reader.text()
+  const lockedAtMs = reader.varint()
+  const patienceMs = reader.varint()
   const writes = new Map<string, Write>()
   for (let left = reader.count(3); left > 0; left--) {
-    const [key, flags, revision] = [reader.text(), reader.u8(), reader.varint()]
+    const key = reader.text()
+    const flags = reader.u8()
+    const revision = reader.varint()
     const value = readValue(reader, flags, revision, false)
     writes.set(key, { revision, value, keepsContent: (flags & KEEPS_CONTENT) !== 0 })
   }

@@ -147,7 +147,8 @@ const CHANGES: Readonly<Record<Op, Change>> = {
   },
   replace: (value, step, at) => written(step.content ?? EMPTY, value?.expiresAtMs ?? null, at),
   append: (value, step, at) => {
-    const [head, tail] = [value?.content ?? EMPTY, step.content ?? EMPTY]
+    const head = value?.content ?? EMPTY
+    const tail = step.content ?? EMPTY
     if (head.bytes.length + tail.bytes.length > (step.by ?? 0n)) return 'overflow'
     const content = value === null ? tail : { ...head, bytes: appendedBytes(head.bytes, tail.bytes) }
     return written(content, value?.expiresAtMs ?? null, at)

@@ -106,7 +106,8 @@ function newestOf(entries: readonly Entry[]): Entry {
 function join(a: Collection, b: Collection): Collection {
   const elements = new Map<string, readonly Entry[]>()
   for (const name of new Set([...a.elements.keys(), ...b.elements.keys()])) {
-    const [mine, theirs] = [a.elements.get(name) ?? [], b.elements.get(name) ?? []]
+    const mine = a.elements.get(name) ?? []
+    const theirs = b.elements.get(name) ?? []
     const kept = mine.filter(({ dot }) => !b.seen.has(dot) || theirs.some((other) => sameDot(other.dot, dot)))
     const entries = [...kept, ...unseenBy(a.seen, theirs)].sort((x, y) => compareDots(x.dot, y.dot))
     store(elements, name, entries)
@@ -194,7 +195,8 @@ function decode(bytes: Uint8Array): Collection {
   const seen = DotSet.decode(reader)
   const actors = reader.list(8, () => reader.actor())
   const entry = (): Entry => {
-    const [actor, counter] = [actors[reader.varint()], reader.varint()]
+    const actor = actors[reader.varint()]
+    const counter = reader.varint()
     if (actor === undefined || !seen.has({ actor, counter })) throw new MalformedBytes('an entry with an unseen dot')
     return { dot: { actor, counter }, timestamp: reader.varint(), json: reader.text() }
   }

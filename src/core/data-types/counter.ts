@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { NONE_RETIRED } from '../causality/actor.ts'
 import { type Dot, sameDot } from '../causality/dot.ts'
 import type { DataType } from './data-type.ts'
-import { type Attempt, EMPTY_TALLY, joinTallies, type Share, sumOf, type Tally } from './tally.ts'
+import { type IncrementAttempt, EMPTY_TALLY, joinTallies, type Share, sumOf, type Tally } from './tally.ts'
 
 export interface Counter {
   readonly added: Tally
@@ -96,12 +96,16 @@ function readTally(reader: ByteReader): Tally {
     }
   })
   let share: Dot | undefined
-  const attempts = reader.list(12, (): Attempt => {
+  const attempts = reader.list(12, (): IncrementAttempt => {
     const flags = reader.u8()
     if (flags & STARTS_SHARE) share = readDot(reader)
     if (share === undefined) throw new MalformedBytes('an increment without a share')
-    const [token, revision, amount, atMs] = [reader.hex(8), reader.varint(), readAmount(reader), reader.varint()]
-    const [isRetry, isDuplicate] = [(flags & IS_RETRY) !== 0, (flags & IS_DUPLICATE) !== 0]
+    const token = reader.hex(8)
+    const revision = reader.varint()
+    const amount = readAmount(reader)
+    const atMs = reader.varint()
+    const isRetry = (flags & IS_RETRY) !== 0
+    const isDuplicate = (flags & IS_DUPLICATE) !== 0
     return { token, share, revision, amount, atMs, isRetry, isDuplicate }
   })
   return { base, shares, attempts }

@@ -31,7 +31,7 @@ export interface Share {
 }
 
 /** One attempt of an idempotent increment. */
-export interface Attempt {
+export interface IncrementAttempt {
   /** The hash of the idempotency key: 16 hex digits. */
   readonly token: string
   readonly share: Dot
@@ -50,7 +50,7 @@ export interface Tally {
   /** In the order of their ids, all above `base.upTo`. */
   readonly shares: readonly Share[]
   /** Sorted by share, revision and token. */
-  readonly attempts: readonly Attempt[]
+  readonly attempts: readonly IncrementAttempt[]
 }
 
 export const EMPTY_TALLY: Tally = { base: { upTo: NONE_RETIRED, sum: 0n }, shares: [], attempts: [] }
@@ -65,12 +65,12 @@ export function joinTallies(a: Tally, b: Tally): Tally {
 }
 
 /** The attempts of `mine`, without those that `theirs` has since subtracted from their share. */
-function notSubtracted(mine: Tally, theirs: Tally): readonly Attempt[] {
+function notSubtracted(mine: Tally, theirs: Tally): readonly IncrementAttempt[] {
   const ahead = theirs.shares.filter((share) =>
     mine.shares.some((own) => compareShares(own, share) === 0 && own.subtractedUpTo < share.subtractedUpTo),
   )
   if (ahead.length === 0) return mine.attempts
-  const nameOf = ({ share, revision, token }: Attempt): string => `${share.actor} ${revision} ${token}`
+  const nameOf = ({ share, revision, token }: IncrementAttempt): string => `${share.actor} ${revision} ${token}`
   const listed = new Set(theirs.attempts.map(nameOf))
   return mine.attempts.filter(
     (one) =>
@@ -97,12 +97,20 @@ export function add(
   const share: Share = { ...own, revision: dot.counter, total: own.total + amount }
   const shares = unite(tally.shares, [share], compareShares, (_, next) => next)
   if (token === null) return { ...tally, shares }
-  const attempt: Attempt = { token, share: share.id, revision: dot.counter, amount, atMs, isRetry, isDuplicate: false }
+  const attempt: IncrementAttempt = {
+    token,
+    share: share.id,
+    revision: dot.counter,
+    amount,
+    atMs,
+    isRetry,
+    isDuplicate: false,
+  }
   const at = tally.attempts.findLastIndex((other) => compareAttempts(other, attempt) < 0) + 1
   return { ...tally, shares, attempts: tally.attempts.toSpliced(at, 0, attempt) }
 }
 
-export function attemptsWith({ attempts }: Tally, token: string, nowMs: number): readonly Attempt[] {
+export function attemptsWith({ attempts }: Tally, token: string, nowMs: number): readonly IncrementAttempt[] {
   return attempts.filter((attempt) => attempt.token === token && isRecent(attempt, nowMs))
 }
 
@@ -121,7 +129,7 @@ export function compact(tally: Tally, retired: Actor, nowMs: number, writer: Dot
   const duplicates = marked.filter(({ isDuplicate }) => isDuplicate)
   const folded = tally.shares.filter(({ id }) => id.actor <= retired)
   const sum = folded.reduce((total, share) => total + netOf(share, duplicates), tally.base.sum)
-  const pending = new Set<Attempt>()
+  const pending = new Set<IncrementAttempt>()
   const shares = tally.shares.slice(folded.length).map((share): Share => {
     const included = pendingIn(share, duplicates)
     if (share.id.actor === writer?.actor && included.length > DUPLICATES_MAX)
@@ -137,13 +145,13 @@ export function compact(tally: Tally, retired: Actor, nowMs: number, writer: Dot
   return { base: folded.length > 0 ? { upTo: retired, sum } : tally.base, shares, attempts }
 }
 
-function isRecent({ atMs }: Attempt, nowMs: number): boolean {
+function isRecent({ atMs }: IncrementAttempt, nowMs: number): boolean {
   return Math.abs(nowMs - atMs) < IDEMPOTENCY_WINDOW_MS
 }
 
 /** Actors sort by epoch, so the attempt that counts is never folded later than its duplicates. */
-function withDuplicatesMarked(attempts: readonly Attempt[]): readonly Attempt[] {
-  const firsts = new Map<string, Attempt>()
+function withDuplicatesMarked(attempts: readonly IncrementAttempt[]): readonly IncrementAttempt[] {
+  const firsts = new Map<string, IncrementAttempt>()
   return attempts.map((attempt) => {
     if (attempt.isDuplicate) return attempt
     const first = firsts.get(attempt.token)
@@ -154,11 +162,11 @@ function withDuplicatesMarked(attempts: readonly Attempt[]): readonly Attempt[] 
 }
 
 /** The duplicates that the share's total includes. */
-function pendingIn({ id, revision }: Share, duplicates: readonly Attempt[]): readonly Attempt[] {
+function pendingIn({ id, revision }: Share, duplicates: readonly IncrementAttempt[]): readonly IncrementAttempt[] {
   return duplicates.filter((one) => compareDots(one.share, id) === 0 && one.revision <= revision)
 }
 
-function netOf(share: Share, duplicates: readonly Attempt[]): bigint {
+function netOf(share: Share, duplicates: readonly IncrementAttempt[]): bigint {
   return pendingIn(share, duplicates).reduce((total, { amount }) => total - amount, share.total)
 }
 
@@ -166,7 +174,7 @@ function compareShares(a: Share, b: Share): number {
   return compareDots(a.id, b.id)
 }
 
-function compareAttempts(a: Attempt, b: Attempt): number {
+function compareAttempts(a: IncrementAttempt, b: IncrementAttempt): number {
   return (
     compareDots(a.share, b.share) || a.revision - b.revision || (a.token < b.token ? -1 : Number(a.token > b.token))
   )

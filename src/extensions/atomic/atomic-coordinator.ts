@@ -93,7 +93,8 @@ export class AtomicCoordinator {
         if (value === null) call.resolve({ type: 'not-found', context: null, receipt }, at)
         else if (value.expiresAtMs !== null && value.expiresAtMs <= nowMs) return false
         else {
-          const [etag, shown] = [options.ignoresContext ? '' : etagOf(value), versionOf(value, value.content)]
+          const etag = options.ignoresContext ? '' : etagOf(value)
+          const shown = versionOf(value, value.content)
           call.resolve({ type: 'found', versions: [shown], context: EMPTY_CONTEXT, etag, revision, receipt }, at)
         }
         return true

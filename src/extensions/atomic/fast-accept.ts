@@ -4,12 +4,11 @@
 // Invariant: this node votes only after another acceptor has.
 
 import { AdoptableRequests } from '../../dynamo/coordinator/fast-path.ts'
-import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
 import type { Queued } from '../../dynamo/coordinator/replica-batches.ts'
 import type { AtomicQuestion } from '../../dynamo/coordinator/replicas.ts'
-import type { AcceptReply, AcceptRequest, PrepareReply } from '../../support/protocol/atomic-messages.ts'
-
-export type Answer = PrepareReply | AcceptReply | Loss
+import type { AcceptReply, AcceptRequest } from '../../support/protocol/atomic-messages.ts'
+import { withoutBase } from './accept-order.ts'
+import { type Answer, isGranted } from './acceptor-answers.ts'
 
 /** What the fast path needs from its round. */
 export interface AcceptingRound {
@@ -81,13 +80,4 @@ export class FastAccept extends AdoptableRequests<Answer> {
     this.noteAsked(self)
     this.#round.askSelf(withoutBase(this.request), (answer) => this.done(answer, self))
   }
-}
-
-export function isGranted(answer: Answer | undefined): boolean {
-  return (answer?.type === 'accept' || answer?.type === 'prepare') && answer.isGranted
-}
-
-/** The request for this node's vote. Another acceptor has completed the prepare quorum, so `after` no longer applies. */
-export function withoutBase(request: AcceptRequest): AcceptRequest {
-  return { ...request, after: null }
 }

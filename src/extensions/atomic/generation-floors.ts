@@ -117,7 +117,8 @@ export class GenerationFloors {
   async #learn(stored: string): Promise<boolean> {
     const { storage, ballots, others, levelOf, clusterView, isRebuilding } = this.#deps
     await storage.synced(storage.lastLsn)
-    const [asked, { ring, self }] = [others(), clusterView()]
+    const asked = others()
+    const { ring, self } = clusterView()
     const answers = await this.#askAll(stored, null)
     const replies = answers.filter((answer) => answer.type === 'floor')
     const isKnownElsewhere = replies.some(({ isKnown }) => isKnown)

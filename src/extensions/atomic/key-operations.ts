@@ -95,7 +95,8 @@ const OUTCOMES: {
   touch: (result, diagnostics) => {
     if (result.status === 'absent') return { type: 'not-found', context: null, ...diagnostics }
     const { revision, expiresAtMs } = result
-    const [version, etag] = [dotOf(revision), etagOf(result)]
+    const version = dotOf(revision)
+    const etag = etagOf(result)
     return { type: 'touched', version, etag, expiresAtMs, context: EMPTY_CONTEXT, revision, ...diagnostics }
   },
   increment: (result, diagnostics) => {

@@ -33,9 +33,20 @@ import {
   type PrepareRequest,
 } from '../../support/protocol/atomic-messages.ts'
 import type { CommandTally } from '../key-commands/job.ts'
+import { type Ask, askingFullFirst, OwnVoteLast } from './accept-order.ts'
 import type { Acceptor, Stored } from './acceptor.ts'
+import {
+  type Answer,
+  describe,
+  doubtOf,
+  isAway,
+  isGranted,
+  isOutvoted,
+  mayHold,
+  reportsIn,
+} from './acceptor-answers.ts'
 import type { Ballots } from './ballots.ts'
-import { type AcceptingRound, type Answer, FastAccept, isGranted, withoutBase } from './fast-accept.ts'
+import { type AcceptingRound, FastAccept } from './fast-accept.ts'
 
 export interface PaxosRoundDeps {
   readonly clock: Clock
@@ -54,8 +65,6 @@ export type Offer = Pick<AcceptRequest, 'ballot' | 'after' | 'addsData' | 'regis
 
 /** `refused`: no acceptor has the proposal. `unknown`: a later round may adopt it. */
 export type Fate = 'chosen' | 'refused' | 'unknown'
-
-type Ask = (member: string, request: AcceptRequest, done: (answer: Answer) => void) => void
 
 type Phase = Omit<QuorumCall<Answer>, 'clock' | 'hedgeMs'> & Required<Pick<QuorumCall<Answer>, 'judge'>>
 
@@ -107,7 +116,9 @@ export class PaxosRound implements AcceptingRound {
     const own = isAcceptor ? acceptor.held(this.address) : NOTHING_HELD
     const others = slowLast(acceptors, replicas.slow).filter((member) => member !== this.self && canAsk(member))
     const inReach = isAcceptor ? [this.self, ...others] : others
-    const needed = primaries.others === null && own.isVote ? majorityOf(acceptors.length) : inReach.length
+    // A copy is no vote, and a membership change needs two majorities. Otherwise a bare majority can settle the read.
+    const mayMajoritySuffice = primaries.others === null && own.isVote
+    const needed = mayMajoritySuffice ? majorityOf(acceptors.length) : inReach.length
     const first = asksAll ? inReach : inReach.slice(0, needed)
     const request = this.#prepareRequest('read', NO_BALLOT, own)
     const asked: string[] = []
@@ -122,11 +133,13 @@ export class PaxosRound implements AcceptingRound {
         this.#ask(member, isStamping?.(member) ? { ...request, purpose: 'stamped-read' } : request, done)
       },
       judge: (answers) => {
-        if (answers.size < needed && primaries.others === null && own.isVote) return 'open'
+        if (mayMajoritySuffice && answers.size < needed) return 'open'
         const reports = reportsIn(answers, own)
         this.#reports = reports
         chosen = chosenOf(primaries, reports)
-        return chosen !== null ? 'enough' : isQuorum(primaries, (member) => reports.has(member)) ? 'doubtful' : 'open'
+        if (chosen !== null) return 'enough'
+        const quorumDisagrees = isQuorum(primaries, (member) => reports.has(member))
+        return quorumDisagrees ? 'doubtful' : 'open'
       },
     })
     return chosen
@@ -174,7 +187,8 @@ export class PaxosRound implements AcceptingRound {
       this.#answers = new Map([[this.self, loss]])
       return false
     }
-    return promised instanceof Promise ? promised.catch((error: unknown) => fail(lossOf(error))) : fail(promised)
+    if (promised instanceof Promise) return promised.catch((error: unknown) => fail(lossOf(error)))
+    return fail(promised)
   }
 
   /** Returns what the acceptors that promised hold, or null if they are too few: `propose` needs a quorum, and `sweep` all. */
@@ -203,36 +217,22 @@ export class PaxosRound implements AcceptingRound {
   accept(offer: Offer, done: (fate: Fate) => void): void {
     const { dotAllocator, inProgress, replicas, canAsk } = this.#deps
     const dot = dotAllocator.next(this.address.partition)
-    // The fields are copied one by one, because object spread would cost more than the rest of this method.
-    const { bucket, key, partition, membersDigest, settingsVersion } = this.address
-    const { ballot, after, addsData, register } = offer
     invariant(
-      after === null || isPairQuorum(this.primaries),
+      offer.after === null || isPairQuorum(this.primaries),
       'the prepare phase is skipped only where two are a quorum',
     )
-    const { actor, counter } = dot
-    const request: AcceptRequest = {
-      type: 'accept',
-      bucket,
-      key,
-      partition,
-      membersDigest,
-      settingsVersion,
-      ballot,
-      after,
-      addsData,
-      register,
-      actor,
-      counter,
-    }
-    this.#addsData = addsData
+    const request = this.#acceptRequest(offer, dot)
+    this.#addsData = offer.addsData
     const endWrite = inProgress(dot)
     const end = (fate: Fate): void => {
       endWrite()
       done(fate)
     }
-    if (after === null || !replicas.full.isEmpty || !this.acceptors.every(canAsk))
-      return void this.#acceptInFull(request, null).then(end)
+    const isUsual = offer.after !== null && replicas.full.isEmpty && this.acceptors.every(canAsk)
+    if (!isUsual) {
+      void this.#acceptInFull(request, null).then(end)
+      return
+    }
     const fast = new FastAccept(this, request, (isChosen) => {
       if (isChosen) end('chosen')
       else void this.#acceptInFull(request, fast).then(end)
@@ -241,49 +241,45 @@ export class PaxosRound implements AcceptingRound {
     fast.begin()
   }
 
+  /** `fast` is the fast path that has handed over, whose requests are adopted instead of being sent again. */
   async #acceptInFull(request: AcceptRequest, fast: FastAccept | null): Promise<Fate> {
     const { dotAllocator, replicas } = this.#deps
-    const { acceptors } = this
+    const { acceptors, self } = this
+    const peers = acceptors.filter((member) => member !== self)
     const isChosen = (answers: ReadonlyMap<string, Answer>): boolean =>
       isQuorum(this.primaries, (member) => isGranted(answers.get(member)))
     const isFull = fast === null && this.isFull
-    const adoptable = new Set(acceptors.filter((member) => fast?.hasAsked(member)))
-    const askOrAdopt: Ask = (member, sent, done) =>
-      adoptable.delete(member) ? fast?.adopt(member, done) : this.#ask(member, sent, done)
-    const ask = isFull ? this.#askingFullFirst() : askOrAdopt
-    let othersLeft = acceptors.length - 1
-    let unasked = othersLeft
+    const askNow = this.#askingOrAdopting(fast)
+    const isPeerFull = (peer: string): boolean => replicas.full.has(peer)
+    const ask = isFull ? askingFullFirst(peers.filter(isPeerFull), askNow) : askNow
+    const ownVote = request.after === null ? null : new OwnVoteLast(self, acceptors.length - 1, ask, askNow)
     let wasLost = false
-    let takeOwn: ((answer: Answer) => void) | null = null
-    const askInPair = (member: string, done: (answer: Answer) => void): void => {
-      if (member === this.self) return void (takeOwn = done)
-      // An acceptor that is asked again has been counted off once.
-      if (unasked-- <= 0) othersLeft++
-      ask(member, request, (answer) => {
-        const take = isGranted(answer) || --othersLeft === 0 ? takeOwn : null
-        if (take !== null) {
-          takeOwn = null
-          if (isGranted(answer)) askOrAdopt(this.self, withoutBase(request), take)
-          else take(NOT_ASKED)
-        }
-        done(answer)
-      })
-    }
     const answers = await this.#phase(null, {
-      first: [this.self, ...acceptors.filter((member) => member !== this.self)],
-      ask: request.after === null ? (member, done) => ask(member, request, done) : askInPair,
+      first: [self, ...peers],
+      ask: (member, done) => (ownVote === null ? ask(member, request, done) : ownVote.ask(member, request, done)),
       judge: (answers) => (isChosen(answers) ? 'enough' : doubtOf(answers)),
-      isSlow: (member) => (member === this.self ? takeOwn !== null : replicas.slow.has(member)),
+      isSlow: (member) => (member === self ? ownVote?.isWaiting === true : replicas.slow.has(member)),
       asksAgain: (answer, member) => {
         // An acceptor whose reply was lost may have voted, whatever it answers next.
         wasLost ||= answer.type === 'failed'
-        return !isFull && member !== this.self && isAway(answer)
+        return !isFull && member !== self && isAway(answer)
       },
     })
-    takeOwn = null
+    ownVote?.close()
     if (isChosen(answers)) return 'chosen'
-    if (![...answers.values()].some(isGranted)) dotAllocator.abandon(request.partition, request)
-    return wasLost || acceptors.some((member) => mayHold(answers.get(member))) ? 'unknown' : 'refused'
+    const hasVote = answers.values().some(isGranted)
+    if (!hasVote) dotAllocator.abandon(request.partition, request)
+    const mayBeHeld = wasLost || acceptors.some((member) => mayHold(answers.get(member)))
+    return mayBeHeld ? 'unknown' : 'refused'
+  }
+
+  /** The first question to an acceptor that the fast path has already asked gets the answer to that request. */
+  #askingOrAdopting(fast: FastAccept | null): Ask {
+    const adoptable = new Set(this.acceptors.filter((member) => fast?.hasAsked(member)))
+    return (member, request, done) => {
+      if (fast !== null && adoptable.delete(member)) fast.adopt(member, done)
+      else this.#ask(member, request, done)
+    }
   }
 
   /** `asked` is filled while the phase runs, or null if the phase asks every acceptor. */
@@ -291,7 +287,11 @@ export class PaxosRound implements AcceptingRound {
     const { clock, hedgeMs } = this.#deps
     this.#asked = asked
     this.#answers = NO_ANSWERS
-    return quorumCall<Answer>({ ...phase, clock, hedgeMs, judge: (answers) => phase.judge((this.#answers = answers)) })
+    const judge: Phase['judge'] = (answers) => {
+      this.#answers = answers
+      return phase.judge(answers)
+    }
+    return quorumCall<Answer>({ ...phase, clock, hedgeMs, judge })
   }
 
   /** Whether the last proposal cannot reach a quorum because too many acceptors are full. */
@@ -305,29 +305,6 @@ export class PaxosRound implements AcceptingRound {
       return canAsk(member) && !(this.#addsData && replicas.full.has(member))
     }
     return this.isQuorumInReach && !isQuorum(this.primaries, hasSpace)
-  }
-
-  /**
-   * Asks the peers that were recently full first, and the others only once one of those has voted
-   * (`coordinator/full-replicas.ts`).
-   */
-  #askingFullFirst(): Ask {
-    const first = this.acceptors.filter((member) => member !== this.self && this.#deps.replicas.full.has(member))
-    const waiting: (() => void)[] = []
-    let left = first.length
-    let hasVote = false
-    const ask: Ask = (member, request, done) => {
-      if (first.includes(member)) {
-        this.#ask(member, request, (answer) => {
-          hasVote ||= isGranted(answer)
-          if (--left === 0 || hasVote) for (const next of waiting.splice(0)) next()
-          done(answer)
-        })
-      } else if (hasVote) this.#ask(member, request, done)
-      else if (left === 0) done(NOT_ASKED)
-      else waiting.push(() => ask(member, request, done))
-    }
-    return ask
   }
 
   /** Whether an acceptor in the last phase had a higher ballot or a newer proposal. Another round is then likely to succeed. */
@@ -350,8 +327,28 @@ export class PaxosRound implements AcceptingRound {
   }
 
   #describeSilent(member: string): string {
-    if (this.#answers !== null && (this.#asked?.includes(member) ?? true)) return 'in-flight'
+    const wasAsked = this.#answers !== null && (this.#asked === null || this.#asked.includes(member))
+    if (wasAsked) return 'in-flight'
     return this.#deps.canAsk(member) ? 'not-asked' : 'unreachable'
+  }
+
+  /** The fields are copied one by one, because object spread would cost more than the rest of `accept`. */
+  #acceptRequest({ ballot, after, addsData, register }: Offer, { actor, counter }: Dot): AcceptRequest {
+    const { bucket, key, partition, membersDigest, settingsVersion } = this.address
+    return {
+      type: 'accept',
+      bucket,
+      key,
+      partition,
+      membersDigest,
+      settingsVersion,
+      ballot,
+      after,
+      addsData,
+      register,
+      actor,
+      counter,
+    }
   }
 
   #prepareRequest(purpose: PrepareRequest['purpose'], ballot: Ballot, own: Held): PrepareRequest {
@@ -383,11 +380,9 @@ export class PaxosRound implements AcceptingRound {
 
   send(member: string, queued: Queued<AtomicQuestion & { request: PrepareRequest | AcceptRequest }, Answer>): void {
     const { request } = queued.question
-    // A batch is answered only when all its requests are. So reads and accepts are batched separately, and a prepare is
-    // sent alone, since it may wait for an fsync that the other keys do not need.
-    const group = request.type === 'accept' ? 'accept' : isReadOnlyPrepare(request) ? 'read' : null
-    const bytes = request.key.length + (request.type === 'accept' ? (request.register?.length ?? 0) : 0)
-    this.#deps.replicas.queueAtomic(member, group, bytes, queued)
+    const register = request.type === 'accept' ? request.register : null
+    const bytes = request.key.length + (register?.length ?? 0)
+    this.#deps.replicas.queueAtomic(member, batchGroupOf(request), bytes, queued)
   }
 
   observe(member: string, request: PrepareRequest | AcceptRequest, answer: Answer): void {
@@ -408,43 +403,11 @@ export class PaxosRound implements AcceptingRound {
   }
 }
 
-/** Stands for the answer of an acceptor that was not asked, because none of the full acceptors voted. */
-const NOT_ASKED: Loss = { type: 'unreachable' }
-
-/** Whether the acceptor has a higher ballot or a newer proposal. */
-function isOutvoted(answer: Answer | undefined): boolean {
-  return answer !== undefined && 'isGranted' in answer && !answer.isGranted
-}
-
-/** Whether the acceptor was out of reach or starting, so that it may be back before a silent one answers. */
-function isAway(answer: Answer): boolean {
-  return answer.type === 'refused' ? answer.reason === 'not-serving' : !('isGranted' in answer)
-}
-
-function mayHold(answer: Answer | undefined): boolean {
-  return answer === undefined || answer.type === 'failed' || isGranted(answer)
-}
-
-function doubtOf(answers: ReadonlyMap<string, Answer>): 'doubtful' | 'open' {
-  for (const answer of answers.values()) {
-    if (isOutvoted(answer) || (answer.type === 'refused' && answer.reason === 'stale-members')) return 'doubtful'
-  }
-  return 'open'
-}
-
-function reportsIn(answers: ReadonlyMap<string, Answer>, own: Held): ReadonlyMap<string, Held> {
-  const reports = new Map<string, Held>()
-  for (const [member, answer] of answers) {
-    if (answer.type !== 'prepare' || !answer.isGranted) continue
-    const { ballot, isVote, register } = answer
-    reports.set(member, { ballot, isVote, register: ballot === own.ballot ? own.register : register })
-  }
-  return reports
-}
-
-function describe(answer: Answer): string {
-  if (answer === NOT_ASKED) return 'answered'
-  if (answer.type === 'refused') return `refused:${answer.reason}`
-  if (!('isGranted' in answer)) return answer.type
-  return !answer.isGranted ? 'refused:higher-ballot' : answer.type === 'accept' ? 'stored' : 'answered'
+/**
+ * A batch is answered only when all its requests are. So reads and accepts are batched separately, and a prepare is sent
+ * alone, since it may wait for an fsync that the other keys do not need.
+ */
+function batchGroupOf(request: PrepareRequest | AcceptRequest): 'accept' | 'read' | null {
+  if (request.type === 'accept') return 'accept'
+  return isReadOnlyPrepare(request) ? 'read' : null
 }

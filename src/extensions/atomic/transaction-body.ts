@@ -54,7 +54,8 @@ export function bodyOf(options: TransactOptions, settings: BucketSettings, rando
     failsOn(cells) {
       // Only leading checks are tried, and only conditions that an expiry cannot make true.
       for (const [at, { op, key }] of ops.entries()) {
-        const [cell, step] = [cells.get(key), steps[at] as Step]
+        const cell = cells.get(key)
+        const step = steps[at] as Step
         if (op !== 'check' || cell === undefined) return false
         if (step.condition !== 'absent' && applyStep(cell, step, 0).result.status === 'unmet') return true
       }
@@ -83,7 +84,8 @@ export function bodyOf(options: TransactOptions, settings: BucketSettings, rando
       }
       if (verdict === COMMITTED)
         return { type: 'committed', results: isReplayed ? null : results.map(outcomeAt), ...diagnostics }
-      const [index, status] = [Math.floor(verdict / VERDICTS), STATUSES[verdict % VERDICTS] as Status]
+      const index = Math.floor(verdict / VERDICTS)
+      const status = STATUSES[verdict % VERDICTS] as Status
       const failure = outcomeAt(isReplayed ? { ...UNKNOWN_STATE, status } : (results[index] as StepResult), index)
       return { type: 'aborted', index, failure, isReplayed, ...diagnostics }
     },

@@ -354,7 +354,8 @@ export class Transaction {
     const computed = await this.#body.compute(current, nowMs)
     if ('type' in computed) return computed
     const writes = new Map<string, Write>()
-    let [bytes, needsSpace] = [0, false]
+    let bytes = 0
+    let needsSpace = false
     for (const [key, before] of cells) {
       const { revision, value } = computed.cells.get(key) ?? afterExpiry(before, nowMs)
       if (revision === before.revision) continue

@@ -121,7 +121,8 @@ export class KeySketch {
   #advance(nowMs: number): void {
     const now = Math.floor(nowMs / TICK_MS)
     if (now <= this.#tick) return
-    const [totals, counts] = [this.#totals, this.#counts]
+    const totals = this.#totals
+    const counts = this.#counts
     for (let tick = Math.max(this.#tick, now - TICKS) + 1; tick <= now; tick++) {
       for (let slot = 0; slot < SLOTS; slot++) {
         if (totals[slot] === 0) continue

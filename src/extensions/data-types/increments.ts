@@ -75,7 +75,8 @@ export class Increments {
   /** Serves an increment that a peer forwarded, or returns why this node cannot. `sentAtMs` is the peer's wall time. */
   serve(request: IncrementRequest, budgetMs: number, sentAtMs: number): Promise<IncrementReply> | RefusalReason {
     const { clock, clockBoundMs } = this.#deps
-    const [arrivedAt, transitMs] = [clock.monotonic(), Math.max(0, clock.now() - sentAtMs)]
+    const arrivedAt = clock.monotonic()
+    const transitMs = Math.max(0, clock.now() - sentAtMs)
     // The sender may have been paused before the request left it.
     const isDelayed = request.heldMs !== undefined || transitMs > clockBoundMs
     const options: IncrementOptions = {

@@ -51,7 +51,7 @@ export type EditOptions = KeyOptions &
   RetryOptions &
   Pick<PutOptions, 'context' | 'precondition' | 'ttlMs' | 'expiresAtMs'>
 
-export interface Edited<State> extends Pick<Failure, 'receipt' | 'explain'> {
+export interface Edited<State> extends Diagnostics {
   readonly type: 'edited'
   /** The state directly after this edit, and whether the key had a value before it. */
   readonly state: State
@@ -85,6 +85,8 @@ interface Draft<State> {
   readonly applied: Map<Job<State>, { readonly state: State; readonly existed: boolean }>
 }
 
+type Diagnostics = Pick<Failure, 'receipt' | 'explain'>
+
 /** A job's timer fires this long after its deadline, so that the write's own, more detailed failure is reported first. */
 const GRACE_MS = 20
 
@@ -105,8 +107,6 @@ export class KeyWriter<State> {
   submit(plan: KeyPlan, options: EditOptions, edit: Edit<State>): Promise<Edited<State> | Failure> {
     const { clock, background } = this.#deps
     const { promise, resolve } = Promise.withResolvers<Edited<State> | Failure>()
-    const { r, w, sloppy, explain, context, precondition } = options
-    const isAlone = explain === true || typeof context === 'object' || precondition !== undefined
     const timer = clock.after(plan.deadlineAt - clock.monotonic() + GRACE_MS, () =>
       job.end(failureOf(job, 'in-flight')),
     )
@@ -114,7 +114,7 @@ export class KeyWriter<State> {
       plan,
       options,
       edit,
-      attributes: isAlone ? null : `${r} ${w} ${sloppy} ${edit.needsRead} ${edit.ownsShare}`,
+      attributes: attributesOf(options, edit),
       isExposed: false,
       isOver: false,
       end: (outcome) => {
@@ -133,12 +133,8 @@ export class KeyWriter<State> {
   async #drain(id: string, queue: Job<State>[]): Promise<void> {
     this.#queues.set(id, queue)
     try {
-      for (let first = queue[0]; first !== undefined; first = queue[0]) {
-        const { attributes } = first
-        const end = queue.findIndex(
-          (job, at) => at === this.kind.editsPerWrite || attributes === null || job.attributes !== attributes,
-        )
-        const jobs = queue.splice(0, end < 0 ? queue.length : Math.max(1, end)).filter(({ isOver }) => !isOver)
+      while (queue.length > 0) {
+        const jobs = queue.splice(0, this.#countSharing(queue)).filter(({ isOver }) => !isOver)
         if (jobs.length > 0) await this.#run(jobs)
       }
     } finally {
@@ -146,24 +142,32 @@ export class KeyWriter<State> {
     }
   }
 
+  /** How many jobs at the head of the queue may share one write. */
+  #countSharing(queue: readonly Job<State>[]): number {
+    const { attributes } = queue[0] as Job<State>
+    if (attributes === null) return 1
+    let count = 1
+    while (count < this.kind.editsPerWrite && queue[count]?.attributes === attributes) count++
+    return count
+  }
+
+  /** Reads the key, applies the jobs' edits, writes the result and answers every job. */
   async #run(jobs: readonly Job<State>[]): Promise<void> {
     const { clock, clockBoundMs, dotAllocator, hybrid, replica } = this.#deps
+    // The job with the most time left lends its plan to the read and the write.
     const lead = jobs.reduce((a, b) => (b.plan.deadlineAt > a.plan.deadlineAt ? b : a))
     const { ownsShare } = lead.edit
     const explanation = lead.options.explain ? new Explanation(clock) : null
+
     const { found } = await this.#read(lead, explanation)
-    if (found.type !== 'read' && needsRead(lead)) return jobs.forEach((job) => job.end(found))
-    const heldUp = jobs.flatMap(({ edit, options }) =>
-      edit.windowOf && heldSince(this.#deps.pauses, options) !== null ? [options] : [],
-    )
+    if (found.type !== 'read' && needsRead(lead)) return endAll(jobs, found)
+    const heldUp = this.#heldUpAmong(jobs)
     const fresh = heldUp.length > 0 ? await reread(this.#deps, this.#reach, lead.plan, heldUp) : null
     const plan = this.#planOf(lead)
     let known = found.type === 'read' ? found.keyState : EMPTY_KEY_STATE
     if (fresh) known = mergeKeyStates(known, fresh.found.keyState, 'siblings')
     if (ownsShare) {
-      if (!plan.primaries.includes(plan.self)) return jobs.forEach((job) => job.end(failureOf(job, 'refused:not-home')))
-      const full = { type: 'storage-full', outcome: 'not-applied', ...emptyResult(plan, plan.w) } as const
-      if (this.#deps.isFull()) return jobs.forEach((job) => job.end(full))
+      if (this.#refuseShare(jobs, plan)) return
       this.#followRing(plan)
       const { keyState: own } = await replica.localRead(plan.name, false)
       if (own) known = mergeKeyStates(known, own, 'siblings')
@@ -173,49 +177,68 @@ export class KeyWriter<State> {
     const { partition } = plan.name
     const carrier = { dot: dotAllocator.peek(partition), timestamp: hybrid.tick(clock.now(), 0, clockBoundMs) }
     const receipt = found.type === 'read' ? readReceipt(plan, found) : found.receipt
-    const diagnostics = { receipt, ...(explanation && { explain: explanation.entries }) }
-    const { state, exists, expiresAtMs, removedAtMs, applied } = this.#edit(jobs, known, fresh, carrier, diagnostics)
-    if (applied.size === 0) return
+    const diagnostics = explanation === null ? { receipt } : { receipt, explain: explanation.entries }
+    const draft = this.#edit(jobs, known, fresh, carrier, diagnostics)
+    if (draft.applied.size === 0) return
+    const version = this.#versionOf(draft, known, carrier, partition)
+    const keyState = writeKeyState(version, known.seen, [])
+
+    const exposedBefore = new Set([...draft.applied.keys()].filter(({ isExposed }) => isExposed))
+    for (const job of draft.applied.keys()) job.isExposed = true
+    const started = { plan, explanation }
+    const { result, effectivePlan } = await this.#write(lead, started, { version, keyState, intent: 'client' })
+    if (ownsShare) this.#renewActorIfMissedHere(plan, version, result)
+
+    const written = writeReceipt(effectivePlan, result)
+    const mayMissWrites = found.type === 'read' && found.mayMissWrites
+    const reported = { ...diagnostics, receipt: mayMissWrites ? notStrict(written) : written }
+    if (result.verdict.state === 'lost') answerLost(draft, lost(effectivePlan, result, reported), exposedBefore)
+    else answerWritten(draft, version, keyState, reported)
+  }
+
+  /** The options of the idempotent edits that a pause has held up, so that a retry may have overtaken them. */
+  #heldUpAmong(jobs: readonly Job<State>[]): EditOptions[] {
+    const heldUp: EditOptions[] = []
+    for (const { edit, options } of jobs)
+      if (edit.windowOf && heldSince(this.#deps.pauses, options) !== null) heldUp.push(options)
+    return heldUp
+  }
+
+  /** Answers the jobs if this node could not store its own share of a counter, and returns whether it did. */
+  #refuseShare(jobs: readonly Job<State>[], plan: KeyPlan): boolean {
+    if (!plan.primaries.includes(plan.self)) {
+      for (const job of jobs) job.end(failureOf(job, 'refused:not-home'))
+      return true
+    }
+    if (!this.#deps.isFull()) return false
+    endAll(jobs, { type: 'storage-full', outcome: 'not-applied', ...emptyResult(plan, plan.w) })
+    return true
+  }
+
+  /** Builds the version that holds the draft, and allocates the dot that `carrier` has peeked at. */
+  #versionOf(draft: Draft<State>, known: KeyState, { timestamp }: Carrier, partition: PartitionId): Version {
+    const { state, exists, expiresAtMs, removedAtMs } = draft
     const bytes = this.kind.encode(state)
     // A state that was built after an expiry lacks the expired elements, so it counts as having removals. They need not be
     // kept beyond its own expiry.
-    const followsExpiry = !known.versions.every((held) => isLive(held, msFromHybrid(carrier.timestamp)))
-    const hasRemovals = this.kind.hasRemovals(state, removedAtMs > 0 || followsExpiry)
-    const version: Version = {
-      dot: dotAllocator.next(partition),
-      timestamp: carrier.timestamp,
+    const followsExpiry = !known.versions.every((held) => isLive(held, msFromHybrid(timestamp)))
+    const areRemovalsLikely = removedAtMs > 0 || followsExpiry
+    const hasRemovals = this.kind.hasRemovals(state, areRemovalsLikely)
+    const storedRemovedAtMs = hasRemovals ? Math.max(1, removedAtMs) : 0
+    return {
+      dot: this.#deps.dotAllocator.next(partition),
+      timestamp,
       expiresAtMs: exists ? expiresAtMs : DELETED_AT_MS,
       token: null,
-      content: contentOf(bytes, hasRemovals ? Math.max(1, removedAtMs) : 0),
+      content: contentOf(bytes, storedRemovedAtMs),
     }
-    const keyState = writeKeyState(version, known.seen, [])
-    const wasExposed = new Set([...applied.keys()].filter(({ isExposed }) => isExposed))
-    for (const job of applied.keys()) job.isExposed = true
-    const { result, effectivePlan } = await this.#write(
-      lead,
-      { plan, explanation },
-      { version, keyState, intent: 'client' },
-    )
-    const wasSent = result.tally.replicas.some((entry) => entry.state !== 'unreachable')
-    if (ownsShare && wasSent && !replica.missing(plan.name, DotSet.of(version.dot)).isEmpty)
-      dotAllocator.renew(partition)
+  }
 
-    const written = writeReceipt(effectivePlan, result)
-    const reported = {
-      ...diagnostics,
-      receipt: found.type === 'read' && found.mayMissWrites ? notStrict(written) : written,
-    }
-    const failure = result.verdict.state === 'lost' ? lost(effectivePlan, result, reported) : null
-    const last = [...applied.keys()].at(-1)
-    for (const [job, after] of applied) {
-      // If an earlier attempt of the edit is stored, a failure of this write does not mean that nothing was applied.
-      const isInDoubt = failure !== null && 'outcome' in failure && wasExposed.has(job)
-      const etag = job === last && exists ? entityTag([version]) : null
-      // A context must not cover what later edits have added, which this job's client was not shown.
-      const context = job === last ? contextOf(keyState) : null
-      const edited = { type: 'edited', ...after, version, context, etag, ...reported } as const
-      job.end(isInDoubt ? { ...failure, outcome: 'unknown' } : (failure ?? edited))
-    }
+  /** If only other replicas may have the write, this node's record lacks its actor's newest share, so the actor must end. */
+  #renewActorIfMissedHere({ name }: KeyPlan, { dot }: Version, { tally }: QuorumWriteResult['result']): void {
+    const { replica, dotAllocator } = this.#deps
+    const wasSent = tally.replicas.some((entry) => entry.state !== 'unreachable')
+    if (wasSent && !replica.missing(name, DotSet.of(dot)).isEmpty) dotAllocator.renew(name.partition)
   }
 
   #planOf({ plan }: Job<State>): KeyPlan {
@@ -241,7 +264,7 @@ export class KeyWriter<State> {
     known: KeyState,
     fresh: Reread | null,
     carrier: Carrier,
-    diagnostics: Pick<Failure, 'receipt' | 'explain'>,
+    diagnostics: Diagnostics,
   ): Draft<State> {
     const { kind } = this
     const nowMs = msFromHybrid(carrier.timestamp)
@@ -280,16 +303,20 @@ export class KeyWriter<State> {
     // An edit that finds no value and leaves none has nothing to write, unless an earlier edit has just deleted the value.
     if (!existed && !next.exists && draft.applied.size === 0)
       return job.end({ type: 'edited', state, existed, version: null, context: null, etag: null, ...diagnostics })
-    const { ttlMs, expiresAtMs } = job.options
-    if (!existed || (job.edit.renewsExpiry && (expiresAtMs !== undefined || ttlMs !== undefined))) {
-      const lifetimeMs = ttlMs === undefined ? defaultLifetimeMs(job.plan.settings, this.#deps.random) : ttlMs
-      const endMs = expiresAtMs ?? (lifetimeMs === null ? null : msFromHybrid(carrier.timestamp) + lifetimeMs)
-      draft.expiresAtMs = endMs === null ? null : Math.ceil(endMs)
-    }
+    const namesExpiry = job.options.expiresAtMs !== undefined || job.options.ttlMs !== undefined
+    if (!existed || (job.edit.renewsExpiry && namesExpiry)) draft.expiresAtMs = this.#expiryOf(job, carrier)
     if (job.edit.removesFrom(state)) draft.removedAtMs = Math.max(draft.removedAtMs, msFromHybrid(carrier.timestamp))
     draft.state = next.state
     draft.exists = next.exists
     draft.applied.set(job, { state: next.state, existed })
+  }
+
+  /** The expiry that the job asks for, or else the bucket's default. */
+  #expiryOf({ options: { ttlMs, expiresAtMs }, plan }: Job<State>, { timestamp }: Carrier): number | null {
+    const lifetimeMs = ttlMs === undefined ? defaultLifetimeMs(plan.settings, this.#deps.random) : ttlMs
+    const endOfLifetimeMs = lifetimeMs === null ? null : msFromHybrid(timestamp) + lifetimeMs
+    const endMs = expiresAtMs ?? endOfLifetimeMs
+    return endMs === null ? null : Math.ceil(endMs)
   }
 
   /** Sends the write again with a lower W if links were found broken while it was under way. */
@@ -308,9 +335,39 @@ export class KeyWriter<State> {
    * the newest state of its shares.
    */
   #followRing({ name: { partition }, ring: { version } }: KeyPlan): void {
-    if ((this.#ringVersions.get(partition) ?? version) !== version) this.#deps.dotAllocator.renew(partition)
+    const lastVersion = this.#ringVersions.get(partition)
+    if (lastVersion !== undefined && lastVersion !== version) this.#deps.dotAllocator.renew(partition)
     this.#ringVersions.set(partition, version)
   }
+}
+
+function attributesOf<State>(options: EditOptions, edit: Edit<State>): string | null {
+  const { r, w, sloppy, explain, context, precondition } = options
+  const needsOwnWrite = explain === true || typeof context === 'object' || precondition !== undefined
+  return needsOwnWrite ? null : `${r} ${w} ${sloppy} ${edit.needsRead} ${edit.ownsShare}`
+}
+
+function answerWritten<State>(draft: Draft<State>, version: Version, keyState: KeyState, reported: Diagnostics): void {
+  let left = draft.applied.size
+  for (const [job, after] of draft.applied) {
+    // An ETag or a context must not cover what later edits have added, which this job's client was not shown.
+    const isLast = --left === 0
+    const etag = isLast && draft.exists ? entityTag([version]) : null
+    const context = isLast ? contextOf(keyState) : null
+    job.end({ type: 'edited', ...after, version, context, etag, ...reported })
+  }
+}
+
+/** If an earlier attempt of an edit is stored, a failure of this write does not mean that nothing was applied. */
+function answerLost<State>(draft: Draft<State>, failure: Failure, exposedBefore: ReadonlySet<Job<State>>): void {
+  for (const job of draft.applied.keys()) {
+    const isInDoubt = 'outcome' in failure && exposedBefore.has(job)
+    job.end(isInDoubt ? { ...failure, outcome: 'unknown' } : failure)
+  }
+}
+
+function endAll<State>(jobs: readonly Job<State>[], failure: Failure): void {
+  for (const job of jobs) job.end(failure)
 }
 
 function needsRead<State>({ edit, options }: Job<State>): boolean {
@@ -322,7 +379,14 @@ function failureOf<State>({ plan, isExposed }: Job<State>, answer: string): Fail
 }
 
 export function unanswered(plan: KeyPlan, replicas: { node: string; answer: string }[], mayApply: boolean): Failure {
-  const counts = { required: plan.w, acknowledged: 0 }
   const outcome = mayApply ? 'unknown' : 'not-applied'
-  return { type: 'quorum-not-met', operation: 'write', ...counts, replicas, outcome, ...emptyResult(plan, plan.w) }
+  return {
+    type: 'quorum-not-met',
+    operation: 'write',
+    required: plan.w,
+    acknowledged: 0,
+    replicas,
+    outcome,
+    ...emptyResult(plan, plan.w),
+  }
 }

@@ -96,7 +96,8 @@ export class EventIds {
 
   /** A new shared cursor is saved after half of the allowed lag, which gives the other streams time to pass it. */
   async #share({ cursor, scope, changesSeconds }: Position, atMs: number): Promise<SavedCursor> {
-    const [group, lagMs] = [`${scope} ${changesSeconds}`, eventIdLagMs(changesSeconds)]
+    const group = `${scope} ${changesSeconds}`
+    const lagMs = eventIdLagMs(changesSeconds)
     this.#shared = this.#shared.filter((one) => this.#ageOf(one) < one.lagMs && this.#store.here(one.name))
     const candidates = this.#shared.filter((one) => one.group === group).slice(0, CANDIDATES_MAX)
     const isFresh = candidates.some((one) => this.#ageOf(one) < lagMs / 2)

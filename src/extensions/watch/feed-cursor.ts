@@ -47,8 +47,11 @@ export interface FeedIdentity {
 
 const FORMAT = { cursor: 1, eventId: 2 }
 const BYTES_MAX = 16 << 20
-const [STARTED, IN_PASS] = [1, 2]
-const [ABSENT, BEHIND, CAUGHT_UP] = [0, 1, 2]
+const STARTED = 1
+const IN_PASS = 2
+const ABSENT = 0
+const BEHIND = 1
+const CAUGHT_UP = 2
 const NO_FEED = { question: [], source: [] }
 
 export function newCursor({ partitions }: FeedIdentity): FeedCursor {

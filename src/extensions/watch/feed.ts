@@ -3,7 +3,7 @@
 
 import type { Failure, Found, NotFound } from '../../dynamo/coordinator/operations.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
-import { partitionId } from '../../core/ring/partition.ts'
+import { type PartitionId, partitionId } from '../../core/ring/partition.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { EventIds } from './event-ids.ts'
 import { decodeCursor, encodeCursor, type FeedCursor, type FeedIdentity, newCursor } from './feed-cursor.ts'
@@ -63,101 +63,170 @@ export interface FeedDeps extends FeedPageDeps {
   readonly epoch: number
 }
 
+/** The part of one generation of a bucket that a consumer follows. */
+interface Feed {
+  readonly partitions: readonly PartitionId[]
+  readonly identity: FeedIdentity
+  /** See `Position` in `event-ids.ts`. */
+  readonly scope: string
+  /** The bucket's setting when the request began. */
+  readonly changesSeconds: number
+}
+
+/**
+ * How far an empty page has got. `behind`: the next page goes on from it. `stalled`: a read does not show a change yet.
+ * `failed`: the replicas did not answer, so there may be no cursor to give.
+ */
+type PageState = 'caught-up' | 'behind' | 'stalled' | 'failed'
+
 /** A waiting consumer polls at least this often, and four times per `changesSeconds`, to keep its cursor valid. */
 const IDLE_MS_MAX = 10_000
+const POLLS_PER_RETENTION = 4
 /** The pause after a notification that yielded no changes, for example because the key is outside the prefix. */
 const PAUSE_MS = 50
 /** How long a page that makes no progress is retried, regardless of `waitMs`. */
 const STUCK_MS = 500
+const WHOLE_BUCKET = { index: 0, count: 1 }
 
 export async function changes(deps: FeedDeps, options: ChangesOptions): Promise<ChangesOutcome> {
   const endsAt = deps.clock.monotonic() + options.waitMs
   const stored = deps.storedNameOf(options.bucket)
   const outcome = await changesOfGeneration(deps, options, stored)
   // A consumer without a cursor has nothing to discard, so after a clear or deletion it starts in the new generation.
-  if (outcome.type !== 'cursor-expired' || options.cursor !== null || deps.storedNameOf(options.bucket) === stored)
-    return outcome
+  const startsOver =
+    outcome.type === 'cursor-expired' && options.cursor === null && deps.storedNameOf(options.bucket) !== stored
+  if (!startsOver) return outcome
   return await changes(deps, { ...options, waitMs: Math.max(0, endsAt - deps.clock.monotonic()) })
 }
 
+/** Fills pages until one has changes, or until the wait is over. */
 async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stored: string): Promise<ChangesOutcome> {
-  const { clock, subscriptions } = deps
+  const { clock } = deps
   const { bucket, prefix, waitMs, timeoutMs, signal, skipsLost = false } = options
   const why = deps.notServing()
   if (why !== null) return { type: 'not-serving', detail: why }
-  const { index, count } = options.shard ?? { index: 0, count: 1 }
-  const { ring, settingsOf } = deps.clusterView()
-  const { n } = settingsOf(stored).settings
-  const partitions = Array.from({ length: Math.ceil(Math.max(0, ring.partitions - index) / count) }, (_, at) =>
-    partitionId(index + at * count, n),
-  )
-  const identity: FeedIdentity = {
-    question: [bucket, prefix, `${index}/${count}`],
-    source: [deps.clusterId(), stored, ...(deps.epoch === 0 ? [] : [String(deps.epoch)])],
-    partitions: partitions.length,
-  }
-  let isSkipping = options.cursor === 'now'
-  const start = await startOf(deps, options, identity, settingsOf(stored).settings.changesSeconds)
+  const feed = feedOf(deps, options, stored)
+  const { partitions, identity } = feed
+  const start = await startOf(deps, options, feed)
   if ('type' in start) return start
+
   let cursor = start
-  const finish = async (page: FeedPage, changesSeconds: number): Promise<Changes> => {
-    const { lastEventId } = options
-    const result = resultOf(page, cursor, identity)
-    if (lastEventId === undefined || result.cursor.length <= deps.eventIdCharsMax()) return result
-    const last = decodeCursor(lastEventId ?? options.cursor ?? '', identity)
-    const scope = `${n} ${index}/${count}`
-    const position = { cursor, isCaughtUp: !page.more, isFirstPage: lastEventId === null, scope, changesSeconds }
-    const id = await deps.eventIds.next(typeof last !== 'string' && 'own' in last ? last : null, position)
-    return { ...result, eventId: encodeCursor(id, identity) }
-  }
+  // A consumer that starts `now` first moves its cursor to the present, with a page that returns nothing.
+  let isSkipping = options.cursor === 'now'
+  let wasNudged = false
   const startedAt = clock.monotonic()
-  let woken = new AbortController()
-  const wake = (): void => woken.abort()
-  const unsubscribe = waitMs > 0 ? subscriptions.subscribe({ bucket, key: '' }, wake) : null
-  signal?.addEventListener('abort', wake)
-  deps.signal.addEventListener('abort', wake)
+  const alarm = new Alarm(deps, options)
   try {
-    for (let wasNudged = false; ;) {
+    for (;;) {
       const view = deps.clusterView()
       const { changesSeconds } = view.settingsOf(stored).settings
       if (deps.storedNameOf(bucket) !== stored) return { type: 'cursor-expired' }
       if (changesSeconds === 0) return { type: 'no-feed' }
-      woken = new AbortController()
+      // The alarm is set before the page is filled, so that a change in the meantime ends the wait that follows.
+      const woken = alarm.reset()
       const limit: number = isSkipping ? 0 : options.limit
-      const page: FeedPage = new FeedPage(
-        deps,
-        { view, stored, prefix, limit, timeoutMs, skipsLost, partitions },
-        cursor,
-      )
+      const question = { view, stored, prefix, limit, timeoutMs, skipsLost, partitions }
+      const page: FeedPage = new FeedPage(deps, question, cursor)
       await page.fill()
       if (page.isExpired || deps.storedNameOf(bucket) !== stored) return { type: 'cursor-expired' }
+
       const waitedMs = clock.monotonic() - startedAt
-      const isEnded = signal?.aborted === true || deps.notServing() !== null
-      const isStuck = page.more && (page.failure !== null || isSkipping || page.isStalled)
-      const isOver = isEnded || waitedMs >= (isStuck ? STUCK_MS : waitMs)
-      if (page.changes.size + page.lost.size > 0) return await finish(page, changesSeconds)
-      if (isOver && isStuck && (page.failure !== null || isSkipping))
+      const state = stateOf(page, isSkipping)
+      const isStuck = state === 'stalled' || state === 'failed'
+      const isInterrupted = signal?.aborted === true || deps.notServing() !== null
+      const isOver = isInterrupted || waitedMs >= (isStuck ? STUCK_MS : waitMs)
+      const isEmpty = page.changes.size === 0 && page.lost.size === 0
+      if (isEmpty && isOver && state === 'failed')
         return page.failure ?? { type: 'not-serving', detail: 'the replicas did not report their clocks in time' }
-      if (isOver) return await finish(page, changesSeconds)
+      if (!isEmpty || isOver) return await finish(deps, options, feed, page, cursor, changesSeconds)
+
       if (isSkipping && page.more) cursor = newCursor(identity)
       else isSkipping = false
       if (isStuck || wasNudged) await sleep(clock, PAUSE_MS, signal)
-      if (!page.more)
-        await sleep(clock, Math.min(Math.ceil(waitMs - waitedMs), IDLE_MS_MAX, changesSeconds * 250), woken.signal)
-      wasNudged = woken.signal.aborted
+      if (state === 'caught-up') await sleep(clock, idleMsOf(waitMs - waitedMs, changesSeconds), woken)
+      wasNudged = woken.aborted
     }
   } finally {
-    unsubscribe?.()
-    signal?.removeEventListener('abort', wake)
-    deps.signal.removeEventListener('abort', wake)
+    alarm.close()
   }
 }
 
+function feedOf(deps: FeedDeps, { bucket, prefix, shard }: ChangesOptions, stored: string): Feed {
+  const { index, count } = shard ?? WHOLE_BUCKET
+  const { ring, settingsOf } = deps.clusterView()
+  const { n, changesSeconds } = settingsOf(stored).settings
+  const partitions: PartitionId[] = []
+  for (let number = index; number < ring.partitions; number += count) partitions.push(partitionId(number, n))
+  const shardName = `${index}/${count}`
+  const source = [deps.clusterId(), stored]
+  if (deps.epoch !== 0) source.push(String(deps.epoch))
+  const identity = { question: [bucket, prefix, shardName], source, partitions: partitions.length }
+  return { partitions, identity, scope: `${n} ${shardName}`, changesSeconds }
+}
+
+function stateOf({ more, failure, isStalled }: FeedPage, isSkipping: boolean): PageState {
+  if (!more) return 'caught-up'
+  if (failure !== null || isSkipping) return 'failed'
+  return isStalled ? 'stalled' : 'behind'
+}
+
+function idleMsOf(leftMs: number, changesSeconds: number): number {
+  return Math.min(Math.ceil(leftMs), IDLE_MS_MAX, (changesSeconds * 1000) / POLLS_PER_RETENTION)
+}
+
+/** Wakes a waiting consumer when its bucket may have changed, its request is aborted, or the node stops. */
+class Alarm {
+  readonly #request: AbortSignal | undefined
+  readonly #node: AbortSignal
+  readonly #unsubscribe: (() => void) | null
+  #woken = new AbortController()
+  readonly #wake = (): void => this.#woken.abort()
+
+  constructor(deps: FeedDeps, { bucket, waitMs, signal }: ChangesOptions) {
+    this.#request = signal
+    this.#node = deps.signal
+    this.#unsubscribe = waitMs > 0 ? deps.subscriptions.subscribe({ bucket, key: '' }, this.#wake) : null
+    this.#request?.addEventListener('abort', this.#wake)
+    this.#node.addEventListener('abort', this.#wake)
+  }
+
+  /** Returns a signal that aborts at the next such event. */
+  reset(): AbortSignal {
+    this.#woken = new AbortController()
+    return this.#woken.signal
+  }
+
+  close(): void {
+    this.#unsubscribe?.()
+    this.#request?.removeEventListener('abort', this.#wake)
+    this.#node.removeEventListener('abort', this.#wake)
+  }
+}
+
+/** Turns the page into the answer, with an event id if one was asked for and the cursor is too long to be its own. */
+async function finish(
+  deps: FeedDeps,
+  options: ChangesOptions,
+  { identity, scope }: Feed,
+  page: FeedPage,
+  cursor: FeedCursor,
+  changesSeconds: number,
+): Promise<Changes> {
+  const { lastEventId } = options
+  const result = resultOf(page, cursor, identity)
+  if (lastEventId === undefined || result.cursor.length <= deps.eventIdCharsMax()) return result
+  const last = decodeCursor(lastEventId ?? options.cursor ?? '', identity)
+  const lastId = typeof last !== 'string' && 'own' in last ? last : null
+  const position = { cursor, isCaughtUp: !page.more, isFirstPage: lastEventId === null, scope, changesSeconds }
+  const id = await deps.eventIds.next(lastId, position)
+  return { ...result, eventId: encodeCursor(id, identity) }
+}
+
+/** The cursor from which the request starts. An event id is looked up among the saved cursors. */
 async function startOf(
   { eventIds }: FeedDeps,
   { cursor: text, timeoutMs }: ChangesOptions,
-  identity: FeedIdentity,
-  changesSeconds: number,
+  { identity, changesSeconds }: Feed,
 ): Promise<FeedCursor | Exclude<ChangesOutcome, Changes>> {
   const given = text === null || text === 'now' ? newCursor(identity) : decodeCursor(text, identity)
   if (typeof given === 'string') return { type: given }

@@ -54,6 +54,10 @@ export interface DispatchDeps extends RequestBatchDeps {
 
 type AnyCall = { [M in Method]: Call<M> }[Method]
 
+/** Undefined until the first key needs it, and null if the engine has none for the call. */
+type LazyFastPath = FastPath<Item> | null | undefined
+
+/** What a bucket in the default mode, `siblings`, refuses. */
 const NOT_FOR_SIBLINGS: ReadonlySet<Method> = new Set([
   'touch',
   'increment',
@@ -63,76 +67,54 @@ const NOT_FOR_SIBLINGS: ReadonlySet<Method> = new Set([
   'renewLease',
 ])
 
+/** All calls of a batch are on one bucket. */
 export function dispatcher(deps: DispatchDeps): Run {
   return (calls) => {
     const { conflict } = deps.buckets.settingsOf(calls[0]?.options.bucket ?? '').settings
     const batch = new RequestBatch(deps)
     for (const call of calls) {
-      const { bucket, expectConflict: expected = conflict } = call.options
-      const needsMode = expected !== conflict || (conflict === 'siblings' && NOT_FOR_SIBLINGS.has(call.method))
-      const doubt = needsMode ? missedCreation(deps, batch.view, bucket) : null
-      if (doubt !== null) for (const one of singlesOf(call)) one.resolve(doubt)
-      else if (expected === conflict) start(deps, call as AnyCall, conflict, batch, calls.length + sizeOf(call) === 2)
-      else for (const one of singlesOf(call)) one.resolve(wrongMode(deps.buckets, batch.view, bucket, expected))
+      const isAlone = calls.length === 1 && sizeOf(call) === 1
+      if (!refuseForMode(deps, call, conflict, batch.view)) start(deps, call as AnyCall, conflict, batch, isAlone)
     }
   }
 }
 
+/** Answers a call that needs a bucket of another mode, and returns whether it did. */
+function refuseForMode(deps: DispatchDeps, call: Call, conflict: ConflictMode, view: ClusterView | null): boolean {
+  const { bucket, expectConflict: expected = conflict } = call.options
+  const isExpectedMode = expected === conflict
+  const isUnsupported = conflict === 'siblings' && NOT_FOR_SIBLINGS.has(call.method)
+  if (isExpectedMode && !isUnsupported) return false
+
+  const doubt = missedCreation(deps, view, bucket)
+  // The engine itself refuses an operation that the mode does not support.
+  if (doubt === null && isExpectedMode) return false
+  for (const one of singlesOf(call)) one.resolve(doubt ?? wrongMode(deps.buckets, view, bucket, expected))
+  return true
+}
+
+/** `isAlone` says that the call is the batch's only one, and has one key. */
 function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch: RequestBatch, isAlone: boolean): void {
   const { engines, hotKeys, leases } = deps
   const engine: Engine = engines[MERGE_POLICIES[conflict].servedBy]
-  const { startedAt } = batch
   switch (call.method) {
-    case 'get': {
-      if (call.options.salvage) return each(call, () => engine.get(call.options))
-      // Drop the context. No answer of an atomic bucket includes one, so a coalesced read would be repeated until the
-      // deadline.
-      const options =
-        call.options.context && conflict === 'atomic' ? { ...call.options, context: EMPTY_CONTEXT } : call.options
-      let fastPath: FastPath<Item> | null | undefined
-      return each(call, (item, at) => {
-        const shared = hotKeys.share(options, item.key, isAlone, startedAt)
-        if (shared === null && fastPath === undefined) fastPath = engine.readFastPath?.(call, batch) ?? null
-        return shared ?? (fastPath?.tryStart(item, at) ? null : engine.get(optionsAt(call, at)))
-      })
-    }
-    case 'put': {
-      const { options } = call
-      const { lease } = options
-      const writing = hotKeys.writing(call, startedAt)
-      // Only the `versions` engine checks leases. It gets every lease write, because the token may predate the bucket's
-      // mode.
-      if (lease) return each(writing, () => leases.ending(options, lease, engines.versions.put(options)))
-      let fastPath: FastPath<Item> | null | undefined
-      return each(writing, (item, at) => {
-        if (fastPath === undefined) fastPath = engine.writeFastPath?.(writing, batch) ?? null
-        return fastPath?.tryStart(item, at) ? null : engine.put(optionsAt(call, at))
-      })
-    }
-    case 'delete': {
-      const { options } = call
-      const { lease } = options
-      return each(hotKeys.writing(call), () =>
-        lease ? leases.ending(options, lease, engines.versions.delete(options)) : engine.delete(options),
-      )
-    }
+    case 'get':
+      return startReads(deps, engine, call, batch, isAlone)
+    case 'put':
+      return startWrites(deps, engine, call, batch)
+    case 'delete':
+      return startDelete(deps, engine, call)
     case 'touch':
       return each(hotKeys.writing(call), () => engine.touch(call.options))
     case 'increment':
       return each(hotKeys.writing(call), () => engine.increment(call.options))
     case 'update':
       return each(hotKeys.writing(call), () => engines['data-types'].update(call.options))
-    case 'execute': {
-      if (conflict !== 'atomic' && !deps.buckets.settingsOf(call.options.bucket).settings.eviction)
-        return call.resolve({ type: 'not-atomic', conflict })
-      const writing = hotKeys.writing(call)
-      return each(writing, () => {
-        engines.registers.execute(writing, batch)
-        return null
-      })
-    }
+    case 'execute':
+      return startCommand(deps, call, conflict, batch)
     case 'transact':
-      if (conflict !== 'atomic') return call.resolve(wrongMode(deps.buckets, batch.view, call.options.bucket, 'atomic'))
+      if (engine !== engines.registers)
+        return call.resolve(wrongMode(deps.buckets, batch.view, call.options.bucket, 'atomic'))
       return each(hotKeys.writing(call), () => engines.registers.transact(call.options))
     case 'leaseRead':
       return each(call, () => leases.read(call.options))
@@ -141,6 +123,67 @@ function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch:
     case 'list':
       return each(call, () => deps.list(call.options))
   }
+}
+
+/** Each key is served by the first of these that takes it: the hot keys, the fast path, and the engine's full read. */
+function startReads(
+  deps: DispatchDeps,
+  engine: Engine,
+  call: Call<'get'>,
+  batch: RequestBatch,
+  isAlone: boolean,
+): void {
+  const { engines, hotKeys } = deps
+  const { startedAt } = batch
+  if (call.options.salvage) return each(call, () => engine.get(call.options))
+  // No answer of an atomic bucket includes a context, so a coalesced read with one would be repeated until the deadline.
+  const dropsContext = call.options.context && engine === engines.registers
+  const options = dropsContext ? { ...call.options, context: EMPTY_CONTEXT } : call.options
+  let fastPath: LazyFastPath
+  each(call, (item, at) => {
+    const shared = hotKeys.share(options, item.key, isAlone, startedAt)
+    if (shared !== null) return shared
+    if (fastPath === undefined) fastPath = engine.readFastPath?.(call, batch) ?? null
+    if (fastPath?.tryStart(item, at)) return null
+    return engine.get(optionsAt(call, at))
+  })
+}
+
+function startWrites(deps: DispatchDeps, engine: Engine, call: Call<'put'>, batch: RequestBatch): void {
+  const { engines, hotKeys, leases } = deps
+  const { options } = call
+  const { lease } = options
+  const writing = hotKeys.writing(call, batch.startedAt)
+  // Only the `versions` engine checks leases. It gets every lease write, because the token may predate the bucket's
+  // mode.
+  if (lease) return each(writing, () => leases.ending(options, lease, engines.versions.put(options)))
+  let fastPath: LazyFastPath
+  each(writing, (item, at) => {
+    if (fastPath === undefined) fastPath = engine.writeFastPath?.(writing, batch) ?? null
+    if (fastPath?.tryStart(item, at)) return null
+    return engine.put(optionsAt(call, at))
+  })
+}
+
+function startDelete({ engines, hotKeys, leases }: DispatchDeps, engine: Engine, call: Call<'delete'>): void {
+  const { options } = call
+  const { lease } = options
+  const writing = hotKeys.writing(call)
+  if (lease) each(writing, () => leases.ending(options, lease, engines.versions.delete(options)))
+  else each(writing, () => engine.delete(options))
+}
+
+/** A command is a list of steps on one key. Only atomic buckets and caches run them, and both take the same route. */
+function startCommand(deps: DispatchDeps, call: Call<'execute'>, conflict: ConflictMode, batch: RequestBatch): void {
+  const { buckets, engines, hotKeys } = deps
+  const isAtomic = MERGE_POLICIES[conflict].servedBy === 'registers'
+  const runsCommands = isAtomic || buckets.settingsOf(call.options.bucket).settings.eviction
+  if (!runsCommands) return call.resolve({ type: 'not-atomic', conflict })
+  const writing = hotKeys.writing(call)
+  each(writing, () => {
+    engines.registers.execute(writing, batch)
+    return null
+  })
 }
 
 /** `startOne` returns null if the operation will answer the call itself. */
@@ -167,7 +210,10 @@ function missedCreation({ buckets, replicas }: DispatchDeps, view: ClusterView |
   if (configured || view === null) return null
   const { ring, self } = view
   const reached = ring.members.filter((member) => replicas.reachable(member))
-  if (reached.length === ring.members.length || !hasMajorities(ring, settings.n, reached)) return null
+  if (reached.length === ring.members.length) return null
+  // The last argument names the members that would have been absent from that creation.
+  const mayBeCreatedByOthers = hasMajorities(ring, settings.n, reached)
+  if (!mayBeCreatedByOthers) return null
   const detail =
     'this node reaches no majority, so it cannot tell whether the bucket has been created; use another node'
   return { type: 'not-serving', detail, receipt: emptyReceipt(0, self, 0) }

@@ -41,7 +41,11 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
   // Every waiting consumer listens for the shutdown.
   setMaxListeners(0, signal)
   const shared = {
-    ...{ clock, signal, replicas, budgetMs: options.timings.repairBudgetMs, get: below.coordinator.get.bind(null) },
+    clock,
+    signal,
+    replicas,
+    budgetMs: options.timings.repairBudgetMs,
+    get: below.coordinator.get.bind(null),
     levelOf: (member: string): number => below.featureLevels.of(member),
     storedNameOf: (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket)),
   }
@@ -51,7 +55,8 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     registerHere: (request) => interests.register(self, request),
   })
   const interests: Interests = new Interests({
-    ...{ ...shared, self },
+    ...shared,
+    self,
     synced: () => storage.synced(storage.lastLsn),
     nudgeSelf: (subjects) => subscriptions.nudge(subjects),
   })
@@ -115,13 +120,11 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     return reply.type === 'refused' ? requests.refuse(reply.reason) : reply
   })
   const feed: FeedDeps = {
-    ...{
-      ...shared,
-      subscriptions,
-      changesHere: here,
-      clusterView: below.clusterView,
-      notServing: lifecycle.whyNotServing,
-    },
+    ...shared,
+    subscriptions,
+    changesHere: here,
+    clusterView: below.clusterView,
+    notServing: lifecycle.whyNotServing,
     eventIds: new EventIds(clock, cursors),
     eventIdCharsMax: () => (below.featureLevels.cluster >= LEVEL_OF.eventIds ? limits.eventIdCharsMax : Infinity),
     epoch: options.feedEpoch ?? 0,

@@ -53,7 +53,8 @@ export class Glob {
   }
 
   #matches(text: string): boolean {
-    const [first, last] = [this.#first, this.#last]
+    const first = this.#first
+    const last = this.#last
     if (text.length < this.#bytesMin || matchingLength(first, text, 0) < first.length) return false
     if (last === null) return text.length === first.length
     const end = text.length - last.length
@@ -116,7 +117,9 @@ function addClass(part: Token[], pattern: Buffer, start: number): number {
   const table = new Uint8Array(256).fill(1 - member)
   let at = start + 1 - member
   for (; at < pattern.length && pattern[at] !== CLOSE; at++) {
-    const [byte, next, last] = [pattern[at] as number, pattern[at + 1], pattern[at + 2]]
+    const byte = pattern[at] as number
+    const next = pattern[at + 1]
+    const last = pattern[at + 2]
     if (byte === BACKSLASH && next !== undefined) table[pattern[++at] as number] = member
     else if (next === DASH && last !== undefined) {
       table.fill(member, Math.min(byte, last), Math.max(byte, last) + 1)

@@ -233,7 +233,9 @@ function asReadError(error: unknown): unknown {
 function countSharing(first: Waiter, queue: readonly (Waiter | Turn)[], mode: Mode, shared: Shared): number {
   if (first.isWrite && mode !== 'atomic') return 0
   const runsReads = mayRunReads([first.operation], shared)
-  let [steps, bytes, gets] = [0, 0, 0]
+  let steps = 0
+  let bytes = 0
+  let gets = 0
   const end = [first, ...queue].findIndex((waiter) => {
     if (typeof waiter === 'function' || waiter.target !== first.target) return true
     if (!first.isWrite) return waiter.isWrite

@@ -44,7 +44,8 @@ export class LockWaits {
   }
 
   async #acquire(key: string, token: Uint8Array, attempt: () => Promise<Results>): Promise<Results> {
-    const [last, from] = [this.#streak, performance.now()]
+    const last = this.#streak
+    const from = performance.now()
     const isRepeat = last?.key === key && from - last.refusedAt < LOCK_WAIT_MS.apart && last.token.equals(token)
     const until = isRepeat ? from + Math.min(LOCK_WAIT_MS.each, last.leftMs) : from
     let results = await attempt()

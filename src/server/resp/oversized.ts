@@ -19,7 +19,8 @@ const VALUE_AT: ReadonlyMap<string, number> = new Map(Object.entries({ set: 2, s
 /** Evicts the key and answers with `refusal`. Null unless `words` are a valid, unconditional SET in a cache. */
 export function evictionInstead(words: Words, refusal: ReplyError, target: Target, shared: Shared): Job | null {
   const name = wordOf(words[0])
-  const [valueAt, command] = [VALUE_AT.get(name), shared.commands.get(name) as KeyCommand | undefined]
+  const valueAt = VALUE_AT.get(name)
+  const command = shared.commands.get(name) as KeyCommand | undefined
   if (!valueAt || !command || !hasArity(words, command.arity) || !mayEvict(target, shared)) return null
   try {
     const [operation] = command.plan(words.with(valueAt, Buffer.alloc(0)) as unknown as Words, shared).operations

@@ -32,7 +32,12 @@ export type Parsed =
 /** Gets a whole command as the start and end of each word in a chunk. Returns null to have it parsed as usual. */
 export type Shortcut<Short> = (chunk: Buffer, bounds: Int32Array, count: number, valueBytesMax: number) => Short | null
 
-const [LF, CR, ASTERISK, DOLLAR, ZERO, TLS_HANDSHAKE] = [10, 13, 42, 36, 48, 22]
+const LF = 10
+const CR = 13
+const ASTERISK = 42
+const DOLLAR = 36
+const ZERO = 48
+const TLS_HANDSHAKE = 22
 export const OUTLINE_WORDS = 8
 const WHOLE_WORDS_MAX = 64
 const LONG_COMMAND_WORDS = 4096
@@ -241,7 +246,9 @@ export class Parser {
   }
 
   #take(): Parsed {
-    const [words, bytes, detail] = [this.#words as [Buffer], this.#wordBytes, this.#excess]
+    const words = this.#words as [Buffer]
+    const bytes = this.#wordBytes
+    const detail = this.#excess
     this.#words = []
     this.#wordBytes = 0
     this.#excess = null

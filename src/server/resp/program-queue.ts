@@ -96,7 +96,8 @@ export class ProgramQueue {
   /** Returns the index of the task in which the slice has ended. All earlier ones are done. */
   #runSlice(): number {
     const tasks = this.#tasks
-    const [endsAt, usage] = [performance.now() + SLICE_MS, process.threadCpuUsage()]
+    const endsAt = performance.now() + SLICE_MS
+    const usage = process.threadCpuUsage()
     let at = 0
     const currentTask = (): Task | undefined => {
       const task = tasks[at]

@@ -114,7 +114,9 @@ export class RedisPrograms implements Programs {
     const queue = owner.script === null ? this.#transactionQueue : this.#scriptQueue
     const seeded = programs.map((program) => ({ ...program, seed: program.seed ?? this.random() }))
     return async (before, nowMs, holder) => {
-      const [cells, keys, replies] = [new Map(before), new Set<string>(), [] as Reply[]]
+      const cells = new Map(before)
+      const keys = new Set<string>()
+      const replies = [] as Reply[]
       // A step may be repeated, so it only records its changes, and the next one applies them.
       let last = { next: 0, changes: new Map() as Cells, weight: 0 }
       let type = 'done' as Run['type']

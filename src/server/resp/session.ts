@@ -144,7 +144,8 @@ export class Session {
   }
 
   #control(name: string, words: Words, wordCount: number): Action {
-    const [transaction, watch] = [this.#transaction, this.#watch]
+    const transaction = this.#transaction
+    const watch = this.#watch
     switch (name) {
       case 'quit':
         return { reply: OK, isLast: true }

@@ -58,12 +58,12 @@ export function hasTransactions(bucket: string, shared: Shared): boolean {
 
 /**
  * Resolves with the commands' replies, or with null if a watched key has changed. The caller keeps the connection's other
- * commands away from the keys. `used` are the keys that an earlier run has used.
+ * commands away from the keys. `usedEarlier` are the keys that an earlier run has used.
  */
 export async function runTransaction(
   work: Work,
   execution: Execution,
-  used: readonly string[] = [],
+  usedEarlier: readonly string[] = [],
 ): Promise<readonly Reply[] | null> {
   const { shared, target } = execution
   const { commands, isWrite, seed, watched = new Map<string, number>() } = work
@@ -71,49 +71,97 @@ export async function runTransaction(
   const endsAt = performance.now() + OPERATION_TIMEOUT_MS
   const programs = commands.map((words) => ({ key: null, words, mayWrite: isWrite, mayAddKeys: true, seed }))
   const sequence = await shared.programs.sequenceOf(programs, endsAt)
-  let [misses, nowMs] = [0, 0]
-  let partial: PartialReply | undefined
-  using _partial = { [Symbol.dispose]: () => partial?.[Symbol.dispose]() }
-  const run = async (cells: Cells, clockMs: number = shared.node.nowMs()): Promise<Run | null> => {
-    if ((misses + 1) % MISSES_PER_REPEATED_TIME !== 0) nowMs = clockMs
-    if (![...watched].every(([key, revision]) => cells.get(key)?.revision === revision)) return null
-    partial?.[Symbol.dispose]()
-    partial = new PartialReply(execution)
-    return sequence(cells, nowMs, partial)
-  }
-  let cells = NO_CELLS
-  /** Whether the keys are read without locks. Such a run counts only if it finds a database without a bucket empty. */
-  let explores = mode === 'absent'
+  using runner = new Runner(sequence, watched, execution)
   let endTurn: (() => void) | undefined
   using _turn = { [Symbol.dispose]: () => endTurn?.() }
+  let used = usedEarlier
+  /** Whether the keys are read without locks. Such a run counts only if it finds a database without a bucket empty. */
+  let explores = mode === 'absent'
   for (let runs = 1; runs <= TRANSACTION_RUNS_MAX; runs++) {
     if (isWrite && used.length > 0) endTurn ??= await takeTurn(`${target.bucket}/${used[0]}`, shared)
     if (performance.now() >= endsAt) break
     if (target.caller.presence === 'gone') throw tryAgain('the connection is closed')
+
     const keys = [...new Set([...watched.keys(), ...used, ...work.keys])].slice(0, TRANSACTION_KEYS_MAX)
     let ran = null as Run | null
-    if (explores || keys.length === 0) ran = await run((cells = await read(keys, cells, execution)))
-    else if (!isWrite) ran = await run((cells = await snapshot(keys, execution, endsAt)))
-    else
+    if (explores || keys.length === 0) {
+      ran = await runner.run(await read(keys, runner.cells, execution))
+    } else if (isWrite) {
       await commit(keys, execution, endsAt, async (locked, clockMs) => {
-        ran = await run((cells = locked), clockMs)
+        ran = await runner.run(locked, clockMs)
         return ran?.type === 'done' ? ran.changes : NO_CELLS
       })
+    } else {
+      ran = await runner.run(await snapshot(keys, execution, endsAt))
+    }
     if (ran === null) return null
-    const isEmpty = mode === 'absent' && cells.values().every(({ value }) => value === null)
+
+    const isEmpty = mode === 'absent' && runner.cells.values().every(({ value }) => value === null)
     if (ran.type === 'done' && (isEmpty || !explores)) return ran.replies
-    if (ran.type === 'reply-too-large' && !explores) throw REPLY_TOO_LARGE
-    if (ran.type === 'drafts-too-large' && !explores) throw DRAFTS_TOO_LARGE
-    if (ran.type === 'stopped') throw tryAgain(`nothing was written, because ${TOO_MANY_REPLIES}`)
-    // Only the first missing key is certainly needed, since the run was void from there on.
-    const needed = [...new Set([...watched.keys(), ...ran.keys])]
-    if (needed.findIndex((key) => !cells.has(key)) >= TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
+    const error = finalErrorOf(ran, explores)
+    if (error !== null) throw error
+    if (needsTooManyKeys(ran, watched, runner.cells)) throw TOO_MANY_KEYS
+
+    const lacksKey = ran.type === 'lacks-key'
+    const revealsKeys = ran.keys.length > used.length
     // A script that reveals its keys one by one is followed with plain reads, which are far cheaper than locks.
-    explores = ran.type === 'lacks-key' && (isEmpty || (runs > 1 && ran.keys.length > used.length))
-    misses = ran.type === 'lacks-key' && ran.keys.length <= used.length ? misses + 1 : 0
+    explores = lacksKey && (isEmpty || (runs > 1 && revealsKeys))
+    runner.misses = lacksKey && !revealsKeys ? runner.misses + 1 : 0
     used = ran.keys
   }
   throw performance.now() < endsAt ? UNSETTLED : tryAgain('the transaction ran out of time; nothing was written')
+}
+
+type Sequence = Awaited<ReturnType<Shared['programs']['sequenceOf']>>
+
+/** Runs the commands on copies of their keys, as often as needed, and holds the memory of the latest run's replies. */
+class Runner {
+  /** The keys that the latest run was given. */
+  cells: Cells = NO_CELLS
+  /** How many runs in a row have lacked a key without revealing more keys. */
+  misses = 0
+  readonly #sequence: Sequence
+  readonly #watched: ReadonlyMap<string, number>
+  readonly #execution: Execution
+  #nowMs = 0
+  #partial: PartialReply | null = null
+
+  constructor(sequence: Sequence, watched: ReadonlyMap<string, number>, execution: Execution) {
+    this.#sequence = sequence
+    this.#watched = watched
+    this.#execution = execution
+  }
+
+  /** Resolves with null if a watched key has changed. */
+  async run(cells: Cells, clockMs: number = this.#execution.shared.node.nowMs()): Promise<Run | null> {
+    this.cells = cells
+    const repeatsTime = (this.misses + 1) % MISSES_PER_REPEATED_TIME === 0
+    if (!repeatsTime) this.#nowMs = clockMs
+    for (const [key, revision] of this.#watched) if (cells.get(key)?.revision !== revision) return null
+    this.#partial?.[Symbol.dispose]()
+    this.#partial = new PartialReply(this.#execution)
+    return this.#sequence(cells, this.#nowMs, this.#partial)
+  }
+
+  [Symbol.dispose](): void {
+    this.#partial?.[Symbol.dispose]()
+  }
+}
+
+/** The error that ends the transaction after this run. A run that explores saw no snapshot, so its sizes prove nothing. */
+function finalErrorOf({ type }: Run, explores: boolean): ReplyError | null {
+  if (type === 'stopped') return tryAgain(`nothing was written, because ${TOO_MANY_REPLIES}`)
+  if (explores) return null
+  if (type === 'reply-too-large') return REPLY_TOO_LARGE
+  if (type === 'drafts-too-large') return DRAFTS_TOO_LARGE
+  return null
+}
+
+/** Only the first missing key is certainly needed, since the run was void from there on. */
+function needsTooManyKeys(ran: Run, watched: ReadonlyMap<string, number>, cells: Cells): boolean {
+  const needed = [...new Set([...watched.keys(), ...ran.keys])]
+  const firstMissingAt = needed.findIndex((key) => !cells.has(key))
+  return firstMissingAt >= TRANSACTION_KEYS_MAX
 }
 
 /** Runs one command as a transaction. */
@@ -122,7 +170,8 @@ export async function runAlone(
   execution: Execution,
   used?: readonly string[],
 ): Promise<Reply> {
-  return (await runTransaction({ ...work, commands: [words] }, execution, used))?.[0] ?? null
+  const replies = await runTransaction({ ...work, commands: [words] }, execution, used)
+  return replies?.[0] ?? null
 }
 
 /**
@@ -132,7 +181,8 @@ export async function runAlone(
 async function takeTurn(name: string, shared: Shared): Promise<() => void> {
   const lastTurns = turns.get(shared) ?? new Map<string, Promise<void>>()
   turns.set(shared, lastTurns)
-  const [before, { promise, resolve }] = [lastTurns.get(name), Promise.withResolvers<void>()]
+  const before = lastTurns.get(name)
+  const { promise, resolve } = Promise.withResolvers<void>()
   lastTurns.set(name, promise)
   await before
   return () => {
@@ -161,9 +211,12 @@ async function snapshot(keys: readonly string[], execution: Execution, endsAt: n
   const ops = keys.map((key) => ({ op: 'get', key }) as const)
   const outcome = await execution.shared.service.call('transact', { ...requestOf(execution, endsAt), ops })
   if (outcome.type !== 'committed') throw errorOf(outcome)
-  const cellIn = (result: GetResult): Cell =>
-    cellOf((result.type === 'found' && result.versions[0]) || { content: null, expiresAtMs: null })
   return new Map((outcome.results as GetResult[]).map((result, at) => [keys[at] as string, cellIn(result)]))
+}
+
+function cellIn(result: GetResult): Cell {
+  const version = result.type === 'found' ? result.versions[0] : undefined
+  return cellOf(version ?? { content: null, expiresAtMs: null })
 }
 
 /** Adds the keys that are not in `known`, each as of its own instant. */
@@ -173,13 +226,16 @@ async function read(keys: readonly string[], known: Cells, execution: Execution)
     const [result] = await new Promise<readonly Result[]>((resolve, reject) =>
       runSteps(shared.service, target, { key, steps: [GET] }, null, { resolve, reject }),
     )
-    const refusal = result?.existed && shared.databases.whyUnusable(target.bucket)
+    const refusal = result?.existed ? shared.databases.whyUnusable(target.bucket) : null
     if (refusal) throw refusal
     if (!execution.hold(result?.content?.bytes.length ?? 0)) throw READS_TOO_LARGE
     return cellOf(result as Result)
   }
-  const [cells, missing] = [new Map(known), keys.filter((key) => !known.has(key))]
-  while (missing.length > 0)
-    await Promise.all(missing.splice(0, groupSizeOf(shared)).map(async (key) => cells.set(key, await readOne(key))))
+  const cells = new Map(known)
+  const missing = keys.filter((key) => !known.has(key))
+  while (missing.length > 0) {
+    const group = missing.splice(0, groupSizeOf(shared))
+    await Promise.all(group.map(async (key) => cells.set(key, await readOne(key))))
+  }
   return cells
 }

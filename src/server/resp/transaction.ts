@@ -59,6 +59,19 @@ const REFUSALS_MAX = 10 * TRANSACTION_COMMANDS_MAX
 
 type Queueable = Exclude<Command, ControlCommand>
 
+/** How EXEC runs the commands. */
+type Path =
+  | { readonly type: 'one-key' }
+  | { readonly type: 'plain-batch' }
+  | { readonly type: 'several-keys'; readonly areKeysKnown: boolean }
+  | { readonly type: 'refused'; readonly refusal: ReplyError }
+
+/** Why the commands cannot run as one atomic command on one key, and the reply if no other path takes them. */
+interface Obstacle {
+  readonly cause: 'lww-database' | 'scan' | 'several-keys' | 'too-many-uses'
+  readonly refusal: ReplyError
+}
+
 export class Transaction {
   heldWords = 0
   readonly #client: ClientState
@@ -95,8 +108,9 @@ export class Transaction {
   }
 
   add(command: Queueable, words: Words, bytes: number): Reply {
-    if (this.#refusal !== null || this.#count >= TRANSACTION_COMMANDS_MAX || this.#bytes + bytes > COMMAND_BYTES_MAX)
-      return this.refuse(TOO_LARGE)
+    if (this.#refusal !== null) return this.refuse(this.#refusal)
+    const isTooLarge = this.#count >= TRANSACTION_COMMANDS_MAX || this.#bytes + bytes > COMMAND_BYTES_MAX
+    if (isTooLarge) return this.refuse(TOO_LARGE)
     if (command.kind === 'local' && command.changesTarget)
       return this.refuse(new ReplyError('ERR Command not allowed inside a transaction'))
     this.#queued.push({ command, words })
@@ -111,27 +125,52 @@ export class Transaction {
     const refusal = this.#refusal ?? watch?.refusal
     if (refusal) return { reply: this.#refused(refusal) }
     if (watch?.isIncomplete) return { reply: NULL_ARRAY }
+    if (watch && watch.bucket !== this.#client.target.bucket) return { reply: this.#refused(OTHER_DATABASE) }
+    const path = this.#pathOf(watch)
+    switch (path.type) {
+      case 'one-key':
+        return this.#onOneKey(watch)
+      case 'several-keys':
+        return this.#onSeveralKeys(watch, path.areKeysKnown)
+      case 'plain-batch':
+        return this.#asPlainBatch()
+      case 'refused':
+        return { reply: this.#refused(path.refusal) }
+    }
+  }
+
+  #pathOf(watch: Watch | null): Path {
     const { databases, isMultiLoose } = this.#shared
     const { bucket } = this.#client.target
-    if (watch && watch.bucket !== bucket) return { reply: this.#refused(OTHER_DATABASE) }
-    const whyNot = this.#whyNotOnOneKey(watch)
-    if (whyNot !== null && watch === null && (isMultiLoose || databases.isCache(bucket))) {
-      const parts = this.#queued.map(({ command, words }) => this.#partOf(command, words, true))
-      return exclusiveJob((execution) => runBatch(parts, execution))
+    const obstacle = this.#obstacleOf(watch)
+    if (obstacle === null) {
+      // A script that declares one key may still use others.
+      const mayUseMoreKeys = hasTransactions(bucket, this.#shared) && !this.#areKeysKnown()
+      return mayUseMoreKeys ? { type: 'several-keys', areKeysKnown: false } : { type: 'one-key' }
     }
-    if (whyNot !== HAS_SCAN && hasTransactions(bucket, this.#shared)) {
-      const areKeysKnown = this.#queued.every(
-        ({ command, words }) => command.kind !== 'script' || usesOnlyDeclaredKeys(words, this.#shared),
-      )
-      if (whyNot !== null || !areKeysKnown) return this.#onSeveralKeys(watch, areKeysKnown)
-    }
-    return whyNot === null ? this.#onOneKey(watch) : { reply: this.#refused(whyNot) }
+    const allowsPlainBatch = watch === null && (isMultiLoose || databases.isCache(bucket))
+    if (allowsPlainBatch) return { type: 'plain-batch' }
+    if (obstacle.cause !== 'scan' && hasTransactions(bucket, this.#shared))
+      return { type: 'several-keys', areKeysKnown: this.#areKeysKnown() }
+    return { type: 'refused', refusal: obstacle.refusal }
+  }
+
+  #areKeysKnown(): boolean {
+    return this.#queued.every(
+      ({ command, words }) => command.kind !== 'script' || usesOnlyDeclaredKeys(words, this.#shared),
+    )
+  }
+
+  #asPlainBatch(): Job {
+    const parts = this.#queued.map(({ command, words }) => this.#partOf(command, words, 'plain-batch'))
+    return exclusiveJob((execution) => runBatch(parts, execution))
   }
 
   #onSeveralKeys(watch: Watch | null, areKeysKnown: boolean): Job | { readonly reply: Reply } {
     const { principal, bucket } = this.#client.target
     const mayWrite = this.#shared.service.access.allows(principal, 'write', bucket)
-    const [named, declared] = [new Set(watch?.revisions.keys()), new Set<string>()]
+    const named = new Set(watch?.revisions.keys())
+    const declared = new Set<string>()
     const commands: Words[] = []
     let isWrite = watch !== null
     // Null stands for a command that runs in the transaction.
@@ -147,22 +186,24 @@ export class Transaction {
       commands.push(words)
       return null
     })
-    if (named.size > TRANSACTION_KEYS_MAX)
-      return { reply: this.#refused(watch ? TOO_MANY_KEYS : new ReplyError(`${TOO_MANY_KEYS.message}; ${AS_BATCH}`)) }
+    if (named.size > TRANSACTION_KEYS_MAX) {
+      const refusal = watch ? TOO_MANY_KEYS : new ReplyError(`${TOO_MANY_KEYS.message}; ${AS_BATCH}`)
+      return { reply: this.#refused(refusal) }
+    }
     const keys = [...named.union(declared)]
     const task: Task = async (execution) => {
-      const results = (
-        await runTransaction({ commands, keys, isWrite, watched: watch?.revisions }, execution)
-      )?.values()
-      if (results === undefined) return NULL_ARRAY
+      const replies = await runTransaction({ commands, keys, isWrite, watched: watch?.revisions }, execution)
+      if (replies === null) return NULL_ARRAY
+      const results = replies.values()
       const pending = plans.map((plan) => pendingOf(plan ?? planWith(results.next().value as Reply), []))
       return buildAll(pending, execution)
     }
-    return this.#refusing(areKeysKnown ? jobOnKeys(keys, task, this.#shared) : exclusiveJob(task))
+    const job = areKeysKnown ? jobOnKeys(keys, task, this.#shared) : exclusiveJob(task)
+    return this.#refusing(job)
   }
 
   #onOneKey(watch: Watch | null): Job {
-    const plans = this.#queued.map(({ command, words }) => this.#partOf(command, words, false) as CommandPlan)
+    const plans = this.#queued.map(({ command, words }) => this.#partOf(command, words, 'one-key') as CommandPlan)
     const guards = Array.from(watch?.revisions ?? [], ([key, revision]): KeyOperation => ({
       key,
       steps: [{ ...STAT, condition: 'revision', versions: [revision] }],
@@ -171,14 +212,18 @@ export class Transaction {
     const operations = [...guards, ...plans.flatMap((plan) => plan.operations)]
     const { steps, marked } = joinSteps(operations, this.#shared)
     const atomicFeature = operations.find((operation) => operation.atomicFeature)?.atomicFeature
+    // All steps become one operation on the key, or none if no command uses a key.
     const whole = operations.slice(0, 1).map(({ key }) => ({ key, steps, atomicFeature }))
     const task: Task = async (execution) => {
       const results = marked(await runOperations(whole, execution))
       if (watch && results[0]?.status === 'unmet') return NULL_ARRAY
-      let at = watch ? 1 : 0
+      // The first result is that of the guard, if there is one.
+      let start = watch ? 1 : 0
       const pending = plans.map((plan) => {
         const count = plan.operations.reduce((sum, operation) => sum + operation.steps.length, 0)
-        return pendingOf(plan, results.slice(at, (at += count)))
+        const own = results.slice(start, start + count)
+        start += count
+        return pendingOf(plan, own)
       })
       return buildAll(pending, execution)
     }
@@ -205,45 +250,46 @@ export class Transaction {
     return new ReplyError(`EXECABORT Transaction discarded because of: ${refusal.message.replace(/^ERR /, '')}`)
   }
 
-  #whyNotOnOneKey(watch: Watch | null): ReplyError | null {
+  #obstacleOf(watch: Watch | null): Obstacle | null {
     const { databases } = this.#shared
     const { bucket } = this.#client.target
-    // Null stands for a command whose keys are not known in advance.
-    const keys = this.#queued.flatMap(({ command, words }): readonly (Buffer | null)[] => {
-      if (command.kind === 'key') return keysOf(command, words)
-      return command.kind === 'local' ? [] : [command.kind === 'script' ? declaredKeyOf(words) : null]
-    })
+    const keys = this.#queued.flatMap(({ command, words }) => keysUsedBy(command, words))
     if (keys.length > 0 && databases.conflictOf(bucket) === 'lww' && !databases.isCache(bucket))
-      return needsAtomic('MULTI', bucket)
-    if (this.#queued.some(({ command }) => command.kind === 'scan')) return HAS_SCAN
-    const names = new Set([...(watch?.revisions.keys() ?? []), ...keys.map((key) => key && nameOfKey(key))])
-    if (names.size > 1 || names.has(null)) {
-      const older = olderMembersOf(bucket, this.#shared)
-      if (older === null) return UNWATCHED_KEY
-      return new ReplyError(
-        `ERR MULTI is atomic on one key only until every member has a newer version of Quorate; upgrade these first: ${older.join(', ')}${watch ? '' : `; or ${AS_BATCH}`}`,
-      )
-    }
+      return { cause: 'lww-database', refusal: needsAtomic('MULTI', bucket) }
+    if (this.#queued.some(({ command }) => command.kind === 'scan')) return { cause: 'scan', refusal: HAS_SCAN }
+    const names = new Set<string | null>(watch?.revisions.keys())
+    for (const key of keys) names.add(key === null ? null : nameOfKey(key))
+    if (names.size > 1 || names.has(null)) return { cause: 'several-keys', refusal: this.#refusalOfSeveralKeys(watch) }
     if (keys.length <= ATOMIC_KEYS_MAX) return null
-    return new ReplyError(`ERR an atomic transaction uses its key at most ${ATOMIC_KEYS_MAX} times`)
+    const refusal = new ReplyError(`ERR an atomic transaction uses its key at most ${ATOMIC_KEYS_MAX} times`)
+    return { cause: 'too-many-uses', refusal }
+  }
+
+  #refusalOfSeveralKeys(watch: Watch | null): ReplyError {
+    const older = olderMembersOf(this.#client.target.bucket, this.#shared)
+    if (older === null) return UNWATCHED_KEY
+    const alternative = watch ? '' : `; or ${AS_BATCH}`
+    return new ReplyError(
+      `ERR MULTI is atomic on one key only until every member has a newer version of Quorate; upgrade these first: ${older.join(', ')}${alternative}`,
+    )
   }
 
   /** As in Redis, a command with bad arguments fails alone. */
-  #partOf(command: Queueable, words: Words, isInBatch: boolean): Part {
+  #partOf(command: Queueable, words: Words, path: 'one-key' | 'plain-batch'): Part {
     if (command.kind === 'scan') return (execution) => command.run(words, execution)
+    const { bucket } = this.#client.target
     try {
       if (command.kind === 'key') {
         const plan = command.plan(words, this.#shared)
-        const joint = jointWorkOf(command, words, this.#client.target.bucket, this.#shared)
+        const joint = jointWorkOf(command, words, bucket, this.#shared)
         return joint?.task ?? plan
       }
       if (command.kind === 'script') {
         const key = declaredKeyOf(words)
         const mayAddKeys =
-          isInBatch &&
-          hasTransactions(this.#client.target.bucket, this.#shared) &&
-          !usesOnlyDeclaredKeys(words, this.#shared)
-        return key && !mayAddKeys ? programPlan(keyOf(key), words) : (execution) => runScript(command, words, execution)
+          path === 'plain-batch' && hasTransactions(bucket, this.#shared) && !usesOnlyDeclaredKeys(words, this.#shared)
+        if (key && !mayAddKeys) return programPlan(keyOf(key), words)
+        return (execution) => runScript(command, words, execution)
       }
       return this.#localPlanOf(command, words)
     } catch (error) {
@@ -257,6 +303,14 @@ export class Transaction {
     const client = { ...this.#client }
     return { operations: [], reply: () => command.run(words, client, this.#shared), isCostly: true }
   }
+}
+
+/** Null stands for keys that are not known in advance. */
+function keysUsedBy(command: Queueable, words: Words): readonly (Buffer | null)[] {
+  if (command.kind === 'key') return keysOf(command, words)
+  if (command.kind === 'local') return []
+  if (command.kind === 'script') return [declaredKeyOf(words)]
+  return [null]
 }
 
 /** The plan of a command whose reply is known. */

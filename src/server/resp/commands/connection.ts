@@ -47,7 +47,9 @@ function hello(words: Words, client: ClientState, shared: Shared): Reply {
   let { name } = client
   let credentials: readonly [Buffer, Buffer] | null = null
   for (let at = 2; at < words.length; at += 2) {
-    const [option, first, second] = [wordOf(words[at]), words[at + 1], words[at + 2]]
+    const option = wordOf(words[at])
+    const first = words[at + 1]
+    const second = words[at + 2]
     if (option === 'auth' && first && second) {
       credentials = [first, second]
       at++

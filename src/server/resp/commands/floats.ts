@@ -18,7 +18,8 @@ const CHARS_MAX = 5 * 1024 - 1
 /** As C's `%.{digits}g`. */
 export function formatNumber(value: number, digits: number): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf'
-  const [sign, size] = [value < 0 || Object.is(value, -0) ? '-' : '', Math.abs(value)]
+  const sign = value < 0 || Object.is(value, -0) ? '-' : ''
+  const size = Math.abs(value)
   if (Number.isSafeInteger(size) && size < 10 ** digits) return sign + size
   // C rounds a tie to the even digit, and JavaScript rounds it up.
   const isTie = (places: number): boolean => /^[02468]50*e/.test(size.toExponential(places).slice(digits))
@@ -40,7 +41,8 @@ export function floatOf(bytes: Uint8Array): Float | null {
     /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(text) ?? []
   const power = Number(exponent) - fraction.length
   if (whole + fraction === '' || Math.abs(power) > 2 * CHARS_MAX) return null
-  const [digits, scale] = [BigInt(`${sign}${whole}${fraction}`), 10n ** BigInt(Math.abs(power))]
+  const digits = BigInt(`${sign}${whole}${fraction}`)
+  const scale = 10n ** BigInt(Math.abs(power))
   return power < 0 ? nearest(digits, scale) : nearest(digits * scale, 1n)
 }
 
@@ -72,7 +74,8 @@ function nearest(numerator: bigint, denominator: bigint): readonly [bigint, bigi
 
 /** Rounds half to even. */
 function divided(dividend: bigint, divisor: bigint): bigint {
-  const [quotient, twiceRest] = [dividend / divisor, 2n * (dividend % divisor)]
+  const quotient = dividend / divisor
+  const twiceRest = 2n * (dividend % divisor)
   return twiceRest > divisor || (twiceRest === divisor && quotient % 2n === 1n) ? quotient + 1n : quotient
 }
 

@@ -56,7 +56,8 @@ function renaming(condition: 'always' | 'absent'): KeyCommand {
     ),
     keyStep: 1,
     changeAll(words, drafts) {
-      const [source, target] = [drafts.of(keyOf(words[1])), drafts.of(keyOf(words[2]))]
+      const source = drafts.of(keyOf(words[1]))
+      const target = drafts.of(keyOf(words[2]))
       const copy = copyOf(source.apply(GET))
       const isMoved = source !== target && target.apply(copy).status === 'done'
       if (isMoved) source.apply(DELETE)
@@ -83,7 +84,8 @@ function sunionstore(words: Words, drafts: Drafts): Reply {
   const { valueBytesMax } = drafts.limits
   // Keys with the same bytes may share their decoded set.
   const merged = new Set<unknown>()
-  let [members, bytes] = [0, 0]
+  let members = 0
+  let bytes = 0
   for (const source of new Set(words.slice(2).map((word) => drafts.of(keyOf(word))))) {
     if (source.cell.value === null) continue
     if (members >= READ_MEMBERS_MAX) throw TOO_MANY_MEMBERS
@@ -125,7 +127,8 @@ export function jointWorkOf(
   const { changeAll, runInCache } = command
   const keys = changeAll ? [...new Set(keysOf(command, words).map((word) => keyOf(word)))] : []
   if (keys.length < 2) return null
-  const [name, older] = [wordOf(words[0]).toUpperCase(), olderMembersOf(bucket, shared)]
+  const name = wordOf(words[0]).toUpperCase()
+  const older = olderMembersOf(bucket, shared)
   if (older?.length === 0) {
     if (keys.length > TRANSACTION_KEYS_MAX) throw TOO_MANY_KEYS
     const task: Task = (execution) => runAlone({ words, keys, isWrite: true }, execution)

@@ -37,8 +37,8 @@ export function sampleOf<Value>(
 function replyOf<Value>(collection: Collection<Value>, count: number, withValues: boolean, context: Context): Reply {
   if (collection.size === 0) return []
   if (-count > SAMPLE_MEMBERS_MAX) throw TOO_MANY
-  const any = (): Member<Value> => collection.at(Math.floor(context.random() * collection.size))
-  const chosen = count < 0 ? Array.from({ length: -count }, any) : sampleOf(collection, count, context)
+  const randomMember = (): Member<Value> => collection.at(Math.floor(context.random() * collection.size))
+  const chosen = count < 0 ? Array.from({ length: -count }, randomMember) : sampleOf(collection, count, context)
   const valueOf = ({ value }: Member<Value>): string => (withValues ? (value as string) : '')
   let bytes = 0
   if (count < 0)

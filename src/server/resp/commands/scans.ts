@@ -76,7 +76,8 @@ export function scanOptionsOf(words: readonly Buffer[]): { glob: Glob; count: nu
   // A command can repeat MATCH thousands of times, and only the last one counts.
   let pattern: Buffer | undefined
   for (let at = 0; at < words.length; at += 2) {
-    const [option, value] = [wordOf(words[at]), words[at + 1]]
+    const option = wordOf(words[at])
+    const value = words[at + 1]
     if (value === undefined) throw SYNTAX
     if (option === 'match') pattern = value
     else if (option === 'type') options.type = wordOf(value)
@@ -128,7 +129,8 @@ async function scanPage(
 async function keys(words: Words, execution: Execution): Promise<Reply> {
   using partial = new PartialReply(execution)
   const pages: Buffer[] = []
-  let [count, bytes] = [0, 0]
+  let count = 0
+  let bytes = 0
   await forEachPage(execution, new Glob(words[1] as Buffer), (page) => {
     for (const key of page) if (!execution.hold(Buffer.byteLength(key) + ARGUMENT_OVERHEAD_BYTES)) throw REPLY_TOO_LARGE
     if (partial.refusal) throw partial.refusal

@@ -70,7 +70,8 @@ export async function runScript({ access }: ScriptCommand, words: Words, executi
   authorize(execution, 'read', 'script')
   const { shared, target } = execution
   const mayWrite = shared.service.access.allows(target.principal, 'write', target.bucket)
-  const [isWrite, mayAddKeys] = [access === 'write' && mayWrite, hasTransactions(target.bucket, shared)]
+  const isWrite = access === 'write' && mayWrite
+  const mayAddKeys = hasTransactions(target.bucket, shared)
   const keys = mayAddKeys || (isWrite && declaredKeyOf(words)) ? declaredKeysOf(words) : []
   const seed = shared.programs.random()
   const here = (cells: Cells): Promise<Reply> =>

@@ -17,7 +17,8 @@ export function hasArity(words: Words, arity: number): boolean {
 
 /** Returns the subcommand, after checking it against the supported ones and their arities. */
 export function subcommandOf<Name extends string>(words: Words, arities: Readonly<Record<Name, number>>): Name {
-  const [command, name] = [wordOf(words[0]), wordOf(words[1]) as Name]
+  const command = wordOf(words[0])
+  const name = wordOf(words[1]) as Name
   if (!Object.hasOwn(arities, name)) {
     const known = Object.keys(arities).join(', ').toUpperCase()
     throw new ReplyError(

@@ -108,7 +108,9 @@ function rangeOptionsOf(
   words: Words,
   { kind, isReversed }: Direction,
 ): Required<Direction> & { offset: number; limit: number; withScores: boolean } {
-  let [offset, limit, withScores] = [0, -1, false]
+  let offset = 0
+  let limit = -1
+  let withScores = false
   for (let at = 4; at < words.length; at++) {
     const option = wordOf(words[at])
     if (option === 'withscores') withScores = true

@@ -128,7 +128,8 @@ function append(words: Words, context: Context): CommandPlan {
 }
 
 function getrange(words: Words): CommandPlan {
-  const [start, end] = [Number(integerOf(words[2])), Number(integerOf(words[3]))]
+  const start = Number(integerOf(words[2]))
+  const end = Number(integerOf(words[3]))
   return onKey(words, [GET_STRING], ({ content }) => {
     if (content === null || (start < 0 && end < 0 && start > end)) return ''
     const offsetOf = (index: number): number => (index < 0 ? Math.max(0, content.bytes.length + index) : index)
@@ -144,7 +145,8 @@ function stringIn(draft: Draft): Content | null {
 }
 
 function setrange(words: Words, draft: Draft): Reply {
-  const [offset, patch] = [Number(integerOf(words[2])), words[3] as Buffer]
+  const offset = Number(integerOf(words[2]))
+  const patch = words[3] as Buffer
   if (offset < 0) throw new ReplyError('ERR offset is out of range')
   const before = stringIn(draft) ?? contentOf(undefined, draft)
   if (patch.length === 0) return before.bytes.length
@@ -157,7 +159,8 @@ function setrange(words: Words, draft: Draft): Reply {
 
 function incrbyfloat(words: Words, draft: Draft): Reply {
   const before = stringIn(draft) ?? contentOf(Buffer.from('0'), draft)
-  const [value, amount] = [floatOf(before.bytes), floatOf(words[2] as Buffer)]
+  const value = floatOf(before.bytes)
+  const amount = floatOf(words[2] as Buffer)
   if (value === null || amount === null) throw NOT_A_FLOAT
   const bytes = Buffer.from(addFloats(value, amount))
   draft.replace({ ...before, bytes })

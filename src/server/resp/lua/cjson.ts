@@ -18,7 +18,8 @@ type Write = (text: string) => void
 /** Escapes make text up to six times as long, so the output has a limit of its own, and is kept outside the heap. */
 export function encodeJson(value: LuaValue): Uint8Array | string {
   const pieces: Buffer[] = []
-  let [rest, bytes] = ['', 0]
+  let rest = ''
+  let bytes = 0
   writeValue(value, (text) => {
     if ((bytes += text.length) > LUA_JSON_BYTES_MAX)
       throw new LuaError(`cjson.encode returns at most ${LUA_JSON_BYTES_MAX} bytes`)

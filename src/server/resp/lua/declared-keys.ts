@@ -28,7 +28,8 @@ const answers = new Map<string, boolean>()
  * read it now.
  */
 export function usesOnlyDeclaredKeys(words: Words, { programs, commands }: Shared): boolean {
-  const [script, isBySha] = [words[1] as Buffer, wordOf(words[0]).startsWith('evalsha')]
+  const script = words[1] as Buffer
+  const isBySha = wordOf(words[0]).startsWith('evalsha')
   const sha = isBySha ? wordOf(script) : hash('sha1', script)
   let answer = answers.get(sha)
   if (answer !== undefined) return answer

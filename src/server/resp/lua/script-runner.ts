@@ -124,7 +124,8 @@ export class ScriptRunner {
     this.#scripts.add(source, sha)
     if (run.refusal) throw run.refusal
     if (keyCount === null) return sha
-    const [text, line] = [textOf(result.get('error')), textOf(result.get('line'))]
+    const text = textOf(result.get('error'))
+    const line = textOf(result.get('line'))
     if (text === null) return replyOf(result.get('value') ?? null)
     const error = errorOf(`${text} script: ${sha}${line === null ? '' : `, on @user_script:${line}`}.`)
     if (/(?:stack overflow|error in error handling)$/.test(text)) throw error
@@ -222,7 +223,8 @@ function replyOf(value: LuaValue): Reply {
     return integer !== null && isInt64(integer) ? integer : -(2n ** 63n)
   }
   if (!(value instanceof Map)) return value === true ? 1 : null
-  const [error, status] = [value.get('err'), value.get('ok')]
+  const error = value.get('err')
+  const status = value.get('ok')
   if (typeof error === 'string') return errorOf(error)
   if (typeof status === 'string') return { status: messageOf(status) }
   const field = RESP3_FIELDS.find((name) => value.has(name))

@@ -141,7 +141,8 @@ export class LuaVm {
 
   /** Calls that function, which must catch its errors. Throws a `LuaError` if its result is too large or too deep. */
   call(...values: readonly LuaValue[]): LuaValue {
-    const [api, state] = [this.#api, this.#state]
+    const api = this.#api
+    const state = this.#state
     api.lua_settop(state, 0)
     if (this.#bytes > GARBAGE_BYTES_MAX) api.lua_gc(state, GC_COLLECT, 0)
     api.lua_rawgeti(state, REGISTRY, 1)

@@ -1,0 +1,58 @@
+// What a proposer concludes from an acceptor's answer in one phase of a round.
+
+import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
+import type { Held } from '../../core/atomic/paxos.ts'
+import type { AcceptReply, PrepareReply } from '../../support/protocol/atomic-messages.ts'
+
+export type Answer = PrepareReply | AcceptReply | Loss
+
+/** Stands for the answer of an acceptor that was not asked, because none of the full acceptors voted. */
+export const NOT_ASKED: Loss = { type: 'unreachable' }
+
+/** Whether the acceptor has promised or voted. */
+export function isGranted(answer: Answer | undefined): boolean {
+  return (answer?.type === 'accept' || answer?.type === 'prepare') && answer.isGranted
+}
+
+/** Whether the acceptor has a higher ballot or a newer proposal. */
+export function isOutvoted(answer: Answer | undefined): boolean {
+  return answer !== undefined && 'isGranted' in answer && !answer.isGranted
+}
+
+/** Whether the acceptor was out of reach or starting, so that it may be back before a silent one answers. */
+export function isAway(answer: Answer): boolean {
+  return answer.type === 'refused' ? answer.reason === 'not-serving' : !('isGranted' in answer)
+}
+
+/** Whether the acceptor may have stored the proposal that it was sent. */
+export function mayHold(answer: Answer | undefined): boolean {
+  return answer === undefined || answer.type === 'failed' || isGranted(answer)
+}
+
+/** Judges a phase that has no quorum yet. It is doubtful once an answer shows a competitor or a membership change. */
+export function doubtOf(answers: ReadonlyMap<string, Answer>): 'doubtful' | 'open' {
+  for (const answer of answers.values()) {
+    if (isOutvoted(answer) || (answer.type === 'refused' && answer.reason === 'stale-members')) return 'doubtful'
+  }
+  return 'open'
+}
+
+/** What the acceptors that granted a prepare hold. One that holds this node's `own` proposal does not send it. */
+export function reportsIn(answers: ReadonlyMap<string, Answer>, own: Held): ReadonlyMap<string, Held> {
+  const reports = new Map<string, Held>()
+  for (const [member, answer] of answers) {
+    if (answer.type !== 'prepare' || !answer.isGranted) continue
+    const { ballot, isVote, register } = answer
+    reports.set(member, { ballot, isVote, register: ballot === own.ballot ? own.register : register })
+  }
+  return reports
+}
+
+/** The answer as receipts and errors name it. */
+export function describe(answer: Answer): string {
+  if (answer === NOT_ASKED) return 'answered'
+  if (answer.type === 'refused') return `refused:${answer.reason}`
+  if (!('isGranted' in answer)) return answer.type
+  if (!answer.isGranted) return 'refused:higher-ballot'
+  return answer.type === 'accept' ? 'stored' : 'answered'
+}
