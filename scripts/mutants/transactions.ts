@@ -119,7 +119,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ),
   ]),
   mutant('sweeper-ignores-lock', [
-    edit(SWEEPER, 'if (held.length > 0) return', 'if (held.length > 0 && !this.#isEmpty(name)) return'),
+    edit(SWEEPER, 'if (held.length > 0) {', 'if (held.length > 0 && !this.#isEmpty(name)) {'),
     edit(SWEEPER, ' || locksIn(register).length > 0)', ')'),
     edit(
       SWEEPER,

@@ -8,11 +8,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     guarantee: 'G23',
     edits: [
       edit('extensions/watch/feed-page.ts', 'r: this.#readQuorum, sloppy: false', 'r: 1, sloppy: false'),
-      edit(
-        'extensions/watch/feed-page.ts',
-        "guarantee === 'strict' && (context ||",
-        'guarantee !== undefined && (context ||',
-      ),
+      edit('extensions/watch/feed-page.ts', "(guarantee === 'strict') {", '(guarantee !== undefined) {'),
     ],
   },
   {

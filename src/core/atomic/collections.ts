@@ -36,7 +36,7 @@ export const SORTED_SET: CollectionType<number> = {
   name: 'zset',
   contentType: 'application/vnd.quorate.zset+json',
   entryOf: (json) => pairOf(json, scoreOf),
-  jsonOf: (member, score) => [jsonOf(member), Number.isFinite(score) ? score : score > 0 ? 'inf' : '-inf'],
+  jsonOf: (member, score) => [jsonOf(member), jsonOfScore(score)],
   compare: compareScored,
 }
 
@@ -149,14 +149,24 @@ function pairOf<Value>(json: unknown, valueOf: (json: unknown) => Value | null):
   return member === null || value === null ? null : [member, value]
 }
 
+function jsonOfScore(score: number): number | 'inf' | '-inf' {
+  if (Number.isFinite(score)) return score
+  return score > 0 ? 'inf' : '-inf'
+}
+
 /** Adding 0 turns −0 into 0. */
 function scoreOf(json: unknown): number | null {
-  return typeof json === 'number' ? json + 0 : json === 'inf' ? Infinity : json === '-inf' ? -Infinity : null
+  if (typeof json === 'number') return json + 0
+  if (json === 'inf') return Infinity
+  if (json === '-inf') return -Infinity
+  return null
 }
 
 function bytesOf(json: unknown): string | null {
-  if (typeof json === 'string')
-    return isAscii(json) ? json : json.isWellFormed() ? Buffer.from(json).toString('latin1') : null
+  if (typeof json === 'string') {
+    if (isAscii(json)) return json
+    return json.isWellFormed() ? Buffer.from(json).toString('latin1') : null
+  }
   const base64: unknown = (json as { readonly base64?: unknown } | null)?.base64
   const bytes = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
   return bytes && bytes.toString('base64') === base64 ? bytes.toString('latin1') : null

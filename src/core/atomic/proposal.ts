@@ -117,10 +117,12 @@ export function propose(base: Register | null, commands: readonly Command[], by:
       if (token && !isLookup)
         window.add(token, { status: 'decided', existed: false, revision: tagOf(locking.lock), number })
     }
-    const record =
-      locking.action === 'resolve' && next.status === 'decided' && lockOfAttempt(next, locking.lock.attempt)
     const result = { ...apply(read), status: next.status }
-    return [record ? { ...result, content: { contentType: '', meta: NO_META, bytes: encodeLock(record) } } : result]
+    // Whoever resolves a committed attempt gets its writes, in order to complete it.
+    const reportsDecision = locking.action === 'resolve' && next.status === 'decided'
+    const decision = reportsDecision ? lockOfAttempt(next, locking.lock.attempt) : null
+    if (decision === null) return [result]
+    return [{ ...result, content: { contentType: '', meta: NO_META, bytes: encodeLock(decision) } }]
   }
   const results = commands.map((command): CommandResult => {
     const { steps, token, ageMs, locking } = command

@@ -184,14 +184,16 @@ export function applyStep(
 ): { readonly cell: Cell; readonly result: StepResult } {
   const version = before.revision + 1
   const at = { nowMs, version }
-  const wrongType = step.needsString && before.value && collectionTypeOf(before.value.content)
-  const holds = HOLDS[step.condition](before.value, step, at)
-  const next = wrongType ? 'wrong-type' : holds ? CHANGES[step.op](before.value, step, at) : 'unmet'
+  const wrongType = step.needsString && before.value ? collectionTypeOf(before.value.content) : null
+  const next = wrongType ? 'wrong-type' : changeIfHolds(before.value, step, at)
   const status = typeof next === 'string' ? next : 'done'
   const isSame = typeof next === 'string' || (next === before.value && step.op !== 'clear')
   const cell = isSame ? before : { revision: version, value: next }
   const { revision, value } = cell
   const shown = status === 'done' ? value?.content : undefined
+  let sum: bigint | null = null
+  if (shown) sum = sumOf(step.op, shown)
+  else if (wrongType) sum = BigInt(COLLECTION_TYPES.indexOf(wrongType))
   const result: StepResult = {
     status,
     existed: before.value !== null,
@@ -200,9 +202,13 @@ export function applyStep(
     writtenAtMs: value?.writtenAtMs ?? 0,
     expiresAtMs: value?.expiresAtMs ?? null,
     content: shown && step.op === 'get' ? shown : null,
-    sum: shown ? sumOf(step.op, shown) : wrongType ? BigInt(COLLECTION_TYPES.indexOf(wrongType)) : null,
+    sum,
   }
   return { cell, result }
+}
+
+function changeIfHolds(value: Value | null, step: Step, at: Moment): ReturnType<Change> {
+  return HOLDS[step.condition](value, step, at) ? CHANGES[step.op](value, step, at) : 'unmet'
 }
 
 /**

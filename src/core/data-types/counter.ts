@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { NONE_RETIRED } from '../causality/actor.ts'
 import { type Dot, sameDot } from '../causality/dot.ts'
 import type { DataType } from './data-type.ts'
-import { type IncrementAttempt, EMPTY_TALLY, joinTallies, type Share, sumOf, type Tally } from './tally.ts'
+import { EMPTY_TALLY, type IncrementAttempt, joinTallies, type Share, sumOf, type Tally } from './tally.ts'
 
 export interface Counter {
   readonly added: Tally
@@ -125,8 +125,12 @@ const SMALL = 2n ** 48n
 /** 0 and decimal text for a large amount; otherwise 2n for a positive n, and 1 − 2n for the others. */
 function writeAmount(writer: ByteWriter, amount: bigint): void {
   const isSmall = amount < SMALL && amount > -SMALL
-  writer.varint(!isSmall ? 0 : amount > 0n ? 2 * Number(amount) : 1 - 2 * Number(amount))
-  if (!isSmall) writer.text(String(amount))
+  if (isSmall) {
+    writer.varint(amount > 0n ? 2 * Number(amount) : 1 - 2 * Number(amount))
+  } else {
+    writer.varint(0)
+    writer.text(String(amount))
+  }
 }
 
 function readAmount(reader: ByteReader): bigint {

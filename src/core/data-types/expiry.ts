@@ -11,7 +11,10 @@ import { contentOf, type DataType, DELETED_AT_MS, hasRemovals, isMarker, removed
 
 /** Returns null unless the mode is `counter`, `set` or `map`. */
 function withType<Result>(mode: ConflictMode, use: <State>(type: DataType<State>) => Result): Result | null {
-  return mode === 'counter' ? use(COUNTER) : mode === 'set' ? use(SET) : mode === 'map' ? use(MAP) : null
+  if (mode === 'counter') return use(COUNTER)
+  if (mode === 'set') return use(SET)
+  if (mode === 'map') return use(MAP)
+  return null
 }
 
 /** A marker is stored only if it frees at least this much, since it costs a WAL entry. */

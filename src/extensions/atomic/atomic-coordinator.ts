@@ -90,13 +90,15 @@ export class AtomicCoordinator {
         const bytes = versions[0]?.content?.bytes
         const { value = null, revision = 0, lock = null } = bytes ? decodeRegister(bytes) : {}
         if (lock !== null) return false
-        if (value === null) call.resolve({ type: 'not-found', context: null, receipt }, at)
-        else if (value.expiresAtMs !== null && value.expiresAtMs <= nowMs) return false
-        else {
-          const etag = options.ignoresContext ? '' : etagOf(value)
-          const shown = versionOf(value, value.content)
-          call.resolve({ type: 'found', versions: [shown], context: EMPTY_CONTEXT, etag, revision, receipt }, at)
+        if (value === null) {
+          call.resolve({ type: 'not-found', context: null, receipt }, at)
+          return true
         }
+        // An expiry is a change, which needs a round.
+        if (value.expiresAtMs !== null && value.expiresAtMs <= nowMs) return false
+        const etag = options.ignoresContext ? '' : etagOf(value)
+        const shown = versionOf(value, value.content)
+        call.resolve({ type: 'found', versions: [shown], context: EMPTY_CONTEXT, etag, revision, receipt }, at)
         return true
       },
       inFull: (at) => {
@@ -175,9 +177,9 @@ export class AtomicCoordinator {
     const end = await new Transaction(this.#deps, plan, body).run()
     if (end.type === 'transaction-too-large') return end
     const diagnostics = diagnosticsOf(plan, end.reply)
-    return end.type === 'failed'
-      ? this.#failureOf(plan, operation, body.ageMs, end.reply, diagnostics)
-      : body.outcomeOf(end.verdict, end.type === 'replayed', diagnostics)
+    if (end.type === 'failed') return this.#failureOf(plan, operation, body.ageMs, end.reply, diagnostics)
+    const isReplayed = end.type === 'replayed'
+    return body.outcomeOf(end.verdict, isReplayed, diagnostics)
   }
 
   /** Runs 1 to `STEPS_MAX` steps as one linearizable operation. Only a single plain step can have an idempotency key. */
@@ -197,13 +199,15 @@ export class AtomicCoordinator {
     conclude: (executed: Executed) => Outcome | Failure,
   ): void {
     const options: KeyOptions & RetryOptions = plan.options
-    const isNew = plan.settings.eviction || steps.some(needsProgramLevel)
-    const members = isNew ? this.#deps.knownMembersBelow(LEVEL_OF.programs) : NOBODY
+    // Commands on caches need the same feature level as programs.
+    const needsPrograms = plan.settings.eviction || steps.some(needsProgramLevel)
+    const members = needsPrograms ? this.#deps.knownMembersBelow(LEVEL_OF.programs) : NOBODY
     if (members.length > 0) {
       const nothing = emptyResult(plan, majorityOf(plan.n))
       return receiver.resolve({ type: 'upgrade-required', feature: 'this command', members, ...nothing }, at)
     }
-    const token = steps.length === 1 && !isNew ? tokenOf(name, options, steps[0] as Step) : null
+    const mayHaveToken = steps.length === 1 && !needsPrograms
+    const token = mayHaveToken ? tokenOf(name, options, steps[0] as Step) : null
     const command = { steps, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
     const operation = isReadOnly(command) ? 'read' : 'write'
     if (plan.settingsVersion === NOT_FINALIZED) return receiver.resolve(notFinalized(plan, operation), at)
@@ -299,11 +303,11 @@ function diagnosticsOf(plan: KeyPlan, { verdict, granted, durable, answers }: Co
 function notFinalized(plan: KeyPlan, operation: 'read' | 'write'): Failure {
   const required = majorityOf(plan.n)
   const replicas = [{ node: plan.self, answer: 'refused:stale-settings' }]
-  const counts = { required, acknowledged: 0 }
   return {
     type: 'quorum-not-met',
     operation,
-    ...counts,
+    required,
+    acknowledged: 0,
     replicas,
     outcome: 'not-applied',
     ...emptyResult(plan, required),

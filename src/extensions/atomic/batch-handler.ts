@@ -49,13 +49,11 @@ function resultsOf(requests: readonly AtomicRequest[], replies: readonly Reply[]
   return replies.map((reply, at) => {
     const request = requests[at]
     const isRead = request?.type === 'prepare' && isReadOnlyPrepare(request)
-    if (
-      isRead &&
-      reply.type === 'prepare' &&
-      reply.register &&
-      (bytes += reply.register.length) > BATCH_REPLY_BYTES_MAX
-    )
-      return null
+    if (isRead && reply.type === 'prepare' && reply.register) {
+      bytes += reply.register.length
+      // A read that does not fit into the shared reply gets no result, as if it had been refused.
+      if (bytes > BATCH_REPLY_BYTES_MAX) return null
+    }
     return reply.type === 'refused' ? null : (reply as AtomicReply)
   })
 }

@@ -144,13 +144,15 @@ export class ProposalBatch {
   #retry(round: PaxosRound): void {
     const { clock, random, collisions } = this.#deps
     if (round.isFull) this.#refuseWrites()
-    if (clock.monotonic() - this.#roundStartedAt >= this.#roundMs / 2) this.#roundMs *= 2
+    const wasSlow = clock.monotonic() - this.#roundStartedAt >= this.#roundMs / 2
+    if (wasSlow) this.#roundMs *= 2
     const { isContended } = round
     if (isContended) collisions.add(this.#key.id)
     this.#setbacks = isContended ? 0 : this.#setbacks + 1
     if (this.#setbacks > SETBACKS_MAX) return this.#fail()
     if (this.#rounds === 1) return this.#startRound(null)
-    clock.after(random.next() * Math.min(2 ** (this.#rounds - 1), BACKOFF_MS_MAX), () => this.#startRound(null))
+    const backoffMs = random.next() * Math.min(2 ** (this.#rounds - 1), BACKOFF_MS_MAX)
+    clock.after(backoffMs, () => this.#startRound(null))
   }
 
   #hasJobs(): boolean {
@@ -225,8 +227,10 @@ export class ProposalBatch {
     const sentAt = arrivedAt - (transitMs ?? 0)
     // The sender may have timed out on this node and sent the command to another proposer.
     const mayBeResent = transitMs !== null && takeover.at >= sentAt - clockBoundMs
-    const since = Math.min(mayBeResent ? sentAt - clockBoundMs : Infinity, pauses.heldSince(arrivedAt) ?? Infinity)
-    return since === Infinity ? aged(command, now - sentAt) : asRetry(command, now - Math.min(since, sentAt))
+    const resentSince = mayBeResent ? sentAt - clockBoundMs : Infinity
+    const duplicateSince = Math.min(resentSince, pauses.heldSince(arrivedAt) ?? Infinity)
+    if (duplicateSince === Infinity) return aged(command, now - sentAt)
+    return asRetry(command, now - Math.min(duplicateSince, sentAt))
   }
 
   #offer(round: PaxosRound, { register, addsData, results }: Proposal, ballot: Ballot, after: Ballot | null): void {
@@ -237,8 +241,12 @@ export class ProposalBatch {
     for (const job of exposed) job.exposures++
     round.accept({ ballot, after, addsData, register: encodeRegister(register) }, (fate) => {
       if (fate === 'chosen') return this.#succeed({ jobs, results, lock })
-      if (fate === 'unknown') (this.#proposed ??= new Map()).set(ballot, { jobs, results, lock })
-      else for (const job of exposed) job.exposures--
+      if (fate === 'unknown') {
+        this.#proposed ??= new Map()
+        this.#proposed.set(ballot, { jobs, results, lock })
+      } else {
+        for (const job of exposed) job.exposures--
+      }
       this.#retry(round)
     })
   }

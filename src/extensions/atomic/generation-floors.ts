@@ -72,11 +72,9 @@ export class GenerationFloors {
 
   #factorsBefore(stored: string): readonly number[] | null {
     const { bucket, generation } = parseStoredName(stored)
-    const [noted, ...factors] =
-      this.#deps.storage
-        .catalogText(FACTORS_PREFIX + bucket)
-        ?.split(' ')
-        .map(Number) ?? []
+    const text = this.#deps.storage.catalogText(FACTORS_PREFIX + bucket)
+    if (text === undefined) return null
+    const [noted, ...factors] = text.split(' ').map(Number)
     return noted === generation ? factors : null
   }
 

@@ -43,10 +43,14 @@ type Fields = Omit<KeyOperation, 'op'>
 export function stepOf(op: Op, fields: Fields, settings: BucketSettings, random: Random): Step {
   const { content = null, by = null, expiresAtMs = null } = fields
   const { condition, versions } = conditionOf(fields.precondition) ?? GET
-  const hasTtl = expiresAtMs === null && (op === 'put' || op === 'touch' || op === 'increment')
-  const lifetimeMs = !hasTtl ? null : fields.ttlMs === undefined ? defaultLifetimeMs(settings, random) : fields.ttlMs
-  const ttlMs = lifetimeMs === null ? null : Math.ceil(lifetimeMs)
+  const takesTtl = expiresAtMs === null && (op === 'put' || op === 'touch' || op === 'increment')
+  const ttlMs = takesTtl ? ttlOf(fields, settings, random) : null
   return { op: op === 'check' ? 'strlen' : op, condition, versions, content, ttlMs, expiresAtMs, by }
+}
+
+function ttlOf({ ttlMs }: Fields, settings: BucketSettings, random: Random): number | null {
+  const lifetimeMs = ttlMs === undefined ? defaultLifetimeMs(settings, random) : ttlMs
+  return lifetimeMs === null ? null : Math.ceil(lifetimeMs)
 }
 
 export function outcomeOf<Of extends Op>(
@@ -81,8 +85,8 @@ const OUTCOMES: {
       receipt: diagnostics.receipt,
     } as const
     if (diagnostics.explain === undefined && !returnRepresentation) return stored
-    const representation = returnRepresentation && content && [versionOf(result, content)]
-    return { ...stored, ...diagnostics, ...(representation && { representation }) }
+    if (!returnRepresentation || !content) return { ...stored, ...diagnostics }
+    return { ...stored, ...diagnostics, representation: [versionOf(result, content)] }
   },
   delete: ({ existed, revision }, diagnostics) => ({
     type: 'deleted',

@@ -95,7 +95,9 @@ export class LockQueue {
   /** Takes the jobs that have arrived, and returns those to run now. `lock` is the key's, as far as it is known. */
   next(arrived: Waiter[], lock: Lock | null): Waiter[] {
     if (lock === null) this.#meet(NO_ATTEMPT)
-    if (this.isEmpty || (arrived[0] !== undefined && this.#passed.includes(arrived[0]))) return arrived
+    if (this.isEmpty) return arrived
+    const isStillPassing = arrived[0] !== undefined && this.#passed.includes(arrived[0])
+    if (isStillPassing) return arrived
     const ending: Waiter[] = []
     const others: Waiter[] = []
     for (const job of arrived) {
@@ -128,7 +130,8 @@ export class LockQueue {
 
   #noteTurn(turnMs: number): void {
     const turnsMs = this.#turnsMs
-    if (turnsMs.push(turnMs) > TURN_SAMPLES_MAX) turnsMs.shift()
+    turnsMs.push(turnMs)
+    if (turnsMs.length > TURN_SAMPLES_MAX) turnsMs.shift()
     if (turnsMs.length >= TURN_SAMPLES_MIN) this.#turnMs = turnsMs.toSorted((a, b) => a - b)[turnsMs.length >> 1] ?? 0
   }
 
@@ -148,7 +151,9 @@ export class LockQueue {
   }
 
   #armTimer(): void {
-    this.#timer ??= this.#deps.clock.after(Math.min(Math.max(RETRY_MS_MIN, 2 * this.#turnMs), RETRY_MS_MAX), () => {
+    if (this.#timer !== null) return
+    const retryMs = Math.min(Math.max(RETRY_MS_MIN, 2 * this.#turnMs), RETRY_MS_MAX)
+    this.#timer = this.#deps.clock.after(retryMs, () => {
       this.#timer = null
       this.#makeDue()
       this.#wake()

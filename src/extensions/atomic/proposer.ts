@@ -124,18 +124,24 @@ export class Proposer {
   ): QueuedJob {
     const { clock } = this.#deps
     const arrivedAt = clock.monotonic()
-    const deadlineAt = arrivedAt + budgetMs
-    const sharedAt = this.#fanOut?.deadlineAt ?? -Infinity
-    if (
-      this.#fanOut === null ||
-      sharedAt <= arrivedAt ||
-      sharedAt > deadlineAt ||
-      sharedAt < deadlineAt - DEADLINES_APART_MS
-    )
-      this.#fanOut = new FanOut(clock, deadlineAt - Math.min(DEADLINES_APART_MS, budgetMs / 100) / 2, Infinity)
-    const job = new QueuedJob(lane, command, arrivedAt, transitMs, trace, this.#fanOut, done)
-    this.#fanOut.run(job)
+    const fanOut = this.#timerFor(arrivedAt, budgetMs)
+    const job = new QueuedJob(lane, command, arrivedAt, transitMs, trace, fanOut, done)
+    fanOut.run(job)
     return job
+  }
+
+  /** A job shares the latest timer if that fires just before its own deadline. */
+  #timerFor(now: number, budgetMs: number): FanOut {
+    const deadlineAt = now + budgetMs
+    const latest = this.#fanOut
+    if (latest !== null) {
+      const firesAt = latest.deadlineAt
+      if (firesAt > now && firesAt <= deadlineAt && firesAt >= deadlineAt - DEADLINES_APART_MS) return latest
+    }
+    // A new timer is set a little early, so that jobs with a slightly earlier deadline can share it too.
+    const earlyMs = Math.min(DEADLINES_APART_MS, budgetMs / 100) / 2
+    this.#fanOut = new FanOut(this.#deps.clock, deadlineAt - earlyMs, Infinity)
+    return this.#fanOut
   }
 
   /** Runs the lane's next batch, or removes the lane if no job waits. */
@@ -154,7 +160,8 @@ export class Proposer {
       if (lane.lock && lane.blocked) this.#onLockMet(lane.name, lane.lock, lane.blocked.waitedMsFor(lane.lock))
       this.#runNext(lane, null)
     }
-    const batch = (lane.batch = this.#nextBatch(lane, next))
+    const batch = this.#nextBatch(lane, next)
+    lane.batch = batch
     if (batch instanceof ProposalBatch) batch.start(own)
     else deps.background(batch.run().finally(next))
   }
@@ -237,7 +244,8 @@ class QueuedJob implements Waiter, Timed {
   onTime(): void {
     if (this.isOver) return
     this.block = null
-    const verdict = this.exposures === 0 && (this.isBlocked || this.#lane.lock !== null) ? 'locked' : 'no-quorum'
+    const hasMetLock = this.isBlocked || this.#lane.lock !== null
+    const verdict = hasMetLock && this.exposures === 0 ? 'locked' : 'no-quorum'
     this.end(failureOf(this, verdict, this.#lane.batch?.tally ?? null))
   }
 

@@ -21,7 +21,7 @@ import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Receiver } from '../../core/receiver.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import type { Primaries } from '../../core/ring/ring.ts'
-import type { CommandReply, CommandRequest } from '../../support/protocol/atomic-messages.ts'
+import type { AtomicAddress, CommandReply, CommandRequest } from '../../support/protocol/atomic-messages.ts'
 import type { KeyOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import type { Refused } from '../../dynamo/replica/replica.ts'
@@ -113,8 +113,9 @@ export class Router {
    */
   #uncontended({ ring, self, settings }: Route, name: KeyName): OwnCopy | null {
     const { acceptor, replicas, run, clock, collisions } = this.#deps
-    if (settings.eviction || !ring.quorumsOf(name.partition).readers.includes(self) || !replicas.full.isEmpty)
-      return null
+    if (settings.eviction) return null
+    const isPrimary = ring.quorumsOf(name.partition).readers.includes(self)
+    if (!isPrimary || !replicas.full.isEmpty) return null
     const own = ownCopyOf(acceptor.held(name))
     if (own.register === null) return own
     if (own.register.results !== null || own.register.lock !== null) return null
@@ -134,12 +135,14 @@ export class Router {
     const { trace = null, asksAll = false } = options
     const { clock, clusterView, canAsk, levelOf, reachGraceMs, clockBoundMs, replicas, pauses } = this.#deps
     const isRead = isReadOnly(command)
+    const effect = isRead ? 'none' : effectOf(command)
+    const isCache = settings.eviction
     const startedAt = clock.monotonic()
     let view = clusterView()
     let round!: PaxosRound
     let failedAt: number | undefined
     let wasSent = false
-    const current = (mayApply: boolean): Command => {
+    const withAge = (mayApply: boolean): Command => {
       if (command.token === null) return command
       const since = heldSince(pauses, options)
       const waitedMs = clock.monotonic() - (since ?? startedAt)
@@ -151,44 +154,29 @@ export class Router {
     const forwarded = this.#forwarderOf(locking).run<CommandReply>({
       self: view.self,
       deadlineAt,
-      effect: isRead ? 'none' : effectOf(command),
+      effect,
       startPass: () => {
         view = clusterView()
         round = new PaxosRound(this.#deps, view, name, deadlineAt, trace)
         // In a cache, only the proposer's queue keeps a key's commands apart, so a slow proposer keeps its keys.
-        return this.#inOrder(settings.eviction ? round.acceptors : slowLast(round.acceptors, replicas.declaredSlow))
+        return this.#inOrder(isCache ? round.acceptors : slowLast(round.acceptors, replicas.declaredSlow))
       },
-      withoutPrimary: () =>
-        isRead && !settings.eviction && round.isQuorumInReach ? this.#read(round, command, asksAll) : null,
+      withoutPrimary: () => (isRead && !isCache && round.isQuorumInReach ? this.#read(round, command, asksAll) : null),
       canAsk,
       ask: (member, budgetMs, mayHaveApplied) => {
-        const { bucket, key, partition, membersDigest, settingsVersion } = round.address
-        const { steps: all, token, ageMs } = current(mayHaveApplied)
-        // A proposer below `LEVEL_OF.programs` cannot decode `needsString`. It treats a hash as a string.
-        const steps =
-          levelOf(member) >= LEVEL_OF.programs ? all : all.map((step) => ({ ...step, needsString: undefined }))
-        const request: CommandRequest = {
-          type: 'command',
-          bucket,
-          key,
-          partition,
-          membersDigest,
-          settingsVersion,
-          steps,
-          token,
-          ageMs,
-          locking,
-        }
+        const request = requestOf(round.address, withAge(mayHaveApplied), locking, levelOf(member))
         wasSent = true
         return member === view.self
           ? this.#serve(request, budgetMs, trace, null)
           : this.#send(member, request, budgetMs, trace)
       },
-      verdictOf: (answer) => (answer.verdict !== 'no-quorum' ? 'final' : answer.mayApply ? 'unknown' : 'not-applied'),
-      retriesUntil: () =>
-        view.settingsOf(name.bucket).version === round.address.settingsVersion
-          ? (failedAt ??= clock.monotonic()) + reachGraceMs
-          : -Infinity,
+      verdictOf,
+      retriesUntil: () => {
+        const hasNewSettings = view.settingsOf(name.bucket).version !== round.address.settingsVersion
+        if (hasNewSettings) return -Infinity
+        failedAt ??= clock.monotonic()
+        return failedAt + reachGraceMs
+      },
     })
     forwarded.then(
       ({ reply, losses, mayApply }) => {
@@ -252,10 +240,10 @@ export class Router {
     transitMs: number | null,
   ): Promise<CommandReply> | Refused {
     const { acceptor, clusterView } = this.#deps
-    const reason = acceptor.whyNot(request, !clusterView().settingsOf(request.bucket).settings.eviction)
-    return reason === null
-      ? this.#proposer.propose(request, request, budgetMs, trace, transitMs)
-      : { type: 'refused', reason }
+    const isAtomic = !clusterView().settingsOf(request.bucket).settings.eviction
+    const reason = acceptor.whyNot(request, isAtomic)
+    if (reason !== null) return { type: 'refused', reason }
+    return this.#proposer.propose(request, request, budgetMs, trace, transitMs)
   }
 
   /**
@@ -296,12 +284,8 @@ export class Router {
       let mayBeBatched = group !== null
       const done = (answer: CommandReply | Loss): void => {
         // Only a command that travels alone waits for a lock.
-        if (
-          answer.type === 'command' &&
-          answer.verdict === 'locked' &&
-          mayBeBatched &&
-          clock.monotonic() < deadlineAt
-        ) {
+        const isLocked = answer.type === 'command' && answer.verdict === 'locked'
+        if (isLocked && mayBeBatched && clock.monotonic() < deadlineAt) {
           mayBeBatched = false
           const question = { request: asRetry(request, clock.monotonic() - sentAt), trace }
           return replicas.queueAtomic(member, null, bytes, { question, deadlineAt, done })
@@ -318,7 +302,28 @@ export class Router {
 }
 
 function effectOf({ token, locking }: Command): Forwardable<CommandReply>['effect'] {
-  return (locking === undefined ? token === null : takesLock(locking)) ? 'not-idempotent' : 'idempotent'
+  if (locking !== undefined) return takesLock(locking) ? 'not-idempotent' : 'idempotent'
+  return token === null ? 'not-idempotent' : 'idempotent'
+}
+
+function verdictOf({ verdict, mayApply }: CommandReply): 'final' | 'unknown' | 'not-applied' {
+  if (verdict !== 'no-quorum') return 'final'
+  return mayApply ? 'unknown' : 'not-applied'
+}
+
+/** `level` is the proposer's feature level. */
+function requestOf(
+  address: AtomicAddress,
+  command: Command,
+  locking: Locking | undefined,
+  level: number,
+): CommandRequest {
+  const { bucket, key, partition, membersDigest, settingsVersion } = address
+  const { token, ageMs } = command
+  // A proposer below `LEVEL_OF.programs` cannot decode `needsString`. It treats a hash as a string.
+  const steps =
+    level >= LEVEL_OF.programs ? command.steps : command.steps.map((step) => ({ ...step, needsString: undefined }))
+  return { type: 'command', bucket, key, partition, membersDigest, settingsVersion, steps, token, ageMs, locking }
 }
 
 /** Partitions with the same primaries share their list, so few of these are computed. */
@@ -326,7 +331,10 @@ const groups = new WeakMap<readonly string[], string>()
 
 function groupOf(primaries: readonly string[]): string {
   let group = groups.get(primaries)
-  if (group === undefined) groups.set(primaries, (group = `commands ${primaries.toSorted().join()}`))
+  if (group === undefined) {
+    group = `commands ${primaries.toSorted().join()}`
+    groups.set(primaries, group)
+  }
   return group
 }
 

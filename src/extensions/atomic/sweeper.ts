@@ -54,9 +54,10 @@ export class Sweeper {
 
   /** Includes the key in that count if it is locked, and returns whether it is. */
   note(name: KeyName): boolean {
-    const isHeld = this.#locksOf(name).length > 0
-    if (isHeld && this.#locked.set(idOf(name), name).size % LOCKS_PER_RECOUNT === 0) this.countLocks()
-    return isHeld
+    if (this.#locksOf(name).length === 0) return false
+    this.#locked.set(idOf(name), name)
+    if (this.#locked.size % LOCKS_PER_RECOUNT === 0) this.countLocks()
+    return true
   }
 
   #locksOf(name: KeyName): readonly Lock[] {
@@ -93,19 +94,23 @@ export class Sweeper {
   async #sweep(name: KeyName): Promise<void> {
     const { acceptor, ballots, clock, clusterView, canAsk, locks } = this.#deps
     const held = this.#locksOf(name)
-    if (held.length > 0) return void (await Promise.all(held.map((lock) => locks.resolveIfAbandoned(name, lock))))
+    if (held.length > 0) {
+      await Promise.all(held.map((lock) => locks.resolveIfAbandoned(name, lock)))
+      return
+    }
     if (this.#needsRewrite(name)) await this.#proposer.propose(name, REWRITE, BUDGET_MS, null)
     const own = acceptor.held(name)
     const register = own.register && decodeRegister(own.register)
     if (register === null || register.value !== null || register.results !== null || locksIn(register).length > 0)
       return
     const round = new PaxosRound(this.#deps, clusterView(), name, clock.monotonic() + BUDGET_MS, null)
-    if (round.primaries.others !== null || acceptor.whyNot(round.address) !== null || !round.acceptors.every(canAsk))
-      return
+    const isMembershipChanging = round.primaries.others !== null
+    if (isMembershipChanging || acceptor.whyNot(round.address) !== null || !round.acceptors.every(canAsk)) return
     const ballot = ballots.next(Math.max(own.ballot, register.revision), clock.now())
     const promised = await round.prepare('sweep', ballot, own)
     if (promised === null) return
     const isEverywhere = promised.every((held) => held.isVote && held.ballot === own.ballot)
+    // Null proposes the tombstone. Until every acceptor has the register, the round only spreads the newest one.
     const next = isEverywhere ? null : newestOf(promised).register
     await new Promise((done) => round.accept({ ballot, after: null, addsData: false, register: next }, done))
   }

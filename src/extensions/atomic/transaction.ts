@@ -78,7 +78,7 @@ const PAUSE_MS_MAX = 1000
 const GIVEN_UP: CommandReply = { type: 'command', verdict: 'locked', mayApply: false, results: [], ...NO_TALLY }
 
 /** The state of one attempt. */
-interface Attempt {
+interface TransactionAttempt {
   readonly lock: Lock
   readonly cells: Map<string, Cell>
   /** The keys that have or may get the lock. */
@@ -98,7 +98,7 @@ interface Obstacle {
 
 /** A decision that was sent and may take effect. */
 interface Doubt {
-  readonly attempt: Attempt
+  readonly attempt: TransactionAttempt
   readonly decided: Lock
 }
 
@@ -210,12 +210,14 @@ export class Transaction {
       this.#full = reply
       return true
     }
-    return (
-      reply.verdict === 'locked' || (reply.verdict === 'no-quorum' && reply.mayApply && ++this.#losses <= LOSSES_MAX)
-    )
+    if (reply.verdict === 'locked') return true
+    const isLost = reply.verdict === 'no-quorum' && reply.mayApply
+    if (!isLost) return false
+    this.#losses++
+    return this.#losses <= LOSSES_MAX
   }
 
-  #newAttempt(): Attempt {
+  #newAttempt(): TransactionAttempt {
     const { clock, random } = this.#deps
     const { self, name, deadlineAt } = this.#plan
     const lock = {
@@ -229,11 +231,13 @@ export class Transaction {
     return { lock, cells: new Map(), held: [], sizes: new Map(), readBytes: 0, obstacle: null, releasing: null }
   }
 
-  async #attempt(attempt: Attempt): Promise<TransactionEnd> {
+  async #attempt(attempt: TransactionAttempt): Promise<TransactionEnd> {
     const { locks } = this.#deps
     const { name } = this.#plan
     const { lock } = attempt
-    const abandon = (): void => void (attempt.releasing = locks.release(name.bucket, lock, attempt.held, attempt.sizes))
+    const abandon = (): void => {
+      attempt.releasing = locks.release(name.bucket, lock, attempt.held, attempt.sizes)
+    }
     let prepared
     try {
       prepared = (await this.#lockAll(attempt)) ?? (await this.#compute(attempt))
@@ -262,18 +266,20 @@ export class Transaction {
   }
 
   /** Releases the keys of an attempt that has committed. Its anchor is still locked only if other keys are written. */
-  #complete({ held, sizes }: Attempt, decided: Lock): Promise<void> {
+  #complete({ held, sizes }: TransactionAttempt, decided: Lock): Promise<void> {
     const { writes, anchor } = decided
-    const hasRecord = writes.size > Number(writes.has(anchor))
-    return this.#deps.locks.release(this.#plan.name.bucket, decided, held.slice(hasRecord ? 0 : 1), sizes)
+    const otherWrites = writes.has(anchor) ? writes.size - 1 : writes.size
+    // The anchor is the first key that is held.
+    const stillLocked = held.slice(otherWrites > 0 ? 0 : 1)
+    return this.#deps.locks.release(this.#plan.name.bucket, decided, stillLocked, sizes)
   }
 
   /** Returns null once the attempt has every key that it needs. */
-  async #lockAll(attempt: Attempt): Promise<TransactionEnd | null> {
+  async #lockAll(attempt: TransactionAttempt): Promise<TransactionEnd | null> {
     const { keys } = this.#body
     const isRetry = this.#attempts++ > 0
-    const locksInTurn =
-      keys.length <= 2 || (isRetry && (keys.length <= KEYS_IN_TURN_MAX || this.#attempts > SELECTIVE_ATTEMPTS_MAX))
+    const isSelective = keys.length > KEYS_IN_TURN_MAX && this.#attempts <= SELECTIVE_ATTEMPTS_MAX
+    const locksInTurn = keys.length <= 2 || (isRetry && !isSelective)
     const awaited = keys.filter((key, at) => at === 0 || locksInTurn || this.#contended.has(key))
     for (const key of awaited) {
       const end = this.#giveUpIfOutOfReach(attempt, [key]) ?? (await this.#lock(attempt, key, 'lock'))
@@ -292,7 +298,7 @@ export class Transaction {
   }
 
   /** A command on such a key would fail only after a grace period. The anchor's may, since nothing is held meanwhile. */
-  #giveUpIfOutOfReach(attempt: Attempt, keys: readonly string[]): TransactionEnd | null {
+  #giveUpIfOutOfReach(attempt: TransactionAttempt, keys: readonly string[]): TransactionEnd | null {
     const key = keys.find((one) => one !== attempt.lock.anchor && this.#isOutOfReach(one))
     if (key === undefined) return null
     attempt.obstacle = { key, cause: 'out-of-reach' }
@@ -307,7 +313,7 @@ export class Transaction {
     return this.#deps.locks.reachOf(this.#plan, this.#plan.name.bucket, key)
   }
 
-  async #lock(attempt: Attempt, key: string, action: 'lock' | 'try-lock'): Promise<TransactionEnd | null> {
+  async #lock(attempt: TransactionAttempt, key: string, action: 'lock' | 'try-lock'): Promise<TransactionEnd | null> {
     const { clock, locks } = this.#deps
     const { token, ageMs, reads, checks, mayAddData } = this.#body
     const { lock } = attempt
@@ -315,7 +321,7 @@ export class Transaction {
     const locking = { action, key, lock, needsSpace: mayAddData && this.#full === null, verdict: 0 }
     const command = { steps: [isAnchor || reads.has(key) ? GET : STAT], token: isAnchor ? token : null, ageMs, locking }
     const waitedMs = clock.monotonic() - this.#startedAt
-    const sent = (this.#attempts > 1 ? asRetry : aged)(command, waitedMs)
+    const sent = this.#attempts > 1 ? asRetry(command, waitedMs) : aged(command, waitedMs)
     const reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)
     if (reply.verdict === 'locked') this.#contended.add(key)
     if (reply.verdict === 'locked' && action === 'lock') attempt.obstacle = { key, cause: 'refused' }
@@ -323,8 +329,8 @@ export class Transaction {
       if (reply.mayApply) attempt.held.push(key)
       return { type: 'failed', reply }
     }
-    const { status, sum, existed, revision, content, version, writtenAtMs, expiresAtMs } = reply
-      .results[0] as StepResult
+    const result = reply.results[0] as StepResult
+    const { status, sum, existed, revision, content, version, writtenAtMs, expiresAtMs } = result
     if (status === 'decided') return { type: this.#settleDoubt(revision), verdict: Number(sum), reply }
     this.#doubt = null
     attempt.held.push(key)
@@ -347,7 +353,7 @@ export class Transaction {
   }
 
   /** An expiry that is found here becomes a write, so that no later read finds the value again. */
-  async #compute({ lock, cells }: Attempt): Promise<Prepared | TransactionEnd> {
+  async #compute({ lock, cells }: TransactionAttempt): Promise<Prepared | TransactionEnd> {
     const { valueBytesMax } = this.#body
     const nowMs = this.#deps.nowMs()
     const current = new Map([...cells].map(([key, cell]) => [key, afterExpiry(cell, nowMs)]))
@@ -366,7 +372,8 @@ export class Transaction {
       needsSpace ||= !isSmallerCollection(value.content, before.value?.content)
     }
     const isAnchorKept = writes.get(lock.anchor)?.keepsContent ?? true
-    const keptBytes = (isAnchorKept && cells.get(lock.anchor)?.value?.content.bytes.length) || 0
+    const anchorBytes = cells.get(lock.anchor)?.value?.content.bytes.length ?? 0
+    const keptBytes = isAnchorKept ? anchorBytes : 0
     const bytesMax = Math.min(valueBytesMax, ANCHOR_BYTES_MAX - keptBytes)
     if (bytes > bytesMax)
       return { type: 'transaction-too-large', detail: `a transaction writes at most ${bytesMax} bytes (got ${bytes})` }

@@ -85,11 +85,16 @@ export class HotKeys {
     const isHot = requests >= HOT_REQUESTS_MIN
     const validity = isHot ? this.#validityOf(given) : null
     // A read in a batch is already cheap. Coalescing it pays only if other reads are certain to join the fan-out.
-    const isJoined = isAlone ? this.#sketch.gapMs <= SHARED_GAP_MS_MAX : isHot && this.#sketch.gapMs <= FAN_OUT_GAP_MS
-    if (validity === null && !isJoined && !(isAlone && isHot)) return null
+    const { gapMs } = this.#sketch
+    const isCoalesced = isAlone ? gapMs <= SHARED_GAP_MS_MAX : isHot && gapMs <= FAN_OUT_GAP_MS
+    const isSpread = isAlone && isHot
+    if (validity === null && !isCoalesced && !isSpread) return null
     const options = key === given.key ? given : { ...given, key }
-    if (validity === null)
-      return isJoined ? this.#coalescer.get(options) : this.#deps.read({ ...options, spread: true })
+    if (validity !== null) return this.#throughLocalCache(options, validity)
+    return isCoalesced ? this.#coalescer.get(options) : this.#deps.read({ ...options, spread: true })
+  }
+
+  #throughLocalCache(options: GetOptions, validity: Validity): Promise<GetOutcome> {
     const cached = this.#cache.get(idOf(options), validity.settingsVersion)
     const answer = cached && answerFor(cached, options.context)
     if (answer === null) return options.context && !cached ? this.#fillFor(options) : this.#coalescer.get(options)
@@ -156,7 +161,8 @@ export class HotKeys {
     const level = r ?? settings.r
     // A read ignores W, except that the coordinator refuses one that cannot be met.
     const mayBeRefused = typeof w === 'number' && w !== 1
-    if ((level !== 1 && level !== 'one') || mayBeRefused || this.#deps.notServing() !== null) return null
+    const readsOne = level === 1 || level === 'one'
+    if (!readsOne || mayBeRefused || this.#deps.notServing() !== null) return null
     return { bucket, settingsVersion: version, ageMsMax: settings.localCacheMs }
   }
 

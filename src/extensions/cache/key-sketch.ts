@@ -56,7 +56,8 @@ export class KeySketch {
     this.#advance(now)
     const { hi, lo } = keyHash(bucket, key)
     const slot = this.#slotOf(lo & (SETS - 1), hi >>> 0)
-    const at = (slot * TICKS + (this.#tick & (TICKS - 1))) * 2 + (access === 'read' ? 0 : 1)
+    const readsAt = readsIndexOf(slot, this.#tick)
+    const at = access === 'read' ? readsAt : readsAt + 1
     this.#counts[at] = (this.#counts[at] as number) + times
     const total = this.#totalOf(slot) + times
     this.#totals[slot] = total
@@ -75,7 +76,7 @@ export class KeySketch {
       .slice(0, limit)
       .map(([slot, name]) => {
         let reads = 0
-        for (let tick = 0; tick < TICKS; tick++) reads += this.#counts[(slot * TICKS + tick) * 2] as number
+        for (let tick = 0; tick < TICKS; tick++) reads += this.#counts[readsIndexOf(slot, tick)] as number
         const requests = this.#totalOf(slot)
         return { ...name, readsPerSecond: reads / seconds, writesPerSecond: (requests - reads) / seconds, requests }
       })
@@ -126,7 +127,7 @@ export class KeySketch {
     for (let tick = Math.max(this.#tick, now - TICKS) + 1; tick <= now; tick++) {
       for (let slot = 0; slot < SLOTS; slot++) {
         if (totals[slot] === 0) continue
-        const at = (slot * TICKS + (tick & (TICKS - 1))) * 2
+        const at = readsIndexOf(slot, tick)
         totals[slot] = (totals[slot] as number) - (counts[at] as number) - (counts[at + 1] as number)
         counts[at] = counts[at + 1] = 0
       }
@@ -135,4 +136,9 @@ export class KeySketch {
     this.#floor = 0
     this.#tick = now
   }
+}
+
+/** Where the counts hold a slot's reads of one tick. Its writes follow them. */
+function readsIndexOf(slot: number, tick: number): number {
+  return (slot * TICKS + (tick & (TICKS - 1))) * 2
 }

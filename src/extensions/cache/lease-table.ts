@@ -41,7 +41,8 @@ export class LeaseTable {
     const now = this.#deps.monotonic()
     const name = hexOf(hash64(idOf(request)))
     const entry = this.#entries.get(name)
-    if (entry !== undefined && entry.id !== id && entry.endsAt > now && !this.#isVoid(entry, request)) return true
+    const isOfOther = entry !== undefined && entry.id !== id
+    if (isOfOther && entry.endsAt > now && !this.#isVoid(entry, request)) return true
     if (action === 'check' || (action === 'confirm' && entry?.id !== id)) return false
     this.#entries.delete(name)
     if (leaseMs === 0) return false

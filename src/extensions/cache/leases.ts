@@ -173,9 +173,9 @@ export class Leases {
   #drawsEarlyRefresh({ leaseWrite, expiresAtMs }: Version): boolean {
     if (leaseWrite === undefined || expiresAtMs === null) return false
     const leftMs = expiresAtMs - this.#deps.nowMs()
-    return (
-      leftMs <= leaseWrite.lifetimeMs / 2 && leftMs <= -leaseWrite.computeMs * Math.log(1 - this.#deps.random.next())
-    )
+    if (leftMs > leaseWrite.lifetimeMs / 2) return false
+    const headStartMs = -leaseWrite.computeMs * Math.log(1 - this.#deps.random.next())
+    return leftMs <= headStartMs
   }
 
   async #withLease(plan: KeyPlan, seen: Leased, leaseMs: number | null): Promise<Leased> {
@@ -186,8 +186,12 @@ export class Leases {
     const leftMs = Math.min(plan.deadlineAt - clock.monotonic(), hasValue ? 4 * hedgeMs : Infinity)
     const pending = (): Leased => (hasValue ? seen : { ...seen, lease: { wait: this.#waiting(plan) } })
     if (this.#asking.has(name)) return pending()
-    if (leaseMs === null)
-      return !hasValue && (await askLeaseOwner(this.#deps, plan, CHECK, leftMs)) === 'taken' ? pending() : seen
+    if (leaseMs === null) {
+      // The caller wants no lease, but on a miss it may wait for another holder.
+      if (hasValue) return seen
+      const answer = await askLeaseOwner(this.#deps, plan, CHECK, leftMs)
+      return answer === 'taken' ? pending() : seen
+    }
     this.#asking.add(name)
     try {
       const id = 1 + Math.floor(this.#deps.random.next() * 2 ** 48)
@@ -249,7 +253,8 @@ export class Leases {
     }
     return async (signal) => {
       const waited = this.#waiters.wait(idOf(plan.name), isTaken, plan.deadlineAt, signal)
-      this.#counts[waited ? 'waits' : 'waitsRefused']++
+      if (waited) this.#counts.waits++
+      else this.#counts.waitsRefused++
       await waited
       return waited ? Math.max(0, Math.floor(plan.deadlineAt - this.#deps.clock.monotonic())) : 0
     }

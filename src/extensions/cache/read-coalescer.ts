@@ -86,13 +86,20 @@ export class ReadCoalescer {
     const callers = lane.queued
     const startedAt = clock.monotonic()
     lane.timer?.cancel()
-    Object.assign(lane, { flying: callers, queued: [], timer: null, dueAt: Infinity })
+    lane.timer = null
+    lane.dueAt = Infinity
+    lane.flying = callers
+    lane.queued = []
     const [first] = callers
-    if (first === undefined) return void this.#lanes.delete(lane.id)
+    if (first === undefined) {
+      this.#lanes.delete(lane.id)
+      return
+    }
     const ended = (): void => {
       if (lane.flying !== callers) return
       // A client that sends one read at a time is never delayed.
-      const nextAt = startedAt + (callers.length + lane.queued.length > 1 ? gapMsOf(first.options) : 0)
+      const overlaps = callers.length + lane.queued.length > 1
+      const nextAt = overlaps ? startedAt + gapMsOf(first.options) : startedAt
       if (nextAt > clock.monotonic()) this.#advanceBy(lane, nextAt)
       else this.#advance(lane)
     }
@@ -111,7 +118,8 @@ export class ReadCoalescer {
   async #serve(callers: readonly Caller[], ended: () => void): Promise<void> {
     try {
       const outcome = await this.#deps.read(sharedOptions(callers, this.#deps.clock.monotonic())).finally(ended)
-      const behind = callers.filter((caller) => !answer(caller, outcome, callers.length === 1))
+      const isOwn = callers.length === 1
+      const behind = callers.filter((caller) => !answer(caller, outcome, isOwn))
       this.coalesced += Math.max(0, callers.length - behind.length - 1)
       // The shared answer does not cover these callers' contexts. Read again for each distinct context. Such a read passes
       // the context to the replicas, so it is never repeated.
@@ -132,7 +140,10 @@ function byDeadline(callers: readonly Caller[], now: number): Caller[][] {
   let group: Caller[] = []
   for (const caller of callers.toSorted((a, b) => a.deadlineAt - b.deadlineAt)) {
     const lostMs = Math.max(now, caller.deadlineAt) - Math.max(now, group[0]?.deadlineAt ?? now)
-    if (group.length === 0 || lostMs > caller.options.timeoutMs * LOSS_MAX) groups.push((group = []))
+    if (group.length === 0 || lostMs > caller.options.timeoutMs * LOSS_MAX) {
+      group = []
+      groups.push(group)
+    }
     group.push(caller)
   }
   return groups

@@ -69,7 +69,7 @@ export class DataTypeCoordinator {
       const contentType = `application/json; quorate-type=${kind.name}`
       const shown: Version = { ...newest, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }
       const expiries = new Set(versions.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
-      const changing = expiries.size > 1 && { changesAtMs: Math.min(...expiries) }
+      const changing = expiries.size > 1 ? { changesAtMs: Math.min(...expiries) } : null
       return { ...found, ...changing, versions: [shown], context: covering(kind, state, found.context) }
     })
   }
@@ -95,7 +95,8 @@ export class DataTypeCoordinator {
     if ('type' in plan) return plan
     const { conflict } = plan.settings
     const isSet = conflict === 'set' && options.set === undefined
-    if (!isSet && !(conflict === 'map' && options.add === undefined)) return this.#refuse('update-unsupported', options)
+    const isMap = conflict === 'map' && options.add === undefined
+    if (!isSet && !isMap) return this.#refuse('update-unsupported', options)
     const writer = isSet ? this.#sets : this.#maps
     const edited = await writer.submit(plan, options, updating(options))
     if (edited.type !== 'edited') return edited
@@ -130,7 +131,8 @@ export class DataTypeCoordinator {
   }
 
   #withWriter<Result>({ settings: { conflict } }: KeyPlan, use: <State>(writer: KeyWriter<State>) => Result): Result {
-    return conflict === 'counter' ? use(this.#counters) : use(conflict === 'set' ? this.#sets : this.#maps)
+    if (conflict === 'counter') return use(this.#counters)
+    return use(conflict === 'set' ? this.#sets : this.#maps)
   }
 
   #refuse(type: `${'put' | 'touch' | 'increment' | 'update'}-unsupported`, options: KeyOptions): Failure {
@@ -149,6 +151,7 @@ function bodyOf<State>(kind: Kind<State>, state: State): Buffer {
  */
 function covering<State>(kind: Kind<State>, state: State, context: CausalContext): CausalContext {
   const dots = kind.dotsOf(state)
-  const wider = dots && { ...context, seen: context.seen.union(dots) }
-  return wider && fits(wider) ? wider : context
+  if (!dots) return context
+  const wider = { ...context, seen: context.seen.union(dots) }
+  return fits(wider) ? wider : context
 }

@@ -109,8 +109,9 @@ export function incrementing(options: IncrementOptions, firstSentMs: number | nu
       if (isRetry && mayHaveForgotten(counter.added, firstSentMs, msOf(write))) return { type: 'retry-too-old' }
       const sum = valueOf(counter) + by
       // Concurrent increments may together have overflowed. An increment towards the valid range is still allowed.
-      if (!isInt64(options.relaxesLimits ? sum / BigInt(GROWTH_MAX) : sum) && sum > 0n === by > 0n && by !== 0n)
-        return { type: 'integer-overflow' }
+      const isInRange = isInt64(options.relaxesLimits ? sum / BigInt(GROWTH_MAX) : sum)
+      const movesAwayFromZero = sum > 0n ? by > 0n : by < 0n
+      if (!isInRange && movesAwayFromZero) return { type: 'integer-overflow' }
       const added = add(counter.added, write.dot, by, token, msOf(write), isRetry)
       return { state: { ...counter, added }, exists: true }
     },
@@ -121,7 +122,9 @@ export function updating(options: UpdateOptions): Edit<Collection> {
   const { remove, set, add: elements = [] } = options
   const put = set ?? elements.map((element) => [element, ''] as const)
   const token = tokenOf(options, JSON.stringify([put, remove]))
-  const onlyRemoves = put.length === 0 && (remove.length > 0 || (set ?? options.add) === undefined)
+  // An empty `add` or `set` creates the key, unless the update also removes something.
+  const namesAdditions = (set ?? options.add) !== undefined
+  const onlyRemoves = put.length === 0 && (remove.length > 0 || !namesAdditions)
   return {
     needsRead: remove.length > 0 || onlyRemoves,
     ownsShare: false,
@@ -139,8 +142,9 @@ export function updating(options: UpdateOptions): Edit<Collection> {
       const state = change(before, { put, remove }, write, options.context?.seen ?? null)
       const size = sizeOf(state)
       // Concurrent updates may have exceeded a limit together. Only growth is refused.
+      const allowance = options.relaxesLimits ? GROWTH_MAX : 1
       const exceeds = (measure: 'elements' | 'bytes', most: number): boolean =>
-        size[measure] > most * (options.relaxesLimits ? GROWTH_MAX : 1) && size[measure] > sizeOf(before)[measure]
+        size[measure] > most * allowance && size[measure] > sizeOf(before)[measure]
       if (exceeds('elements', ELEMENTS_MAX) || exceeds('bytes', COLLECTION_BYTES_MAX))
         return { type: 'collection-too-large', ...size }
       return { state: token ? remember(state, token, write.timestamp) : state, exists: true }

@@ -51,7 +51,7 @@ export class Increments {
       effect: 'not-idempotent',
       startPass: () => {
         plan = planAgain(plan, clusterView())
-        return slowLast(plan.primaries, replicas.slow).toSorted((a, b) => Number(b === self) - Number(a === self))
+        return selfFirst(slowLast(plan.primaries, replicas.slow), self)
       },
       canAsk: (member) => replicas.reachable(member),
       ask: async (member, budgetMs) => {
@@ -122,6 +122,10 @@ export class Increments {
     const answer = await replicas.request(member, request, { budgetMs, trace: options.trace ?? null })
     return answer.type === 'increment' ? outcomeOf(answer, plan) : answer
   }
+}
+
+function selfFirst(members: readonly string[], self: string): readonly string[] {
+  return members.toSorted((a, b) => Number(b === self) - Number(a === self))
 }
 
 function requestOf(options: IncrementOptions, membersDigest: string, settingsVersion: number): IncrementRequest {

@@ -13,11 +13,13 @@ export function withinReach(plan: KeyPlan, reach: QuorumReachability, view: Clus
   const readers = Math.max(1, reach.count(byPrimaries(plan), plan.r))
   const writersThere = others ? reach.count({ ...plan, primaries: others.primaries }, plan.w) : plan.w
   const writers = Math.max(1, Math.min(reach.count(plan, plan.w), writersThere))
-  const lowered = {
-    ...(options.r === undefined && readers < plan.r && { r: readers }),
-    ...(options.w === undefined && !reach.canWrite(plan) && writers < plan.w && { w: writers }),
-  }
-  if (lowered.r === undefined && lowered.w === undefined) return plan
-  const again = planFor(view, { ...options, ...lowered }, plan.deadlineAt - options.timeoutMs)
+  const lowersR = options.r === undefined && readers < plan.r
+  const lowersW = options.w === undefined && !reach.canWrite(plan) && writers < plan.w
+  if (!lowersR && !lowersW) return plan
+  const lowered = { ...options }
+  if (lowersR) lowered.r = readers
+  if (lowersW) lowered.w = writers
+  const startedAt = plan.deadlineAt - options.timeoutMs
+  const again = planFor(view, lowered, startedAt)
   return 'badQuorum' in again ? plan : again
 }

@@ -67,7 +67,9 @@ export class EventIds {
     const now = this.#clock.monotonic()
     const isDue = own === null || isFirstPage || this.#ageOf(own) >= EVENT_ID_INTERVAL_MS
     const isAffordable = (this.#spentUntil - now) * OWN_BYTES.perMs < OWN_BYTES.burst
-    if ((own ?? shared) !== null && !(isDue && isAffordable)) return { own, shared }
+    const namesNothing = own === null && shared === null
+    const savesOwn = namesNothing || (isDue && isAffordable)
+    if (!savesOwn) return { own, shared }
     const bytes = encodePositions(cursor)
     const name = nameOf(bytes)
     if (name === shared?.name) return { own: null, shared }
@@ -88,8 +90,10 @@ export class EventIds {
       const overdueMs = this.#ageOf(saved) - changesSeconds * 1000
       mayReturn ||= found === 'unreachable' && overdueMs <= eventIdLagMs(changesSeconds)
       const cursor = typeof found === 'string' ? null : decodePositions(found, partitions)
+      if (cursor === null) continue
       // The consumer may have keys of a partition that this cursor has not begun, and no floor tells of their purge.
-      if (cursor && (overdueMs <= 0 || cursor.partitions.every(({ seen, pass }) => seen ?? pass))) return cursor
+      const hasBegunAll = cursor.partitions.every(({ seen, pass }) => seen !== null || pass !== null)
+      if (overdueMs <= 0 || hasBegunAll) return cursor
     }
     return mayReturn ? 'unreachable' : 'cursor-expired'
   }

@@ -113,7 +113,8 @@ export class FeedPage {
       const found = await this.#find(places)
       if (this.isExpired) return
       const finished = this.#question.limit === 0 ? skip(places, found) : await this.#emit(places, found)
-      this.more ||= finished.length < places.length || (this.#isFull && step + 1 < this.#quorum)
+      const skipsReplicas = this.#isFull && step + 1 < this.#quorum
+      if (finished.length < places.length || skipsReplicas) this.more = true
       places = finished
     }
   }
@@ -132,10 +133,8 @@ export class FeedPage {
             return own
           }
           this.isExpired ||= reply.isExpired
-          const [changed, unavailable] = [
-            new Map(reply.changed.map((one) => [one.partition, one])),
-            new Set(reply.unavailable),
-          ]
+          const changed = new Map(reply.changed.map((one) => [one.partition, one]))
+          const unavailable = new Set(reply.unavailable)
           for (const place of own.slice(0, reply.examined))
             if (!unavailable.has(place.partition)) found.set(place, changed.get(place.partition) ?? null)
           return own.filter(({ partition }) => unavailable.has(partition))
@@ -184,14 +183,13 @@ export class FeedPage {
   #noteNoQuorum({ partition, asked }: Place): Place[] {
     const { ring, self } = this.#question.view
     const { readers } = ring.quorumsOf(partition)
-    const replicas = readers.map((node) => ({
-      node,
-      answer: this.#failed.has(node) ? 'failed' : asked.includes(node) ? 'answered' : 'unreachable',
-    }))
-    const [required, replied] = [
-      this.#quorum,
-      Math.min(this.#quorum - 1, replicas.filter(({ answer }) => answer === 'answered').length),
-    ]
+    const answerOf = (node: string): string => {
+      if (this.#failed.has(node)) return 'failed'
+      return asked.includes(node) ? 'answered' : 'unreachable'
+    }
+    const replicas = readers.map((node) => ({ node, answer: answerOf(node) }))
+    const required = this.#quorum
+    const replied = Math.min(required - 1, replicas.filter(({ answer }) => answer === 'answered').length)
     const counts = { n: readers.length, required, replied, hinted: 0, durable: 0 }
     const receipt = { ...counts, guarantee: 'eventual', node: self, ring: ring.version } as const
     this.failure = {
@@ -232,21 +230,7 @@ export class FeedPage {
       if (outcomes.every((outcome) => outcome === null) && outcomes.length > 1) break
     }
     this.isStalled ||= stalled.size > 0
-    return places.filter((place) => {
-      const changed = found.get(place)
-      if (!changed) return changed === null
-      const count = emitted.get(place) ?? 0
-      const isEnded = changed.isComplete && count === changed.keys.length
-      // A pass that began on an earlier page says nothing about what has changed since.
-      const isCurrent = isEnded && place.progress.pass === null
-      if (isEnded || count > 0)
-        advance(
-          place.progress,
-          decodeDotSet(changed.clock),
-          isEnded ? null : (changed.keys[count - 1] as ChangedKey).key,
-        )
-      return isCurrent
-    })
+    return places.filter((place) => advancePast(place, found.get(place), emitted.get(place) ?? 0))
   }
 
   /** Reads a changed key. Returns null if no strict read includes the change yet. */
@@ -271,20 +255,40 @@ export class FeedPage {
       const { guarantee } = outcome.receipt
       // Wait for the reported revision: a proposal on only some acceptors may still be chosen, without a new dot.
       if (guarantee === 'linearizable') {
-        if (outcome.type === 'found' ? (outcome.revision ?? 0) >= revision : !isLive) return outcome
-      } else if (guarantee === 'strict' && (context || (outcome.context && seen.isSubsetOf(outcome.context.seen))))
-        return outcome
+        const hasRevision = outcome.type === 'found' ? (outcome.revision ?? 0) >= revision : !isLive
+        if (hasRevision) return outcome
+      } else if (guarantee === 'strict') {
+        // A read that was given the dots as its context includes them.
+        const hasDots = context !== undefined || (outcome.context !== null && seen.isSubsetOf(outcome.context.seen))
+        if (hasDots) return outcome
+      }
     }
     return null
   }
+}
+
+/**
+ * Moves the cursor past the first `emitted` of the changed keys, and returns whether the partition is finished. `changed`
+ * is null if the replica found no change, and undefined if no replica examined the partition.
+ */
+function advancePast({ progress }: Place, changed: ChangedPartition | null | undefined, emitted: number): boolean {
+  if (changed === undefined) return false
+  if (changed === null) return true
+  const endsPass = changed.isComplete && emitted === changed.keys.length
+  // A pass that began on an earlier page says nothing about what has changed since.
+  const isCurrent = endsPass && progress.pass === null
+  if (endsPass) advance(progress, decodeDotSet(changed.clock), null)
+  else if (emitted > 0) advance(progress, decodeDotSet(changed.clock), (changed.keys[emitted - 1] as ChangedKey).key)
+  return isCurrent
 }
 
 /** Moves the cursor to the present. It keeps only dots that all asked replicas have, as reads may miss the others. */
 function skip(places: readonly Place[], found: ReadonlyMap<Place, ChangedPartition | null>): Place[] {
   return places.filter((place) => {
     const changed = found.get(place)
-    const clock = changed && decodeDotSet(changed.clock)
-    if (clock) place.progress.seen = place.progress.seen?.intersect(clock) ?? clock
-    return Boolean(clock)
+    if (!changed) return false
+    const clock = decodeDotSet(changed.clock)
+    place.progress.seen = place.progress.seen?.intersect(clock) ?? clock
+    return true
   })
 }

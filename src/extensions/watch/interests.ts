@@ -51,8 +51,11 @@ export class Interests {
       let interest = keys.get(key)
       if (interest === undefined) {
         if (this.#count >= INTERESTS_MAX) return true
-        this.#interests.set(bucket, keys.set(key, (interest = { bucket, key, leases: new Map<string, number>() })))
-        if (this.#count++ === 0) void this.#expire()
+        interest = { bucket, key, leases: new Map<string, number>() }
+        keys.set(key, interest)
+        this.#interests.set(bucket, keys)
+        this.#count++
+        if (this.#count === 1) void this.#expire()
       }
       const isNew = (interest.leases.get(member) ?? 0) <= now
       interest.leases.set(member, now + Math.min(leaseMs, LEASE_MS))
@@ -63,14 +66,22 @@ export class Interests {
 
   /** Call after every change of a record. */
   changed(stored: string, key: string): void {
-    const keys = this.#count === 0 ? undefined : this.#interests.get(bucketNameOf(stored))
+    if (this.#count === 0) return
+    const keys = this.#interests.get(bucketNameOf(stored))
     if (keys === undefined) return
-    for (const interest of [keys.get(key), keys.get('')])
-      for (const member of interest?.leases.keys() ?? []) {
-        const unsent = this.#unsent.get(member)
-        if (unsent) unsent.add(interest as Interest)
-        else void this.#deliver(member, new Set([interest as Interest]))
-      }
+    const inKey = keys.get(key)
+    // The empty key stands for the whole bucket.
+    const inBucket = keys.get('')
+    if (inKey) this.#queueNudges(inKey)
+    if (inBucket) this.#queueNudges(inBucket)
+  }
+
+  #queueNudges(interest: Interest): void {
+    for (const member of interest.leases.keys()) {
+      const unsent = this.#unsent.get(member)
+      if (unsent) unsent.add(interest)
+      else void this.#deliver(member, new Set([interest]))
+    }
   }
 
   async #deliver(member: string, unsent: Set<Interest>): Promise<void> {

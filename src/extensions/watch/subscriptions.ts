@@ -46,11 +46,14 @@ export class Subscriptions {
     const known = this.#all.get(idOf({ bucket, key }))
     const subscription = known ?? { bucket, key, listeners: new Set<() => void>() }
     if (known === undefined) {
-      if (this.#all.set(idOf(subscription), subscription).size === 1) void this.#keepRenewing()
+      this.#all.set(idOf(subscription), subscription)
+      if (this.#all.size === 1) void this.#keepRenewing()
       this.#register(subscription)
     }
     subscription.listeners.add(listener)
-    return () => void subscription.listeners.delete(listener)
+    return () => {
+      subscription.listeners.delete(listener)
+    }
   }
 
   nudge(subjects: Iterable<Subject>): void {

@@ -56,7 +56,13 @@ export class Watches {
   watch({ bucket, key }: Subject, listener: WatchListener): () => void {
     const id = idOf({ bucket, key })
     const watched: Watched = this.#watched.get(id) ?? {
-      ...{ bucket, key, watchers: new Set(), newcomers: new Set(), last: null, state: 'idle', timer: null },
+      bucket,
+      key,
+      watchers: new Set(),
+      newcomers: new Set(),
+      last: null,
+      state: 'idle',
+      timer: null,
       unsubscribe: this.#deps.subscriptions.subscribe({ bucket, key }, () => this.#schedule(watched)),
     }
     const watcher = { listener }
@@ -101,10 +107,10 @@ export class Watches {
     this.#reads--
     const isOutdated = (watched.state as Watched['state']) === 'outdated'
     watched.state = 'idle'
-    const state = outcome.type === 'found' ? `"${outcome.etag}"` : outcome.type
+    const shown = outcome.type === 'found' ? `"${outcome.etag}"` : outcome.type
     // Each new watcher causes a read, so a read that finds no change must not visit the other watchers.
-    const due = state === watched.last ? newcomers : watchers.difference(watched.newcomers)
-    watched.last = state
+    const due = shown === watched.last ? newcomers : watchers.difference(watched.newcomers)
+    watched.last = shown
     const delayMs = this.#nextReadInMs(outcome)
     if (watchers.size > 0 && !signal.aborted) {
       if (isOutdated) this.#schedule(watched)

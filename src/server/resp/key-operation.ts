@@ -7,6 +7,7 @@ import { applyStep, type Cell, GET, type Step, type StepResult } from '../../cor
 import type { KvService } from '../service/kv-service.ts'
 import type {
   Caller,
+  DeleteResult,
   ExecuteResult,
   FoundResult,
   GetResult,
@@ -14,6 +15,7 @@ import type {
   NotFoundResult,
   PutResult,
   Principal,
+  TouchResult,
 } from '../service/requests.ts'
 import type { Mode } from './databases.ts'
 import { errorOf } from './failures.ts'
@@ -154,15 +156,7 @@ async function runLww(service: KvService, request: KeyRequest, steps: readonly S
 }
 
 async function write(service: KvService, request: KeyRequest, step: Step): Promise<Result> {
-  const { op, content, ttlMs, expiresAtMs } = step
-  const withExpiry = { ...request, ttlMs, expiresAtMs: expiresAtMs ?? undefined }
-  // An expiry that has passed while the step waited means that the key is gone.
-  const isGone = op === 'delete' || (expiresAtMs !== null && expiresAtMs <= Date.now() + 1)
-  const outcome = await (isGone
-    ? service.call('delete', request)
-    : content === null
-      ? service.call('touch', withExpiry)
-      : service.call('put', { ...withExpiry, content }))
+  const outcome = await callFor(service, request, step)
   switch (outcome.type) {
     case 'deleted':
       return { ...DONE, existed: (outcome.receipt.superseded ?? 0) > 0 }
@@ -174,4 +168,16 @@ async function write(service: KvService, request: KeyRequest, step: Step): Promi
     default:
       throw errorOf(outcome)
   }
+}
+
+function callFor(
+  service: KvService,
+  request: KeyRequest,
+  { op, content, ttlMs, expiresAtMs }: Step,
+): Promise<DeleteResult | TouchResult | PutResult> {
+  // An expiry that has passed while the step waited means that the key is gone.
+  const isGone = op === 'delete' || (expiresAtMs !== null && expiresAtMs <= Date.now() + 1)
+  if (isGone) return service.call('delete', request)
+  const withExpiry = { ...request, ttlMs, expiresAtMs: expiresAtMs ?? undefined }
+  return content === null ? service.call('touch', withExpiry) : service.call('put', { ...withExpiry, content })
 }

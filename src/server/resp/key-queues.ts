@@ -150,7 +150,10 @@ export class KeyQueues<Tag = unknown> {
 
   #enqueue(key: string, entry: Waiter | Turn): void {
     const queue = this.#queues.get(key)
-    if (queue) return void queue.push(entry)
+    if (queue) {
+      queue.push(entry)
+      return
+    }
     this.#queues.set(key, queue === null ? [entry] : null)
     if (queue === undefined) this.#start(entry)
   }

@@ -116,7 +116,7 @@ export class RedisPrograms implements Programs {
     return async (before, nowMs, holder) => {
       const cells = new Map(before)
       const keys = new Set<string>()
-      const replies = [] as Reply[]
+      const replies: Reply[] = []
       // A step may be repeated, so it only records its changes, and the next one applies them.
       let last = { next: 0, changes: new Map() as Cells, weight: 0 }
       let type = 'done' as Run['type']

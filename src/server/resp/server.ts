@@ -129,7 +129,10 @@ export async function createRespServer(options: RespServerOptions): Promise<Resp
   let isDraining = false
   const accept = (socket: Socket): void => {
     admission.shortenTurn()
-    if (isDraining) return void socket.destroy()
+    if (isDraining) {
+      socket.destroy()
+      return
+    }
     if (tls !== null && !tls.allowsPlainText && !(socket instanceof TLSSocket))
       return turnAway(socket, 'this node uses TLS; connect with rediss:// or redis-cli --tls')
     if (connections.size >= limits.connectionsMax) {

@@ -8,7 +8,7 @@ import { type Cell, type Cells, GET } from '../../core/atomic/steps.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { OPERATION_TIMEOUT_MS, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import type { GetResult, TransactRequest } from '../service/requests.ts'
-import type { Execution, Run, Shared } from './commands/command.ts'
+import type { Execution, Run, Sequence, Shared } from './commands/command.ts'
 import { groupSizeOf } from './execution.ts'
 import { errorOf, REPLY_TOO_LARGE, TOO_MANY_KEYS, tryAgain } from './failures.ts'
 import { cellOf, type Result, runSteps } from './key-operation.ts'
@@ -111,8 +111,6 @@ export async function runTransaction(
   }
   throw performance.now() < endsAt ? UNSETTLED : tryAgain('the transaction ran out of time; nothing was written')
 }
-
-type Sequence = Awaited<ReturnType<Shared['programs']['sequenceOf']>>
 
 /** Runs the commands on copies of their keys, as often as needed, and holds the memory of the latest run's replies. */
 class Runner {
