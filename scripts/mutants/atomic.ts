@@ -140,8 +140,8 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'core/atomic/proposal.ts',
-        'isChange: isRemembering || cell !== first ||',
-        'isChange: isRemembering || cell.revision !== afterExpiry(first, nowMs).revision ||',
+        'isChange = isRemembering || cell !== first ||',
+        'isChange = isRemembering || cell.revision !== afterExpiry(first, nowMs).revision ||',
       ),
     ],
   },

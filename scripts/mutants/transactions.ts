@@ -11,6 +11,7 @@ const SWEEPER = 'extensions/atomic/sweeper.ts'
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   mutant('anchor-locked-in-parallel', [
     edit(TRANSACTION, 'at === 0 || locksInTurn || this.#contended.has(key))', 'isRetry && at >= 0)'),
+    edit(TRANSACTION, 'invariant(isAnchor || attempt.cells.has(lock.anchor),', 'invariant(true,'),
   ]),
   mutant('lock-resent', [
     edit(
@@ -80,7 +81,10 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
       "const isInDoubt = reply.verdict !== 'done' && reply.mayApply &&",
     ),
   ]),
-  mutant('released-after-unknown-decision', [edit(TRANSACTION, '    else abandon()', '    abandon()')]),
+  mutant('released-after-unknown-decision', [
+    edit(TRANSACTION, '    else abandon()', '    abandon()'),
+    edit(TRANSACTION, 'invariant(this.#doubt?.attempt !== attempt,', 'invariant(true,'),
+  ]),
   mutant('releases-any-lock', [
     edit(
       LOCK,

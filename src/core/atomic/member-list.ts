@@ -3,6 +3,8 @@
 //
 // Invariant: no chunk is empty.
 
+import { invariant } from '../../errors.ts'
+
 /** The fields of a hash are its members. */
 export interface Member<Value> {
   readonly name: string
@@ -158,6 +160,7 @@ function firstRanksOf(chunks: readonly Chunk<unknown>[]): number[] {
   const ranks: number[] = []
   let rank = 0
   for (const { members } of chunks) {
+    invariant(members.length > 0, 'no chunk is empty')
     ranks.push(rank)
     rank += members.length
   }

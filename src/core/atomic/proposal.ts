@@ -4,6 +4,7 @@
 // A proposal that failed may still be adopted by a later round, so nothing may simply be applied again. A proposer finds
 // its own earlier proposal in the register's writers, and a client's retry finds its result in the result window.
 
+import { invariant } from '../../errors.ts'
 import { isSmallerCollection } from './collections.ts'
 import { type IdempotencyToken, NO_META } from '../causality/version.ts'
 import {
@@ -147,10 +148,14 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     return [result]
   })
   const { revision, value } = cell
+  // A proposal without a change is answered without a write, so its results must not rest on anything that is not stored.
+  const isChange = isRemembering || cell !== first || hasChangedLock
+  const keepsLocks = lock === (base?.lock ?? null) && decisions === (base?.decisions ?? NO_DECISIONS)
+  invariant(isChange || (keepsLocks && !window.hasAdded), 'a proposal that changes a lock or a result is written')
   const others = writers.filter((writer) => writer.run !== run).slice(1 - WRITERS_MAX)
   return {
     register: { revision, value, writers: [...others, { run, ballot }], results: window.close(), lock, decisions },
-    isChange: isRemembering || cell !== first || hasChangedLock,
+    isChange,
     addsData: needsSpace || (value !== null && value.content !== held && !isSmallerCollection(value.content, held)),
     results,
   }

@@ -105,6 +105,10 @@ export class OpenWindow {
     this.#added.push(entry)
   }
 
+  get hasAdded(): boolean {
+    return this.#added.length > 0
+  }
+
   /** Null if nothing is left to remember. */
   close(): ResultWindow | null {
     const all = this.#added.length === 0 ? this.#kept : Buffer.concat([this.#kept, ...this.#added])

@@ -236,6 +236,7 @@ export class ProposalBatch {
   #offer(round: PaxosRound, { register, addsData, results }: Proposal, ballot: Ballot, after: Ballot | null): void {
     const jobs = this.#jobs
     const { lock } = register
+    invariant(results.length === jobs.length, 'a batch keeps its commands between computing a proposal and sending it')
     for (const job of jobs) invariant(!job.isOver, 'a command that has been answered is not proposed')
     const exposed = results.includes('locked') ? jobs.filter((_, at) => results[at] !== 'locked') : jobs
     for (const job of exposed) job.exposures++

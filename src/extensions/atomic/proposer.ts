@@ -11,6 +11,7 @@ import type { Lock } from '../../core/atomic/lock.ts'
 import type { Command } from '../../core/atomic/proposal.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
+import { invariant } from '../../errors.ts'
 import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
 import { failureOf, type Job } from '../key-commands/job.ts'
 import { type CellStore, hasProgram, type Programs, SerialBatch } from '../key-commands/serial-batch.ts'
@@ -157,6 +158,7 @@ export class Proposer {
       return lane.endWork()
     }
     const next = (): void => {
+      invariant(lane.batch === batch, 'one batch at a time runs for a key')
       if (lane.lock && lane.blocked) this.#onLockMet(lane.name, lane.lock, lane.blocked.waitedMsFor(lane.lock))
       this.#runNext(lane, null)
     }
@@ -250,6 +252,7 @@ class QueuedJob implements Waiter, Timed {
   }
 
   refuse(): void {
+    invariant(this.exposures === 0, 'a command that waits for a lock is in no proposal that may be chosen')
     this.block = null
     this.end(failureOf(this, 'locked', null))
   }

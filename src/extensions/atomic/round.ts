@@ -88,6 +88,8 @@ export class PaxosRound implements AcceptingRound {
   /** What the acceptors reported to `read`. */
   #reports = NO_REPORTS
   #addsData = false
+  /** The ballot that the prepare phase has won, until a proposal uses it. */
+  #prepared: Ballot | null = null
 
   constructor(deps: PaxosRoundDeps, view: ClusterView, name: KeyName, deadlineAt: number, trace: string | null) {
     const { bucket, key, partition } = name
@@ -181,8 +183,10 @@ export class PaxosRound implements AcceptingRound {
   prepareAlone(id: string, ballot: Ballot, own: Stored, budgetMs: number): Eventually<boolean> {
     const { acceptor } = this.#deps
     const promised = budgetMs > 0 ? orLoss(() => acceptor.promiseToSelf(id, own, ballot, budgetMs)) : UNREACHABLE
+    this.#prepared = ballot
     if (promised === true) return true
     const fail = (loss: Loss): false => {
+      this.#prepared = null
       this.#asked = [this.self]
       this.#answers = new Map([[this.self, loss]])
       return false
@@ -207,7 +211,9 @@ export class PaxosRound implements AcceptingRound {
       isSlow: (member) => replicas.slow.has(member),
       asksAgain: isAway,
     })
-    return isEnough(answers) ? [...reportsIn(answers, own).values()] : null
+    if (!isEnough(answers)) return null
+    this.#prepared = ballot
+    return [...reportsIn(answers, own).values()]
   }
 
   /**
@@ -221,6 +227,8 @@ export class PaxosRound implements AcceptingRound {
       offer.after === null || isPairQuorum(this.primaries),
       'the prepare phase is skipped only where two are a quorum',
     )
+    invariant(offer.ballot === this.#prepared, 'a ballot carries one proposal, and only after its prepare phase')
+    this.#prepared = null
     const request = this.#acceptRequest(offer, dot)
     this.#addsData = offer.addsData
     const endWrite = inProgress(dot)
@@ -393,6 +401,10 @@ export class PaxosRound implements AcceptingRound {
 
   askSelf(request: PrepareRequest | AcceptRequest, done: (answer: Answer) => void): void {
     const { clock, acceptor } = this.#deps
+    invariant(
+      request.type === 'prepare' || request.after === null,
+      'a proposer does not complete its own prepare quorum',
+    )
     const budgetMs = this.deadlineAt - clock.monotonic()
     if (budgetMs <= 0) return done(UNREACHABLE)
     const answer = orLoss(() =>

@@ -21,6 +21,7 @@ import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Receiver } from '../../core/receiver.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import type { Primaries } from '../../core/ring/ring.ts'
+import { invariant } from '../../errors.ts'
 import type { AtomicAddress, CommandReply, CommandRequest } from '../../support/protocol/atomic-messages.ts'
 import type { KeyOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
@@ -164,6 +165,7 @@ export class Router {
       withoutPrimary: () => (isRead && !isCache && round.isQuorumInReach ? this.#read(round, command, asksAll) : null),
       canAsk,
       ask: (member, budgetMs, mayHaveApplied) => {
+        invariant(!mayHaveApplied || effect === 'idempotent', 'only an idempotent command is repeated while in doubt')
         const request = requestOf(round.address, withAge(mayHaveApplied), locking, levelOf(member))
         wasSent = true
         return member === view.self

@@ -15,6 +15,7 @@ import { hasTagOf, type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from '../..
 import { aged, asRetry, type Command } from '../../core/atomic/proposal.ts'
 import { afterExpiry, type Cell, type Cells, EMPTY, GET, STAT, type StepResult } from '../../core/atomic/steps.ts'
 import type { Eventually } from '../../core/receiver.ts'
+import { invariant } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
 import { NO_TALLY } from '../key-commands/job.ts'
@@ -236,6 +237,7 @@ export class Transaction {
     const { name } = this.#plan
     const { lock } = attempt
     const abandon = (): void => {
+      invariant(this.#doubt?.attempt !== attempt, 'an attempt that may have committed is not abandoned')
       attempt.releasing = locks.release(name.bucket, lock, attempt.held, attempt.sizes)
     }
     let prepared
@@ -318,6 +320,8 @@ export class Transaction {
     const { token, ageMs, reads, checks, mayAddData } = this.#body
     const { lock } = attempt
     const isAnchor = key === lock.anchor
+    invariant(isAnchor || attempt.cells.has(lock.anchor), 'an attempt locks its anchor first')
+    invariant(!attempt.cells.has(key), 'an attempt locks a key at most once')
     const locking = { action, key, lock, needsSpace: mayAddData && this.#full === null, verdict: 0 }
     const command = { steps: [isAnchor || reads.has(key) ? GET : STAT], token: isAnchor ? token : null, ageMs, locking }
     const waitedMs = clock.monotonic() - this.#startedAt
