@@ -115,9 +115,12 @@ export class Forwarder {
 
   /** Passes the slot to the oldest request that waits for one. */
   #freeSlot(): void {
-    const wakeOldest = this.#waiting.values().next().value
-    if (wakeOldest) wakeOldest()
-    else this.#freeSlots++
+    if (this.#waiting.size === 0) {
+      this.#freeSlots++
+      return
+    }
+    const [wakeOldest] = this.#waiting.values()
+    wakeOldest?.()
   }
 
   /** Waits until a forwarded request has ended. False if the deadline comes first. */
