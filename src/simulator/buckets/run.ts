@@ -79,16 +79,22 @@ class Workload {
     const [proposer, absent, voter] = random.shuffle(this.#stage.world.cluster.serving)
     if (!proposer || !absent || !voter) return
     const bucket = this.#newBucket()
+    // An absent member can change the settings on its own only if the bucket is configured.
+    const isConfigured = random.chance(0.4)
+    if (isConfigured) await this.#administer(proposer, bucket, 'putBucket')
+    const operation = isConfigured ? 'clearBucket' : random.pick<Operation>(['putBucket', 'putBucket', 'deleteBucket'])
     const ends = [this.#cut(between([proposer.name], [absent.name]), DETECTION_MS + ACTIVE_MS)]
     await this.#wait(DETECTION_MS)
-    ends.push(this.#administer(proposer, bucket, random.pick(['putBucket', 'putBucket', 'deleteBucket'])))
+    ends.push(this.#administer(proposer, bucket, operation))
     const isDecided = (): boolean => proposer.node?.components?.buckets.promises.open.get(bucket)?.isDecided === true
     for (let leftMs = AMBUSH_MS_MAX; leftMs > 0 && !isDecided(); leftMs -= POLL_MS) await this.#wait(POLL_MS)
     const side = random.chance(0.8) ? [proposer.name, voter.name] : [proposer.name]
     const rest = this.#hostNames.filter((name) => !side.includes(name))
     ends.push(this.#cut(between(side, rest), 2 * DETECTION_MS + ACTIVE_MS))
-    if (random.chance(0.5)) ends.push(this.#tune(absent, bucket))
+    if (isConfigured || random.chance(0.5)) ends.push(this.#tune(absent, bucket))
     await this.#wait(2 * DETECTION_MS)
+    // If the other side could end the same generation again, the next one would both keep the mode and lose it.
+    if (isConfigured) ends.push(this.#administer(absent, bucket, 'deleteBucket'))
     await Promise.all([...ends, this.#contend(bucket)])
   }
 
