@@ -34,7 +34,7 @@ test('with no descriptor free, memory is still measured and the disk waits for o
   const io = new URL('../../../src/server/io/', import.meta.url).href
   const script = `import { closeSync, openSync } from 'node:fs'
     import { FileDisk } from '${io}file-disk.ts'
-    import { memoryUsage } from '${io}../telemetry/process-memory.ts'
+    import { memoryUsage } from '${io}../../support/telemetry/process-memory.ts'
     const disk = await FileDisk.open(process.argv[1])
     const before = memoryUsage()
     const taken = []

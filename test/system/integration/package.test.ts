@@ -392,7 +392,10 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
       import type * as byPath from 'quorate/dist/${path}.${extension}'
       export const same = (exports: typeof byPath): typeof byName => exports`
     expect(
-      await compile({ 'path.mts': typed('js'), 'path.cts': typed('cjs') }, { module: 'node16', noEmit: true }),
+      await compile(
+        { 'path.mts': typed('js'), 'path.cts': typed('cjs') },
+        { module: 'node16', types: ['node'], noEmit: true },
+      ),
     ).toBe('')
   })
 

@@ -1,6 +1,6 @@
 # Scenarios for `promtool test rules`: which alerts fire, and when.
 
-rule_files: [../../scripts/deploy/monitoring/alerts.yml]
+rule_files: [../../../scripts/deploy/monitoring/alerts.yml]
 evaluation_interval: 1m
 
 tests:
