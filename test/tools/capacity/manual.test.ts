@@ -11,7 +11,7 @@ import {
 } from '../../../src/tools/capacity/measured.ts'
 import { runCli } from '../cli/fake-node.ts'
 
-const page = (name: string): string => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8')
+const page = (name: string): string => readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url), 'utf8')
 const performance = page('reference/performance')
 const numbersIn = (text = ''): number[] =>
   (text.match(/\d[\d,]*(?:\.\d+)?/g) ?? []).map((digits) => Number(digits.replaceAll(',', '')))
