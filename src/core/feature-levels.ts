@@ -120,4 +120,6 @@ export const LEVEL_OF = {
   repairSwitches: 4,
   /** Members take part in a rollover that keeps the generation. */
   sameGenerationRollovers: 4,
+  /** The request for the bucket table of a member that has no open promise for a rollover. */
+  settledTables: 4,
 } as const

@@ -33,6 +33,11 @@ export const DECISION = 8
 export const STATUS_QUERY = 9
 /** Grants a rollover, but does not count towards its cover. */
 export const GRANTED_WHILE_REBUILDING = 10
+/**
+ * Asks for the table, unless the receiver has an open promise for any rollover. The reply is then `BEING_FINALIZED`. It
+ * needs `LEVEL_OF.settledTables`.
+ */
+export const SETTLED_TABLE_QUERY = 11
 
 /** What a proposal carries if it ends a generation and begins the next. Feature level 3. */
 export interface Rollover {

@@ -56,6 +56,10 @@ export class BucketPromises {
     return this.#open
   }
 
+  get hasOpenRollover(): boolean {
+    return this.#open.values().some(({ rollover }) => rollover !== undefined)
+  }
+
   /**
    * The listener runs when a generation ends whose last entry this node has confirmed with a promise. Without a
    * promise, this node's previous entry may have been stale.

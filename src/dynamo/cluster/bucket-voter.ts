@@ -25,6 +25,7 @@ import {
   QUESTION,
   RELEASE,
   type Rollover,
+  SETTLED_TABLE_QUERY,
   STATUS_QUERY,
   TABLE,
 } from './bucket-messages.ts'
@@ -83,6 +84,8 @@ export class BucketVoter {
         return Buffer.of(RELEASE)
       case QUESTION:
         return promises.to(self, bucket) ? Buffer.of(BEING_FINALIZED) : onceDurable(catalog.message)
+      case SETTLED_TABLE_QUERY:
+        return promises.hasOpenRollover ? Buffer.of(BEING_FINALIZED) : onceDurable(catalog.message)
       default:
         throw new MalformedBytes('unknown settings message')
     }

@@ -11,6 +11,7 @@ import type { Intents } from './intents.ts'
 import type { LostCluster } from './lost-cluster.ts'
 import type { Membership } from './membership.ts'
 import type { PeerClocks } from './peer-clocks.ts'
+import type { MissedRollovers } from './missed-rollovers.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
 import type { Reachability } from './reachability.ts'
 import type { RemovedMembers } from './removed-members.ts'
@@ -30,6 +31,7 @@ export interface ClusterParts {
   readonly intents: Intents
   readonly buckets: BucketRegistry
   readonly pushPull: PushPullSync
+  readonly missedRollovers: MissedRollovers
   readonly gossip: Gossip
   readonly removedMembers: RemovedMembers
 }

@@ -3,11 +3,9 @@
 // Invariant: at most one sync of each kind runs with a peer at a time.
 
 import { MalformedBytes } from '../../core/bytes.ts'
-import { hasMajorities } from '../../core/quorum/cover.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
-import { bucketDefaults } from './cluster-view.ts'
 import type { Membership } from './membership.ts'
 import { decodeTable } from './tables.ts'
 
@@ -19,30 +17,16 @@ export interface PushPullSyncDeps {
   readonly buckets: BucketRegistry
   readonly background: (work: Promise<void>) => void
   readonly budgetMs: number
+  /** Called when this node has merged the member's bucket table, or found it equal to its own. */
+  readonly onBucketTable: (member: string) => void
 }
 
 export class PushPullSync {
   readonly #deps: PushPullSyncDeps
   readonly #inProgress = new Map<string, Promise<void>>()
-  /** The members whose bucket table this process has merged, or found equal to its own. */
-  readonly #heard = new Set<string>()
-  #hasHeardEveryCover = false
 
   constructor(deps: PushPullSyncDeps) {
     this.#deps = deps
-  }
-
-  /** Whether every cover has another member whose bucket table this process knows, and so every earlier rollover. */
-  get hasHeardEveryCover(): boolean {
-    return this.#hasHeardEveryCover || this.#deps.membership.ring?.members.length === 1
-  }
-
-  #noteHeard(member: string): void {
-    const { membership } = this.#deps
-    if (this.#hasHeardEveryCover) return
-    this.#heard.add(member)
-    const { ring } = membership
-    if (ring) this.#hasHeardEveryCover = !hasMajorities(ring, bucketDefaults(membership).n, [...this.#heard])
   }
 
   noteDigests(member: string, members: string, settings: string): void {
@@ -53,7 +37,7 @@ export class PushPullSync {
     membership.noteRevision(member, members)
     if (membership.table === null || members === '') background(this.#sync(member, 'members'))
     if (settings !== buckets.digest) background(this.#sync(member, 'settings'))
-    else this.#noteHeard(member)
+    else this.#deps.onBucketTable(member)
   }
 
   /** Call when this node's formation view has changed, and when it gets its first table. */
@@ -103,6 +87,6 @@ export class PushPullSync {
     const { membership, buckets } = this.#deps
     if (what === 'members') return membership.receive(member, decodeTable(bytes))
     buckets.mergeMessage(bytes)
-    this.#noteHeard(member)
+    this.#deps.onBucketTable(member)
   }
 }

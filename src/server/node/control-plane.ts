@@ -5,6 +5,7 @@ import { FEATURE_LEVEL } from '../../core/feature-levels.ts'
 import { BucketRegistry } from '../../dynamo/cluster/bucket-registry.ts'
 import { bucketDefaults } from '../../dynamo/cluster/cluster-view.ts'
 import type { ClusterParts } from '../../dynamo/cluster/parts.ts'
+import { MissedRollovers } from '../../dynamo/cluster/missed-rollovers.ts'
 import { PushPullSync } from '../../dynamo/cluster/push-pull-sync.ts'
 import { DiskHistory } from '../../dynamo/cluster/disk-history.ts'
 import { claimIn, DiskWatermarks } from '../../dynamo/cluster/disk-watermarks.ts'
@@ -165,7 +166,13 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     reservedMode: options.reservedMode,
     advertisedLevel,
   })
-  const pushPull = new PushPullSync({ peers: links, membership, buckets, background, budgetMs })
+  const tableDeps = { peers: links, membership, buckets, background, budgetMs }
+  const missedRollovers = new MissedRollovers({
+    ...tableDeps,
+    advertisedLevel,
+    isRebuilding: () => bootstrap.isOfStorage,
+  })
+  const pushPull = new PushPullSync({ ...tableDeps, onBucketTable: (member) => missedRollovers.noteTable(member) })
   const gossip = new Gossip({
     clock,
     random,
@@ -203,6 +210,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     intents,
     buckets,
     pushPull,
+    missedRollovers,
     gossip,
     removedMembers,
   }

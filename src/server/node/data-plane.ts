@@ -65,7 +65,7 @@ export function buildDataPlane(
     storage,
     serving: lifecycle.serving,
     isResyncing: (partition) => below.resync.isResyncing(partition),
-    mayMissRollover: () => bootstrap.isOfStorage && !pushPull.hasHeardEveryCover,
+    mayMissRollover: () => below.missedRollovers.mayHaveMissedOne,
   })
   const keyIndexes = new KeyIndexes(storage.memtable, clock, lifecycle.background.signal)
   const listDeps = { memtable: storage.memtable, keyIndexes, bootstrap, service, clusterView, hybrid, clock }

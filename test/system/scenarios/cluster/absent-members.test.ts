@@ -208,6 +208,40 @@ test('a voter that has lost its disk does not help an absent member to a strict 
   expect(setAside(r2)).toMatchObject([{ key: KEY }])
 })
 
+test('a voter that has lost its disk does not rely on a member that has only promised', async () => {
+  const scenario = await Scenario.begin()
+  const { cluster, r0: absent, r1: wiped, r2: promised, f: proposer, last: committed } = scenario
+  await scenario.cutOff(absent)
+  void nodeOf(proposer).putBucket(BUCKET, ATOMIC)
+  await scenario.until(() => componentsOf(proposer).buckets.promises.open.get(BUCKET)?.isDecided === true)
+  await scenario.cutOff(proposer, committed)
+  expect(nodeOf(committed).getBucket(BUCKET).configured).toBe(true)
+  await scenario.kill(proposer, committed, wiped)
+  wiped.disk.wipe()
+  await scenario.reunite()
+  await scenario.restart(wiped)
+  await cluster.time.runFor(5000)
+
+  expect(componentsOf(promised).buckets.isFinalized(BUCKET)).toBe(false)
+  const outcome = await scenario.put(absent, 'v', { sloppy: false })
+  expect(outcome).toMatchObject({ type: 'stored', receipt: { guarantee: 'eventual' } })
+  await scenario.restart(proposer, committed)
+  await scenario.until(() => scenario.records(absent) === 0)
+  expect(setAside(absent)).toMatchObject([{ key: KEY }])
+})
+
+test('a member that is rebuilding counts towards strict writes once the others know of no rollover', async () => {
+  const scenario = await Scenario.begin()
+  const { cluster, r0, r1, r2 } = scenario
+  await scenario.kill(r1, r2)
+  r1.disk.wipe()
+  await scenario.restart(r1)
+  await cluster.time.runFor(5000)
+  expect(componentsOf(r1).bootstrap.isOfStorage).toBe(true)
+  const outcome = await scenario.put(r0, 'v', { sloppy: false })
+  expect(outcome).toMatchObject({ type: 'stored', receipt: { guarantee: 'strict' } })
+})
+
 /** Leaves a creation committed on `r0` and `r1`, which are cut off from `r2`. That one has only promised. */
 async function beginHalfCommitted(): Promise<Scenario> {
   const scenario = await Scenario.begin({ nodes: 4 })
