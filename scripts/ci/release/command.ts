@@ -1,4 +1,4 @@
-// The command line of the release check. It is given its steps, so that tests can run it with stand-ins.
+// The command line of the release check. It is given its steps, so that tests can run it with fake ones.
 
 import { setMaxListeners } from 'node:events'
 import { realpathSync } from 'node:fs'
