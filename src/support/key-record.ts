@@ -20,7 +20,23 @@ export interface KeyRecord {
 
 /** `transfer/input/to-record.ts` reads it back. */
 export function lineOf({ key, values }: KeyRecord): string {
-  const fields = values.map(fieldsOf)
+  return lineOfFields(key, values.map(fieldsOf))
+}
+
+/**
+ * The line of the first record that is live data, in an output that began with a snapshot. The mark `"snapshot": false`
+ * is inside the content type, because the releases up to 0.4.0 refuse a record with an unknown field anywhere else.
+ */
+export function markedLineOf({ key, values }: KeyRecord): string {
+  const fields = values.map((value, at) => {
+    if (at > 0) return fieldsOf(value)
+    const base64 = Buffer.from(value.contentType, 'latin1').toString('base64')
+    return { ...fieldsOf(value), contentType: { base64, snapshot: false } }
+  })
+  return lineOfFields(key, fields)
+}
+
+function lineOfFields(key: string, fields: readonly object[]): string {
   return `${JSON.stringify(fields.length === 1 ? { key, ...fields[0] } : { key, siblings: fields })}\n`
 }
 

@@ -15,7 +15,7 @@ import { ByteWindow } from './input/byte-window.ts'
 import { gunzip } from './input/decoding.ts'
 import { BrokenInput, TOO_LARGE } from './input/item.ts'
 import { readJson } from './input/json-reader.ts'
-import { hasKey, ItemError, toRecord } from './input/to-record.ts'
+import { hasKey, isMarked, ItemError, toRecord } from './input/to-record.ts'
 import type { KeyRecord } from '../../support/key-record.ts'
 
 const VERSION = 1
@@ -25,11 +25,17 @@ export interface BackupHeader {
   readonly startedAt: string
   readonly clusterId: string
   readonly buckets: readonly BucketEntry[]
-  /** No revision was higher at `startedAt`. Absent without atomic buckets, and if a node before 0.3.0 was asked. */
+  /** No revision was higher at `startedAt`, or is in the snapshot. Absent without atomic buckets, and if a node before 0.3.0 was asked. */
   readonly revisionFloor?: number
   /** The backup was read without a quorum, so `startedAt` promises nothing. */
   readonly salvaged?: boolean
+  /** The atomic buckets come from one snapshot, unless a marked record or the caveats take that back. */
+  readonly snapshot?: boolean
+  /** When the snapshot was taken, by the clock of a node. */
+  readonly snapshotAt?: string
 }
+
+export const NO_SNAPSHOT = 'may hold part of a transaction'
 
 export const SALVAGED =
   'may be stale: it was read with a low --r, so it can lack acknowledged writes and deletes, and hold writes that were never committed'
@@ -42,6 +48,8 @@ export interface Caveats {
   readonly partial: boolean
   /** The number of keys that were left out because they could not be read. */
   readonly lost: number
+  /** The backup began with a snapshot, and continued with live data. */
+  readonly leftSnapshot: boolean
 }
 
 export type BackupPart =
@@ -49,6 +57,8 @@ export type BackupPart =
   /** The records up to the next such part belong to this bucket. */
   | { readonly type: 'bucket'; readonly name: string }
   | { readonly type: 'record'; readonly record: KeyRecord }
+  /** The next record is marked: from there on, the backup holds live data instead of its snapshot. */
+  | { readonly type: 'left-snapshot' }
   /** An intact record that no request can carry. */
   | { readonly type: 'unusable'; readonly subject: string; readonly reason: string }
 
@@ -86,8 +96,9 @@ const CAVEATS_BYTES = CAVEATS_HEAD.length + CAVEATS_JSON_BYTES + CAVEATS_TAIL.le
  * An empty gzip member of a fixed size, with the caveats as its comment. It goes before the trailer. A line of JSON
  * would make the releases up to 0.4.0 refuse the file, and they may be all there is when it is needed.
  */
-export function caveatsMember(caveats: Caveats): Buffer {
-  return Buffer.concat([CAVEATS_HEAD, Buffer.from(JSON.stringify(caveats).padEnd(CAVEATS_JSON_BYTES)), CAVEATS_TAIL])
+export function caveatsMember({ leftSnapshot, ...others }: Caveats): Buffer {
+  const json = JSON.stringify({ ...others, ...(leftSnapshot && { snapshot: false }) })
+  return Buffer.concat([CAVEATS_HEAD, Buffer.from(json.padEnd(CAVEATS_JSON_BYTES)), CAVEATS_TAIL])
 }
 
 const TRAILER_BYTES = trailer('0'.repeat(64)).length
@@ -127,6 +138,7 @@ export class BackupFile {
       salvaged: flagAt(fields, 'salvaged'),
       partial: flagAt(fields, 'partial'),
       lost: numberAt(fields, 'lost') ?? 0,
+      leftSnapshot: fields.get('snapshot') === false,
     }
   }
 
@@ -152,6 +164,7 @@ export class BackupFile {
         isInBucket = true
         yield { type: 'bucket', name }
       } else {
+        if (isMarked(item.value)) yield { type: 'left-snapshot' }
         try {
           yield { type: 'record', record: toRecord(item, 0, null) }
         } catch (error) {
@@ -207,10 +220,13 @@ function headerIn(value: unknown): BackupHeader {
   const [startedAt, clusterId] = [textAt(fields, 'startedAt') ?? '', textAt(fields, 'clusterId') ?? '']
   const revisionFloor = numberAt(fields, 'revisionFloor')
   const salvaged = flagAt(fields, 'salvaged')
+  const snapshotAt = textAt(fields, 'snapshotAt')
   return {
     startedAt,
     clusterId,
     salvaged,
+    snapshot: flagAt(fields, 'snapshot'),
+    ...(snapshotAt !== null && { snapshotAt }),
     buckets: entriesIn(fields),
     ...(revisionFloor !== null && { revisionFloor }),
   }

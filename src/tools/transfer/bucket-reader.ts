@@ -49,7 +49,7 @@ interface Page {
 
 const PAGES_AHEAD = 3
 const PAGE_KEYS_FIRST = 100
-const PAGE_KEYS_MAX = 1000
+export const PAGE_KEYS_MAX = 1000
 /** Pages are sized to hold about this much, going by the previous page. */
 const PAGE_BYTES = 4 * 1024 * 1024
 
@@ -75,8 +75,7 @@ export async function* readBucket(connection: Connection, options: ReaderOptions
     const last = page.keys.at(-1)
     if (last !== undefined) {
       limit = Math.min(PAGE_KEYS_MAX, Math.ceil((PAGE_BYTES * page.keys.length) / (bytes + 1)))
-      // Keys are listed in the order of their hashes, which are spread evenly.
-      fraction = keyHash(options.bucket, last).hi / 2 ** 32
+      fraction = fractionAt(options.bucket, last)
     }
     yield { type: 'page-end', cursor: page.cursor, fraction: page.cursor === null ? 1 : fraction }
   }
@@ -104,13 +103,18 @@ export async function* salvageBucket(
     const large = items.filter(({ values }) => values === null).map(({ key }) => key)
     yield* readKeys(connection, large, options)
     cursor = textAt(page, unreadable === null ? 'cursor' : 'cursorAfterKey')
-    if (items[0]) fraction = keyHash(options.bucket, items[0].key).hi / 2 ** 32
+    if (items[0]) fraction = fractionAt(options.bucket, items[0].key)
     yield { type: 'page-end', cursor, fraction: cursor === null ? 1 : fraction }
   } while (cursor !== null)
 }
 
+/** Keys are listed in the order of their hashes, which are spread evenly. */
+export function fractionAt(bucket: string, key: string): number {
+  return keyHash(bucket, key).hi / 2 ** 32
+}
+
 /** The promise may fail while nothing awaits it, or after the reader has ended. */
-function inBackground<T>(promise: Promise<T>): Promise<T> {
+export function inBackground<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise
 }

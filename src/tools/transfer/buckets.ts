@@ -27,6 +27,10 @@ export interface BucketEntry {
   readonly settings: Settings
 }
 
+export function isAtomicEntry({ settings }: BucketEntry): boolean {
+  return settings['conflict'] === 'atomic'
+}
+
 export interface Bucket {
   readonly name: string
   readonly settings: Settings

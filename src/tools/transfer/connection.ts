@@ -47,7 +47,8 @@ export class Connection implements Cluster, AsyncDisposable {
   onRetry: ((reason: string) => void) | null = null
   readonly proxy: string | null
   readonly timeoutMs: number
-  readonly #retryMs: number
+  /** `--retry-for`. */
+  readonly retryMs: number
   readonly #agent: ClusterAgent
   readonly #topology: Topology
   /** Awaited only once, because each later probe of a silent member would take its whole timeout again. */
@@ -79,7 +80,7 @@ export class Connection implements Cluster, AsyncDisposable {
     this.#agent = new ClusterAgent(origins, credentials)
     this.proxy = this.#agent.proxy
     this.#topology = new Topology([...new Set(origins)], this.#agent.options, () => this.noteReplaced())
-    this.#retryMs = retryMs
+    this.retryMs = retryMs
     this.timeoutMs = Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, retryMs))
     // Every request in flight listens.
     setMaxListeners(0, this.signal)
@@ -87,7 +88,7 @@ export class Connection implements Cluster, AsyncDisposable {
 
   async #identify(warn: (line: string) => void): Promise<string> {
     // Nothing reports these retries, so they must end.
-    const call = this.#call(this.#retryMs === Infinity ? TIMEOUT_MS_MAX : this.#retryMs)
+    const call = this.#call(this.retryMs === Infinity ? TIMEOUT_MS_MAX : this.retryMs)
     for (let round = 0; ; round++) {
       const probes = await Promise.all(this.#topology.seeds.map((seed) => probe(seed, this.proxy)))
       const [first, ...others] = probes.filter((one) => 'id' in one)
@@ -115,7 +116,7 @@ export class Connection implements Cluster, AsyncDisposable {
    */
   async retry(
     work: (attempt: Attempt) => Promise<readonly Failure[]>,
-    retryMs: number = this.#retryMs,
+    retryMs: number = this.retryMs,
   ): Promise<Failure | null> {
     let attempts = 0
     let giveUpAt: number | undefined

@@ -19,12 +19,20 @@ export interface Output extends AsyncDisposable {
   /** The SHA-256 of everything that has been written, in hexadecimal. */
   digest(): string
   write(data: Buffer): Promise<void>
-  /** Records a point at which the output can be resumed with `state`. */
-  checkpoint(state: unknown): Promise<void>
+  /**
+   * Records a point at which the output can be resumed with `state`. `needsSnapshots` keeps the releases up to 0.4.0 from
+   * resuming there: they would append live data to a file whose header says that it is a snapshot.
+   */
+  checkpoint(state: unknown, needsSnapshots: boolean): Promise<void>
+  /** Puts the latest checkpoint on disk now. */
+  saveCheckpoint(): Promise<void>
+  /** Empties a file. It must not be called on a stream. */
+  startOver(): Promise<void>
   finish(): Promise<void>
 }
 
 const CHECKPOINT_INTERVAL_MS = 1000
+const SNAPSHOT_JOB_SUFFIX = ' with a snapshot'
 
 /** `job` describes what is being written. Only the same job can resume a file. */
 export async function openOutput(file: string, job: string, resume: boolean, env: Environment): Promise<Output> {
@@ -58,6 +66,8 @@ function streamOutput(write: (data: Buffer) => Promise<void>, handle: FileHandle
       await write(data).catch((error: unknown) => Promise.reject(unwritableFile('the output', error, EXIT.failed)))
     },
     checkpoint: () => Promise.resolve(),
+    saveCheckpoint: () => Promise.resolve(),
+    startOver: () => Promise.reject(new Error('a stream cannot start over')),
     finish: () => Promise.resolve(),
     [Symbol.asyncDispose]: async () => handle?.close(),
   }
@@ -70,7 +80,7 @@ class PartialFile implements Output {
   readonly #path: string
   readonly #job: string
   readonly #handle: FileHandle
-  readonly #hash: Hash = createHash('sha256')
+  #hash: Hash = createHash('sha256')
   /** The latest checkpoint, if it is not on disk yet. */
   #unsaved: string | null = null
   #saveAt = 0
@@ -105,7 +115,8 @@ class PartialFile implements Output {
       new CommandError(`cannot resume ${quote(this.partialPath)}: ${why}; leave out --resume to start again`)
     const checkpoint = jsonObject(parseJson(saved))
     const bytes = numberAt(checkpoint, 'bytes') ?? 0
-    if (bytes > 0 && textAt(checkpoint, 'job') !== this.#job)
+    const job = textAt(checkpoint, 'job')
+    if (bytes > 0 && job !== this.#job && job !== this.#job + SNAPSHOT_JOB_SUFFIX)
       throw refuse('it was started on another cluster, or with other options')
     const start = { start: 0, end: Math.max(0, bytes - 1), autoClose: false }
     if (bytes > 0) for await (const chunk of this.#handle.createReadStream(start)) this.#hash.update(chunk as Buffer)
@@ -125,9 +136,27 @@ class PartialFile implements Output {
     this.bytes += data.length
   }
 
-  async checkpoint(state: unknown): Promise<void> {
-    this.#unsaved = JSON.stringify({ job: this.#job, bytes: this.bytes, sha256: this.digest(), state })
-    if (performance.now() >= this.#saveAt) await this.#writing(() => this.#save())
+  async checkpoint(state: unknown, needsSnapshots: boolean): Promise<void> {
+    const job = needsSnapshots ? this.#job + SNAPSHOT_JOB_SUFFIX : this.#job
+    this.#unsaved = JSON.stringify({ job, bytes: this.bytes, sha256: this.digest(), state })
+    if (performance.now() >= this.#saveAt) await this.saveCheckpoint()
+  }
+
+  saveCheckpoint(): Promise<void> {
+    return this.#writing(() => this.#save())
+  }
+
+  startOver(): Promise<void> {
+    return this.#writing(async () => {
+      await this.#requireOwnFile()
+      // The checkpoint goes first, so that a crash leaves none that describes other bytes.
+      this.#unsaved = null
+      await rm(`${this.partialPath}.json`, { force: true })
+      await this.#handle.truncate(0)
+      this.#hash = createHash('sha256')
+      this.bytes = 0
+      this.#saveAt = 0
+    })
   }
 
   async #save(): Promise<void> {

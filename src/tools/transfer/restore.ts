@@ -8,9 +8,9 @@ import { join } from 'node:path'
 import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
 import { unreadableFile } from '../command/file-errors.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
-import { BackupFile, type BackupHeader, type Caveats, SALVAGED } from './backup-format.ts'
+import { BackupFile, type BackupHeader, type Caveats, NO_SNAPSHOT, SALVAGED } from './backup-format.ts'
 import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
-import type { Bucket } from './buckets.ts'
+import { type Bucket, type BucketEntry, isAtomicEntry } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { dataTypeOf } from './data-types.ts'
 import type { Environment } from './environment.ts'
@@ -71,26 +71,50 @@ export async function runRestore(file: string, options: RestoreOptions, env: Env
     ...counts,
     ...stopwatch.json(stored),
     failures,
-    ...jsonOf(contents.caveats),
+    ...jsonOf(contents),
   }
   const done = `${stored} of ${counted(keys, 'key')} restored into ${counted(buckets.size, 'bucket')}`
   const details = `${stored - unchanged} written, ${unchanged} unchanged, ${kept} kept, ${expired} expired, ${failed} failed`
-  await env.summarize(json, `${done} ${stopwatch.describe(stored)}: ${details}`)
+  const lines = [`${done} ${stopwatch.describe(stored)}: ${details}`, ...snapshotLines(contents, entries)]
+  await env.summarize(json, lines.map(escapeText).join('\n'))
   if (kept > 0) env.warn(`${counted(kept, 'key')} kept another value than the backup's; --overwrite replaces them`)
   if (failed === 0) return
   tally.printReasons()
   throw new CommandError('restore incomplete; fix the cause and run it again: stored keys are not written twice')
 }
 
-function warnOfCaveats({ salvaged, partial, lost }: Caveats, env: Environment): void {
+function warnOfCaveats({ salvaged, partial, lost, leftSnapshot }: Caveats, env: Environment): void {
   if (salvaged) env.warn(`the backup ${SALVAGED}`)
   if (partial) env.warn('the backup is incomplete, because some partitions had no complete replica within reach')
   if (lost > 0) env.warn(`the backup lacks ${counted(lost, 'key')} with a lost or unreadable value`)
+  if (leftSnapshot) env.warn(`the backup lost its snapshot and continued with live data, so it ${NO_SNAPSHOT}`)
 }
 
 /** As in the summary of a backup, a caveat that does not apply is absent. */
-function jsonOf({ salvaged, partial, lost }: Caveats): Partial<Caveats> {
-  return { ...(salvaged && { salvaged }), ...(partial && { partial }), ...(lost > 0 && { lost }) }
+function jsonOf(contents: Contents): object {
+  const { salvaged, partial, lost } = contents.caveats
+  const snapshot = isSnapshot(contents)
+  return {
+    snapshot,
+    ...(snapshot && { snapshotAt: contents.header.snapshotAt }),
+    ...(salvaged && { salvaged }),
+    ...(partial && { partial }),
+    ...(lost > 0 && { lost }),
+  }
+}
+
+function isSnapshot({ header, caveats }: Contents): boolean {
+  return header.snapshot === true && !caveats.leftSnapshot
+}
+
+/** Says whether the atomic ones among `buckets` come from a snapshot. There is no line if none is atomic. */
+function snapshotLines(contents: Contents, buckets: readonly BucketEntry[]): string[] {
+  const count = buckets.filter(isAtomicEntry).length
+  if (count === 0) return []
+  const atomic = `the backup has ${counted(count, 'atomic bucket')}`
+  if (!isSnapshot(contents)) return [`${atomic} without a snapshot, so it ${NO_SNAPSHOT}`]
+  const { snapshotAt, startedAt } = contents.header
+  return [`${atomic} from a snapshot taken at ${snapshotAt ?? startedAt}`]
 }
 
 /** A pipe can be read only once, so it is copied to a temporary file that has no name. */
@@ -120,9 +144,11 @@ async function verify(backup: BackupFile, file: string, options: RestoreOptions,
     const now = Date.now()
     let header: BackupHeader = { startedAt: '', clusterId: '', buckets: [] }
     let count = { keys: 0, values: 0, expired: 0 }
+    let hasMark = false
     for await (const part of backup.parts((fraction) => progress.update(fraction, 'checking the records'))) {
       if (part.type === 'header') header = part.header
       else if (part.type === 'bucket') counts.set(part.name, (count = { keys: 0, values: 0, expired: 0 }))
+      else if (part.type === 'left-snapshot') hasMark = true
       else if (part.type === 'unusable') {
         count.keys++
         if (options.verify === true) env.warn(`${part.subject} cannot be restored: ${part.reason}`)
@@ -132,8 +158,14 @@ async function verify(backup: BackupFile, file: string, options: RestoreOptions,
         count.expired += part.record.values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) <= now).length
       }
     }
-    const { salvaged = false, partial = false, lost = 0 } = (await backup.caveats()) ?? {}
-    return { header, sha256, counts, caveats: { salvaged: salvaged || header.salvaged === true, partial, lost } }
+    const { salvaged = false, partial = false, lost = 0, leftSnapshot = false } = (await backup.caveats()) ?? {}
+    const caveats = {
+      salvaged: salvaged || header.salvaged === true,
+      partial,
+      lost,
+      leftSnapshot: leftSnapshot || hasMark,
+    }
+    return { header, sha256, counts, caveats }
   } catch (error) {
     if (!(error instanceof BrokenInput)) throw error
     const effect = options.verify === true ? '' : '\nnothing was restored'
@@ -143,7 +175,8 @@ async function verify(backup: BackupFile, file: string, options: RestoreOptions,
   }
 }
 
-async function describe({ header, sha256, counts, caveats }: Contents, file: string, env: Environment): Promise<void> {
+async function describe(contents: Contents, file: string, env: Environment): Promise<void> {
+  const { header, sha256, counts, caveats } = contents
   const { startedAt, clusterId } = header
   const buckets = header.buckets.map((bucket) => ({
     keys: 0,
@@ -161,9 +194,10 @@ async function describe({ header, sha256, counts, caveats }: Contents, file: str
       (one) =>
         `  ${one.name}: ${counted(one.keys, 'key')}, ${counted(one.values, 'value')}, ${one.expired} expired since`,
     ),
+    ...snapshotLines(contents, header.buckets),
   ]
   await env.summarize(
-    { file, startedAt, clusterId, sha256, keys, buckets, ...jsonOf(caveats) },
+    { file, startedAt, clusterId, sha256, keys, buckets, ...jsonOf(contents) },
     lines.map(escapeText).join('\n'),
   )
 }
@@ -204,7 +238,7 @@ async function load(
       else if (part.type === 'header') saved = part.header.buckets
       else if (part.type === 'unusable') {
         if (writer) tally.add({ type: 'failed', reason: part.reason }, () => `${part.subject} in ${quote(name)}`)
-      } else {
+      } else if (part.type === 'bucket') {
         await writer?.finish()
         name = part.name
         const bucket = buckets.get(name)

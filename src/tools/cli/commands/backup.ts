@@ -11,7 +11,13 @@ export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('<file>', 'the file to write; "-" is standard output')
     .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
-    .addHelpText('after', '\nA backup includes every strict write that was acknowledged before it began.')
+    .addHelpText(
+      'after',
+      `
+A backup includes every strict write that was acknowledged before it began.
+Its atomic buckets come from one snapshot, so each transaction is in it whole or not at all.
+If no snapshot can be taken, the command warns and reads live data.`,
+    )
   addReadFlags(command).action(async (file: string) => {
     if (file === '-' && io.stdout.isTTY)
       throw new UsageError('a backup is compressed and is not shown on a terminal; name a file')

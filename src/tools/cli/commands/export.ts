@@ -10,6 +10,12 @@ export function register(command: Command, io: CommandIo): void {
     .argument('[file]', 'the file to write; without one, or with "-", standard output')
     .requiredOption('--bucket <bucket>', 'the bucket to read')
     .option('--prefix <text>', 'only the keys that start with this')
+    .addHelpText(
+      'after',
+      `
+An atomic bucket is read from a snapshot, so each transaction is in it whole or not at all.
+If no snapshot can be taken, the command warns and reads live data.`,
+    )
   addReadFlags(command).action(async (file: string | undefined) => {
     const { runExport } = await import('../../transfer/dump.ts')
     await runExport(file ?? '-', command.optsWithGlobals(), environmentOf(command, io))

@@ -9,7 +9,10 @@ import { addWriteFlags, environmentOf } from '../transfer-command.ts'
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('<file>', 'a file from "quorate backup"; "-" reads standard input')
-    .option('--verify', 'only check the file and show what it holds; this needs no cluster')
+    .option(
+      '--verify',
+      'only check the file, and show what it holds and whether it is a snapshot; this needs no cluster',
+    )
     .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
     .option('--overwrite', "replace other values and settings by the backup's (default: keep them)")
     .option('--keep-settings', 'configure no bucket, and restore into the buckets as they are')

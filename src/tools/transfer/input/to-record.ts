@@ -100,9 +100,17 @@ function whole({ bytes }: Item, contentType: string): Value {
   return { bytes, contentType, contentEncoding: null, meta: [], expiresAtMs: undefined }
 }
 
+/** Whether a record has the mark of `markedLineOf`, or the same field beside its key. */
+export function isMarked(record: unknown): boolean {
+  if (!isRecord(record)) return false
+  const { snapshot, siblings, contentType } = record
+  if (snapshot === false || (isRecord(contentType) && contentType['snapshot'] === false)) return true
+  return Array.isArray(siblings) && isMarked(siblings[0])
+}
+
 /** Handles the lines of an export, and `{key, value}`. Any other item is itself the value. */
 function describedValues(item: Item): readonly Value[] {
-  const fields = jsonObject(item.value)
+  const fields = withoutMark(jsonObject(item.value))
   const siblings = fields.get('siblings')
   if (fields.size === 2 && Array.isArray(siblings) && siblings.length > 0) {
     const all = siblings.map(jsonObject)
@@ -113,6 +121,10 @@ function describedValues(item: Item): readonly Value[] {
   if (valueFieldOf(fields) !== undefined) return [valueOf(fields, item)]
   const contentType = fields.get('contentType')
   return [whole(item, typeof contentType === 'string' ? headerOf('content type', contentType) : JSON_TYPE)]
+}
+
+function withoutMark(fields: JsonObject): JsonObject {
+  return fields.get('snapshot') === false ? new Map([...fields].filter(([name]) => name !== 'snapshot')) : fields
 }
 
 function valueFieldOf(fields: JsonObject): (typeof VALUE_FIELDS)[number] | undefined {

@@ -1,0 +1,93 @@
+// Copies the records of the buckets to the output, with a checkpoint at the end of each page.
+
+import { counted, escapeText, quote } from '../../command/text.ts'
+import { type KeyRecord, lineOf, markedLineOf } from '../../../support/key-record.ts'
+import { SALVAGED } from '../backup-format.ts'
+import { readBucket, type ReaderEvent, salvageBucket } from '../bucket-reader.ts'
+import { lookUpBucket, seesStrictWrites } from '../buckets.ts'
+import type { Progress } from '../environment.ts'
+import type { Position } from './position.ts'
+import { isSalvage, type Run } from './run.ts'
+import { readSnapshot } from './snapshot.ts'
+
+/** Advances `position` to the end. After SnapshotLost, the output and `position` are at the end of the same page. */
+export async function copyRecords(run: Run, position: Position): Promise<void> {
+  const progress = await run.env.startProgress(run.output.partialPath === null)
+  try {
+    for (const bucket of position.buckets.slice(position.index)) await copyBucket(run, position, bucket, progress)
+  } finally {
+    progress.stop()
+  }
+}
+
+async function copyBucket(run: Run, position: Position, bucket: string, progress: Progress): Promise<void> {
+  const { layout, output, stopwatch, env } = run
+  const { prefix, names } = layout
+  const { index, cursor, keys: keysBefore } = position
+  const write = async (lines: string): Promise<void> => {
+    if (lines !== '') await output.write(await layout.encode(lines))
+  }
+  // The line waits for the first page, so that a pipe that loses its snapshot before then does not get it twice.
+  let bucketLine = cursor === null ? layout.bucketLine(bucket) : ''
+  let hasGap = false
+  for await (const event of await readerOf(run, position, bucket)) {
+    await write(bucketLine)
+    bucketLine = ''
+    if (event.type === 'records') {
+      await write(linesOf(event.records, position))
+      position.keys += event.records.length
+      for (const { values } of event.records) position.values += values.length
+      for (const [key, reason] of event.lost) {
+        position.lost = (position.lost ?? 0) + 1
+        env.warn(`${quote(key)} in ${quote(bucket)} is left out: ${escapeText(reason)}`)
+      }
+    } else if (event.type === 'page-end') {
+      await endPage(run, position, event.cursor)
+      const text = `${bucket}: ${counted(position.keys, 'key')}, ${stopwatch.rate(position.keys)}/s`
+      progress.update((index + event.fraction) / position.buckets.length, text)
+    } else {
+      if (!hasGap) env.warn(`keys of ${quote(bucket)} may be missing, because their replicas are out of reach`)
+      hasGap = true
+      position.isPartial = true
+    }
+  }
+  if (names.includes(bucket) && cursor === null && position.keys === keysBefore)
+    env.warn(`the bucket ${quote(bucket)} holds no keys${prefix === '' ? '' : ` that start with ${quote(prefix)}`}`)
+}
+
+async function readerOf(run: Run, position: Position, bucket: string): Promise<AsyncIterable<ReaderEvent>> {
+  const { layout, options, connection, env } = run
+  const { snapshot, cursor } = position
+  const range = { bucket, prefix: layout.prefix, cursor }
+  if (snapshot.type === 'reading') return readSnapshot(connection, snapshot.id, range)
+  const found = await lookUpBucket(connection, bucket)
+  if (options.r !== undefined && !seesStrictWrites(found, options.r) && !position.isSalvaged) {
+    env.warn(`the ${layout.command} ${SALVAGED}`)
+    position.isSalvaged = true
+  }
+  const levels = options.r === undefined ? found.readLevels : [options.r]
+  const read = isSalvage(options) ? salvageBucket : readBucket
+  return read(connection, { ...range, levels })
+}
+
+/** Marks the first record after a snapshot was abandoned. */
+function linesOf(records: readonly KeyRecord[], position: Position): string {
+  const { snapshot } = position
+  const [first] = records
+  if (snapshot.type !== 'abandoned' || snapshot.isMarked || first === undefined) return records.map(lineOf).join('')
+  position.snapshot = { type: 'abandoned', isMarked: true }
+  return markedLineOf(first) + records.slice(1).map(lineOf).join('')
+}
+
+async function endPage({ output, keeper }: Run, position: Position, cursor: string | null): Promise<void> {
+  const { snapshot } = position
+  position.cursor = cursor
+  if (cursor === null) position.index++
+  const endsSnapshot = snapshot.type === 'reading' && position.index === position.atomicBuckets
+  if (endsSnapshot) position.snapshot = { type: 'complete', takenAt: snapshot.takenAt }
+  await output.checkpoint(position, position.snapshot.type === 'reading' || position.snapshot.type === 'abandoned')
+  if (!endsSnapshot) return
+  // A run that resumed from an earlier checkpoint would find the snapshot released, and start over.
+  await output.saveCheckpoint()
+  keeper.release()
+}

@@ -1,0 +1,89 @@
+// What sets a backup apart from an export. Both write the records of some buckets as lines. A backup adds a header, a line
+// before each bucket, compression and a checksum.
+
+import { bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
+import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from '../buckets.ts'
+import type { Connection } from '../connection.ts'
+import type { Output } from '../output.ts'
+import { revisionFloorOf } from '../revisions.ts'
+import type { Position } from './position.ts'
+
+export interface Listing {
+  readonly buckets: readonly BucketEntry[]
+  /** Some buckets may be missing. */
+  readonly isPartial?: boolean
+}
+
+export interface Layout {
+  readonly command: 'export' | 'backup'
+  readonly prefix: string
+  /** The buckets that the user named. */
+  readonly names: readonly string[]
+  list(connection: Connection): Promise<Listing>
+  /** What precedes the first bucket. It must be called after the snapshot is taken. */
+  head(connection: Connection, buckets: readonly BucketEntry[], position: Position): Promise<Buffer | null>
+  /** What precedes the records of a bucket. */
+  bucketLine(name: string): string
+  encode(lines: string): Promise<Buffer>
+  /** Writes what follows the last bucket. */
+  end(output: Output, position: Position): Promise<void>
+}
+
+export function exportLayout(bucket: string, prefix: string): Layout {
+  return {
+    command: 'export',
+    prefix,
+    names: [bucket],
+    async list(connection) {
+      const { settings } = await lookUpBucket(connection, bucket)
+      return { buckets: [{ name: bucket, configured: false, settings }] }
+    },
+    head: () => Promise.resolve(null),
+    bucketLine: () => '',
+    encode: (lines) => Promise.resolve(Buffer.from(lines)),
+    end: () => Promise.resolve(),
+  }
+}
+
+/** Without `names`, it takes all buckets. */
+export function backupLayout(names: readonly string[], isSalvage: boolean): Layout {
+  return {
+    command: 'backup',
+    prefix: '',
+    names,
+    list: (connection) => (names.length === 0 ? allBuckets(connection, isSalvage) : namedBuckets(connection, names)),
+    async head(connection, buckets, { startedAt, atomicBuckets, snapshot }) {
+      // The floor only rises, so one that is read after the snapshot covers every revision in it.
+      const revisionFloor = atomicBuckets > 0 ? await revisionFloorOf(connection) : null
+      const header = {
+        startedAt,
+        clusterId: connection.clusterId,
+        buckets,
+        ...(isSalvage && { salvaged: true }),
+        ...(revisionFloor !== null && { revisionFloor }),
+        snapshot: snapshot.type === 'reading',
+        ...(snapshot.type === 'reading' && { snapshotAt: snapshot.takenAt }),
+      }
+      return compress(headerLine(header))
+    },
+    bucketLine,
+    encode: compress,
+    end: endBackup,
+  }
+}
+
+async function namedBuckets(connection: Connection, names: readonly string[]): Promise<Listing> {
+  const configured = await configuredBuckets(connection)
+  const buckets: BucketEntry[] = []
+  for (const name of new Set(names))
+    buckets.push({ name, configured: configured.has(name), settings: (await lookUpBucket(connection, name)).settings })
+  return { buckets }
+}
+
+async function endBackup(output: Output, position: Position): Promise<void> {
+  const { isSalvaged = false, isPartial = false, lost = 0 } = position
+  const leftSnapshot = position.snapshot.type === 'abandoned'
+  if (isSalvaged || isPartial || lost > 0 || leftSnapshot)
+    await output.write(caveatsMember({ salvaged: isSalvaged, partial: isPartial, lost, leftSnapshot }))
+  await output.write(trailer(output.digest()))
+}

@@ -1,0 +1,163 @@
+// Decides where a pass over the buckets starts and which snapshot it reads, and what follows if the snapshot is lost.
+//
+// Records of two instants can hold half a transaction, so a file whose snapshot is lost starts over. A pipe cannot take
+// back what it has written. It continues with live data, and says so in the output.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { counted, quote } from '../../command/text.ts'
+import { NO_SNAPSHOT, SALVAGED } from '../backup-format.ts'
+import { isAtomicEntry } from '../buckets.ts'
+import { copyRecords } from './copy-records.ts'
+import type { Listing } from './layout.ts'
+import type { Position, SavedPosition, SnapshotState } from './position.ts'
+import { isSalvage, type Run, type SnapshotPolicy } from './run.ts'
+import { OBSTACLE_MS_MAX, SnapshotLost } from './snapshot.ts'
+
+/** The number of snapshots that one run takes for a file. */
+const TRIES_MAX = 3
+/** Each request for a snapshot can hold up writes for a moment, so they are not repeated as fast as reads. */
+const OBSTACLE_PAUSE_MS = 500
+
+/** Writes everything up to the end of the last bucket. */
+export async function writeBuckets(run: Run): Promise<Position> {
+  const { policy, output, keeper, env } = run
+  const { command } = run.layout
+  const resumed = await resume(run)
+  let position = resumed ?? (await begin(run, policy))
+  for (let tries = resumed === null ? 1 : 0; ; tries++) {
+    const cause = await copyUntilLost(run, position)
+    if (cause === null) return position
+    keeper.release()
+    const lost = `the snapshot was lost (${cause})`
+    if (output.partialPath === null) {
+      if (policy === 'required') throw unmetRequirement(`${lost}, and a pipe cannot start over`)
+      env.warn(`${lost}; the ${command} continues with live data, so it ${NO_SNAPSHOT}`)
+      position.snapshot = { type: 'abandoned', isMarked: false }
+    } else if (tries < TRIES_MAX) {
+      env.note(`${lost}; the ${command} starts over`)
+      await keeper.untilReleased()
+      position = await begin(run, policy)
+    } else if (policy === 'required') {
+      await output.startOver()
+      throw unmetRequirement(`${lost} in the last of ${TRIES_MAX} tries`)
+    } else {
+      env.warn(
+        `${lost} in the last of ${TRIES_MAX} tries; the ${command} starts over without one, so it ${NO_SNAPSHOT}`,
+      )
+      position = await begin(run, 'none')
+    }
+  }
+}
+
+/** Returns why the snapshot was lost, or null at the end of the last bucket. */
+async function copyUntilLost(run: Run, position: Position): Promise<string | null> {
+  try {
+    await copyRecords(run, position)
+    return null
+  } catch (error) {
+    if (error instanceof SnapshotLost) return error.message
+    throw error
+  }
+}
+
+function unmetRequirement(why: string): CommandError {
+  return new CommandError(`--require-snapshot is not met, because ${why}`, EXIT.quorumNotMet)
+}
+
+/** Null if the run starts from the beginning. */
+async function resume(run: Run): Promise<Position | null> {
+  const { layout, options, policy, output, keeper, env } = run
+  const { command } = layout
+  // The job and the checksum of the partial file tie the state to this command.
+  const saved = output.resumed as SavedPosition | undefined
+  if (saved === undefined) return null
+  const atomicBuckets = saved.atomicBuckets ?? (await countAtomicBuckets(run, saved))
+  const position: Position = { snapshot: { type: 'none' }, ...saved, atomicBuckets }
+  const { snapshot } = position
+  const lacksSnapshot = snapshot.type === 'none' || snapshot.type === 'abandoned'
+  if (lacksSnapshot && policy === 'required' && (atomicBuckets > 0 || command === 'export')) {
+    env.note(`the ${command} of ${position.startedAt} has no snapshot, so it starts over`)
+    return null
+  }
+  env.note(`resuming the ${command} of ${position.startedAt} after ${counted(position.keys, 'key')}`)
+  if (lacksSnapshot && policy === 'preferred' && atomicBuckets > 0)
+    env.warn(`the ${command} was interrupted without a snapshot, so it ${NO_SNAPSHOT}`)
+  if (snapshot.type === 'reading') keeper.keep(snapshot.id, position.buckets[0] ?? '')
+  if (snapshot.type === 'reading' && policy === 'none') {
+    // The records are kept, because after the loss of a majority they may be the only copy.
+    keeper.release()
+    env.warn(`the ${command} leaves its snapshot and continues with live data, so it ${NO_SNAPSHOT}`)
+    position.snapshot = { type: 'abandoned', isMarked: false }
+  }
+  if (position.isSalvaged && !isSalvage(options)) env.warn(`the ${command} ${SALVAGED}`)
+  if (isSalvage(options)) position.isSalvaged = true
+  run.stopwatch.countFrom(position.keys)
+  return position
+}
+
+async function countAtomicBuckets({ layout, connection }: Run, saved: SavedPosition): Promise<number> {
+  const { buckets } = await layout.list(connection)
+  const names = new Set(saved.buckets)
+  return buckets.filter((bucket) => isAtomicEntry(bucket) && names.has(bucket.name)).length
+}
+
+/** Replaces what an earlier pass has written, but only once the new one can start. */
+async function begin(run: Run, policy: SnapshotPolicy): Promise<Position> {
+  const { layout, connection, output } = run
+  const { startedAt, listing, snapshot } = await plan(run, policy)
+  const atomic = listing.buckets.filter(isAtomicEntry)
+  const buckets = [...atomic, ...listing.buckets.filter((bucket) => !isAtomicEntry(bucket))]
+  const position: Position = {
+    startedAt,
+    buckets: buckets.map(({ name }) => name),
+    atomicBuckets: atomic.length,
+    snapshot,
+    index: 0,
+    cursor: null,
+    keys: 0,
+    values: 0,
+    ...(listing.isPartial === true && { isPartial: true }),
+    ...(isSalvage(run.options) && { isSalvaged: true }),
+  }
+  const head = await layout.head(connection, buckets, position)
+  if (output.bytes > 0) await output.startOver()
+  if (head !== null) await output.write(head)
+  run.stopwatch.countFrom(0)
+  return position
+}
+
+interface Plan {
+  /** It precedes the listing and the snapshot, so that both have every write that was acknowledged before it. */
+  readonly startedAt: string
+  readonly listing: Listing
+  readonly snapshot: SnapshotState
+}
+
+/** Lists the buckets anew for each request for a snapshot, because the obstacle may be that they have changed. */
+async function plan({ layout, connection, keeper, env }: Run, policy: SnapshotPolicy): Promise<Plan> {
+  let giveUpAt: number | undefined
+  for (;;) {
+    const startedAt = new Date().toISOString()
+    const listing = await layout.list(connection)
+    const live: Plan = { startedAt, listing, snapshot: { type: 'none' } }
+    const atomic = listing.buckets.filter(isAtomicEntry).map(({ name }) => name)
+    // A backup without atomic buckets has no transaction to split. Whoever exports one bucket asks for its snapshot.
+    if (atomic.length === 0 && policy === 'required' && layout.command === 'export')
+      throw unmetRequirement(`${quote(layout.names[0] ?? '')} is not an atomic bucket, and only those have snapshots`)
+    if (atomic.length === 0 || policy === 'none') return live
+
+    const result = await keeper.take(atomic)
+    if (result.type === 'taken') return { ...live, snapshot: { ...result, type: 'reading' } }
+    giveUpAt ??= performance.now() + Math.min(OBSTACLE_MS_MAX, connection.retryMs)
+    if (result.mayPass && performance.now() < giveUpAt) {
+      connection.retries++
+      await delay(OBSTACLE_PAUSE_MS)
+      continue
+    }
+    const refused = `no snapshot could be taken (${result.reason})`
+    if (policy === 'required') throw unmetRequirement(refused)
+    env.warn(`${refused}; the ${layout.command} reads live data, so it ${NO_SNAPSHOT}`)
+    return live
+  }
+}

@@ -1,0 +1,32 @@
+// How far an export or a backup has come. A checkpoint stores it as JSON, so it has all that a resumed run needs.
+
+export type SnapshotState =
+  | { readonly type: 'none' }
+  /** The atomic buckets are being read from this snapshot. */
+  | { readonly type: 'reading'; readonly id: string; readonly takenAt: string }
+  /** All atomic buckets were read from one snapshot. */
+  | { readonly type: 'complete'; readonly takenAt: string }
+  /** The output began with a snapshot and continues with live data. `isMarked`: a record has said so. */
+  | { readonly type: 'abandoned'; readonly isMarked: boolean }
+
+export interface Position {
+  readonly startedAt: string
+  readonly buckets: readonly string[]
+  /** The number of atomic buckets. With a snapshot, they are the first of `buckets`. */
+  readonly atomicBuckets: number
+  snapshot: SnapshotState
+  /** The bucket that is being read, and the cursor in it; null before its first page. */
+  index: number
+  cursor: string | null
+  keys: number
+  values: number
+  /** The keys that were left out because they cannot be read; absent if there are none. */
+  lost?: number
+  /** Some partition had no complete replica within reach. */
+  isPartial?: boolean
+  /** This run or an earlier one has read from too few replicas to see every strict write. */
+  isSalvaged?: boolean
+}
+
+/** The checkpoints of releases up to 0.4.0 lack two fields. */
+export type SavedPosition = Omit<Position, 'atomicBuckets' | 'snapshot'> & Partial<Position>

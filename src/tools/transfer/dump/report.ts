@@ -1,0 +1,64 @@
+// Tells the user how an export or a backup has ended.
+
+import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { counted, escapeText, quote } from '../../command/text.ts'
+import { ReplacedError } from '../connection.ts'
+import type { Position } from './position.ts'
+import type { Run } from './run.ts'
+
+/** Prints the summary, and then throws if keys are missing. */
+export async function report(file: string, run: Run, position: Position): Promise<void> {
+  const { layout, connection, output, stopwatch, env } = run
+  const { command } = layout
+  const { startedAt, buckets, keys, values, lost, isPartial, isSalvaged, snapshot } = position
+  const json = {
+    file,
+    ...(command === 'export' ? { bucket: buckets[0] } : { buckets: buckets.length }),
+    keys,
+    values,
+    lost,
+    bytes: output.bytes,
+    startedAt,
+    snapshot: snapshot.type === 'complete',
+    ...(snapshot.type === 'complete' && { snapshotAt: snapshot.takenAt }),
+    retries: connection.retries,
+    salvaged: isSalvaged,
+    partial: isPartial,
+    ...stopwatch.json(keys),
+  }
+  const from = command === 'export' ? escapeText(buckets[0] ?? '') : counted(buckets.length, 'bucket')
+  const done = `${counted(keys, 'key')} of ${from} ${command === 'export' ? 'exported' : 'backed up'}`
+  const sizes = `${counted(values, 'value')}, ${counted(output.bytes, 'byte')}`
+  const text = `${done} ${stopwatch.describe(keys)}: ${sizes}${remarkOn(position, command)}`
+  await env.summarize(json, text, output.partialPath === null)
+  if (isPartial)
+    throw new CommandError(
+      `the ${command} is saved but incomplete, because some partitions have no complete replica within reach; keep the previous one, and run this again when more members are up`,
+      EXIT.quorumNotMet,
+    )
+  if (lost !== undefined)
+    throw new CommandError(
+      `the ${command} lacks ${counted(lost, 'key')} with a lost or unreadable value, and holds all others; write or delete such a key, or restore it from an earlier backup`,
+    )
+}
+
+function remarkOn({ snapshot, atomicBuckets, isSalvaged }: Position, command: 'export' | 'backup'): string {
+  const stale = isSalvaged ? '; it may be stale' : ''
+  if (snapshot.type !== 'complete') return atomicBuckets > 0 ? `; without a snapshot${stale}` : stale
+  const covered = command === 'export' ? '' : `${counted(atomicBuckets, 'atomic bucket')} `
+  return `; ${covered}from a snapshot taken at ${escapeText(snapshot.takenAt)}${stale}`
+}
+
+/** Returns the error with which a failed run ends. */
+export async function incomplete(error: unknown, { layout: { command }, output }: Run): Promise<unknown> {
+  if (!(error instanceof CommandError) || (error.status === EXIT.usage && output.bytes === 0)) return error
+  // A pipeline hides the exit status. A backup lacks its checksum, and an export ends with a line that is not JSON.
+  if (output.partialPath === null && command === 'export')
+    await output.write(Buffer.from('THIS EXPORT IS INCOMPLETE\n')).catch(() => {})
+  if (output.bytes === 0) return error
+  const advice =
+    output.partialPath === null || error instanceof ReplacedError
+      ? ''
+      : `; add --resume to continue ${quote(output.partialPath)}`
+  return new CommandError(`${error.message}\n${command} incomplete${advice}`, error.status)
+}

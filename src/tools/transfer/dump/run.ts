@@ -1,0 +1,43 @@
+// The options of an export or a backup, and what its steps share.
+
+import { UsageError } from '../../command/exit-status.ts'
+import type { Level } from '../../../core/membership/bucket-settings.ts'
+import type { Connection } from '../connection.ts'
+import type { Environment } from '../environment.ts'
+import type { Output } from '../output.ts'
+import type { Stopwatch } from '../summary.ts'
+import type { Layout } from './layout.ts'
+import type { SnapshotKeeper } from './snapshot.ts'
+
+export interface DumpOptions {
+  readonly r?: Level
+  readonly resume?: boolean
+  /** False with `--no-snapshot`. */
+  readonly snapshot?: boolean
+  readonly requireSnapshot?: boolean
+}
+
+export type SnapshotPolicy = 'none' | 'preferred' | 'required'
+
+export interface Run {
+  readonly layout: Layout
+  readonly options: DumpOptions
+  readonly policy: SnapshotPolicy
+  readonly connection: Connection
+  readonly output: Output
+  readonly keeper: SnapshotKeeper
+  readonly stopwatch: Stopwatch
+  readonly env: Environment
+}
+
+export function isSalvage({ r }: DumpOptions): boolean {
+  return r === 1 || r === 'one'
+}
+
+export function snapshotPolicyOf(options: DumpOptions): SnapshotPolicy {
+  const isDeclined = options.snapshot === false || isSalvage(options)
+  if (options.requireSnapshot !== true) return isDeclined ? 'none' : 'preferred'
+  if (!isDeclined) return 'required'
+  const other = options.snapshot === false ? '--no-snapshot' : '--r 1, which takes no snapshot'
+  throw new UsageError(`--require-snapshot cannot be combined with ${other}; leave out one of them`)
+}

@@ -1,0 +1,214 @@
+// The snapshot from which an export or a backup reads its atomic buckets: how it is taken, kept alive, read and released.
+
+import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
+import { failureOfResponse } from '../../../clients/client/http.ts'
+import { type Answer, failure, isFromNode, jsonBody } from '../../command/answers.ts'
+import { CommandError } from '../../command/exit-status.ts'
+import { flagAt, jsonObject, type JsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
+import { escapeText, quote } from '../../command/text.ts'
+import type { KeyRecord } from '../../../support/key-record.ts'
+import { explain } from '../attempt.ts'
+import { fractionAt, inBackground, PAGE_KEYS_MAX, type ReaderEvent, type ReaderOptions } from '../bucket-reader.ts'
+import type { Connection } from '../connection.ts'
+import { valuesIn } from '../key-store.ts'
+
+/** How long an obstacle to taking or reading a snapshot may last, unless `--retry-for` is shorter. */
+export const OBSTACLE_MS_MAX = 5000
+/** A snapshot ends after a minute without use, so two of these reads may fail. */
+const KEEP_ALIVE_INTERVAL_MS = 15_000
+/** A snapshot ends by itself, so a command does not wait long for its release. */
+const RELEASE_MS_MAX = 3000
+
+export interface Taken {
+  readonly type: 'taken'
+  readonly id: string
+  readonly takenAt: string
+}
+
+export interface Refusal {
+  readonly type: 'refused'
+  /** The obstacle, as text for the user. */
+  readonly reason: string
+  readonly mayPass: boolean
+}
+
+/** The snapshot has ended or cannot be read. The message is the cause. */
+export class SnapshotLost extends Error {}
+
+/** Holds at most one snapshot at a time, and releases it when it is disposed. */
+export class SnapshotKeeper implements AsyncDisposable {
+  readonly #connection: Connection
+  #kept: { readonly id: string; readonly timer: NodeJS.Timeout } | null = null
+  #releases: Promise<unknown> = Promise.resolve()
+
+  constructor(connection: Connection) {
+    this.#connection = connection
+  }
+
+  /** Asks once. Throws if the token may not read the buckets. */
+  async take(buckets: readonly string[]): Promise<Taken | Refusal> {
+    let answer: Answer
+    try {
+      answer = await this.#connection.ask({ method: 'POST', path: '/v1/snapshots', json: { buckets } }, 0)
+    } catch (error) {
+      if (!(error instanceof CommandError) || this.#connection.signal.aborted) throw error
+      return { type: 'refused', reason: error.message, mayPass: true }
+    }
+    const body = jsonObject(jsonBody(answer))
+    const id = textAt(body, 'id')
+    const takenAt = textAt(body, 'takenAt')
+    if (answer.status !== 200 || id === null || takenAt === null) return refusalOf(answer, body)
+    this.keep(id, buckets[0] ?? '')
+    return { type: 'taken', id, takenAt }
+  }
+
+  /** Reads from `bucket` now and then, because the output may block for longer than an unused snapshot lasts. */
+  keep(id: string, bucket: string): void {
+    this.release()
+    const path = `/v1/kv/${encodeURIComponent(bucket)}?${new URLSearchParams({ snapshot: id, limit: '1', values: 'false' })}`
+    const timer = setInterval(() => void this.#send('GET', path, OBSTACLE_MS_MAX), KEEP_ALIVE_INTERVAL_MS)
+    this.#kept = { id, timer }
+  }
+
+  /** Returns at once. Only disposal waits for the answer. */
+  release(): void {
+    if (this.#kept === null) return
+    const { id, timer } = this.#kept
+    this.#kept = null
+    clearInterval(timer)
+    const released = this.#send('DELETE', `/v1/snapshots/${encodeURIComponent(id)}`, RELEASE_MS_MAX)
+    this.#releases = Promise.all([this.#releases, released])
+  }
+
+  /** Waits until the released snapshots no longer count against the cluster's limits, or for a few seconds. */
+  async untilReleased(): Promise<void> {
+    await Promise.race([this.#releases, delay(RELEASE_MS_MAX, null, { ref: false })])
+  }
+
+  /** A failure needs no report: the next page tells whether the snapshot is alive, and an unused one ends by itself. */
+  async #send(method: 'GET' | 'DELETE', path: string, retryMs: number): Promise<void> {
+    try {
+      await this.#connection.ask({ method, path }, Math.min(retryMs, this.#connection.retryMs))
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.release()
+    await this.untilReleased()
+  }
+}
+
+function refusalOf(answer: Answer, problem: JsonObject): Refusal {
+  const { status, origin } = answer
+  const code = textAt(problem, 'code')
+  if (code === null || !isFromNode(answer))
+    return { type: 'refused', reason: failure(answer).message, mayPass: status >= 500 || status === 429 }
+  if (status === 401 || status === 403) throw failure(answer)
+  // Every member must know snapshots, so it is no use to ask another one.
+  if (status === 404)
+    return { type: 'refused', reason: `upgrade-required: ${tooOld(origin)}; upgrade all nodes`, mayPass: false }
+  const obstacle = textAt(problem, 'obstacle') ?? code
+  // A bucket may have been deleted since it was listed, or this node has not heard of its settings yet.
+  const isTransient = status === 503 || status === 429 || code === 'wrong-bucket-mode'
+  return {
+    type: 'refused',
+    reason: escapeText(`${obstacle}: ${detailOf(problem)}`),
+    mayPass: isTransient && obstacle !== 'upgrade-required',
+  }
+}
+
+function tooOld(origin: string): string {
+  return `the node at ${origin} is too old for snapshots`
+}
+
+/** The detail of a problem, with the members that it concerns. */
+function detailOf(problem: JsonObject): string {
+  const detail = textAt(problem, 'detail') ?? textAt(problem, 'code') ?? ''
+  const members = textsAt(problem, 'members')
+  return members.every((name) => detail.includes(name)) ? detail : `${detail} (${members.join(', ')})`
+}
+
+type PageOptions = Omit<ReaderOptions, 'levels'>
+
+/** Throws SnapshotLost only after the end of a page, so a live listing can continue from the last cursor. */
+export async function* readSnapshot(
+  connection: Connection,
+  id: string,
+  options: PageOptions,
+): AsyncGenerator<ReaderEvent, void> {
+  const { bucket } = options
+  let fraction = 0
+  let next: Promise<JsonObject> | null = pageOf(connection, id, options)
+  while (next !== null) {
+    const page: JsonObject = await next
+    const cursor = flagAt(page, 'more') ? textAt(page, 'cursor') : null
+    next = cursor === null ? null : inBackground(pageOf(connection, id, { ...options, cursor }))
+    // The request must leave before this page occupies the thread, so that the cluster works meanwhile.
+    await nextTurn()
+    const records = objectsAt(page, 'items').map((item) => recordOf(item, bucket))
+    yield { type: 'records', records, lost: [] }
+    const last = records.at(-1)
+    if (last !== undefined) fraction = fractionAt(bucket, last.key)
+    yield { type: 'page-end', cursor, fraction: cursor === null ? 1 : fraction }
+  }
+}
+
+function recordOf(item: JsonObject, bucket: string): KeyRecord {
+  const key = textAt(item, 'key') ?? ''
+  const values = valuesIn(item)
+  if (values === null) throw new SnapshotLost(`it lists ${quote(key)} in ${quote(bucket)} without its value`)
+  return { key, values }
+}
+
+/**
+ * Most failures are retried for all of `--retry-for`. A holder that does not answer is not, because every page needs all
+ * holders, whereas a new snapshot needs only a majority of the replicas.
+ */
+async function pageOf(connection: Connection, id: string, options: PageOptions): Promise<JsonObject> {
+  const { bucket, prefix, cursor } = options
+  const query = { snapshot: id, limit: String(PAGE_KEYS_MAX), ...(prefix && { prefix }), ...(cursor && { cursor }) }
+  const path = `/v1/kv/${encodeURIComponent(bucket)}?${new URLSearchParams(query)}`
+  let reply: PageReply | undefined
+  let giveUpAt: number | undefined
+  const last = await connection.retry(async (attempt) => {
+    const response = await attempt.send({ method: 'GET', path })
+    reply = undefined
+    if (!response.ok) return [response]
+    const answer = attempt.answerOf(response)
+    reply = replyOf(answer)
+    if (reply.type === 'page' || reply.type === 'ended') return []
+    if (reply.type === 'failed') {
+      const failed = explain(failureOfResponse(response), answer)
+      return failed.fault === 'request' || answer.status < 400 ? [] : [failed]
+    }
+    giveUpAt ??= performance.now() + OBSTACLE_MS_MAX
+    if (performance.now() >= giveUpAt) return []
+    return [{ ok: false, code: 'unavailable', message: reply.cause, outcome: 'not-applied', fault: 'cluster' }]
+  })
+  if (reply === undefined) throw new CommandError(last?.message ?? '')
+  if (reply.type === 'page') return reply.page
+  if (reply.type === 'failed') throw failure(reply.answer)
+  throw new SnapshotLost(escapeText(reply.cause))
+}
+
+type PageReply =
+  | { readonly type: 'page'; readonly page: JsonObject }
+  /** `blocked`: another node, or the same one a little later, may still serve the snapshot. */
+  | { readonly type: 'ended' | 'blocked'; readonly cause: string }
+  | { readonly type: 'failed'; readonly answer: Answer }
+
+function replyOf(answer: Answer): PageReply {
+  const body = jsonObject(jsonBody(answer))
+  if (answer.status === 200 && body.has('keys')) {
+    // A node up to release 0.4.0 ignores the parameter, and lists live data.
+    if (!flagAt(body, 'snapshot')) return { type: 'blocked', cause: tooOld(answer.origin) }
+    return body.has('items') ? { type: 'page', page: body } : { type: 'failed', answer }
+  }
+  const code = textAt(body, 'code')
+  const cause = `${code}: ${detailOf(body)}`
+  if (code === 'snapshot-expired' || code === 'bad-snapshot') return { type: 'ended', cause }
+  if (code === 'members-unreachable') return { type: 'blocked', cause }
+  return { type: 'failed', answer }
+}
