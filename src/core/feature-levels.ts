@@ -122,4 +122,6 @@ export const LEVEL_OF = {
   sameGenerationRollovers: 4,
   /** The request for the bucket table of a member that has no open promise for a rollover. */
   settledTables: 4,
+  /** The messages that take and read a snapshot. */
+  snapshots: 4,
 } as const

@@ -50,6 +50,9 @@ export class FrontEnd {
       nowMs: node.nowMs.bind(node),
       getBucket: node.getBucket.bind(node),
       status: node.status,
+      get snapshots() {
+        return node.snapshots
+      },
       watch: (name, listener) => node.watch(name, listener),
       changes: (options) => node.changes(options),
     }

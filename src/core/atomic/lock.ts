@@ -156,7 +156,7 @@ export function hasTagOf(lock: Lock, revision: number): boolean {
 
 const TAG_HEX_DIGITS = 8
 
-function afterWrite(cell: Cell, write: Write | undefined): Cell {
+export function afterWrite(cell: Cell, write: Write | undefined): Cell {
   if (write === undefined) return cell
   const { revision, value, keepsContent } = write
   return { revision, value: value && keepsContent && cell.value ? { ...value, content: cell.value.content } : value }

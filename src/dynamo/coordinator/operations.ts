@@ -3,6 +3,7 @@
 //
 // They are the same whichever of the four paths a write takes (`key-coordinator.ts`).
 
+import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { Cells, Step, StepResult } from '../../core/atomic/steps.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import type { Dot } from '../../core/causality/dot.ts'
@@ -10,6 +11,7 @@ import type { Lease } from '../../core/causality/lease-token.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
+import type { EndCause } from '../../support/protocol/snapshot-messages.ts'
 
 /** Front ends pass these operations to the coordinator as calls (`calls.ts`). */
 export interface Operations {
@@ -450,7 +452,23 @@ export interface ListOptions extends Pick<GetOptions, 'expectConflict' | 'salvag
   readonly order?: 'asc' | 'desc' | undefined
   readonly start?: string | undefined
   readonly end?: string | undefined
+  /** Lists an atomic bucket as of this snapshot, in hash order, and gives the page `found`. */
+  readonly snapshot?: SnapshotId
 }
+
+/** What a snapshot has for a key. */
+export type SnapshotValue = Pick<Found, 'versions' | 'etag' | 'revision'>
+
+export interface BadSnapshot {
+  readonly type: 'bad-snapshot'
+  readonly cause: 'altered' | 'other-bucket'
+}
+
+export type SnapshotFailure =
+  | BadSnapshot
+  /** `member` is the holder that has reported the end, unless the coordinator knew of it. */
+  | { readonly type: 'snapshot-expired'; readonly cause: EndCause; readonly member: string | null }
+  | { readonly type: 'holders-unreachable'; readonly members: readonly string[] }
 
 export interface Page {
   readonly type: 'page'
@@ -461,6 +479,8 @@ export interface Page {
   readonly resyncing?: true
   /** With `salvage`: whether the page covers a partition of which no complete replica answered. */
   readonly partial?: boolean
+  /** With `snapshot`: the value of each key. */
+  readonly found?: readonly SnapshotValue[]
   /** With `cursorPerKey`: for each key, the cursor that continues after it. */
   readonly cursors?: readonly string[]
   /** With `fromOffset`, unless the listing has ended: the next offset, and how many of `keys` lie before it. */
@@ -470,6 +490,7 @@ export interface Page {
 export type ListOutcome =
   | Page
   | WrongBucketMode
+  | SnapshotFailure
   | { readonly type: 'bad-cursor' }
   | { readonly type: 'not-ordered' }
   | { readonly type: 'bad-quorum'; readonly detail: string }

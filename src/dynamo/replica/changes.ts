@@ -58,7 +58,7 @@ export async function changesHere(
   const refusedAfter = refusalOf(deps.clusterView(), request)
   if (refusedAfter !== null) return refusedAfter
   if (reply.changed.length === 0) return reply
-  return await deps.service.synced(reply, leftMs)
+  return await deps.service.synced(request.bucket, reply, leftMs)
 }
 
 /** The work for one request. Its generators yield wherever the caller must await `pause`. */

@@ -245,6 +245,8 @@ export class ReplicaService {
   ): Reader | null {
     const admitted = this.#admitBucket(bucket, configVersion, ofVotes)
     if (admitted.type === 'refused') return null
+    // The caller then asks the acceptor, which can make its reply wait.
+    if (ofVotes && this.#replica.holds.isHeld(bucket)) return null
     const { clusterView, settings } = admitted
     const how = { ofVotes, withSeen, copies, loadBytesLeft, durable: ofVotes || settings.durability === 'durable' }
     return (name, expected) => {
@@ -269,9 +271,10 @@ export class ReplicaService {
     return clusterView !== null && this.#isTooLate(name, keyState, 'client', clusterView)
   }
 
-  /** Resolves with `found` once everything written so far is durable. */
-  synced<T>(found: T, budgetMs: number): Promise<T> {
-    return this.#replica.waits.synced(this.#storage.lastLsn, found, budgetMs)
+  /** Resolves with what was found in a bucket, once everything written so far is durable and no snapshot holds it. */
+  synced<T>(bucket: string, found: T, budgetMs: number): Promise<T> {
+    const { waits, holds } = this.#replica
+    return Promise.resolve(holds.whenReleased(bucket, waits.synced(this.#storage.lastLsn, found, budgetMs)))
   }
 
   /** Reads as a fallback. The key state is the union of the hints for the key, or null if there are none. */

@@ -42,6 +42,7 @@ import { mergeFitsOnDisk } from './disk-room.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
 import type { PartitionIndexes } from './partition-index.ts'
+import { ReplyHolds } from './reply-holds.ts'
 import { SyncWaits } from './sync-waits.ts'
 import { isOnlyStripped, type PruneCriteria, type Pruned, pruneRecord, stripRecord } from './pruning.ts'
 import { PurgeHorizon } from './purge-horizon.ts'
@@ -146,6 +147,8 @@ export class Replica {
   readonly #purgeHorizon: PurgeHorizon
   /** Callers wait here for the WAL fsync before they report anything read from this replica. */
   readonly waits: SyncWaits
+  /** They wait here too if they report on an atomic bucket. */
+  readonly holds: ReplyHolds = new ReplyHolds()
   readonly evictor: Evictor
   #served = 0
 

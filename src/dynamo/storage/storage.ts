@@ -107,6 +107,8 @@ export class Storage {
   readonly recovery: RecoveryReport
   readonly space: StorageSpace
   readonly status: StorageStatus
+  /** Called by `putRecord` while the memtable still has the earlier record. It must not change the storage. */
+  beforeRecord: ((partition: PartitionId, bucket: string, key: string) => void) | null = null
   /** Called after `putRecord`. A value that moves to or from disk is no change. */
   onRecord: RecordListener = () => {}
   readonly #options: StorageOptions
@@ -336,6 +338,7 @@ export class Storage {
   ): Lsn {
     const { memtable } = this.#state
     const keysBefore = memtable.totalKeys
+    this.beforeRecord?.(partition, bucket, key)
     const lsn = this.#putRecord(partition, bucket, key, record, received, seen, this.lastLsn + 1, isDeferred)
     const change = changeOf(record === null, memtable.totalKeys > keysBefore)
     this.onRecord(partition, bucket, key, change, received)

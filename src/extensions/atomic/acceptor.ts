@@ -1,8 +1,8 @@
 // The acceptor of every atomic key for which this node is a primary replica. It applies the rules of
 // `core/atomic/paxos.ts` to the stored record and the promises, for local and remote proposers alike.
 //
-// Invariants: nothing is granted or reported before it is durable, and a storage that has lost its state grants and
-// reports nothing until the partition is rebuilt.
+// Invariants: nothing is granted or reported before it is durable, or while a snapshot holds its bucket. A storage that
+// has lost its state grants and reports nothing until the partition is rebuilt.
 
 import { locksIn } from '../../core/atomic/lock.ts'
 import { type AcceptorState, type Ballot, type Held, mayPromise, mayVote, NO_BALLOT } from '../../core/atomic/paxos.ts'
@@ -92,34 +92,33 @@ export class Acceptor {
     }
     const register = isGranted && held.register && held.ballot !== known ? this.held(request).register : null
     const { highest } = ballots.promises
-    return this.#onceSynced(
-      lsn,
-      {
-        type: 'prepare',
-        isGranted,
-        highest: Math.max(highest, held.ballot),
-        ballot: held.ballot,
-        isVote: held.isVote,
-        register,
-        sweepStamp: purpose === 'stamped-read' ? this.#deps.run() + (this.#sweeps.get(partition) ?? 0) : undefined,
-      },
-      budgetMs,
-    )
+    const reply: PrepareReply = {
+      type: 'prepare',
+      isGranted,
+      highest: Math.max(highest, held.ballot),
+      ballot: held.ballot,
+      isVote: held.isVote,
+      register,
+      sweepStamp: purpose === 'stamped-read' ? this.#deps.run() + (this.#sweeps.get(partition) ?? 0) : undefined,
+    }
+    return replica.holds.whenReleased(bucket, this.#onceSynced(lsn, reply, budgetMs))
   }
 
   /**
    * Promises this node's proposer a ballot from `Ballots.next`. The caller must have checked `whyNot`, and read `own`
    * and the ballot, without awaiting anything since.
    */
-  promiseToSelf(id: string, own: Stored, ballot: Ballot, budgetMs: number): Eventually<true> {
+  promiseToSelf(bucket: string, id: string, own: Stored, ballot: Ballot, budgetMs: number): Eventually<true> {
     invariant(mayPromise(this.#stateOf(id, own), ballot), 'a new ballot is above every promise')
-    return this.#onceSynced(Math.max(own.lsn, this.#promise(id, ballot)), true, budgetMs)
+    const promised = this.#onceSynced<true>(Math.max(own.lsn, this.#promise(id, ballot)), true, budgetMs)
+    return this.#deps.replica.holds.whenReleased(bucket, promised)
   }
 
   /** Throws `MalformedBytes`. */
   accept(request: AcceptRequest, budgetMs: number): Answered<AcceptReply> {
     const reply = this.#vote(request, request.addsData && this.#deps.storage.space.isFull)
-    return reply.type === 'accept' && reply.isGranted ? this.#onceWritten(request.bucket, reply, budgetMs) : reply
+    if (reply.type !== 'accept' || !reply.isGranted) return reply
+    return this.#deps.replica.holds.whenReleased(request.bucket, this.#onceWritten(request.bucket, reply, budgetMs))
   }
 
   /** Like `accept`, with one wait for the disk. A reply is null where the request was refused. */
@@ -138,7 +137,13 @@ export class Acceptor {
         throw error
       }
     })
-    return voted === undefined ? replies : this.#onceWritten(voted.bucket, replies, budgetMs)
+    if (voted === undefined) return replies
+    const { holds } = this.#deps.replica
+    let answer = this.#onceWritten(voted.bucket, replies, budgetMs)
+    if (holds.isEmpty) return answer
+    // The requests may be for different buckets.
+    for (const bucket of new Set(requests.map((request) => request.bucket))) answer = holds.whenReleased(bucket, answer)
+    return answer
   }
 
   /** A reply that grants the request may be sent only once the WAL is synced. */
@@ -203,7 +208,7 @@ export class Acceptor {
     return lsn
   }
 
-  #onceSynced<Reply>(lsn: Lsn, reply: Reply, budgetMs: number): Reply | Promise<Reply> {
+  #onceSynced<Reply>(lsn: Lsn, reply: Reply, budgetMs: number): Eventually<Reply> {
     const { storage, replica } = this.#deps
     return storage.isSynced(lsn) ? reply : replica.waits.synced(lsn, reply, budgetMs)
   }
@@ -212,7 +217,8 @@ export class Acceptor {
 const NO_TOKENS = [] as const
 const NO_VERSIONS: readonly Version[] = []
 
-function heldIn(entry: MemtableEntry | undefined): Stored {
+/** The register is a view on the entry's bytes. */
+export function heldIn(entry: MemtableEntry | undefined): Stored {
   let ballot = NO_BALLOT
   let register: Uint8Array | null = null
   // A record has several versions only if it was merged before this node knew the bucket's settings.

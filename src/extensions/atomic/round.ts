@@ -182,7 +182,9 @@ export class PaxosRound implements AcceptingRound {
    */
   prepareAlone(id: string, ballot: Ballot, own: Stored, budgetMs: number): Eventually<boolean> {
     const { acceptor } = this.#deps
-    const promised = budgetMs > 0 ? orLoss(() => acceptor.promiseToSelf(id, own, ballot, budgetMs)) : UNREACHABLE
+    const { bucket } = this.address
+    const promised =
+      budgetMs > 0 ? orLoss(() => acceptor.promiseToSelf(bucket, id, own, ballot, budgetMs)) : UNREACHABLE
     this.#prepared = ballot
     if (promised === true) return true
     const fail = (loss: Loss): false => {

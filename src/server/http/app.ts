@@ -51,6 +51,7 @@ import { memberRoutes } from './routes/members.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { listingRoute } from './routes/listing.ts'
 import { processRoutes } from './routes/process.ts'
+import { snapshotRoutes } from './routes/snapshots.ts'
 import { TRANSACTION_ROUTE, transactionRoute, TRANSACTIONS_PATH } from './routes/transactions.ts'
 import { watchRoute } from './routes/watch.ts'
 import type { ServerCertificate } from './tls-termination.ts'
@@ -352,6 +353,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     listingRoute(scope, { service, responses, scheduler })
     bucketRoutes(scope, node, service)
     revisionFloorRoutes(scope, node)
+    snapshotRoutes(scope, service)
     clusterRoutes(scope, node, access, watch.metrics)
     memberRoutes(scope, node)
     const redis = { databases: [], cache: false, ...options.redis, valueBytesMax: limits.valueBytesMax }

@@ -9,6 +9,7 @@ import type { ChangesFailure, FirstWriteRefusal, LeaseResult, Rejected, RejectRe
 import { shortfallOf } from '../service/shortfall.ts'
 import { whyPreconditionFailed } from './conditions.ts'
 import { type Problem, type ProblemCode, Refusal, refusalOf } from './problems.ts'
+import { problemOfSnapshot } from './snapshot-failures.ts'
 import { bucketCommand, quoted } from './wording.ts'
 import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../core/data-types/collection.ts'
 
@@ -270,6 +271,10 @@ export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 
     }
     case 'not-serving':
       return notReady(outcome.detail)
+    case 'bad-snapshot':
+    case 'snapshot-expired':
+    case 'holders-unreachable':
+      return problemOfSnapshot(outcome)
   }
 }
 

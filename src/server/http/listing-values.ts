@@ -1,13 +1,13 @@
-// Adds the values to a page of keys. Each key is read like a GET, a few at a time and in the order of the page.
+// Adds the values to a page of keys. Each key is read like a GET, a few at a time and in the order of the page. A page
+// from a snapshot brings its values along.
 //
 // Invariant: the page ends before the first key that it cannot hold, because of its size, the deadline or a failed
 // read, and its cursor is then the position after the key before. So no key is skipped, and every page makes progress
 // or is an error.
 
-import type { Page } from '../../dynamo/coordinator/operations.ts'
 import type { KvService } from '../service/kv-service.ts'
 import { OPERATION_TIMEOUT_MS } from '../service/limits.ts'
-import type { GetResult, ListRequest } from '../service/requests.ts'
+import type { GetResult, ItemState, ListRequest, PageResult } from '../service/requests.ts'
 import { endingInList } from './batch/formats.ts'
 import type { BatchScheduler } from './batch/scheduler.ts'
 import { NO_ROOM, problemOfFailure, refusalOfRejected } from './failures.ts'
@@ -30,11 +30,47 @@ const WINDOW_INITIAL = 4
 
 /** `page` must have `cursors`. `beganAtMs` is when the request began, by `performance.now()`. Returns the JSON body. */
 export async function pageWithValues(
-  { service, scheduler, reserve }: ListingValuesDeps,
+  deps: ListingValuesDeps,
   request: ListRequest,
-  page: Page,
+  page: PageResult,
   beganAtMs: number,
 ): Promise<Buffer | Problem> {
+  const { keys, found } = page
+  const reads = found ? encodeFound(deps, request.bucket, keys, found) : await readAll(deps, request, keys, beganAtMs)
+  return bodyOf(request, page, reads)
+}
+
+/** The fields that say how a page was read. */
+export function flagsOf({ resyncing, partial, found }: PageResult): Record<string, boolean | undefined> {
+  return { resyncing, partial, snapshot: found && true }
+}
+
+/** Stops at the first item that does not fit. */
+function encodeFound(
+  { reserve }: ListingValuesDeps,
+  bucket: string,
+  keys: readonly string[],
+  found: readonly ItemState[],
+): readonly Read[] {
+  const reads: Read[] = []
+  let bytes = 0
+  for (const [index, state] of found.entries()) {
+    if (bytes >= PAGE_BYTES_MAX) break
+    const item = Buffer.from(itemJson(bucket, keys[index] as string, state))
+    if (!reserve(item.length)) return [...reads, NO_ROOM]
+    reads.push(item)
+    bytes += item.length
+  }
+  return reads
+}
+
+/** A key that was not read, because the page ends before it, has no entry. */
+async function readAll(
+  { service, scheduler, reserve }: ListingValuesDeps,
+  request: ListRequest,
+  keys: readonly string[],
+  beganAtMs: number,
+): Promise<readonly (Read | undefined)[]> {
   const { principal, caller, bucket, r, trace, expectConflict, timeoutMs = OPERATION_TIMEOUT_MS } = request
   const reads: (Read | undefined)[] = []
   let bytesRead = 0
@@ -64,10 +100,14 @@ export async function pageWithValues(
     else if (read !== 'gone') hasFailed = true
     reads[index] = read
   }
-  const chains = page.keys.map((key, index) => [{ key, index }])
+  const chains = keys.map((key, index) => [{ key, index }])
   await scheduler.run({ chains, run, bytesRead: () => bytesRead, windowInitial: WINDOW_INITIAL })
+  return reads
+}
 
-  const { resyncing, partial } = page
+function bodyOf(request: ListRequest, page: PageResult, reads: readonly (Read | undefined)[]): Buffer | Problem {
+  const { partial } = page
+  const flags = flagsOf(page)
   const keys: string[] = []
   const items: Buffer[] = []
   let bytes = 0
@@ -81,9 +121,9 @@ export async function pageWithValues(
     } else if (index === 0 && read !== undefined && !Buffer.isBuffer(read)) {
       const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursors?.[0], partial }
       return { ...read, fields: { ...read.fields, ...position } }
-    } else return encodePage({ keys, cursor: page.cursors?.[index - 1], more: true, resyncing, partial }, items)
+    } else return encodePage({ keys, cursor: page.cursors?.[index - 1], more: true, ...flags }, items)
   }
-  return encodePage({ keys, cursor: page.cursor, more: page.more, resyncing, partial }, items)
+  return encodePage({ keys, cursor: page.cursor, more: page.more, ...flags }, items)
 }
 
 function itemOf(bucket: string, key: string, outcome: GetResult): Read {

@@ -232,7 +232,8 @@ export const ListQuery = Type.Object({
     }),
   ),
   ...schemasOf('list', 'parameter'),
-  values: flagParameter('`true` adds `items`, the keys with their values.'),
+  values: flagParameter('`true` adds `items`, the keys with their values. With `snapshot`, that is the default.'),
+  snapshot: optional(text('The id of a snapshot. The page then has the keys and values as of that snapshot.')),
   salvage,
 })
 
@@ -286,6 +287,7 @@ export const PageJson = Type.Object({
   more: flag('A page may be short, even empty, while this is true.'),
   resyncing: optional(flag('The page relies on a replica that may have lost writes in a crash.')),
   partial: optional(flag('With `salvage`: whether the page covers a partition of which no complete replica answered.')),
+  snapshot: optional(flag('The page comes from a snapshot.')),
   items: optional(
     rows(
       ITEM_FIELDS,

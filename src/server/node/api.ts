@@ -2,6 +2,7 @@
 // `StatusApi` for what reports on it.
 
 import type { BucketChange } from '../../dynamo/cluster/bucket-registry.ts'
+import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
 import type { Change } from '../../core/membership/changes.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
@@ -23,6 +24,7 @@ import type {
   RingStatus,
   TransfersStatus,
 } from '../../support/schemas/status.ts'
+import type { NoSnapshot, TakeOutcome } from '../../extensions/snapshots/taking.ts'
 import type { ChangesOptions, ChangesOutcome } from '../../extensions/watch/feed.ts'
 import type { WatchListener } from '../../extensions/watch/watches.ts'
 
@@ -63,7 +65,7 @@ export type MembersOutcome =
     }
   | NotServing
 
-export type { BucketState, ChangesOptions, ChangesOutcome, ScriptRequest, WatchListener }
+export type { BucketState, ChangesOptions, ChangesOutcome, NoSnapshot, ScriptRequest, WatchListener }
 
 export interface ListedBucket extends BucketState {
   readonly name: string
@@ -172,11 +174,22 @@ export interface StatusApi {
   stats(): Record<string, unknown>
 }
 
+/** A snapshot is read with the coordinator's `list`. */
+export interface SnapshotsApi {
+  /** `buckets` are the names of atomic buckets, without duplicates. */
+  take(buckets: readonly string[], timeoutMs: number): Promise<TakeOutcome>
+  /** The names of the snapshot's buckets. There are none if no holder within reach still has its part. */
+  bucketsOf(id: SnapshotId): Promise<readonly string[]>
+  /** Resolves once the holders within reach have dropped their parts. */
+  end(id: SnapshotId): Promise<void>
+}
+
 export interface NodeApi {
   readonly name: string
   readonly version: string
   readonly coordinator: Coordinator
   readonly status: StatusApi
+  readonly snapshots: SnapshotsApi
   /**
    * Watches a key until the returned function is called. The listener is never called synchronously. It gets the outcome of a
    * read that began after this call, and then each outcome that has another ETag or type than the last. Reads that fail are

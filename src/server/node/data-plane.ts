@@ -8,6 +8,7 @@ import { type Coordinator, coordinatorOf } from '../../dynamo/coordinator/calls.
 import { DotAllocator } from '../../dynamo/coordinator/dot-allocator.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
 import { list, type ListingDeps } from '../../dynamo/coordinator/listing.ts'
+import type { Operations } from '../../dynamo/coordinator/operations.ts'
 import { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { type FinalizingDeps, onceFinalized } from '../../dynamo/coordinator/bucket-finalization.ts'
 import { NONE_RETIRED } from '../../core/causality/actor.ts'
@@ -30,6 +31,7 @@ import { dispatcher } from './dispatch.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
+import { buildSnapshotPlane, type SnapshotPlane } from './snapshot-plane.ts'
 import type { StorageLayer } from './storage-layer.ts'
 import { buildWatchLayer, type WatchLayer } from './watch-layer.ts'
 
@@ -40,6 +42,7 @@ export interface DataPlane extends WatchLayer {
   readonly keyCoordinator: KeyCoordinator
   readonly hotKeys: HotKeys
   readonly atomic: AtomicPlane
+  readonly snapshots: SnapshotPlane
   readonly leases: Leases
   /** The last actor whose retirement a counter has asked for. */
   readonly wantedRetired: () => Actor
@@ -177,7 +180,10 @@ export function buildDataPlane(
       lifecycle.inFlight += change
     },
   }
-  const run = dispatcher({ ...deps, buckets, engines, hotKeys, leases, list: (options) => list(listing, options) })
+  const snapshots = buildSnapshotPlane(options, lifecycle, below, replicas)
+  const listPage: Operations['list'] = (asked) =>
+    asked.snapshot === undefined ? list(listing, asked) : snapshots.list(asked, asked.snapshot)
+  const run = dispatcher({ ...deps, buckets, engines, hotKeys, leases, list: listPage })
   const coordinator = coordinatorOf(onceFinalized(finalizing, run))
   return {
     ...buildWatchLayer(options, lifecycle, { ...below, coordinator, replicas, listDeps }),
@@ -187,6 +193,7 @@ export function buildDataPlane(
     hotKeys,
     leases,
     atomic,
+    snapshots,
     hintWrites,
     wantedRetired: () => wantedRetired,
     readRepairs: () => readRepairs,

@@ -36,6 +36,7 @@ import type {
   NodeApi,
   Readiness,
   RevisionFloorOutcome,
+  SnapshotsApi,
   StatusApi,
   WatchListener,
 } from './api.ts'
@@ -82,6 +83,10 @@ export class QuorateNode implements NodeApi {
     if (tracer === undefined) return coordinator
     this.#traced ??= tracedCoordinator(coordinator, tracer, this.name)
     return this.#traced
+  }
+
+  get snapshots(): SnapshotsApi {
+    return this.lifecycle.requireComponents().snapshots
   }
 
   watch(subject: { readonly bucket: string; readonly key: string }, listener: WatchListener): () => void {

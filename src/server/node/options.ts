@@ -93,6 +93,8 @@ export const DEFAULT_LIMITS = {
   hintBytesMax: 256 << 20,
   /** The limit on resident memory or, without `processMemory`, on live data including keys and hints. */
   bytesMax: 4 * 2 ** 30,
+  /** The budget for the records that snapshots save. Null means a share of `bytesMax`. */
+  snapshotBytesMax: null as number | null,
   /** The size limit of the data directory. Null means the space of the file system. */
   diskBytesMax: null as number | null,
   /** How many of the node's processes share the file system. */

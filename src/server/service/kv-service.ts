@@ -16,13 +16,15 @@ import { SERVICE_LIMITS, type ServiceLimits } from './limits.ts'
 import { isPlain, METHODS, type MethodDeps, type RequestOf, type ResultOf } from './methods.ts'
 import type { NewBuckets } from './new-buckets.ts'
 import type { KeyRequest, LeaseReadRequest, LeaseReadResult, Rejected } from './requests.ts'
+import { Snapshots, type SnapshotsNode } from './snapshots.ts'
 import { Watchers, type WatchersNode } from './watchers.ts'
 
-export type ServiceDeps = IntakeNode & WatchersNode & Pick<NodeApi, 'clusterId' | 'sealer'>
+export type ServiceDeps = IntakeNode & WatchersNode & SnapshotsNode & Pick<NodeApi, 'clusterId' | 'sealer'>
 
 export class KvService {
   readonly access: AccessControl
   readonly watchers: Watchers
+  readonly snapshots: Snapshots
   /** Null under the default policy, which needs no check. */
   readonly newBuckets: NewBuckets | null
   readonly #deps: MethodDeps
@@ -42,6 +44,7 @@ export class KvService {
     this.newBuckets = newBuckets
     this.#intake = new Intake(node, this.#deps, admission, newBuckets)
     this.watchers = new Watchers(node, this.#deps)
+    this.snapshots = new Snapshots(node, this.#deps)
   }
 
   /** Null if the node serves requests now. */

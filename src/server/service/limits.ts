@@ -41,6 +41,7 @@ export const TRANSACTION_OPS_MAX = 1000
 /** Keys in one page of a listing. */
 export const LIST_LIMIT_DEFAULT = 100
 export const LIST_LIMIT_MAX = 1000
+export const SNAPSHOT_BUCKETS_MAX = 10_000
 export const LIST_OFFSETS: number = 2 ** 52
 export const CURSOR_CHARS_MAX = 8192
 

@@ -12,14 +12,16 @@ import type {
   KeyOptions,
   LeaseReadOptions,
   ListOptions,
+  Page,
   PutOptions,
   RetryOptions,
   TouchOptions,
   UpdateOptions,
 } from '../../dynamo/coordinator/operations.ts'
+import { openSnapshotId } from '../../core/atomic/snapshot.ts'
 import { isInt64 } from '../../core/atomic/steps.ts'
 import { withContentEncoding } from '../../core/causality/content-encoding.ts'
-import { type CausalContext, openContext, sealContext } from '../../core/causality/context-token.ts'
+import { type CausalContext, EMPTY_CONTEXT, openContext, sealContext } from '../../core/causality/context-token.ts'
 import { openLease, sealLease } from '../../core/causality/lease-token.ts'
 import { asWritten } from '../../core/causality/touch.ts'
 import type { NodeApi } from '../node/api.ts'
@@ -61,6 +63,7 @@ import {
   type GetResult,
   type IncrementRequest,
   type IncrementResult,
+  type ItemState,
   type KeyRequest,
   type LeaseReadRequest,
   type LeaseReadResult,
@@ -68,6 +71,7 @@ import {
   type ListResult,
   type UpdateRequest,
   type UpdateResult,
+  type PageResult,
   type PutRequest,
   type PutResult,
   type Rejected,
@@ -129,6 +133,10 @@ const BAD_LEASE_TOKEN = rejected(
 const CONDITIONAL_LEASE_WRITE = rejected(
   'bad-option',
   'a write with a lease token takes no precondition or idempotency key: it already applies at most once, and only if the key has not changed',
+)
+const NOT_WITH_SNAPSHOT = rejected(
+  'bad-option',
+  'a snapshot is listed in the order of the keys’ hashes, so it takes no order, start, end or salvage',
 )
 const NO_TTL = rejected('bad-option', 'a touch needs a TTL: the new time to live, or none to remove the expiry')
 
@@ -320,7 +328,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
     permission: 'read',
     operation: 'list',
     optionsOf: listOptions,
-    resultOf: (outcome) => outcome,
+    resultOf: (outcome, request, deps) => (outcome.type === 'page' ? pageResult(outcome, request, deps) : outcome),
   },
 }
 
@@ -375,7 +383,20 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
   if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
   if (request.cursorPerKey === true) options.cursorPerKey = true
   if (request.salvage === true) options.salvage = true
-  return options
+  if (request.snapshot === undefined) return options
+  if (order !== undefined || request.salvage === true) return NOT_WITH_SNAPSHOT
+  const snapshot = openSnapshotId(request.snapshot, node.sealer)
+  return snapshot === null ? { type: 'bad-snapshot', cause: 'altered' } : { ...options, snapshot }
+}
+
+/** A value from a snapshot gets the empty context that every read of an atomic key has. */
+function pageResult({ found, ...page }: Page, { bucket }: ListRequest, deps: MethodDeps): PageResult {
+  if (found === undefined) return page
+  const states = found.map((value, at): ItemState => {
+    const context = seal({ bucket, key: page.keys[at] as string }, EMPTY_CONTEXT, deps)
+    return { type: 'found', ...value, context }
+  })
+  return { ...page, found: states }
 }
 
 /**

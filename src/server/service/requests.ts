@@ -15,10 +15,12 @@ import type {
   LeaseState,
   ListOutcome,
   NotFound,
+  Page,
   Precondition,
   Updated,
   UpdateOptions,
   RenewOutcome,
+  SnapshotValue,
   Stored,
   Touched,
   TransactionProgram,
@@ -196,6 +198,8 @@ export interface ListRequest extends BucketRequest {
   /** Whether the page has a cursor for each key, so that the caller can end it early. */
   readonly cursorPerKey?: boolean | undefined
   readonly salvage?: boolean | undefined
+  /** The id of a snapshot, as of which the bucket is listed. */
+  readonly snapshot?: string | undefined
   readonly r?: Level | undefined
   readonly timeoutMs?: number | undefined
 }
@@ -294,7 +298,10 @@ export type TransactResult =
   | TransactionTooLarge
   | Failure
   | Rejected
-export type ListResult = ListOutcome | Rejected
+/** A value as an item of a page shows it. */
+export type ItemState = SnapshotValue & { readonly type: 'found'; readonly context: string | null }
+export type PageResult = Omit<Page, 'found'> & { readonly found?: readonly ItemState[] }
+export type ListResult = PageResult | Exclude<ListOutcome, Page> | Rejected
 
 /** A context that is too large to seal is null here, because one such key must not stop a feed. */
 export type WatchedState = WithToken<Found, string | null> | NotFoundResult

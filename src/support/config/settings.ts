@@ -224,6 +224,13 @@ export const SettingsSchema = Type.Object({
     0,
     1024 * GIB,
   ),
+  snapshotBytesMax: Type.Union([Type.Integer({ minimum: 0, maximum: 1024 * GIB }), Type.Null()], {
+    kind: 'bytes',
+    default: null,
+    description:
+      'memory for the records that change while snapshots are open; beyond it a snapshot ends (default: 1/16 of --memory-bytes-max)',
+    expected: 'a size from 0 to 1024 GiB, in bytes or with a unit such as MB, MiB or G',
+  }),
   memoryBytesMax: bytes(
     'budget for the resident memory of the process; near it values move to disk, and beyond it writes are refused',
     MEMORY_BYTES_DEFAULT,

@@ -44,6 +44,14 @@ import {
 import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
 import { ABSENCE, CANCEL, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
+import {
+  SNAPSHOT_COVERAGE,
+  SNAPSHOT_GET,
+  SNAPSHOT_HOLD,
+  SNAPSHOT_RELEASE,
+  SNAPSHOT_RESUME,
+  SNAPSHOT_SCAN,
+} from './snapshot-messages.ts'
 import { PACE, REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
 import { CHANGES, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
@@ -245,6 +253,12 @@ const MESSAGES: Table = {
   cursor: { code: 84, ...CURSOR },
   attempt: { code: 85, request: { attempt: LABEL }, reply: { isRunning: BOOLEAN } },
   increment: { code: 90, ...INCREMENT },
+  'snapshot-hold': { code: 91, ...SNAPSHOT_HOLD },
+  'snapshot-resume': { code: 92, ...SNAPSHOT_RESUME },
+  'snapshot-release': { code: 93, ...SNAPSHOT_RELEASE },
+  'snapshot-coverage': { code: 94, ...SNAPSHOT_COVERAGE },
+  'snapshot-scan': { code: 95, ...SNAPSHOT_SCAN },
+  'snapshot-get': { code: 96, ...SNAPSHOT_GET },
 }
 
 type KeyRate = ReplyOf['rates']['keys'][number]

@@ -40,6 +40,7 @@ import type {
   RemovalsReply,
   RemovalsRequest,
 } from './removal-messages.ts'
+import type { SnapshotReply, SnapshotRequest } from './snapshot-messages.ts'
 import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
 import type {
   ChangesReply,
@@ -285,6 +286,7 @@ export type Request =
   | CursorRequest
   | NudgeRequest
   | ChangesRequest
+  | SnapshotRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -496,6 +498,7 @@ export type Reply =
   | CursorReply
   | NudgeReply
   | ChangesReply
+  | SnapshotReply
   | Refusal
 
 /** Requests and replies by their type. A request is answered by the reply of its own type, or by a `Refusal`. */

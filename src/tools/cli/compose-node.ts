@@ -261,6 +261,7 @@ function nodeSettings(settings: Settings, openValueFilesMax: number): NodeSettin
     limits: {
       ...DEFAULT_LIMITS,
       ...{ siblingsMax, siblingBytesMax, hintBytesMax, bytesMax, diskBytesMax, segmentBytesMax, checkpointBytesMin },
+      snapshotBytesMax: settings.snapshotBytesMax,
       openValueFilesMax,
       diskSharers: settings.processes === 'auto' ? 1 : settings.processes,
     },

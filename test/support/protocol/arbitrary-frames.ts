@@ -31,6 +31,15 @@ const batch = { bucket, membersDigest: label, settingsVersion: amount, keys: fc.
 const room = fc.record({ dataBytes: amount, freeBytes: amount })
 const traced = { traces: fc.array(label) }
 
+const snapshotRead = { nonce: label, bucket }
+const snapshotPosition = fc.record({ hash, key: fc.oneof(key, fc.constant('')) })
+const markedRecords = {
+  ended: orNull(fc.constantFrom('unknown' as const, 'budget' as const, 'generation' as const)),
+  isCovered: fc.boolean(),
+  records: fc.array(fc.record({ key, ballot: whole, register: orNull(binary) }), { maxLength: 3 }),
+  end: orNull(snapshotPosition),
+}
+
 const atomicRequest: Arbitrary<AtomicRequest> = fc.oneof(
   fc.record({
     type: fc.constant('prepare' as const),
@@ -296,6 +305,24 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('cancel' as const), member: bucket, round: fc.nat() }),
   fc.record({ type: fc.constant('removal-notes' as const) }),
   fc.record({
+    type: fc.constant('snapshot-hold' as const),
+    nonce: label,
+    membersDigest: label,
+    buckets: fc.array(fc.record({ bucket, settingsVersion: amount }), { maxLength: 3 }),
+  }),
+  fc.record({ type: fc.constant('snapshot-resume' as const), nonce: label, mark: whole }),
+  fc.record({ type: fc.constant('snapshot-release' as const), nonce: label }),
+  fc.record({ type: fc.constant('snapshot-coverage' as const), nonce: label }),
+  fc.record({ type: fc.constant('snapshot-get' as const), ...snapshotRead, key }),
+  fc.record({
+    type: fc.constant('snapshot-scan' as const),
+    ...snapshotRead,
+    prefix: label,
+    after: snapshotPosition,
+    lastPartition: fc.nat(),
+    limit: fc.nat(),
+  }),
+  fc.record({
     type: fc.constant('verdicts' as const),
     verdicts: fc.array(
       fc.record({ member: bucket, storage: bucket, ...runPosition, isLengthTrusted: fc.boolean(), revision: fc.nat() }),
@@ -454,6 +481,16 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('repair-switches' as const) }),
   fc.record({ type: fc.constant('removal-notes' as const), notes: fc.array(bucket, { maxLength: 3 }) }),
   fc.record({ type: fc.constant('sentinel' as const) }),
+  fc.record({
+    type: fc.constant('snapshot-hold' as const),
+    refusal: orNull(fc.constantFrom('membership-change' as const, 'too-frequent' as const)),
+    mark: whole,
+  }),
+  fc.record({ type: fc.constant('snapshot-resume' as const), wasHolding: fc.boolean() }),
+  fc.record({ type: fc.constant('snapshot-release' as const) }),
+  fc.record({ type: fc.constant('snapshot-coverage' as const), buckets: fc.array(bucket, { maxLength: 3 }) }),
+  fc.record({ type: fc.constant('snapshot-get' as const), ...markedRecords }),
+  fc.record({ type: fc.constant('snapshot-scan' as const), ...markedRecords }),
   fc.record({
     type: fc.constant('read-batch' as const),
     results: fc.array(

@@ -10,7 +10,7 @@ import { jsonDoc } from '../docs.ts'
 import { problemOfListing, refusalOfRejected, throwIfRejected } from '../failures.ts'
 import { callerOf } from '../incoming-request.ts'
 import { jsonRoutes } from '../json-routes.ts'
-import { pageWithValues } from '../listing-values.ts'
+import { flagsOf, pageWithValues } from '../listing-values.ts'
 import { OPTIONS, schemasOf } from '../options.ts'
 import { refusalOf, sendProblem } from '../problems.ts'
 import { readFlag, readLevel, readOption, readTrace } from '../request-headers.ts'
@@ -46,6 +46,9 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       'key-too-long',
       'quorum-not-met',
       'value-lost',
+      'bad-snapshot',
+      'snapshot-expired',
+      'members-unreachable',
     ],
     handler: async (request, reply) => {
       const { principal, headers, params, query } = request
@@ -56,8 +59,9 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
       readOption(OPTIONS.sloppy, headers, query)
       const timeoutMs = readOption(OPTIONS.timeout, headers, query)
-      const withValues = readFlag('values', query.values, 'bad-query')
-      const { prefix, order, start, end, limit, cursor } = query
+      const { prefix, order, start, end, limit, cursor, snapshot } = query
+      const hasValuesByDefault = snapshot !== undefined && query.values === undefined
+      const withValues = hasValuesByDefault || readFlag('values', query.values, 'bad-query')
       const trace = readTrace(headers)
       const listing = {
         principal,
@@ -69,6 +73,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
         end,
         limit,
         cursor,
+        snapshot,
         r,
         timeoutMs,
         trace,
@@ -79,14 +84,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       const outcome = await service.call('list', listing)
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome, bucket))
-      if (!withValues)
-        return {
-          keys: outcome.keys,
-          cursor: outcome.cursor,
-          more: outcome.more,
-          resyncing: outcome.resyncing,
-          partial: outcome.partial,
-        }
+      if (!withValues) return { keys: outcome.keys, cursor: outcome.cursor, more: outcome.more, ...flagsOf(outcome) }
       const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
       const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)
       if (!Buffer.isBuffer(page)) throw refusalOf(page)

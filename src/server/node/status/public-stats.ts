@@ -18,6 +18,7 @@ export function publicStats(components: Components, lifecycle: LifecycleState, b
   const { storage, links, repairScheduler } = components
   const hotKeys = components.hotKeys.stats
   const leases = components.leases.stats
+  const snapshots = components.snapshots.holder.stats
   return {
     storage: { ...storageJson(storage, bytesMax), values: valuesJson(components) },
     buckets: bucketsJson(components),
@@ -29,6 +30,7 @@ export function publicStats(components: Components, lifecycle: LifecycleState, b
     hotKeys: pick(hotKeys, 'keys', 'hottestPerSecond', 'coalescedReads', 'localCacheHits', 'localCacheBytes'),
     leases: pick(leases, 'granted', 'early', 'lost', 'staleReads', 'negativeReads', 'waits', 'waitsRefused', 'waiters'),
     transactions: { locks: components.atomic.sweeper.countLocks(), resolved: components.atomic.locks.resolved },
+    snapshots: pick(snapshots, 'open', 'holding', 'bytes', 'bytesMax', 'holds', 'heldMs', 'overBudget'),
     clock: { offsetMs: lifecycle.clockWatch.offsetMs },
     partitionsSharingHost: components.sharedHosts().partitions,
     requestsInFlight: lifecycle.inFlight,

@@ -121,6 +121,7 @@ export async function planHost(node: Settings, count: number): Promise<HostPlan>
       memoryBytesMax: share('memoryBytesMax', node.memoryBytesMax),
       diskBytesMax: node.diskBytesMax === null ? null : share('diskBytesMax', node.diskBytesMax),
       hintBytesMax: Math.floor(node.hintBytesMax / count),
+      snapshotBytesMax: node.snapshotBytesMax === null ? null : Math.floor(node.snapshotBytesMax / count),
       logFormat: 'json',
     }
     members.push({ settings, peerAddress })

@@ -1,0 +1,272 @@
+// A member's side of snapshots: it marks its state and holds its replies, resumes, and then keeps its part until the
+// snapshot ends. `part-reader.ts` reads a part.
+//
+// Invariants: no hold lasts longer than `HOLD_MS_MAX`. A part is kept only if its hold was ended by a resume for that
+// very mark. The saved records of all parts together stay within the budget, and no write fails or waits for that.
+
+import { bucketNameOf } from '../../core/bucket-generation.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import { type PartitionId, partitionId } from '../../core/ring/partition.ts'
+import type { BootstrapState } from '../../dynamo/replica/bootstrap-state.ts'
+import type { Refused } from '../../dynamo/replica/replica.ts'
+import type { ReplyHolds } from '../../dynamo/replica/reply-holds.ts'
+import type { Storage } from '../../dynamo/storage/storage.ts'
+import { invariant } from '../../errors.ts'
+import type { Clock, Timer } from '../../support/ports/clock.ts'
+import type { Random } from '../../support/ports/random.ts'
+import type {
+  EndCause,
+  HoldRefusal,
+  HoldReply,
+  HoldRequest,
+  ResumeRequest,
+} from '../../support/protocol/snapshot-messages.ts'
+import type { Logger } from '../../support/telemetry/log.ts'
+import { HoldAllowance } from './hold-allowance.ts'
+import { HOLD_MS_MAX, OPEN_SNAPSHOTS_MAX, UNUSED_MS_MAX } from './limits.ts'
+import { MarkedState } from './marked-state.ts'
+
+export interface HolderDeps {
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  readonly storage: Storage
+  readonly holds: ReplyHolds
+  readonly bootstrap: BootstrapState
+  readonly clusterView: () => ClusterView
+  /** The budget for the saved records of all parts. */
+  readonly bytesMax: number
+}
+
+/** What one member has of one snapshot. */
+export interface Part {
+  readonly request: HoldRequest
+  readonly mark: number
+  /** The stored name of each bucket, by its name. */
+  readonly storedNames: ReadonlyMap<string, string>
+  readonly state: MarkedState
+  /** Null once the member has resumed. */
+  hold: Hold | null
+  /** In monotonic time. */
+  usedAt: number
+}
+
+interface Hold {
+  readonly beganAt: number
+  readonly release: () => void
+  /** Resumes if the coordinator does not. */
+  readonly timer: Timer
+}
+
+export interface SnapshotStats {
+  /** The parts that this member has, and those among them for which it still holds its replies. */
+  readonly open: number
+  readonly holding: number
+  /** The memory of their saved records, and its budget. */
+  readonly bytes: number
+  readonly bytesMax: number
+  /** Since the start: the holds, their time in all, and the parts that were dropped for lack of memory. */
+  readonly holds: number
+  readonly heldMs: number
+  readonly overBudget: number
+}
+
+const MARK_BYTES = 6
+/** How often the parts are checked while there are any. */
+const REVIEW_MS = 1000
+/** The causes of this many ends are remembered, for the reader's error message. */
+const ENDS_REMEMBERED = 64
+/** A node that refuses writes for lack of memory leaves snapshots only this share of their budget. */
+const SHARE_WHEN_FULL = 1 / 8
+
+export class Holder {
+  readonly #deps: HolderDeps
+  readonly #allowance: HoldAllowance
+  /** Both by nonce. */
+  readonly #parts = new Map<string, Part>()
+  readonly #ends = new Map<string, EndCause>()
+  #review: Timer | null = null
+  readonly #counts = { holds: 0, heldMs: 0, overBudget: 0 }
+
+  constructor(deps: HolderDeps) {
+    this.#deps = deps
+    this.#allowance = new HoldAllowance(deps.clock)
+  }
+
+  get stats(): SnapshotStats {
+    const holding = [...this.#parts.values()].filter(({ hold }) => hold !== null).length
+    return { open: this.#parts.size, holding, bytes: this.#bytes, bytesMax: this.#deps.bytesMax, ...this.#counts }
+  }
+
+  /** Marks this member's state, and withholds its replies for the buckets from this moment on. */
+  hold(request: HoldRequest): HoldReply | Refused {
+    const { clock, random, storage, holds, clusterView } = this.#deps
+    const { nonce } = request
+    const known = this.#parts.get(nonce)
+    if (known !== undefined) return { type: 'snapshot-hold', refusal: null, mark: known.mark }
+    const reason = whyStale(clusterView(), request)
+    if (reason !== null) return { type: 'refused', reason }
+    const refusal = this.#whyNotHold(request)
+    if (refusal !== null) return { type: 'snapshot-hold', refusal, mark: 0 }
+
+    const buckets = new Set(request.buckets.map(({ bucket }) => bucket))
+    const now = clock.monotonic()
+    const part: Part = {
+      request,
+      mark: Buffer.from(random.bytes(MARK_BYTES)).readUIntLE(0, MARK_BYTES),
+      storedNames: new Map(buckets.values().map((stored) => [bucketNameOf(stored), stored])),
+      state: new MarkedState(storage.memtable, buckets),
+      hold: {
+        beganAt: now,
+        release: holds.begin(buckets),
+        timer: clock.after(HOLD_MS_MAX, () => this.end(nonce, 'unused')),
+      },
+      usedAt: now,
+    }
+    this.#parts.set(nonce, part)
+    this.#counts.holds++
+    storage.beforeRecord = this.#saveBeforeChange
+    this.#review ??= clock.after(REVIEW_MS, () => this.#reviewParts())
+    return { type: 'snapshot-hold', refusal: null, mark: part.mark }
+  }
+
+  #whyNotHold(request: HoldRequest): HoldRefusal | null {
+    if (this.#deps.clusterView().ring.pending !== null) return 'membership-change'
+    if (!this.#isComplete(request)) return 'rebuilding'
+    if (this.#parts.size >= OPEN_SNAPSHOTS_MAX) return 'too-many'
+    return this.#allowance.tryBegin() ? null : 'too-frequent'
+  }
+
+  /** Whether this member has all partitions of the buckets of which it is a primary replica. */
+  #isComplete({ buckets }: HoldRequest): boolean {
+    const { bootstrap, clusterView } = this.#deps
+    const { ring, self, settingsOf } = clusterView()
+    const replicationFactors = new Set(buckets.map(({ bucket }) => settingsOf(bucket).settings.n))
+    for (const n of replicationFactors) {
+      const owned = ring.ownedPartitions(self, n)
+      if (owned.some((partition) => bootstrap.isBootstrapping(partitionId(partition, n)))) return false
+    }
+    return true
+  }
+
+  /** Ends the hold. Returns whether it had lasted since that mark, in which case the part is kept. */
+  resume({ nonce, mark }: ResumeRequest): boolean {
+    const part = this.#parts.get(nonce)
+    if (part?.mark !== mark) return false
+    // A member that has agreed to a change meanwhile may have helped to clear a bucket or to move a partition.
+    const isOutdated = part.hold !== null && whyStale(this.#deps.clusterView(), part.request) !== null
+    if (isOutdated) {
+      this.end(nonce, 'members')
+      return false
+    }
+    this.#endHold(part)
+    return true
+  }
+
+  /** The part to read, which counts as a use of it, or why there is none. */
+  use(nonce: string): Part | EndCause {
+    const { clock, clusterView } = this.#deps
+    const part = this.#parts.get(nonce)
+    // A part that is still held comes from a duplicate request, and has a later mark than the one that was counted.
+    if (part === undefined || part.hold !== null) return this.#ends.get(nonce) ?? 'unknown'
+    if (part.request.membersDigest !== clusterView().membersDigest) {
+      this.end(nonce, 'members')
+      return 'members'
+    }
+    part.usedAt = clock.monotonic()
+    return part
+  }
+
+  /** The names of the snapshot's buckets, or none if this member has no part of it. */
+  bucketsOf(nonce: string): readonly string[] {
+    return [...(this.#parts.get(nonce)?.storedNames.keys() ?? [])]
+  }
+
+  /** Drops the part, if there is one. */
+  end(nonce: string, cause: EndCause): void {
+    const part = this.#parts.get(nonce)
+    if (part === undefined) return
+    this.#endHold(part)
+    this.#parts.delete(nonce)
+    this.#remember(nonce, cause)
+    if (this.#parts.size > 0) return
+    this.#deps.storage.beforeRecord = null
+    this.#review?.cancel()
+    this.#review = null
+  }
+
+  /** Call when a bucket gets a new generation, before the records of the old one are purged. */
+  endForBucket(bucket: string): void {
+    for (const [nonce, part] of this.#parts) if (part.storedNames.has(bucket)) this.end(nonce, 'generation')
+  }
+
+  endAll(): void {
+    for (const nonce of this.#parts.keys()) this.end(nonce, 'unknown')
+  }
+
+  #endHold(part: Part): void {
+    const { hold } = part
+    if (hold === null) return
+    part.hold = null
+    hold.timer.cancel()
+    hold.release()
+    const heldMs = this.#deps.clock.monotonic() - hold.beganAt
+    this.#counts.heldMs += heldMs
+    // A pause of the process makes a hold seem longer than it has kept anyone waiting.
+    this.#allowance.end(Math.min(heldMs, HOLD_MS_MAX))
+  }
+
+  #remember(nonce: string, cause: EndCause): void {
+    this.#ends.set(nonce, cause)
+    const [oldest] = this.#ends.keys()
+    if (this.#ends.size > ENDS_REMEMBERED && oldest !== undefined) this.#ends.delete(oldest)
+  }
+
+  readonly #saveBeforeChange = (partition: PartitionId, bucket: string, key: string): void => {
+    for (const { state } of this.#parts.values()) state.saveBeforeChange(partition, bucket, key)
+    this.#shrinkTo(this.#deps.bytesMax, 'budget')
+  }
+
+  get #bytes(): number {
+    let bytes = 0
+    for (const { state } of this.#parts.values()) bytes += state.bytes
+    return bytes
+  }
+
+  /** Ends the largest parts until the others fit. */
+  #shrinkTo(bytesMax: number, cause: 'budget' | 'memory'): void {
+    while (this.#bytes > bytesMax) {
+      const [largest] = [...this.#parts.values()].sort((a, b) => b.state.bytes - a.state.bytes)
+      invariant(largest !== undefined, 'saved records belong to a part')
+      this.#counts.overBudget++
+      this.#deps.logger.warn({ bytes: largest.state.bytes, bytesMax }, WARNINGS[cause])
+      this.end(largest.request.nonce, cause)
+    }
+  }
+
+  #reviewParts(): void {
+    const { clock, storage, clusterView, bytesMax } = this.#deps
+    this.#review = clock.after(REVIEW_MS, () => this.#reviewParts())
+    for (const [nonce, { request, usedAt }] of this.#parts) {
+      if (request.membersDigest !== clusterView().membersDigest) this.end(nonce, 'members')
+      else if (clock.monotonic() - usedAt >= UNUSED_MS_MAX) this.end(nonce, 'unused')
+    }
+    const bytesWhenFull = bytesMax * SHARE_WHEN_FULL
+    if (this.#bytes > bytesWhenFull && storage.status.capacity.exceeded.memory) this.#shrinkTo(bytesWhenFull, 'memory')
+  }
+}
+
+const WARNINGS = {
+  budget: 'a snapshot has ended, because the records that changed after it exceed --snapshot-bytes-max',
+  memory: 'a snapshot has ended, because the memory budget is used up and writes need its memory',
+}
+
+/** The reason for which this member's acceptor would refuse a request that was built like this one. */
+function whyStale(view: ClusterView, request: HoldRequest): 'stale-members' | 'stale-settings' | null {
+  if (request.membersDigest !== view.membersDigest) return 'stale-members'
+  const hasSameSettings = request.buckets.every(({ bucket, settingsVersion }) => {
+    const { settings, version } = view.settingsOf(bucket)
+    return version === settingsVersion && settings.conflict === 'atomic'
+  })
+  return hasSameSettings ? null : 'stale-settings'
+}

@@ -1,0 +1,254 @@
+// Lists a bucket as of a snapshot, in (hash, key) order and with the cursors of a live listing. Any node can do that,
+// because the id names the holders.
+//
+// Invariant: a key's register is the one with the highest ballot among all counted holders. A majority is not enough: a
+// snapshot writes nothing back, so two majorities could disagree about a proposal that was in flight, and one key of a
+// transaction would then see its decision while another would not.
+
+import { decodeRegister, type Register } from '../../core/atomic/register.ts'
+import { anchorToConsult, resolvedCell, type SnapshotId } from '../../core/atomic/snapshot.ts'
+import { afterExpiry, type Cell } from '../../core/atomic/steps.ts'
+import { bucketNameOf } from '../../core/bucket-generation.ts'
+import { hexOf } from '../../core/hash64.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import { keyHash } from '../../core/ring/key-hash.ts'
+import { ListingCursors } from '../../dynamo/coordinator/listing-cursor.ts'
+import type { ListOptions, ListOutcome, SnapshotFailure, SnapshotValue } from '../../dynamo/coordinator/operations.ts'
+import { comparePositions, partitionAt, startOf } from '../../dynamo/coordinator/scan-order.ts'
+import type { Memtable } from '../../dynamo/storage/memtable.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { ListPosition } from '../../support/protocol/listing-messages.ts'
+import type {
+  EndCause,
+  MarkedRecord,
+  MarkedRecords,
+  SnapshotGetRequest,
+  SnapshotScanRequest,
+} from '../../support/protocol/snapshot-messages.ts'
+import { etagOf, versionOf } from '../atomic/key-operations.ts'
+import { type HoldersDeps, holdersOf, release } from './holders.ts'
+import { PAGE_BYTES, RECORDS_MAX } from './limits.ts'
+
+export interface SnapshotListingDeps extends HoldersDeps {
+  readonly clock: Clock
+  readonly notServing: () => string | null
+  /** Only its sizes are used, to guess how many partitions fill a page. */
+  readonly memtable: Pick<Memtable, 'usageOf'>
+  readonly background: (work: Promise<void>) => void
+}
+
+/** After a round that has not filled the page, the next one covers this many times as many partitions. */
+const SPAN_GROWTH = 4
+
+export async function listSnapshot(
+  deps: SnapshotListingDeps,
+  options: ListOptions,
+  id: SnapshotId,
+): Promise<ListOutcome> {
+  const whyNotServing = deps.notServing()
+  if (whyNotServing !== null) return { type: 'not-serving', detail: whyNotServing }
+  const view = deps.clusterView()
+  const cursors = new ListingCursors(bucketNameOf(options.bucket), options.prefix)
+  const after = options.cursor === null ? startOf(0, view.ring.partitions) : cursors.decode(options.cursor)
+  if (after === undefined) return { type: 'bad-cursor' }
+  const holders = holdersOf(view, id)
+  if (holders === null) return { type: 'snapshot-expired', cause: 'members', member: null }
+
+  const page = new SnapshotPage(deps, { view, id, holders, options }, after)
+  const stop = await page.fill()
+  if (typeof stop !== 'string') {
+    // The other holders' parts are of no use without this one.
+    if (stop.type === 'snapshot-expired') deps.background(release(deps, holders, id.nonce))
+    // Keys that were found before a holder fell silent still make a page, and the next page reports the failure.
+    if (stop.type !== 'holders-unreachable' || page.entries.length === 0) return stop
+  }
+  const more = stop !== 'end-of-bucket'
+  return {
+    type: 'page',
+    keys: page.entries.map(({ position }) => position.key),
+    found: page.entries.map(({ value }) => value),
+    cursor: more ? cursors.encode(page.position) : null,
+    more,
+    ...(options.cursorPerKey && { cursors: page.entries.map(({ position }) => cursors.encode(position)) }),
+  }
+}
+
+interface PagePlan {
+  readonly view: ClusterView
+  readonly id: SnapshotId
+  readonly holders: readonly string[]
+  readonly options: ListOptions
+}
+
+/** A key with the newest proposal that any holder has for it. */
+interface Candidate extends ListPosition {
+  readonly register: Uint8Array | null
+}
+
+/** One page while it is being filled. */
+class SnapshotPage {
+  readonly entries: { readonly position: ListPosition; readonly value: SnapshotValue }[] = []
+  /** Every key up to here that has a value is in `entries`. */
+  position: ListPosition
+  readonly #deps: SnapshotListingDeps
+  readonly #plan: PagePlan
+  readonly #bucket: string
+  readonly #deadlineAt: number
+  readonly #halfTimeAt: number
+  /** The registers of the anchors that were read for this page, by key. */
+  readonly #anchors = new Map<string, Register | null>()
+  /** The size of the values and of those anchors. */
+  #bytes = 0
+
+  constructor(deps: SnapshotListingDeps, plan: PagePlan, after: ListPosition) {
+    const { bucket, timeoutMs } = plan.options
+    this.position = after
+    this.#deps = deps
+    this.#plan = plan
+    this.#bucket = bucketNameOf(bucket)
+    this.#deadlineAt = deps.clock.monotonic() + timeoutMs
+    this.#halfTimeAt = this.#deadlineAt - timeoutMs / 2
+  }
+
+  /** Runs rounds until there is a reason to stop. Each round asks all holders for the same range of partitions. */
+  async fill(): Promise<'end-of-bucket' | 'end-of-page' | SnapshotFailure> {
+    const { view, id, options } = this.#plan
+    const { partitions } = view.ring
+    let examined = 0
+    for (let span = this.#firstSpan(); ; span *= SPAN_GROWTH) {
+      const lastPartition = Math.min(partitionAt(this.position, partitions) + span, partitions) - 1
+      // Deleted keys take up room in replies, so each round asks for more of them.
+      const limit = Math.min(Math.max(options.limit - this.entries.length, 2 * examined), RECORDS_MAX)
+      const replies = await this.#askAll({
+        type: 'snapshot-scan',
+        nonce: id.nonce,
+        bucket: this.#bucket,
+        prefix: options.prefix,
+        after: this.position,
+        lastPartition,
+        limit,
+      })
+      if ('type' in replies) return replies
+
+      const endOfRange = lastPartition + 1 < partitions ? startOf(lastPartition + 1, partitions) : null
+      const end = earliestOf([endOfRange, ...replies.map((reply) => reply.end)])
+      const candidates = this.#candidatesIn(replies, end)
+      examined += candidates.length
+      for (const candidate of candidates) {
+        const stop = this.#isFull ? 'end-of-page' : await this.#add(candidate)
+        if (stop !== null) return stop
+      }
+      if (end === null) return 'end-of-bucket'
+      this.position = end
+      if (this.#isFull || this.#isLate) return 'end-of-page'
+    }
+  }
+
+  /**
+   * The number of partitions that should fill the page, going by this node's share of the bucket. With more of them,
+   * holders that lack the first ones would send records that are far beyond the page.
+   */
+  #firstSpan(): number {
+    const { view, options } = this.#plan
+    const { keys, bytes } = this.#deps.memtable.usageOf(options.bucket)
+    const owned = view.ring.ownedPartitions(view.self, view.settingsOf(options.bucket).settings.n).length
+    if (keys === 0 || owned === 0) return options.limit
+    const shareInPage = Math.min(options.limit / keys, PAGE_BYTES / bytes)
+    // One more is for the partition in which the page begins, which may be nearly done.
+    return Math.ceil(shareInPage * owned * 1.25) + 1
+  }
+
+  get #isFull(): boolean {
+    return this.entries.length >= this.#plan.options.limit || this.#bytes >= PAGE_BYTES
+  }
+
+  /** A page ends at half time, even with no keys. A long scan would otherwise always time out. */
+  get #isLate(): boolean {
+    return this.#deps.clock.monotonic() >= this.#halfTimeAt
+  }
+
+  /** The keys up to `end` in order. Beyond it some holder has not reported yet. */
+  #candidatesIn(replies: readonly MarkedRecords[], end: ListPosition | null): readonly Candidate[] {
+    const candidates: Candidate[] = []
+    for (const { key, register } of newestByKey(replies).values()) {
+      const candidate = { hash: hexOf(keyHash(this.#bucket, key)), key, register }
+      if (end === null || comparePositions(candidate, end) <= 0) candidates.push(candidate)
+    }
+    return candidates.sort(comparePositions)
+  }
+
+  /** Adds the key if it has a value. Returns null unless the page must stop. */
+  #add(candidate: Candidate): Promise<'end-of-page' | SnapshotFailure | null> | null {
+    const register = candidate.register && decodeRegister(candidate.register)
+    const anchor = register && anchorToConsult(candidate.key, register)
+    if (register !== null && anchor !== null) return this.#addLocked(candidate, register, anchor)
+    this.#addCell(candidate, register)
+    return null
+  }
+
+  async #addLocked(
+    candidate: Candidate,
+    register: Register,
+    anchor: string,
+  ): Promise<'end-of-page' | SnapshotFailure | null> {
+    if (!this.#anchors.has(anchor)) {
+      const { nonce } = this.#plan.id
+      const replies = await this.#askAll({ type: 'snapshot-get', nonce, bucket: this.#bucket, key: anchor })
+      if ('type' in replies) return replies
+      const bytes = newestByKey(replies).get(anchor)?.register ?? null
+      this.#anchors.set(anchor, bytes && decodeRegister(bytes))
+      this.#bytes += bytes?.length ?? 0
+    }
+    this.#addCell(candidate, resolvedCell(candidate.key, register, this.#anchors.get(anchor) ?? null))
+    return this.#isLate ? 'end-of-page' : null
+  }
+
+  #addCell({ hash, key }: Candidate, cell: Cell | null): void {
+    this.position = { hash, key }
+    if (cell === null) return
+    const { value, revision } = afterExpiry(cell, this.#plan.id.takenAtMs)
+    if (value === null) return
+    this.#bytes += value.content.bytes.length
+    const versions = [versionOf(value, value.content)]
+    this.entries.push({ position: this.position, value: { versions, etag: etagOf(value), revision } })
+  }
+
+  /** Returns the reply of every counted holder, or why there is none of some. */
+  async #askAll(request: SnapshotScanRequest | SnapshotGetRequest): Promise<MarkedRecords[] | SnapshotFailure> {
+    const { clock, ask } = this.#deps
+    const { holders } = this.#plan
+    const budgetMs = Math.max(1, this.#deadlineAt - clock.monotonic())
+    const answers = await Promise.all(holders.map((holder) => ask(holder, request, budgetMs)))
+    const replies: MarkedRecords[] = []
+    const silent: string[] = []
+    const ends: { readonly cause: EndCause; readonly member: string }[] = []
+    for (const [at, answer] of answers.entries()) {
+      const member = holders[at] as string
+      if (!('records' in answer)) silent.push(member)
+      else if (answer.ended !== null) ends.push({ cause: answer.ended, member })
+      else if (!answer.isCovered) return { type: 'bad-snapshot', cause: 'other-bucket' }
+      else replies.push(answer)
+    }
+    // The other holders are released once one has ended, so that cause says least.
+    const end = ends.find(({ cause }) => cause !== 'released') ?? ends[0]
+    if (end !== undefined) return { type: 'snapshot-expired', ...end }
+    return silent.length > 0 ? { type: 'holders-unreachable', members: silent } : replies
+  }
+}
+
+function newestByKey(replies: readonly MarkedRecords[]): ReadonlyMap<string, MarkedRecord> {
+  const newest = new Map<string, MarkedRecord>()
+  for (const { records } of replies) {
+    for (const record of records) {
+      const known = newest.get(record.key)
+      if (known === undefined || record.ballot > known.ballot) newest.set(record.key, record)
+    }
+  }
+  return newest
+}
+
+/** Null stands for the end of the bucket. */
+function earliestOf(ends: readonly (ListPosition | null)[]): ListPosition | null {
+  const [earliest = null] = ends.filter((end) => end !== null).sort(comparePositions)
+  return earliest
+}

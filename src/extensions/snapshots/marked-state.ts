@@ -1,0 +1,144 @@
+// A member's records of some atomic buckets as they were at one moment, its mark. Nothing is copied at the mark. A record
+// is saved just before its first change, and a key that had no record is noted as new (copy-on-write).
+//
+// Invariant: a key's state at the mark is its saved one if there is one, and otherwise its live record.
+
+import { type Held, NO_BALLOT } from '../../core/atomic/paxos.ts'
+import { EVERY_HASH, keyHash } from '../../core/ring/key-hash.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import {
+  comparePositions,
+  type Memtable,
+  type MemtableEntry,
+  type RecordTest,
+  type ScanPosition,
+} from '../../dynamo/storage/memtable.ts'
+import type { MarkedRecord } from '../../support/protocol/snapshot-messages.ts'
+import { heldIn } from '../atomic/acceptor.ts'
+
+/** A key's proposal at the mark. Its ballot is `NO_BALLOT` if the key had none. */
+export interface Marked extends MarkedRecord, ScanPosition {}
+
+/** Which records of a partition to collect. The collection stops once it has reached either limit. */
+export interface Selection {
+  /** The stored name. */
+  readonly bucket: string
+  readonly prefix: string
+  readonly after: ScanPosition | null
+  readonly recordsMax: number
+  readonly bytesMax: number
+}
+
+/** The memory that a saved record takes besides its key and its register: a map entry, two objects and a buffer. */
+const SAVED_OVERHEAD_BYTES = 400
+
+export class MarkedState {
+  readonly #memtable: Memtable
+  /** By stored bucket name, partition and key. */
+  readonly #saved = new Map<string, Map<PartitionId, Map<string, Marked>>>()
+  #bytes = 0
+
+  /** `buckets` are stored names. */
+  constructor(memtable: Memtable, buckets: Iterable<string>) {
+    this.#memtable = memtable
+    for (const bucket of buckets) this.#saved.set(bucket, new Map())
+  }
+
+  /** The memory of the saved records. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Call before any change of a record, in whatever bucket. */
+  saveBeforeChange(partition: PartitionId, bucket: string, key: string): void {
+    const partitions = this.#saved.get(bucket)
+    if (partitions === undefined) return
+    let saved = partitions.get(partition)
+    if (saved === undefined) {
+      saved = new Map()
+      partitions.set(partition, saved)
+    }
+    if (saved.has(key)) return
+    const { ballot, register } = heldIn(this.#memtable.peek(partition, bucket, key))
+    saved.set(key, { bucket, key, hash: keyHash(bucket, key), ballot, register: register && unpooledCopy(register) })
+    this.#bytes += SAVED_OVERHEAD_BYTES + 2 * key.length + (register?.length ?? 0)
+  }
+
+  get(partition: PartitionId, bucket: string, key: string): Pick<Held, 'ballot' | 'register'> {
+    return this.#savedOf(partition, bucket, key) ?? heldIn(this.#memtable.get(partition, bucket, key))
+  }
+
+  /**
+   * Collects the partition's first records after a position, in order. The caller may let other work run wherever this
+   * yields, with the number of records that were examined. The result may exceed the limits, and is complete up to its
+   * last record. It is also complete beyond that, unless it reaches a limit.
+   */
+  *collect(partition: PartitionId, selection: Selection): Generator<number, Marked[]> {
+    const { bucket, prefix, after, recordsMax, bytesMax } = selection
+    const found = new Map<string, Marked>()
+    let bytes = 0
+    let end: ScanPosition | null = null
+    let examined = 0
+    const hasPrefix = prefixTest(prefix)
+    const isWanted: RecordTest = (buffer, recordAt, _bytes, bucketOfRecord, keyAt) => {
+      examined++
+      return bucketOfRecord === bucket && hasPrefix(buffer, keyAt, recordAt)
+    }
+    const hasLiveRecords = this.#memtable.usageOf(bucket).keys > 0
+    const liveEntries = hasLiveRecords ? this.#memtable.scanMatching(partition, EVERY_HASH, isWanted, after) : []
+    for (const entry of liveEntries) {
+      const marked = entry && (this.#savedOf(partition, bucket, entry.key) ?? markedOf(entry))
+      if (marked !== null && marked.ballot !== NO_BALLOT) {
+        found.set(marked.key, marked)
+        bytes += marked.register?.length ?? 0
+      }
+      if (found.size >= recordsMax || bytes >= bytesMax) {
+        end = marked
+        break
+      }
+      if (entry !== null) continue
+      yield examined
+      examined = 0
+    }
+    yield examined
+
+    // A key that was purged since the mark is missing from the live table. These come last, and without a pause, because
+    // one may have been purged during a pause of the scan above.
+    for (const saved of this.#saved.get(bucket)?.get(partition)?.values() ?? []) {
+      const isSelected = saved.key.startsWith(prefix) && isBetween(saved, after, end)
+      if (isSelected && saved.ballot !== NO_BALLOT) found.set(saved.key, saved)
+    }
+    return [...found.values()].sort(comparePositions)
+  }
+
+  #savedOf(partition: PartitionId, bucket: string, key: string): Marked | undefined {
+    return this.#saved.get(bucket)?.get(partition)?.get(key)
+  }
+}
+
+/** For a record that has not changed since the mark. The entry's bytes are valid only until the memtable changes. */
+function markedOf(entry: MemtableEntry): Marked {
+  const { bucket, key, hash } = entry
+  const { ballot, register } = heldIn(entry)
+  return { bucket, key, hash, ballot, register: register && Buffer.from(register) }
+}
+
+/** A small copy from Node's pool would keep the pool's whole slab alive, which the budget does not count. */
+function unpooledCopy(bytes: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  copy.set(bytes)
+  return copy
+}
+
+/** Tests the UTF-8 bytes of a key, from `from` up to `to`. */
+function prefixTest(prefix: string): (buffer: Buffer, from: number, to: number) => boolean {
+  const bytes = Buffer.from(prefix)
+  if (bytes.length === 0) return () => true
+  return (buffer, from, to) => to - from >= bytes.length && bytes.compare(buffer, from, from + bytes.length) === 0
+}
+
+/** Whether the position is behind `after` and not behind `end`. Null leaves that side open. */
+function isBetween(position: ScanPosition, after: ScanPosition | null, end: ScanPosition | null): boolean {
+  if (after !== null && comparePositions(position, after) <= 0) return false
+  return end === null || comparePositions(position, end) <= 0
+}

@@ -1,0 +1,143 @@
+// Answers the reads of a snapshot from this member's part of it.
+//
+// Invariant: a reply has records only if the part was still kept when the last of them was read. A part that has ended
+// saves nothing, so its live records may be newer than its mark.
+
+import { NO_BALLOT } from '../../core/atomic/paxos.ts'
+import { hash64FromHex, hexOf } from '../../core/hash64.ts'
+import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import { partitionId } from '../../core/ring/partition.ts'
+import { partitionAt, startOf } from '../../dynamo/coordinator/scan-order.ts'
+import { RECORDS_PER_TURN } from '../../dynamo/replica/list.ts'
+import type { ScanPosition } from '../../dynamo/storage/memtable.ts'
+import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { ListPosition } from '../../support/protocol/listing-messages.ts'
+import type {
+  MarkedRecord,
+  MarkedRecords,
+  SnapshotGetRequest,
+  SnapshotScanRequest,
+} from '../../support/protocol/snapshot-messages.ts'
+import type { Holder } from './holder.ts'
+import { PAGE_BYTES, RECORDS_MAX } from './limits.ts'
+import type { Marked, MarkedState } from './marked-state.ts'
+
+export interface PartReaderDeps {
+  readonly clock: Clock
+  readonly holder: Holder
+  readonly clusterView: () => ClusterView
+}
+
+/** One bucket of a part. */
+interface Source {
+  readonly state: MarkedState
+  /** The stored name. */
+  readonly bucket: string
+  readonly n: number
+}
+
+/** A scan starts no further partition after this share of its budget, so that a listing of a rare prefix makes progress. */
+const BUDGET_SHARE = 1 / 4
+const NOTHING: MarkedRecords = { ended: null, isCovered: true, records: [], end: null }
+
+export function getMarked(deps: PartReaderDeps, request: SnapshotGetRequest): MarkedRecords {
+  const source = sourceOf(deps, request)
+  if (!('state' in source)) return source
+  const { state, bucket, n } = source
+  const { key } = request
+  const { ring, self } = deps.clusterView()
+  const partition = ring.partitionIdOf(bucket, key, n)
+  if (!ring.isPrimary(partition, self)) return NOTHING
+  const { ballot, register } = state.get(partition, bucket, key)
+  return ballot === NO_BALLOT ? NOTHING : { ...NOTHING, records: [{ key, ballot, register }] }
+}
+
+export async function scanMarked(
+  deps: PartReaderDeps,
+  request: SnapshotScanRequest,
+  budgetMs: number,
+): Promise<MarkedRecords> {
+  const { clock, clusterView } = deps
+  const source = sourceOf(deps, request)
+  if (!('state' in source)) return source
+  const lateAt = clock.monotonic() + budgetMs * BUDGET_SHARE
+  const reply = new ReplyRecords(request.limit)
+  const steps = scanPartitions(clusterView(), source, request, reply, () => clock.monotonic() >= lateAt)
+  let examinedSincePause = 0
+  for (const examined of steps) {
+    examinedSincePause += examined
+    if (examinedSincePause < RECORDS_PER_TURN) continue
+    examinedSincePause = 0
+    await sleep(clock, 0)
+  }
+  const afterwards = sourceOf(deps, request)
+  if (!('state' in afterwards)) return afterwards
+  return { ...NOTHING, records: reply.records, end: reply.end }
+}
+
+/** Returns the reply instead if there is nothing to read from. */
+function sourceOf(
+  { holder, clusterView }: PartReaderDeps,
+  request: Pick<SnapshotGetRequest, 'nonce' | 'bucket'>,
+): Source | MarkedRecords {
+  const part = holder.use(request.nonce)
+  if (typeof part === 'string') return { ...NOTHING, ended: part }
+  const bucket = part.storedNames.get(request.bucket)
+  if (bucket === undefined) return { ...NOTHING, isCovered: false }
+  return { state: part.state, bucket, n: clusterView().settingsOf(bucket).settings.n }
+}
+
+/** Fills `reply`, and yields the number of records that it has examined wherever the caller may pause. */
+function* scanPartitions(
+  { ring, self }: ClusterView,
+  { state, bucket, n }: Source,
+  { prefix, after, lastPartition }: SnapshotScanRequest,
+  reply: ReplyRecords,
+  isLate: () => boolean,
+): Generator<number> {
+  const first = partitionAt(after, ring.partitions)
+  const last = Math.min(lastPartition, ring.partitions - 1)
+  for (let partition = first; partition <= last && reply.end === null; partition++) {
+    const id = partitionId(partition, n)
+    if (!ring.isPrimary(id, self)) continue
+    if (partition > first && isLate()) {
+      reply.end = startOf(partition, ring.partitions)
+      return
+    }
+    const start = partition === first ? scanPositionOf(after, bucket) : null
+    reply.add(yield* state.collect(id, { bucket, prefix, after: start, ...reply.room }))
+  }
+}
+
+function scanPositionOf({ hash, key }: ListPosition, bucket: string): ScanPosition | null {
+  const parsed = hash64FromHex(hash)
+  return parsed ? { hash: parsed, key, bucket } : null
+}
+
+/** The records of a reply while it is being filled. */
+class ReplyRecords {
+  readonly records: MarkedRecord[] = []
+  /** Set once the reply takes no further record. */
+  end: ListPosition | null = null
+  readonly #recordsMax: number
+  #bytes = 0
+
+  constructor(limit: number) {
+    this.#recordsMax = Math.max(1, Math.min(limit, RECORDS_MAX))
+  }
+
+  get room(): { readonly recordsMax: number; readonly bytesMax: number } {
+    return { recordsMax: this.#recordsMax - this.records.length, bytesMax: PAGE_BYTES - this.#bytes }
+  }
+
+  /** Takes records until it is full. */
+  add(collected: readonly Marked[]): void {
+    for (const { hash, key, ballot, register } of collected) {
+      this.records.push({ key, ballot, register })
+      this.#bytes += register?.length ?? 0
+      if (this.records.length < this.#recordsMax && this.#bytes < PAGE_BYTES) continue
+      this.end = { hash: hexOf(hash), key }
+      return
+    }
+  }
+}

@@ -1,0 +1,231 @@
+// The coordinator's side of taking a snapshot: it asks the members to hold, and tells them to resume once enough of them
+// do.
+//
+// Invariant: all counted holders were holding at the moment when the first resume was sent. Each had confirmed its mark
+// before that moment, and answered after it that it was still holding. They are a majority of every partition.
+
+import { NONCE_BYTES, type SnapshotId } from '../../core/atomic/snapshot.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
+import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import { hasMajorities } from '../../core/quorum/cover.ts'
+import { quorumCall } from '../../dynamo/coordinator/quorum-call.ts'
+import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
+import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { Random } from '../../support/ports/random.ts'
+import type { HoldRefusal, HoldReply, HoldRequest, ResumeReply } from '../../support/protocol/snapshot-messages.ts'
+import { type HoldersDeps, membersInOrder, release } from './holders.ts'
+import { HOLD_MS_MAX } from './limits.ts'
+
+export interface TakingDeps extends HoldersDeps {
+  readonly clock: Clock
+  readonly random: Random
+  /** The current time for expiry checks, in Unix milliseconds. */
+  readonly nowMs: () => number
+  /** The stored name of a bucket's current generation. */
+  readonly storedNameOf: (bucket: string) => string
+  /** Whether the member is reachable and knows snapshots. */
+  readonly canAsk: (member: string) => boolean
+  readonly knownMembersBelow: (level: number) => readonly string[]
+  readonly background: (work: Promise<void>) => void
+}
+
+export type SnapshotObstacle = HoldRefusal | 'upgrade-required' | 'members-unreachable' | 'too-slow' | 'bucket-change'
+
+export interface NoSnapshot {
+  readonly type: 'no-snapshot'
+  readonly obstacle: SnapshotObstacle
+  /** The members that are in the way, if particular ones are. */
+  readonly members: readonly string[]
+}
+
+export type TakeOutcome = { readonly type: 'taken'; readonly id: SnapshotId } | NoSnapshot
+
+/** The rest of a member's hold is left for the resume to reach it. */
+const CONFIRM_MS = HOLD_MS_MAX * 0.8
+const RESUME_BUDGET_MS = 1000
+const TRIES_MAX = 3
+/** Longer than a hold, so that the operations that one try has held up can finish before the next. */
+const PAUSE_MS = 300
+/** The obstacles that may be gone after the pause. A refusal for a stale table also brings the tables in line. */
+const PASSING: ReadonlySet<SnapshotObstacle> = new Set(['too-slow', 'bucket-change', 'membership-change'])
+
+/** `buckets` are the names of atomic buckets, without duplicates. */
+export async function takeSnapshot(
+  deps: TakingDeps,
+  buckets: readonly string[],
+  timeoutMs: number,
+): Promise<TakeOutcome> {
+  const { clock } = deps
+  const deadlineAt = clock.monotonic() + timeoutMs
+  for (let tries = 1; ; tries++) {
+    const outcome = await new SnapshotTry(deps, buckets).run()
+    if (outcome.type === 'taken' || !PASSING.has(outcome.obstacle)) return outcome
+    const hasTime = clock.monotonic() + PAUSE_MS + HOLD_MS_MAX < deadlineAt
+    if (tries === TRIES_MAX || !hasTime) return outcome
+    await sleep(clock, PAUSE_MS)
+  }
+}
+
+class SnapshotTry {
+  readonly #deps: TakingDeps
+  readonly #view: ClusterView
+  readonly #request: HoldRequest
+  readonly #replicationFactors: readonly number[]
+  readonly #areAtomic: boolean
+
+  constructor(deps: TakingDeps, names: readonly string[]) {
+    const view = deps.clusterView()
+    const buckets = names.map((name) => {
+      const bucket = deps.storedNameOf(name)
+      const { settings, version } = view.settingsOf(bucket)
+      return { bucket, settings, version }
+    })
+    this.#deps = deps
+    this.#view = view
+    this.#request = {
+      type: 'snapshot-hold',
+      nonce: Buffer.from(deps.random.bytes(NONCE_BYTES)).toString('hex'),
+      membersDigest: view.membersDigest,
+      buckets: buckets.map(({ bucket, version }) => ({ bucket, settingsVersion: version })),
+    }
+    this.#replicationFactors = [...new Set(buckets.map(({ settings }) => settings.n))]
+    this.#areAtomic = buckets.every(
+      ({ settings, version }) => settings.conflict === 'atomic' && version !== NOT_FINALIZED,
+    )
+  }
+
+  async run(): Promise<TakeOutcome> {
+    const deps = this.#deps
+    const { nonce, membersDigest } = this.#request
+    const members = membersInOrder(this.#view)
+    const asked = members.filter(deps.canAsk)
+    const known = this.#knownObstacle(asked)
+    if (known !== null) return known
+
+    const holds = await this.#hold(asked)
+    const marks = marksIn(holds)
+    if (!this.#suffice([...marks.keys()])) {
+      deps.background(release(deps, asked, nonce))
+      return obstacleIn(members, asked, holds)
+    }
+
+    // All members in `marks` have confirmed, and none has been told to resume. This is the instant of the snapshot.
+    const takenAtMs = Math.floor(deps.nowMs())
+    const resumed = this.#resume(marks)
+    const late = asked.filter((member) => !marks.has(member))
+    deps.background(release(deps, late, nonce))
+    const counted = await resumed
+
+    const uncounted = [...marks.keys()].filter((member) => !counted.includes(member))
+    if (!this.#suffice(counted)) {
+      deps.background(release(deps, [...marks.keys()], nonce))
+      return noSnapshot('too-slow', uncounted)
+    }
+    deps.background(release(deps, uncounted, nonce))
+    const holders = counted.map((member) => members.indexOf(member))
+    return { type: 'taken', id: { nonce, takenAtMs, membersDigest, holders } }
+  }
+
+  /** What this node can tell without holding up anything. */
+  #knownObstacle(inReach: readonly string[]): NoSnapshot | null {
+    const { ring } = this.#view
+    const outdated = this.#deps.knownMembersBelow(LEVEL_OF.snapshots)
+    if (outdated.length > 0) return noSnapshot('upgrade-required', outdated)
+    if (ring.pending !== null) return noSnapshot('membership-change', [])
+    if (!this.#areAtomic) return noSnapshot('bucket-change', [])
+    return this.#suffice(inReach) ? null : noSnapshot('members-unreachable', this.#othersThan(inReach))
+  }
+
+  /** Returns the answers that had come when the holders sufficed, or when it was clear that they would not. */
+  #hold(asked: readonly string[]): Promise<ReadonlyMap<string, HoldReply | Loss>> {
+    const { clock, ask } = this.#deps
+    return quorumCall<HoldReply | Loss>({
+      clock,
+      hedgeMs: Infinity,
+      deadlineAt: clock.monotonic() + CONFIRM_MS,
+      first: asked,
+      ask: (member, done) => void ask(member, this.#request, HOLD_MS_MAX).then(done),
+      judge: (answers) => {
+        const marks = marksIn(answers)
+        const stillPossible = asked.filter((member) => marks.has(member) || !answers.has(member))
+        return this.#suffice([...marks.keys()]) || !this.#suffice(stillPossible) ? 'enough' : 'open'
+      },
+    })
+  }
+
+  /** Returns the members that were still holding, as soon as they suffice. */
+  async #resume(marks: ReadonlyMap<string, number>): Promise<readonly string[]> {
+    const { clock, ask } = this.#deps
+    const { nonce } = this.#request
+    const answers = await quorumCall<ResumeReply | Loss>({
+      clock,
+      hedgeMs: Infinity,
+      first: [...marks.keys()],
+      ask: (member, done) => {
+        const mark = marks.get(member) as number
+        void ask(member, { type: 'snapshot-resume', nonce, mark }, RESUME_BUDGET_MS).then(done)
+      },
+      judge: (answers) => (this.#suffice(stillHolding(answers)) ? 'enough' : 'open'),
+    })
+    return stillHolding(answers)
+  }
+
+  /** Whether these members are a majority of the primary replicas of every partition of every bucket. */
+  #suffice(members: readonly string[]): boolean {
+    const absent = this.#othersThan(members)
+    return this.#replicationFactors.every((n) => hasMajorities(this.#view.ring, n, absent))
+  }
+
+  #othersThan(members: readonly string[]): readonly string[] {
+    return this.#view.ring.members.filter((member) => !members.includes(member))
+  }
+}
+
+/** The marks of the members that hold. */
+function marksIn(answers: ReadonlyMap<string, HoldReply | Loss>): ReadonlyMap<string, number> {
+  const marks = new Map<string, number>()
+  for (const [member, answer] of answers)
+    if (answer.type === 'snapshot-hold' && answer.refusal === null) marks.set(member, answer.mark)
+  return marks
+}
+
+function stillHolding(answers: ReadonlyMap<string, ResumeReply | Loss>): readonly string[] {
+  const holding = [...answers].filter(([, answer]) => answer.type === 'snapshot-resume' && answer.wasHolding)
+  return holding.map(([member]) => member)
+}
+
+/** Where members fail for different reasons, the first of these is reported. */
+const OBSTACLES_BY_RANK: readonly SnapshotObstacle[] = [
+  'too-many',
+  'too-frequent',
+  'membership-change',
+  'bucket-change',
+  'rebuilding',
+  'too-slow',
+  'members-unreachable',
+]
+
+function obstacleIn(
+  members: readonly string[],
+  asked: readonly string[],
+  answers: ReadonlyMap<string, HoldReply | Loss>,
+): NoSnapshot {
+  const byObstacle = Map.groupBy(members, (member) =>
+    asked.includes(member) ? obstacleOf(answers.get(member)) : 'members-unreachable',
+  )
+  const obstacle = OBSTACLES_BY_RANK.find((one) => byObstacle.has(one)) ?? 'too-slow'
+  return noSnapshot(obstacle, byObstacle.get(obstacle) ?? [])
+}
+
+/** Null if the member holds. */
+function obstacleOf(answer: HoldReply | Loss | undefined): SnapshotObstacle | null {
+  if (answer === undefined || answer.type === 'failed') return 'too-slow'
+  if (answer.type === 'snapshot-hold') return answer.refusal
+  if (answer.type === 'refused' && answer.reason === 'stale-members') return 'membership-change'
+  if (answer.type === 'refused' && answer.reason === 'stale-settings') return 'bucket-change'
+  return 'members-unreachable'
+}
+
+function noSnapshot(obstacle: SnapshotObstacle, members: readonly string[]): NoSnapshot {
+  return { type: 'no-snapshot', obstacle, members }
+}

@@ -1,0 +1,64 @@
+// The routes that take and end a snapshot of atomic buckets. `listing.ts` reads one.
+
+import type { FastifyInstance } from 'fastify'
+import { Type } from 'typebox'
+import { only, type Shape, text } from '../../../support/schemas/parts.ts'
+import type { KvService } from '../../service/kv-service.ts'
+import { SNAPSHOT_BUCKETS_MAX } from '../../service/limits.ts'
+import { jsonDoc } from '../docs.ts'
+import { refusalOfRejected } from '../failures.ts'
+import { jsonRoutes } from '../json-routes.ts'
+import { sendProblem } from '../problems.ts'
+import { problemOfNoSnapshot, problemOfOtherMode, problemOfSnapshot } from '../snapshot-failures.ts'
+
+const TakeJson = only(
+  {
+    buckets: Type.Array(text(), {
+      minItems: 1,
+      maxItems: SNAPSHOT_BUCKETS_MAX,
+      description: 'The names of atomic buckets.',
+    }),
+  },
+  { examples: [{ buckets: ['accounts'] }] },
+)
+const SnapshotJson = Type.Object({
+  id: text('For the parameter `snapshot` of a listing, on any node.'),
+  takenAt: Type.String({ format: 'date-time' }),
+})
+const SnapshotPath = Type.Object({ id: text('The id of the snapshot.') })
+
+export function snapshotRoutes(app: FastifyInstance, service: KvService): void {
+  const route = jsonRoutes(app, 'buckets')
+  route<{ Body: Shape<typeof TakeJson> }>('POST', '/v1/snapshots', {
+    permission: 'authenticated',
+    summary: 'Takes a snapshot of atomic buckets',
+    operationId: 'takeSnapshot',
+    description:
+      'The snapshot has the buckets as they were at one instant, with every transaction whole or not at all. It needs `read` on each bucket. It ends after a minute without a read.',
+    body: TakeJson,
+    answer: jsonDoc('The snapshot was taken.', SnapshotJson),
+    problems: ['bad-key', 'key-too-long', 'wrong-bucket-mode', 'no-snapshot'],
+    handler: async ({ principal, body }, reply) => {
+      const result = await service.snapshots.take({ principal, buckets: body.buckets })
+      if (result.type === 'rejected') throw refusalOfRejected(result)
+      if (result.type === 'wrong-bucket-mode') return sendProblem(reply, problemOfOtherMode(result))
+      if (result.type === 'no-snapshot') return sendProblem(reply, problemOfNoSnapshot(result))
+      return { id: result.id, takenAt: new Date(result.takenAtMs).toISOString() }
+    },
+  })
+  route<{ Params: Shape<typeof SnapshotPath> }>('DELETE', '/v1/snapshots/:id', {
+    permission: 'authenticated',
+    summary: 'Ends a snapshot',
+    operationId: 'endSnapshot',
+    description: 'Frees the snapshot’s memory. It needs `read` on each of its buckets.',
+    params: SnapshotPath,
+    answer: { description: 'The snapshot has ended, or had ended before.', type: 'null' },
+    problems: ['bad-snapshot'],
+    handler: async ({ principal, params }, reply) => {
+      const result = await service.snapshots.end({ principal, id: params.id })
+      if (result.type === 'rejected') throw refusalOfRejected(result)
+      if (result.type === 'bad-snapshot') return sendProblem(reply, problemOfSnapshot(result))
+      return reply.code(204).header('cache-control', 'no-store').send()
+    },
+  })
+}
