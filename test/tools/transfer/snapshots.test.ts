@@ -3,14 +3,13 @@
 import { createHash } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { PassThrough, Writable } from 'node:stream'
 import { gunzipSync } from 'node:zlib'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { markedLineOf } from '../../../src/support/key-record.ts'
-import { run } from '../../../src/tools/cli/program.ts'
 import { bucketLine, compress, headerLine, trailer } from '../../../src/tools/transfer/backup-format.ts'
 import { fakeNode, type FakeNode, problem, type Ran, type Reply, runCli, saying, type Seen } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
+import { runPiped } from './piped.ts'
 import { servedNode } from './served-node.ts'
 
 const PAGES = 3
@@ -94,19 +93,11 @@ function answering(replies: Readonly<Record<string, Reply>>): void {
   override = (request) => replies[request]
 }
 
-/** Runs a command whose output is a pipe, and stores the output in `file`. The reader waits for `stall`. */
-async function piped(line: string, stall: Promise<void> = Promise.resolve()): Promise<Omit<Ran, 'stdout'>> {
-  const chunks: Buffer[] = []
-  const stdout = new Writable({
-    write(chunk: Buffer, _, done) {
-      chunks.push(chunk)
-      void stall.then(() => done())
-    },
-  })
-  const stderr = new PassThrough({ highWaterMark: 1 << 20 })
-  const status = await run(argumentsOf(line), { env: {}, stdin: new PassThrough(), stdout, stderr })
-  writeFileSync(file, Buffer.concat(chunks))
-  return { status, stderr: String(stderr.read()) }
+/** Runs a command whose output is a pipe, and stores the output in `file`. */
+async function piped(line: string, stall?: () => Promise<void>): Promise<Omit<Ran, 'stdout'>> {
+  const { status, stdout, stderr } = await runPiped(argumentsOf(line), stall)
+  writeFileSync(file, stdout)
+  return { status, stderr }
 }
 
 describe('on a healthy cluster', () => {
@@ -167,7 +158,7 @@ describe('on a healthy cluster', () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
     onTestFinished(() => void vi.useRealTimers())
     const stall = Promise.withResolvers<void>()
-    const ran = piped('export --bucket x', stall.promise)
+    const ran = piped('export --bucket x', () => stall.promise)
     await vi.waitUntil(() => requests(/^x@s1:1/).length === 1, WITHIN)
     vi.advanceTimersByTime(45_000)
     await vi.waitUntil(() => requests(/^keep s1/).length >= 3, WITHIN)

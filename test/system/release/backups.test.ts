@@ -1,0 +1,76 @@
+// Release 0.4.0 knows no snapshots. It must still read what is written with one, and a cluster that has such a member
+// is backed up without one.
+
+import { existsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
+import { expect, test } from 'vitest'
+import { Cluster } from '../../../scripts/harness/cluster.ts'
+import { checkOut, whyUnavailable } from '../../../scripts/release/checkout.ts'
+import { releaseOf } from '../../../scripts/release/releases.ts'
+import { runCommand } from '../../../scripts/release/surface/probe.ts'
+import { runCli, saying } from '../../tools/cli/fake-node.ts'
+import { runPiped } from '../../tools/transfer/piped.ts'
+import { servedNode } from '../../tools/transfer/served-node.ts'
+
+const WITHIN = { timeout: 180_000 }
+const { commit } = releaseOf('0.4.0')
+
+async function fill(cluster: Cluster, keys: number): Promise<void> {
+  await cluster.configure('b', { conflict: 'atomic' })
+  const stdin = Array.from({ length: keys }, (_, at) => `{"key":"k${at}","value":${at}}\n`).join('')
+  expect((await runCli(['import', '-', '--bucket', 'b', '--url', cluster.node(0).url], { stdin })).status).toBe(0)
+}
+
+async function linesAt(url: string): Promise<string[]> {
+  return (await runCli(['export', '--bucket', 'b', '--url', url])).stdout.split('\n').toSorted()
+}
+
+test('0.4.0 reads a backup with a snapshot, and a backup and an export that lost theirs', WITHIN, async ({ skip }) => {
+  const why = whyUnavailable(commit)
+  if (why !== null) skip(why)
+  using release = checkOut(commit)
+  await using cluster = await Cluster.start({ nodes: 1, args: ['--partitions', '8'] })
+  const source = cluster.node(0)
+  // With more than two pages, a stalled reader leaves one that was not fetched ahead.
+  await fill(cluster, 2100)
+  const expected = await linesAt(source.url)
+  const file = join(cluster.folder, 'out')
+  const cases = [
+    { write: 'backup -', read: 'restore', isMarked: false },
+    { write: 'backup -', read: 'restore', isMarked: true },
+    { write: 'export --bucket b', read: 'import --bucket b', isMarked: true },
+  ]
+  for (const { write, read, isMarked } of cases) {
+    const endSnapshot = isMarked ? () => source.restart() : undefined
+    const { status, stdout, stderr } = await runPiped([...write.split(' '), '--url', source.url, '--json'], endSnapshot)
+    expect([status, stderr]).toEqual([0, saying(`"snapshot":${!isMarked}`)])
+    expect(String(read === 'restore' ? gunzipSync(stdout) : stdout).includes('"snapshot":false')).toBe(isMarked)
+    writeFileSync(file, stdout)
+    const { url } = await servedNode()
+    const loaded = await runCommand(release.main, [...read.split(' '), file, '--url', url, '--json'])
+    expect([loaded.status, JSON.parse(loaded.stdout)]).toMatchObject([0, { stored: 2100, failed: 0 }])
+    expect(await linesAt(url)).toEqual(expected)
+  }
+})
+
+test('beside a node of 0.4.0 a backup warns that it has no snapshot, through either node', WITHIN, async ({ skip }) => {
+  const why = whyUnavailable(commit)
+  if (why !== null) skip(why)
+  using release = checkOut(commit)
+  await using cluster = await Cluster.prepare({ nodes: 2, args: ['--partitions', '8'] })
+  cluster.node(1).main = release.main
+  await cluster.startNodes(cluster.nodes)
+  await cluster.whole(WITHIN.timeout)
+  await fill(cluster, 10)
+  const [current, old] = [cluster.node(0).url, cluster.node(1).url]
+  for (const [at, url] of [current, old, `${old},${current}`].entries()) {
+    const file = join(cluster.folder, `backup-${at}`)
+    const refused = await runCli(['backup', file, '--url', url, '--require-snapshot'])
+    expect([refused, existsSync(file)]).toMatchObject([{ status: 4, stderr: saying('upgrade-required') }, false])
+    const saved = await runCli(['backup', file, '--url', url, '--json'])
+    expect(saved).toMatchObject({ status: 0, stderr: saying(/warning: .*upgrade-required/) })
+    const verified = await runCli(['restore', file, '--verify', '--json'])
+    for (const { stdout } of [saved, verified]) expect(JSON.parse(stdout)).toMatchObject({ keys: 10, snapshot: false })
+  }
+})
