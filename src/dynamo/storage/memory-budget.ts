@@ -141,6 +141,14 @@ export class MemoryBudget {
     )
   }
 
+  /** How much more memory the process may use before writes are refused. */
+  get freeBytes(): number {
+    const data = this.#options.dataBytes()
+    if (this.#isFull) return 0
+    if (data < this.#floor || this.canEvict() || this.canSpill()) return Infinity
+    return Math.max(0, this.#limit - this.#usedBytes(data))
+  }
+
   isFullAt(now: number): boolean {
     const { dataBytes, processMemory } = this.#options
     const data = dataBytes()

@@ -60,6 +60,11 @@ export class StorageSpace {
     return this.#capacity.check()
   }
 
+  /** See `MemoryBudget.freeBytes`. */
+  get freeMemoryBytes(): number {
+    return this.#memory.freeBytes
+  }
+
   /** The most new data that the disk can take. Unlike `isFull` it binds every writer, repair included. */
   get diskRoomBytes(): number {
     return this.#disk?.roomBytes ?? Infinity

@@ -23,7 +23,7 @@ import type {
 } from '../../support/protocol/snapshot-messages.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import { HoldAllowance } from './hold-allowance.ts'
-import { HOLD_MS_MAX, OPEN_SNAPSHOTS_MAX, UNUSED_MS_MAX } from './limits.ts'
+import { OPEN_SNAPSHOTS_MAX, UNUSED_MS_MAX } from './limits.ts'
 import { MarkedState } from './marked-state.ts'
 
 export interface HolderDeps {
@@ -76,8 +76,8 @@ const MARK_BYTES = 6
 const REVIEW_MS = 1000
 /** The causes of this many ends are remembered, for the reader's error message. */
 const ENDS_REMEMBERED = 64
-/** A node that refuses writes for lack of memory leaves snapshots only this share of their budget. */
-const SHARE_WHEN_FULL = 1 / 8
+/** Saved records may take this much however little memory is free, so that a full node can be backed up. */
+const BYTES_WHEN_FULL = 2 ** 20
 
 export class Holder {
   readonly #deps: HolderDeps
@@ -108,6 +108,8 @@ export class Holder {
     if (reason !== null) return { type: 'refused', reason }
     const refusal = this.#whyNotHold(request)
     if (refusal !== null) return { type: 'snapshot-hold', refusal, mark: 0 }
+    const allowedMs = this.#allowance.begin()
+    if (allowedMs === null) return { type: 'snapshot-hold', refusal: 'too-frequent', mark: 0 }
 
     const buckets = new Set(request.buckets.map(({ bucket }) => bucket))
     const now = clock.monotonic()
@@ -119,7 +121,7 @@ export class Holder {
       hold: {
         beganAt: now,
         release: holds.begin(buckets),
-        timer: clock.after(HOLD_MS_MAX, () => this.end(nonce, 'unused')),
+        timer: clock.after(allowedMs, () => this.end(nonce, 'released')),
       },
       usedAt: now,
     }
@@ -133,8 +135,7 @@ export class Holder {
   #whyNotHold(request: HoldRequest): HoldRefusal | null {
     if (this.#deps.clusterView().ring.pending !== null) return 'membership-change'
     if (!this.#isComplete(request)) return 'rebuilding'
-    if (this.#parts.size >= OPEN_SNAPSHOTS_MAX) return 'too-many'
-    return this.#allowance.tryBegin() ? null : 'too-frequent'
+    return this.#parts.size >= OPEN_SNAPSHOTS_MAX ? 'too-many' : null
   }
 
   /** Whether this member has all partitions of the buckets of which it is a primary replica. */
@@ -210,10 +211,8 @@ export class Holder {
     part.hold = null
     hold.timer.cancel()
     hold.release()
-    const heldMs = this.#deps.clock.monotonic() - hold.beganAt
-    this.#counts.heldMs += heldMs
-    // A pause of the process makes a hold seem longer than it has kept anyone waiting.
-    this.#allowance.end(Math.min(heldMs, HOLD_MS_MAX))
+    this.#counts.heldMs += this.#deps.clock.monotonic() - hold.beganAt
+    this.#allowance.end()
   }
 
   #remember(nonce: string, cause: EndCause): void {
@@ -225,6 +224,16 @@ export class Holder {
   readonly #saveBeforeChange = (partition: PartitionId, bucket: string, key: string): void => {
     for (const { state } of this.#parts.values()) state.saveBeforeChange(partition, bucket, key)
     this.#shrinkTo(this.#deps.bytesMax, 'budget')
+    this.#leaveMemoryToWrites()
+  }
+
+  /**
+   * Saved records count towards the node's memory, and a node that has become full stays so for a while. So they may
+   * take only as much as is still free besides them.
+   */
+  #leaveMemoryToWrites(): void {
+    if (this.#bytes <= BYTES_WHEN_FULL) return
+    this.#shrinkTo(Math.max(BYTES_WHEN_FULL, this.#deps.storage.space.freeMemoryBytes), 'memory')
   }
 
   get #bytes(): number {
@@ -245,20 +254,19 @@ export class Holder {
   }
 
   #reviewParts(): void {
-    const { clock, storage, clusterView, bytesMax } = this.#deps
+    const { clock, clusterView } = this.#deps
     this.#review = clock.after(REVIEW_MS, () => this.#reviewParts())
     for (const [nonce, { request, usedAt }] of this.#parts) {
       if (request.membersDigest !== clusterView().membersDigest) this.end(nonce, 'members')
       else if (clock.monotonic() - usedAt >= UNUSED_MS_MAX) this.end(nonce, 'unused')
     }
-    const bytesWhenFull = bytesMax * SHARE_WHEN_FULL
-    if (this.#bytes > bytesWhenFull && storage.status.capacity.exceeded.memory) this.#shrinkTo(bytesWhenFull, 'memory')
+    this.#leaveMemoryToWrites()
   }
 }
 
 const WARNINGS = {
   budget: 'a snapshot has ended, because the records that changed after it exceed --snapshot-bytes-max',
-  memory: 'a snapshot has ended, because the memory budget is used up and writes need its memory',
+  memory: 'a snapshot has ended, because --memory-bytes-max is nearly used up and writes need its memory',
 }
 
 /** The reason for which this member's acceptor would refuse a request that was built like this one. */

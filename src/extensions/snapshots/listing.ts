@@ -56,13 +56,15 @@ export async function listSnapshot(
 
   const page = new SnapshotPage(deps, { view, id, holders, options }, after)
   const stop = await page.fill()
-  if (typeof stop !== 'string') {
+  if (stop.type === 'bad-snapshot') return stop
+  if (stop.type === 'snapshot-expired') {
     // The other holders' parts are of no use without this one.
-    if (stop.type === 'snapshot-expired') deps.background(release(deps, holders, id.nonce))
-    // Keys that were found before a holder fell silent still make a page, and the next page reports the failure.
-    if (stop.type !== 'holders-unreachable' || page.entries.length === 0) return stop
+    deps.background(release(deps, holders, id.nonce))
+    return stop
   }
-  const more = stop !== 'end-of-bucket'
+  // Keys that were found before a holder fell silent still make a page, and the next page reports the failure.
+  if (stop.type === 'holders-unreachable' && page.entries.length === 0) return stop
+  const more = stop.type !== 'end-of-bucket'
   return {
     type: 'page',
     keys: page.entries.map(({ position }) => position.key),
@@ -72,6 +74,11 @@ export async function listSnapshot(
     ...(options.cursorPerKey && { cursors: page.entries.map(({ position }) => cursors.encode(position)) }),
   }
 }
+
+/** Why a page takes no further key. */
+type PageStop = { readonly type: 'end-of-bucket' | 'end-of-page' } | SnapshotFailure
+
+const END_OF_PAGE: PageStop = { type: 'end-of-page' }
 
 interface PagePlan {
   readonly view: ClusterView
@@ -111,7 +118,7 @@ class SnapshotPage {
   }
 
   /** Runs rounds until there is a reason to stop. Each round asks all holders for the same range of partitions. */
-  async fill(): Promise<'end-of-bucket' | 'end-of-page' | SnapshotFailure> {
+  async fill(): Promise<PageStop> {
     const { view, id, options } = this.#plan
     const { partitions } = view.ring
     let examined = 0
@@ -135,12 +142,12 @@ class SnapshotPage {
       const candidates = this.#candidatesIn(replies, end)
       examined += candidates.length
       for (const candidate of candidates) {
-        const stop = this.#isFull ? 'end-of-page' : await this.#add(candidate)
+        const stop = this.#isFull ? END_OF_PAGE : await this.#add(candidate)
         if (stop !== null) return stop
       }
-      if (end === null) return 'end-of-bucket'
+      if (end === null) return { type: 'end-of-bucket' }
       this.position = end
-      if (this.#isFull || this.#isLate) return 'end-of-page'
+      if (this.#isFull || this.#isLate) return END_OF_PAGE
     }
   }
 
@@ -178,7 +185,7 @@ class SnapshotPage {
   }
 
   /** Adds the key if it has a value. Returns null unless the page must stop. */
-  #add(candidate: Candidate): Promise<'end-of-page' | SnapshotFailure | null> | null {
+  #add(candidate: Candidate): Promise<PageStop | null> | null {
     const register = candidate.register && decodeRegister(candidate.register)
     const anchor = register && anchorToConsult(candidate.key, register)
     if (register !== null && anchor !== null) return this.#addLocked(candidate, register, anchor)
@@ -186,11 +193,7 @@ class SnapshotPage {
     return null
   }
 
-  async #addLocked(
-    candidate: Candidate,
-    register: Register,
-    anchor: string,
-  ): Promise<'end-of-page' | SnapshotFailure | null> {
+  async #addLocked(candidate: Candidate, register: Register, anchor: string): Promise<PageStop | null> {
     if (!this.#anchors.has(anchor)) {
       const { nonce } = this.#plan.id
       const replies = await this.#askAll({ type: 'snapshot-get', nonce, bucket: this.#bucket, key: anchor })
@@ -200,7 +203,7 @@ class SnapshotPage {
       this.#bytes += bytes?.length ?? 0
     }
     this.#addCell(candidate, resolvedCell(candidate.key, register, this.#anchors.get(anchor) ?? null))
-    return this.#isLate ? 'end-of-page' : null
+    return this.#isLate ? END_OF_PAGE : null
   }
 
   #addCell({ hash, key }: Candidate, cell: Cell | null): void {

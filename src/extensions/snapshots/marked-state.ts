@@ -12,6 +12,7 @@ import {
   type MemtableEntry,
   type RecordTest,
   type ScanPosition,
+  SIFTED,
 } from '../../dynamo/storage/memtable.ts'
 import type { MarkedRecord } from '../../support/protocol/snapshot-messages.ts'
 import { heldIn } from '../atomic/acceptor.ts'
@@ -96,7 +97,7 @@ export class MarkedState {
         end = marked
         break
       }
-      if (entry !== null) continue
+      if (examined < SIFTED) continue
       yield examined
       examined = 0
     }

@@ -106,7 +106,10 @@ class SnapshotTry {
     const marks = marksIn(holds)
     if (!this.#suffice([...marks.keys()])) {
       deps.background(release(deps, asked, nonce))
-      return obstacleIn(members, asked, holds)
+      // If the try has failed before its deadline, the members that have not answered yet are not to blame.
+      const isOverEarly = !this.#maySuffice(asked, holds)
+      const judged = isOverEarly ? members.filter((member) => holds.has(member) || !asked.includes(member)) : members
+      return obstacleIn(judged, asked, holds)
     }
 
     // All members in `marks` have confirmed, and none has been told to resume. This is the instant of the snapshot.
@@ -146,11 +149,16 @@ class SnapshotTry {
       first: asked,
       ask: (member, done) => void ask(member, this.#request, HOLD_MS_MAX).then(done),
       judge: (answers) => {
-        const marks = marksIn(answers)
-        const stillPossible = asked.filter((member) => marks.has(member) || !answers.has(member))
-        return this.#suffice([...marks.keys()]) || !this.#suffice(stillPossible) ? 'enough' : 'open'
+        const isDecided = this.#suffice([...marksIn(answers).keys()]) || !this.#maySuffice(asked, answers)
+        return isDecided ? 'enough' : 'open'
       },
     })
+  }
+
+  /** Whether the holders would suffice if all that have not answered yet were to hold. */
+  #maySuffice(asked: readonly string[], answers: ReadonlyMap<string, HoldReply | Loss>): boolean {
+    const marks = marksIn(answers)
+    return this.#suffice(asked.filter((member) => marks.has(member) || !answers.has(member)))
   }
 
   /** Returns the members that were still holding, as soon as they suffice. */

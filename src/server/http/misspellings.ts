@@ -62,8 +62,12 @@ export function refusalOfUnknownHeader(name: string): Refusal {
   return new Refusal('bad-header', detail, { fields: { header: name, nearest } })
 }
 
-/** Refuses the first parameter that is a near miss of one that the route knows. */
+/** Refuses the first parameter that is a near miss of one that the route knows, and a snapshot that it cannot read. */
 export function refusalOfNearMiss(given: readonly string[], known: readonly string[]): Refusal | null {
+  if (given.includes('snapshot') && !known.includes('snapshot')) {
+    const detail = 'only a listing reads a snapshot; for one key, use GET /v1/kv/{bucket}?snapshot=ID&prefix=KEY'
+    return new Refusal('bad-query', detail, { fields: { parameter: 'snapshot' } })
+  }
   for (const name of given) {
     const nearest = known.includes(name) ? undefined : known.find((one) => isNearMiss(name, one))
     if (nearest === undefined) continue

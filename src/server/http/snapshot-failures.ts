@@ -17,7 +17,7 @@ const OBSTACLES: Readonly<Record<NoSnapshot['obstacle'], string>> = {
   'members-unreachable': 'a snapshot needs a majority of the replicas of every key, and these members are unreachable',
   rebuilding: 'a snapshot needs a majority of complete replicas of every key, and these members are still rebuilding',
   'too-slow': 'a snapshot needs a majority of the replicas of every key, and these members did not answer in time',
-  'too-many': 'too many snapshots are open; end one, or wait until one has been unused for a minute',
+  'too-many': 'too many snapshots are open; each ends when it is deleted, or a minute after its last read',
   'too-frequent': 'snapshots are being requested too often, and each holds up writes for a moment; try again',
 }
 const NAMES_MEMBERS: ReadonlySet<NoSnapshot['obstacle']> = new Set([
@@ -32,7 +32,7 @@ const END_CAUSES: Readonly<Record<EndCause, (member: string) => string>> = {
   released: () => 'it was deleted, or an earlier read found that it had ended',
   unused: () => 'nobody read it for a minute',
   budget: (member) => `the records that changed after it exceeded --snapshot-bytes-max on ${member}`,
-  memory: (member) => `${member} ran out of memory`,
+  memory: (member) => `${member} needed its memory for writes`,
   members: () => 'the members of the cluster have changed',
   generation: () => 'one of its buckets was cleared or deleted',
 }
@@ -61,7 +61,7 @@ export function problemOfSnapshot(failure: SnapshotFailure): Problem {
     case 'holders-unreachable':
       return {
         code: 'members-unreachable',
-        detail: `a snapshot is read from all members that hold it, and these did not answer: ${failure.members.join(', ')}; retry, or take a new snapshot without them`,
+        detail: `a snapshot is read from all members that hold it, and these did not answer: ${failure.members.join(', ')}; retry, or take a new snapshot, which needs only a majority`,
         fields: { members: failure.members },
         headers: RETRY,
       }

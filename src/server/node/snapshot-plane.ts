@@ -5,6 +5,7 @@ import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ListOptions, ListOutcome } from '../../dynamo/coordinator/operations.ts'
+import { type Loss, lossOf } from '../../dynamo/coordinator/replica-answers.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { Holder } from '../../extensions/snapshots/holder.ts'
 import { bucketsOfSnapshot, endSnapshot, type HoldersDeps } from '../../extensions/snapshots/holders.ts'
@@ -42,8 +43,8 @@ export function buildSnapshotPlane(
   const self = { name, storage: below.identity, version: PROTOCOL_VERSION }
   const ask: HoldersDeps['ask'] = async (member, request, budgetMs) => {
     if (member !== name) return replicas.request(member, request, { budgetMs })
-    const reply = await requests.handle(self, request, { budgetMs, time: 0 })
-    return reply as ReplyOf[(typeof request)['type']]
+    const reply = await Promise.try(requests.handle, self, request, { budgetMs, time: 0 }).catch(lossOf)
+    return reply as ReplyOf[(typeof request)['type']] | Loss
   }
   const deps = {
     clock,

@@ -81,6 +81,7 @@ test('a bad request names its cause', async () => {
     ordered: await app.inject(`/v1/kv/a?snapshot=${id}&order=asc`),
     salvage: await app.inject(`/v1/kv/a?snapshot=${id}&salvage=true`),
     cursor: await app.inject(`/v1/kv/a?snapshot=${id}&cursor=x`),
+    key: await app.inject(`/v1/kv/a/k?snapshot=${id}`),
     ended: await end(altered),
   }
   const codes = Object.entries(answers).map(([name, answer]) => [name, answer.json<{ code: string }>().code])
@@ -97,6 +98,7 @@ test('a bad request names its cause', async () => {
     ordered: 'bad-request',
     salvage: 'bad-request',
     cursor: 'bad-cursor',
+    key: 'bad-query',
     ended: 'bad-snapshot',
   })
   expect(answers.mode.json()).toMatchObject({

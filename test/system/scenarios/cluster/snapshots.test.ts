@@ -178,10 +178,34 @@ describe('a hold', () => {
     const resume = ({ mark }: HoldReply) => holder.resume({ type: 'snapshot-resume', nonce: request.nonce, mark })
     const first = holder.hold(request) as HoldReply
     expect(holder.hold(request)).toEqual(first)
-    await scenario.cluster.time.runFor(HOLD_MS_MAX + 10)
+    await scenario.cluster.time.runFor(3 * HOLD_MS_MAX)
     const second = holder.hold(request) as HoldReply
-    expect(holder.use(request.nonce)).toBe('unused')
+    expect(holder.use(request.nonce)).toBe('released')
     expect([resume(first), resume(second), resume(second)]).toEqual([false, true, true])
+  })
+
+  test('cannot be prolonged by others that overlap it, however many requesters wait for a silent member', async () => {
+    const scenario = await beginAtomic()
+    const { r0, r1, r2, f, last, cluster } = scenario
+    await cluster.time.runToCompletion(nodeOf(r0).putBucket('single', { conflict: 'atomic', n: 1 }))
+    const takes: Promise<unknown>[] = []
+    cluster.crash(last, 'silent', true)
+    const requesting = async () => {
+      for (let at = 0; at < 16; at++) {
+        takes.push(beginTake([r0, r1, r2, f][at % 4]!, [BUCKET, 'single']))
+        await new Promise<void>((resolve) => cluster.time.after(90, resolve))
+      }
+    }
+    void requesting()
+    const waits = []
+    while (takes.length < 16) {
+      const startedAt = cluster.time.now
+      await scenario.write(r0, 'x')
+      waits.push(cluster.time.now - startedAt)
+    }
+    expect(Math.max(...waits)).toBeGreaterThan(100)
+    expect(Math.max(...waits)).toBeLessThan(500)
+    await cluster.time.runToCompletion(Promise.all(takes))
   })
 
   test('of a coordinator that dies delays writes for less than half a second', async () => {
@@ -296,6 +320,18 @@ describe('a snapshot ends', () => {
     for (const host of cluster.hosts) expect(holderOf(host).stats.bytes).toBeLessThanOrEqual(20_000)
     expect(await page(scenario, r0, busy)).toMatchObject({ type: 'snapshot-expired', cause: 'budget' })
     expect(await contents(scenario, quiet, { bucket: 'quiet' })).toEqual({ [KEY]: 'old' })
+  })
+
+  test('before its saved records could make a node refuse writes', async () => {
+    const limits = { bytesMax: 20 * MIB, snapshotBytesMax: 100 * MIB, diskValueBytesMin: Infinity }
+    const scenario = await beginAtomic({ nodes: 3, bucket: { n: 1 }, partitions: 1, limits })
+    const value = () => 'x'.repeat(MIB)
+    await fill(scenario, 17, value)
+    const id = await take(scenario, scenario.r0)
+    await fill(scenario, 2, value)
+    expect(await page(scenario, scenario.r0, id, { limit: 1 })).toMatchObject({ type: 'page' })
+    await fill(scenario, 4, value)
+    expect(await page(scenario, scenario.r0, id)).toMatchObject({ type: 'snapshot-expired', cause: 'memory' })
   })
 
   test('when a counted holder restarts, and cannot be read while one is down', async () => {
