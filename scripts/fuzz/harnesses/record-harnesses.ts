@@ -9,6 +9,7 @@ import { encodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
 import { decodeRecord, encodeRecord, type KeyRecord, ownDotOf, keyStateOf } from '../../../src/core/causality/record.ts'
 import { expiryOf } from '../../../src/core/causality/steady-record.ts'
 import { encodeKeyState } from '../../../src/core/causality/key-state.ts'
+import { isReferenced } from '../../../src/core/causality/value-ref.ts'
 import { CODE, encodeRecordEntry, type Entry, RECORD } from '../../../src/dynamo/storage/entries.ts'
 import { EntryReader } from '../../../src/dynamo/storage/entry-reader.ts'
 import { FRAME_HEADER_BYTES, FrameBuilder } from '../../../src/dynamo/storage/frames.ts'
@@ -92,7 +93,8 @@ const recordHarness: Harness = harness<KeyRecord>({
       expiry < 0 || expiry === (only?.expiresAtMs ?? Infinity),
       'expiryOf disagrees with the decoded record',
     )
-    encodeKeyState(keyStateOf(record, DotSet.empty()))
+    // A replica loads the values that are in files before it sends a key state.
+    if (!record.versions.some(isReferenced)) encodeKeyState(keyStateOf(record, DotSet.empty()))
     memtable.put(3, 'b', 'key', bytes, 1)
     const kept = memtable.get(3, 'b', 'key')
     assertProperty(kept !== undefined && whole(kept.bytes).equals(bytes), 'the memtable returned a different record')
