@@ -85,6 +85,8 @@ test('the permissions follow from what a route touches', () => {
     const isRead = method === 'GET' || method === 'HEAD' || path === '/v1/changes/{bucket}'
     if (path.includes('{bucket}') && isRead) expect(permission, path).toBe('read')
     else if (path === '/v1/transactions/{bucket}') expect(permission).toBe('read')
+    // These span buckets, so the service authorizes each of them.
+    else if (path.startsWith('/v1/snapshots')) expect(permission).toBe('authenticated')
     else if (!isRead && path !== '/v1/batch')
       expect(permission, path).toBe(path.startsWith('/v1/kv/') ? 'write' : 'admin')
     expect(operation.security, path).toEqual(permission === 'open' ? [] : [{ token: [] }])

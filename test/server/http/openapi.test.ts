@@ -104,6 +104,8 @@ test('every route and request header is documented', async () => {
     '/v1/revision-floor get,put',
     '/v1/ring get',
     '/v1/ring/{bucket}/{key} get',
+    '/v1/snapshots post',
+    '/v1/snapshots/{id} delete',
     '/v1/stats get',
     '/v1/transactions/{bucket} post',
     '/v1/transfers get',

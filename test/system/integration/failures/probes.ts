@@ -297,6 +297,13 @@ export const PROBES: Record<string, readonly Probe[]> = {
     backsUp(''),
     async (site) => expect(await cli(site, `export - --bucket atomic --retry-for ${site.patience}`)).toContain('kept'),
   ],
+  'quorate backup --require-snapshot': [
+    async (site) => {
+      const file = join(site.cluster.folder, `${site.node.name}-snapshot.backup`)
+      const command = `backup ${file} --bucket atomic --require-snapshot --retry-for ${site.patience}`
+      expect(await cli(site, command)).toContain('from a snapshot')
+    },
+  ],
   'quorate backup --r 1': [backsUp(' --r 1')],
   'quorate import': [
     async (site) => {
