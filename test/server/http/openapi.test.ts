@@ -336,6 +336,7 @@ test('the options are documented as query parameters where they apply', async ()
     'sloppy',
     'timeout',
     'values',
+    'snapshot',
     'salvage',
   ])
   expect(names('/v1/buckets/{bucket}', 'put', 'header')).toEqual(['if-match', 'if-none-match'])
