@@ -23,9 +23,8 @@ beforeAll(async () => {
   url = cluster.node(0).url
   await cluster.configure('bank', { conflict: 'atomic' })
   const stdin = Array.from({ length: ACCOUNTS }, (_, at) => `{"key":"a${at}","value":${BALANCE}}\n`).join('')
-  expect((await runCli(['import', '-', '--bucket', 'bank', '--url', url, '--retry-for', '2m'], { stdin })).status).toBe(
-    0,
-  )
+  const imported = await runCli(['import', '-', '--bucket', 'bank', '--url', url, '--retry-for', '2m'], { stdin })
+  if (imported.status !== 0) throw new Error(imported.stderr)
   await cluster.call(cluster.node(0), 'PUT', '/v1/kv/albums/k', { body: 'not atomic' })
 }, WITHIN.timeout)
 afterAll(() => cluster.stop())
@@ -45,7 +44,7 @@ function balancesIn(lines: Buffer): number[] {
   const records = String(lines)
     .trim()
     .split('\n')
-    .map((line) => JSON.parse(line))
+    .map((line) => JSON.parse(line) as { key?: string; text?: string })
   return records.filter(({ key }) => /^a\d+$/.test(key ?? '')).map(({ text }) => Number(text))
 }
 

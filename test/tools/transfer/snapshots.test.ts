@@ -21,6 +21,14 @@ const NO_QUORUM = problem(503, 'quorum-not-met')
 const HALF = 'may hold part of a transaction'
 const WITHIN = { timeout: 60_000 }
 
+/** What the tests read of a summary, a header or a record. */
+interface Fields {
+  readonly key?: string
+  readonly text?: string
+  readonly snapshot?: boolean
+  readonly startedAt: string
+}
+
 let node: FakeNode
 let file: string
 let taken: number
@@ -74,14 +82,15 @@ function argumentsOf(line: string): string[] {
 
 const cli = (line: string): Promise<Ran> => runCli(argumentsOf(line))
 const requests = (pattern: RegExp): string[] => node.seen.map(describeRequest).filter((one) => pattern.test(one))
+const parse = (text: string) => JSON.parse(text) as Fields
 const textOf = (bytes: Buffer): string => String(bytes[0] === 0x1f ? gunzipSync(bytes) : bytes)
 const linesOf = (bytes: Buffer) =>
   textOf(bytes)
     .trim()
     .split('\n')
-    .map((line) => JSON.parse(line))
+    .map((line) => parse(line))
 const header = () => linesOf(readFileSync(file))[0]
-const verified = async () => JSON.parse((await cli(`restore --verify --json ${file}`)).stdout)
+const verified = async () => parse((await cli(`restore --verify --json ${file}`)).stdout)
 const all = (bucket: string, source: string): string[] =>
   Array.from({ length: PAGES }, (_, page) => `${bucket}${page}=${source}`)
 
@@ -120,7 +129,7 @@ describe('on a healthy cluster', () => {
 
   test('an export passes its prefix to the snapshot', async () => {
     const { stdout } = await cli(`export ${file} --bucket x --prefix x --json --require-snapshot`)
-    expect(JSON.parse(stdout)).toMatchObject({ snapshot: true, keys: PAGES })
+    expect(parse(stdout)).toMatchObject({ snapshot: true, keys: PAGES })
     expect(recordsOf()).toEqual(all('x', 's1'))
     expect(node.seen.filter(({ url }) => /snapshot=s1.*prefix=x/.test(url))).toHaveLength(PAGES)
   })
@@ -135,7 +144,7 @@ describe('on a healthy cluster', () => {
     'backup --bucket plain --require-snapshot',
   ])('"%s" takes no snapshot, and does not warn of that', async (line) => {
     const { status, stdout, stderr } = await cli(`${line} ${file} --json`)
-    expect([status, JSON.parse(stdout).snapshot, requests(/^POST/)]).toEqual([0, false, []])
+    expect([status, parse(stdout).snapshot, requests(/^POST/)]).toEqual([0, false, []])
     expect(stderr).not.toContain('snapshot')
     if (line.startsWith('backup')) expect(await verified()).toMatchObject({ snapshot: false })
   })
@@ -187,7 +196,7 @@ describe('if no snapshot can be taken', () => {
   ])('a backup warns of "%s" without a retry, and reads live data', async (obstacle, reply) => {
     answering({ POST: reply })
     const { status, stdout, stderr } = await cli(`backup ${file} --json --retry-for 30`)
-    expect([status, JSON.parse(stdout).snapshot, requests(/^POST/)]).toEqual([0, false, ['POST']])
+    expect([status, parse(stdout).snapshot, requests(/^POST/)]).toEqual([0, false, ['POST']])
     expect([stderr, stderr]).toEqual([saying(obstacle), saying(HALF)])
     expect(recordsOf()).toEqual([...all('x', 'live'), ...all('y', 'live'), ...all('plain', 'live')])
     expect((await cli(`restore --verify ${file}`)).stdout).toContain('2 atomic buckets without a snapshot')
@@ -248,7 +257,7 @@ describe('if the snapshot is lost', () => {
     }
     const { status, stdout, stderr } = await cli(`backup ${file} --json --require-snapshot`)
     expect([status, stderr]).toEqual([0, saying(cause)])
-    const { startedAt, ...summary } = JSON.parse(stdout)
+    const { startedAt, ...summary } = parse(stdout)
     expect(summary).toMatchObject({ snapshot: true, keys: 9, values: 9, bytes: readFileSync(file).length })
     expect(startedAt >= lostAt).toBe(true)
     expect(recordsOf()).toEqual([...all('x', 's2'), ...all('y', 's2'), ...all('plain', 'live')])
