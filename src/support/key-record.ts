@@ -23,11 +23,16 @@ export function lineOf({ key, values }: KeyRecord): string {
   return lineOfFields(key, values.map(fieldsOf))
 }
 
+/** The line of the first record that is live data, in an export that began with a snapshot. */
+export function markedExportLineOf({ key, values }: KeyRecord): string {
+  return lineOfFields(key, values.map(fieldsOf), { snapshot: false })
+}
+
 /**
- * The line of the first record that is live data, in an output that began with a snapshot. The mark `"snapshot": false`
- * is inside the content type, because the releases up to 0.4.0 refuse a record with an unknown field anywhere else.
+ * The same for a backup. Release 0.4.0 must restore it, and refuses a record with an unknown field anywhere but inside
+ * its content type. So the mark is there.
  */
-export function markedLineOf({ key, values }: KeyRecord): string {
+export function markedBackupLineOf({ key, values }: KeyRecord): string {
   const fields = values.map((value, at) => {
     if (at > 0) return fieldsOf(value)
     const base64 = Buffer.from(value.contentType, 'latin1').toString('base64')
@@ -36,8 +41,9 @@ export function markedLineOf({ key, values }: KeyRecord): string {
   return lineOfFields(key, fields)
 }
 
-function lineOfFields(key: string, fields: readonly object[]): string {
-  return `${JSON.stringify(fields.length === 1 ? { key, ...fields[0] } : { key, siblings: fields })}\n`
+function lineOfFields(key: string, fields: readonly object[], mark?: object): string {
+  const described = fields.length === 1 ? fields[0] : { siblings: fields }
+  return `${JSON.stringify({ key, ...described, ...mark })}\n`
 }
 
 function fieldsOf({ bytes, contentType, contentEncoding, meta, expiresAtMs }: Value): object {

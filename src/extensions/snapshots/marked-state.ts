@@ -4,6 +4,7 @@
 // Invariant: a key's state at the mark is its saved one if there is one, and otherwise its live record.
 
 import { type Held, NO_BALLOT } from '../../core/atomic/paxos.ts'
+import { kept } from '../../core/bytes.ts'
 import { EVERY_HASH, keyHash } from '../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import {
@@ -119,9 +120,9 @@ export class MarkedState {
 
 /** For a record that has not changed since the mark. The entry's bytes are valid only until the memtable changes. */
 function markedOf(entry: MemtableEntry): Marked {
-  const { bucket, key, hash } = entry
-  const { ballot, register } = heldIn(entry)
-  return { bucket, key, hash, ballot, register: register && Buffer.from(register) }
+  const { bucket, key, hash, lsn } = entry
+  const { ballot, register } = heldIn({ bucket, key, hash, lsn, bytes: kept(entry.bytes) })
+  return { bucket, key, hash, ballot, register }
 }
 
 /** A small copy from Node's pool would keep the pool's whole slab alive, which the budget does not count. */

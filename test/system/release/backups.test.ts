@@ -26,7 +26,7 @@ async function linesAt(url: string): Promise<string[]> {
   return (await runCli(['export', '--bucket', 'b', '--url', url])).stdout.split('\n').toSorted()
 }
 
-test('0.4.0 reads a backup with a snapshot, and a backup and an export that lost theirs', WITHIN, async ({ skip }) => {
+test('0.4.0 reads a backup and an export with a snapshot, and a backup that lost its own', WITHIN, async ({ skip }) => {
   const why = whyUnavailable(commit)
   if (why !== null) skip(why)
   using release = checkOut(commit)
@@ -39,7 +39,7 @@ test('0.4.0 reads a backup with a snapshot, and a backup and an export that lost
   const cases = [
     { write: 'backup -', read: 'restore', isMarked: false },
     { write: 'backup -', read: 'restore', isMarked: true },
-    { write: 'export --bucket b', read: 'import --bucket b', isMarked: true },
+    { write: 'export --bucket b', read: 'import --bucket b', isMarked: false },
   ]
   for (const { write, read, isMarked } of cases) {
     const endSnapshot = isMarked ? () => source.restart() : undefined

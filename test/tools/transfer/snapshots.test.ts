@@ -5,7 +5,7 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { markedLineOf } from '../../../src/support/key-record.ts'
+import { markedBackupLineOf } from '../../../src/support/key-record.ts'
 import { bucketLine, compress, headerLine, trailer } from '../../../src/tools/transfer/backup-format.ts'
 import { fakeNode, type FakeNode, problem, type Ran, type Reply, runCli, saying, type Seen } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
@@ -313,7 +313,8 @@ describe('if the snapshot is lost', () => {
     expect(records).toHaveLength(line === 'backup -' ? 9 : 3)
     expect(records.map(({ text }) => text)).toEqual(records.map((_, index) => (index < at ? 's1' : 'live')))
     expect(records.filter((one) => JSON.stringify(one).includes('"snapshot":false'))).toEqual([records[at]])
-    if (line === 'backup -')
+    if (line !== 'backup -') expect(records[at]).toHaveProperty('snapshot', false)
+    else
       expect(await cli(`restore --verify --json ${file}`)).toEqual({
         status: 0,
         stdout: saying('"snapshot":false'),
@@ -431,8 +432,8 @@ describe('a marked record', () => {
     expiresAtMs: null,
   }
   const LINES = [
-    ['as it is written', markedLineOf({ key: 'k', values: [value] }), 1],
-    ['with siblings', markedLineOf({ key: 'k', values: [value, { ...value, bytes: Buffer.from('w') }] }), 2],
+    ['as it is written', markedBackupLineOf({ key: 'k', values: [value] }), 1],
+    ['with siblings', markedBackupLineOf({ key: 'k', values: [value, { ...value, bytes: Buffer.from('w') }] }), 2],
     ['with the mark beside its key', '{"key":"k","text":"v","contentType":"text/x-mark","snapshot":false}\n', 1],
   ] as const
 

@@ -1,11 +1,12 @@
 // Copies the records of the buckets to the output, with a checkpoint at the end of each page.
 
 import { counted, escapeText, quote } from '../../command/text.ts'
-import { type KeyRecord, lineOf, markedLineOf } from '../../../support/key-record.ts'
+import { type KeyRecord, lineOf } from '../../../support/key-record.ts'
 import { SALVAGED } from '../backup-format.ts'
 import { readBucket, type ReaderEvent, salvageBucket } from '../bucket-reader.ts'
 import { lookUpBucket, seesStrictWrites } from '../buckets.ts'
 import type { Progress } from '../environment.ts'
+import type { Layout } from './layout.ts'
 import type { Position } from './position.ts'
 import { isSalvage, type Run } from './run.ts'
 import { readSnapshot } from './snapshot.ts'
@@ -34,7 +35,7 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
     await write(bucketLine)
     bucketLine = ''
     if (event.type === 'records') {
-      await write(linesOf(event.records, position))
+      await write(linesOf(event.records, layout, position))
       position.keys += event.records.length
       for (const { values } of event.records) position.values += values.length
       for (const [key, reason] of event.lost) {
@@ -71,12 +72,12 @@ async function readerOf(run: Run, position: Position, bucket: string): Promise<A
 }
 
 /** Marks the first record after a snapshot was abandoned. */
-function linesOf(records: readonly KeyRecord[], position: Position): string {
+function linesOf(records: readonly KeyRecord[], layout: Layout, position: Position): string {
   const { snapshot } = position
   const [first] = records
   if (snapshot.type !== 'abandoned' || snapshot.isMarked || first === undefined) return records.map(lineOf).join('')
   position.snapshot = { type: 'abandoned', isMarked: true }
-  return markedLineOf(first) + records.slice(1).map(lineOf).join('')
+  return layout.markedLine(first) + records.slice(1).map(lineOf).join('')
 }
 
 async function endPage({ output, keeper }: Run, position: Position, cursor: string | null): Promise<void> {

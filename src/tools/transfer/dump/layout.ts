@@ -1,6 +1,7 @@
 // What sets a backup apart from an export. Both write the records of some buckets as lines. A backup adds a header, a line
 // before each bucket, compression and a checksum.
 
+import { type KeyRecord, markedBackupLineOf, markedExportLineOf } from '../../../support/key-record.ts'
 import { bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
 import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
@@ -24,6 +25,8 @@ export interface Layout {
   head(connection: Connection, buckets: readonly BucketEntry[], position: Position): Promise<Buffer | null>
   /** What precedes the records of a bucket. */
   bucketLine(name: string): string
+  /** The line of the first record that is live data, after a snapshot was abandoned. */
+  markedLine(record: KeyRecord): string
   encode(lines: string): Promise<Buffer>
   /** Writes what follows the last bucket. */
   end(output: Output, position: Position): Promise<void>
@@ -40,6 +43,7 @@ export function exportLayout(bucket: string, prefix: string): Layout {
     },
     head: () => Promise.resolve(null),
     bucketLine: () => '',
+    markedLine: markedExportLineOf,
     encode: (lines) => Promise.resolve(Buffer.from(lines)),
     end: () => Promise.resolve(),
   }
@@ -67,6 +71,7 @@ export function backupLayout(names: readonly string[], isSalvage: boolean): Layo
       return compress(headerLine(header))
     },
     bucketLine,
+    markedLine: markedBackupLineOf,
     encode: compress,
     end: endBackup,
   }

@@ -100,7 +100,7 @@ function whole({ bytes }: Item, contentType: string): Value {
   return { bytes, contentType, contentEncoding: null, meta: [], expiresAtMs: undefined }
 }
 
-/** Whether a record has the mark of `markedLineOf`, or the same field beside its key. */
+/** Whether a record has the mark of `markedExportLineOf` or `markedBackupLineOf`. */
 export function isMarked(record: unknown): boolean {
   if (!isRecord(record)) return false
   const { snapshot, siblings, contentType } = record
