@@ -65,6 +65,16 @@ export interface RepairJson {
   readonly peers: readonly { readonly node: string; readonly differing: number; readonly lastRoundMs: number | null }[]
 }
 
+export interface SnapshotsJson {
+  readonly open: number
+  readonly holding: number
+  readonly bytes: number
+  readonly bytesMax: number
+  readonly holds: number
+  readonly heldMs: number
+  readonly overBudget: number
+}
+
 export interface MemberJson {
   readonly name: string
   readonly status: string
@@ -306,6 +316,10 @@ export class Cluster {
 
   repair(node: NodeProcess): Promise<RepairJson> {
     return this.json<RepairJson>(node, '/v1/repair')
+  }
+
+  async snapshots(node: NodeProcess): Promise<SnapshotsJson> {
+    return (await this.json<{ readonly snapshots: SnapshotsJson }>(node, '/v1/stats')).snapshots
   }
 
   async primariesOf(bucket: string, key: string): Promise<readonly string[]> {

@@ -1,6 +1,6 @@
 // Runs `quorate import`, `export`, `backup` or `restore` as a process, and reads its summary and its peak memory.
 
-import { execFile } from 'node:child_process'
+import { type ChildProcess, execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import type { NodeProcess } from './node-process.ts'
@@ -14,14 +14,43 @@ const RUNTIME = [
 export interface CommandResult {
   /** The counters that the command prints, and its `seconds`, which exclude the start of its process. */
   readonly summary: Readonly<Record<string, number>>
+  /** When a backup or an export began, and the instant of its snapshot, in Unix milliseconds. Null if there is none. */
+  readonly startedAt: number | null
+  readonly snapshotAt: number | null
+  /** Its notes and warnings. */
+  readonly stderr: string
   readonly peakBytes: number
 }
 
-/** Runs the command of the node's own build against the node. Rejects if the command fails. */
-export async function runCommand({ main, url }: NodeProcess, ...words: string[]): Promise<CommandResult> {
+export interface RunningCommand {
+  readonly child: ChildProcess
+  /** Rejects if the command fails. */
+  readonly result: Promise<CommandResult>
+}
+
+/** Starts the command of the node's own build against the node. It does not outlive this process, even if it is paused. */
+export function startCommand({ main, url }: NodeProcess, ...words: string[]): RunningCommand {
   const args = [...RUNTIME, main, ...words, '--url', url, '--json', '--quiet']
-  const [summary = '', peak] = (await promisify(execFile)(process.execPath, args)).stdout.split('\n')
-  return { summary: JSON.parse(summary) as CommandResult['summary'], peakBytes: Number(peak) }
+  const output = promisify(execFile)(process.execPath, args)
+  const { child } = output
+  const onExit = (): void => void child.kill('SIGKILL')
+  process.once('exit', onExit)
+  child.once('close', () => process.off('exit', onExit))
+  const result = output.then(resultOf)
+  // The caller may do other work before it waits for the result.
+  result.catch(() => {})
+  return { child, result }
+}
+
+export function runCommand(node: NodeProcess, ...words: string[]): Promise<CommandResult> {
+  return startCommand(node, ...words).result
+}
+
+function resultOf({ stdout, stderr }: { readonly stdout: string; readonly stderr: string }): CommandResult {
+  const [line = '', peak] = stdout.split('\n')
+  const summary = JSON.parse(line) as CommandResult['summary']
+  const timeOf = (field: string): number | null => (field in summary ? Date.parse(String(summary[field])) : null)
+  return { summary, startedAt: timeOf('startedAt'), snapshotAt: timeOf('snapshotAt'), stderr, peakBytes: Number(peak) }
 }
 
 /** Writes a file for `quorate import`, with records of about 100 bytes that are numbered from `first`. */

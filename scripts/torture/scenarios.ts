@@ -15,6 +15,7 @@ import { partition } from './scenarios/partition.ts'
 import { pause } from './scenarios/pause.ts'
 import { power } from './scenarios/power.ts'
 import { reachability } from './scenarios/reachability.ts'
+import { snapshots } from './scenarios/snapshots.ts'
 import { steps } from './scenarios/steps.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { upgrade, upgradeNoSecret } from './scenarios/upgrade.ts'
@@ -42,6 +43,7 @@ const ENTRIES = {
   wipe: { scenario: wipe, seconds: 30, cycles: 0 },
   atomic: { scenario: atomic, seconds: 0, cycles: 30, shortCycles: 2 },
   transactions: { scenario: transactions, seconds: 0, cycles: 20 },
+  snapshots: { scenario: snapshots, seconds: 0, cycles: 20 },
   listing: { scenario: listing, seconds: 0, cycles: 0 },
   hostile: { scenario: hostile, seconds: 0, cycles: 0 },
   overload: { scenario: overload, seconds: 60, cycles: 0 },

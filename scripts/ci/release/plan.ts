@@ -61,6 +61,7 @@ interface ScenarioCost {
 const SCENARIO_COSTS: Readonly<Record<ScenarioName, ScenarioCost>> = {
   steps: { minutes: 28, load: WAITING },
   partition: { minutes: 16, load: BUSY, exclusive: MOUNTS },
+  snapshots: { minutes: 16, load: BUSY },
   members: { minutes: 16, load: BUSY },
   power: { minutes: 10, load: BUSY, exclusive: MOUNTS },
   transactions: { minutes: 10, load: BUSY },

@@ -3,6 +3,7 @@
 import { kill } from '../../../scripts/torture/scenarios/kill.ts'
 import { listing } from '../../../scripts/torture/scenarios/listing.ts'
 import { pause } from '../../../scripts/torture/scenarios/pause.ts'
+import { snapshots } from '../../../scripts/torture/scenarios/snapshots.ts'
 import { wipe } from '../../../scripts/torture/scenarios/wipe.ts'
 import { testScenario } from './short-scenario.ts'
 
@@ -33,4 +34,15 @@ testScenario('a wiped node is rebuilt with little excess transfer while strict r
 testScenario('a listing returns each key once, stops when too few primary replicas are complete, and can be resumed', {
   scenario: listing,
   atLeast: { 'complete listings': 6, 'other keys written meanwhile': 20 },
+})
+
+testScenario('a backup holds whole transfers although a member dies during it, and no snapshot blocks writes', {
+  scenario: snapshots,
+  atLeast: {
+    'backups restored and checked': 1,
+    'backups that started over': 1,
+    'acknowledged transfers': 20,
+    'SIGSTOP of the coordinator during a snapshot': 1,
+    'snapshots that ended at their budget': 1,
+  },
 })
