@@ -12,7 +12,7 @@ export function spreadOf(values: readonly number[]): number {
 }
 
 /** Interpolates between the two nearest values. */
-function quantile(values: readonly number[], fraction: number): number {
+export function quantile(values: readonly number[], fraction: number): number {
   const sorted = values.toSorted((a, b) => a - b)
   const at = (sorted.length - 1) * fraction
   const [below = Number.NaN, above = Number.NaN] = [sorted[Math.floor(at)], sorted[Math.ceil(at)]]

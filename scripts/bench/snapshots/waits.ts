@@ -1,0 +1,108 @@
+// Measures the latency of writes at a fixed rate, with and without a client that takes one snapshot after another.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Cluster } from '../../harness/cluster.ts'
+import { jsonBody, kvPath } from '../../harness/http-client.ts'
+import { runLoad } from '../../harness/load/loop.ts'
+import type { NodeProcess } from '../../harness/node-process.ts'
+import { median, quantile } from '../../harness/statistics.ts'
+import { markdown, printStatus, verdict } from '../parts/report.ts'
+import { inTurns, type Pair } from './turns.ts'
+
+const BUCKET = 'waits'
+const KEYS = 1000
+const VALUE = 'x'.repeat(100)
+const CALLERS = 64
+/** A node allows four a second in the long run. */
+const SNAPSHOTS_PER_SECOND = 2
+const OPEN_MS = 400
+const WAIT_MS_MAX = 50
+
+export interface WaitOptions {
+  readonly rounds: number
+  readonly seconds: number
+  readonly rate: number
+}
+
+type Write = (node: NodeProcess, index: number) => Promise<unknown>
+
+/** Returns the report. */
+export async function measureWaits(cluster: Cluster, options: WaitOptions): Promise<string> {
+  await cluster.configure(BUCKET, { conflict: 'atomic' })
+  const put: Write = (node, index) =>
+    cluster.call(node, 'PUT', kvPath(BUCKET, `single-${index % KEYS}`), { body: VALUE })
+  const transact: Write = (node, index) => {
+    const ops = ['first', 'second'].map((name) => ({ op: 'put', key: `${name}-${index % KEYS}`, text: VALUE }))
+    return cluster.call(node, 'POST', `/v1/transactions/${BUCKET}`, jsonBody({ ops }))
+  }
+  const loads = [
+    { name: 'PUTs', write: put, rate: options.rate },
+    { name: 'transactions on two keys', write: transact, rate: options.rate / 4 },
+  ]
+  const rows: string[][] = []
+  const verdicts: string[] = []
+  for (const { name, write, rate } of loads) {
+    printStatus(`${name}, with and without snapshots`)
+    const pairs = await inTurns(options.rounds, (usesSnapshots) =>
+      turn(cluster, write, { ...options, rate }, usesSnapshots),
+    )
+    const figures = { with: figuresOf(pairs, 'with'), without: figuresOf(pairs, 'without') }
+    for (const [figure, label] of LABELS) {
+      const withMs = figures.with[figure]
+      const withoutMs = figures.without[figure]
+      const cells = [withoutMs.toFixed(1), withMs.toFixed(1), (withMs / withoutMs).toFixed(2)]
+      rows.push([`${rate} ${name} a second`, label, ...cells])
+    }
+    const excuse = figures.without.longest > WAIT_MS_MAX ? ', as it is without snapshots' : ''
+    const isMet = figures.with.longest <= WAIT_MS_MAX
+    verdicts.push(verdict(`${name}: the aim of ${WAIT_MS_MAX} ms is`, isMet) + (isMet ? '' : excuse))
+  }
+  const head = ['Load', 'Latency', 'Without snapshots, ms', `With ${SNAPSHOTS_PER_SECOND} a second, ms`, 'Ratio']
+  return [markdown(head, rows), '', await describeHolds(cluster), ...verdicts].join('\n')
+}
+
+/** Returns the latency of each write, from the time at which it was due. */
+async function turn(
+  cluster: Cluster,
+  write: Write,
+  { seconds, rate }: WaitOptions,
+  usesSnapshots: boolean,
+): Promise<number[]> {
+  const nodeOf = (index: number): NodeProcess => cluster.node(index % cluster.nodes.length)
+  const latencies: number[] = []
+  const writing = runLoad(CALLERS, { ratePerSecond: rate, seconds }, async ({ index, dueAt }) => {
+    await write(nodeOf(index), index)
+    latencies.push(performance.now() - dueAt)
+  })
+  const taking = runLoad(usesSnapshots ? 1 : 0, { ratePerSecond: SNAPSHOTS_PER_SECOND, seconds }, async ({ index }) => {
+    const { body } = await cluster.call(nodeOf(index), 'POST', '/v1/snapshots', jsonBody({ buckets: [BUCKET] }))
+    const { id } = JSON.parse(body.toString()) as { readonly id: string }
+    await delay(OPEN_MS)
+    await cluster.call(nodeOf(index), 'DELETE', `/v1/snapshots/${id}`)
+  })
+  await Promise.all([writing, taking])
+  return latencies
+}
+
+type Figure = 'p50' | 'p99' | 'longestOfTurn' | 'longest'
+
+const LABELS: readonly (readonly [Figure, string])[] = [
+  ['p50', 'p50'],
+  ['p99', 'p99'],
+  ['longestOfTurn', 'Longest of a turn, median'],
+  ['longest', 'Longest of all'],
+]
+
+function figuresOf(pairs: readonly Pair<number[]>[], side: keyof Pair<unknown>): Record<Figure, number> {
+  const turns = pairs.map((pair) => pair[side])
+  const all = turns.flat()
+  const longest = turns.map((latencies) => quantile(latencies, 1))
+  return { p50: median(all), p99: quantile(all, 0.99), longestOfTurn: median(longest), longest: Math.max(...longest) }
+}
+
+async function describeHolds(cluster: Cluster): Promise<string> {
+  const stats = await Promise.all(cluster.nodes.map((node) => cluster.snapshots(node)))
+  const holds = stats.reduce((sum, each) => sum + each.holds, 0)
+  const heldMs = stats.reduce((sum, each) => sum + each.heldMs, 0)
+  return `The nodes held their replies ${holds} times, the warm-up included, for ${(heldMs / holds).toFixed(1)} ms on average.`
+}
