@@ -6,7 +6,7 @@ export type Area = (typeof AREAS)[number]
 
 /** JSON fields whose string values come from a closed set that programs compare with. */
 const ENUM_FIELDS = new Set(
-  'answer code conflict decidedBy durability guarantee operation outcome property reachableFrom source state status step type useCase why'.split(
+  'answer code conflict decidedBy durability guarantee obstacle operation outcome property reachableFrom source state status step type useCase why'.split(
     ' ',
   ),
 )

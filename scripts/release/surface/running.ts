@@ -14,6 +14,7 @@ import { observeClient } from './package.ts'
 import { NodeProbe } from './probe.ts'
 import { probeRedis, probeSentinel } from './redis.ts'
 import { probeAdministration, probeClientCommands, probeKeys } from './requests.ts'
+import { probeSnapshots, probeSnapshotsWithoutQuorum } from './snapshots.ts'
 import { probeRecovery, probeTransactions } from './transactions.ts'
 
 const ARGS = ['--partitions', '16', '--value-bytes-max', '4KiB', '--siblings-max', '3', '--disk-bytes-max', '1GiB']
@@ -64,6 +65,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
     await probeRecovery(probe, cluster.folder)
     await probeSentinel(facts, first.sentinelPort)
   }
+  if (level >= 4) await probeSnapshots(probe, cluster.folder)
   await observeStatus()
 
   // One node is down: writes leave hints, and a change of members waits for that node.
@@ -117,6 +119,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   await seenDown(cluster, lost)
   await probe.request('configure with a member down', 'PUT /v1/buckets/late', { json: { n: 2 } })
   await probe.request('list without a quorum', 'GET /v1/kv/probe')
+  if (level >= 4) await probeSnapshotsWithoutQuorum(probe, cluster.folder)
   await probe.request('remove a member that quorums need', 'POST /v1/cluster/members/node-1/remove')
   await observeStatus()
   await probe.command('cluster remove node-1 --force --json')
