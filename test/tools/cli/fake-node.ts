@@ -18,6 +18,9 @@ export interface Reply {
   readonly body?: string | Buffer | object
 }
 
+/** Leaves the request unanswered, as a paused node does. */
+export const SILENCE: Reply = { status: 0 }
+
 export interface FakeNode {
   readonly url: string
   readonly seen: readonly Seen[]
@@ -55,7 +58,9 @@ export async function httpServer(answer: (request: Seen, count: number) => Reply
       const { method = '', url = '', headers } = request
       const one: Seen = { method, url, headers, body: Buffer.concat(chunks) }
       seen.push(one)
-      const { status, headers: more = {}, body = '' } = answer(one, seen.length)
+      const reply = answer(one, seen.length)
+      if (reply === SILENCE) return
+      const { status, headers: more = {}, body = '' } = reply
       const isData = typeof body === 'string' || Buffer.isBuffer(body)
       response.writeHead(status, isData ? more : { 'content-type': 'application/json', ...more })
       response.end(isData ? body : JSON.stringify(body))

@@ -7,7 +7,17 @@ import { gunzipSync } from 'node:zlib'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { markedBackupLineOf } from '../../../src/support/key-record.ts'
 import { bucketLine, compress, headerLine, trailer } from '../../../src/tools/transfer/backup-format.ts'
-import { fakeNode, type FakeNode, problem, type Ran, type Reply, runCli, saying, type Seen } from '../cli/fake-node.ts'
+import {
+  fakeNode,
+  type FakeNode,
+  problem,
+  type Ran,
+  type Reply,
+  runCli,
+  saying,
+  type Seen,
+  SILENCE,
+} from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
 import { runPiped } from './piped.ts'
 import { servedNode } from './served-node.ts'
@@ -271,6 +281,16 @@ describe('if the snapshot is lost', () => {
     override = (request) => (isFirstTry(request) || request === 'x@s1:2' ? UNREACHABLE : undefined)
     expect((await cli(`export ${file} --bucket x --retry-for 1h`)).status).toBe(0)
     expect([recordsOf(), requests(/^x@s1:1/)]).toEqual([all('x', 's2'), ['x@s1:1']])
+  })
+
+  test('a backup starts over when the wait for a silent holder uses up --retry-for', WITHIN, async () => {
+    override = (request) => {
+      if (request !== 'x@s1:1') return undefined
+      return requests(/^x@s1:1/).length === 1 ? UNREACHABLE : SILENCE
+    }
+    const { status, stderr } = await cli(`backup ${file} --bucket x --require-snapshot --retry-for 5`)
+    expect([status, stderr]).toEqual([0, saying('starts over')])
+    expect([recordsOf(), requests(/^x@s1:1/).length]).toEqual([all('x', 's2'), 2])
   })
 
   test('a page that an old node has answered is asked of another node', async () => {

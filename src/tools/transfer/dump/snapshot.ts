@@ -171,10 +171,12 @@ async function pageOf(connection: Connection, id: string, options: PageOptions):
   const query = { snapshot: id, limit: String(PAGE_KEYS_MAX), ...(prefix && { prefix }), ...(cursor && { cursor }) }
   const path = `/v1/kv/${encodeURIComponent(bucket)}?${new URLSearchParams(query)}`
   let reply: PageReply | undefined
+  let blocked: PageReply | undefined
   let giveUpAt: number | undefined
   const last = await connection.retry(async (attempt) => {
     const response = await attempt.send({ method: 'GET', path })
-    reply = undefined
+    // The holder that blocks the snapshot may be this very node, and waiting for it can use up `--retry-for`.
+    reply = blocked
     if (!response.ok) return [response]
     const answer = attempt.answerOf(response)
     reply = replyOf(answer)
@@ -183,6 +185,7 @@ async function pageOf(connection: Connection, id: string, options: PageOptions):
       const failed = explain(failureOfResponse(response), answer)
       return failed.fault === 'request' || answer.status < 400 ? [] : [failed]
     }
+    blocked = reply
     giveUpAt ??= performance.now() + OBSTACLE_MS_MAX
     if (performance.now() >= giveUpAt) return []
     return [{ ok: false, code: 'unavailable', message: reply.cause, outcome: 'not-applied', fault: 'cluster' }]
