@@ -26,7 +26,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --atomic       run the short workload of atomic buckets instead, and check that it is linearizable
   --data-types   run the short workload of counters, sets and maps instead, and check it against the clients' ledger
   --buckets      run the short workload that creates, clears and deletes buckets with members absent instead
-  --transactions run the short workload of transactions instead, and check that it is strictly serializable
+  --transactions run the short workload of transactions and snapshots instead, and check that it is strictly serializable
   --operator     run the short workload of a careless operator instead, and check that no command loses a strict write
   --on-disk      of the ordinary seeds, run only those that keep values on disk, about a third
   --followers    of any workload's seeds, run only those with ordered listings, watchers and feed consumers, about a third

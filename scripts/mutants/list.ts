@@ -5,6 +5,7 @@ import { ATOMIC_MUTANTS } from './atomic.ts'
 import { BUCKET_MUTANTS } from './buckets.ts'
 import { edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
 import { OPERATOR_MUTANTS } from './operator.ts'
+import { SNAPSHOT_MUTANTS } from './snapshots.ts'
 import { TRANSACTION_MUTANTS } from './transactions.ts'
 import { VALUE_MUTANTS } from './values.ts'
 import { WATCH_MUTANTS } from './watch.ts'
@@ -674,6 +675,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...OPERATOR_MUTANTS,
   ...ATOMIC_MUTANTS,
   ...TRANSACTION_MUTANTS,
+  ...SNAPSHOT_MUTANTS,
   ...VALUE_MUTANTS,
   ...WATCH_MUTANTS,
   {

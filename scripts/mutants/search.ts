@@ -26,6 +26,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   G20: 'data-types',
   G24: 'buckets',
   G25: 'transactions',
+  G26: 'transactions',
 }
 
 export interface SearchOptions {

@@ -25,11 +25,12 @@ type Name = Pick<PutOptions, 'bucket' | 'key'>
 export class FrontEnd {
   /** A request that the service rejects for a valid reason ends with `not-serving`. See `rejectionOf`. */
   readonly operations: Coordinator = coordinatorOf((calls) => calls.forEach((call) => this.#run(call)))
+  /** For the requests of snapshots, whose results the checkers take as they are. */
+  readonly service: KvService
   readonly admission: Admission
   /** How often a request has left operations waiting in the queues of admission control. */
   waits = 0
   readonly #node: QuorateNode
-  readonly #service: KvService
   /** The service shows a touched version under the dot of its PUT, but the checkers need the touch's own. */
   readonly #touchDots = new WeakMap<Touch, Dot>()
 
@@ -56,12 +57,12 @@ export class FrontEnd {
       watch: (name, listener) => node.watch(name, listener),
       changes: (options) => node.changes(options),
     }
-    this.#service = new KvService(deps, undefined, undefined, this.admission)
+    this.service = new KvService(deps, undefined, undefined, this.admission)
   }
 
   /** Returns the function that ends the watch, or null if the node refuses it. */
   watch(name: Name, listener: (outcome: GetOutcome) => void): (() => void) | null {
-    const watcher = this.#service.watchers.watch(
+    const watcher = this.service.watchers.watch(
       { ...name, principal: ANONYMOUS },
       (result) => listener(this.#opened(name, result) as GetOutcome),
       () => {},
@@ -78,7 +79,7 @@ export class FrontEnd {
   }: ChangesOptions): Promise<ChangesOutcome | Rejected> {
     const { bucket, prefix, limit, timeoutMs } = options
     const request = { principal: ANONYMOUS, bucket, prefix, limit, timeoutMs, shard: shard ?? undefined }
-    const feed = this.#service.watchers.follow(request)
+    const feed = this.service.watchers.follow(request)
     if (feed.type !== 'open') return feed as Rejected
     const page = await feed.next(cursor, waitMs, lastEventId).finally(() => feed.close())
     if (page.type !== 'changes') return page
@@ -98,7 +99,7 @@ export class FrontEnd {
       context: typeof context === 'object' ? sealContext(context, bucket, key, sealer) : context,
       leaseToken: lease && sealLease(lease, bucket, key, sealer),
     }
-    this.#service.run(call.method, request, {
+    this.service.run(call.method, request, {
       resolve: (result, at) => {
         if (result.type !== 'rejected') call.resolve(this.#opened(options, result), at)
         else if (this.#mayReject(options, result)) call.resolve(this.#failureOf(result), at)

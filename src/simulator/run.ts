@@ -148,6 +148,7 @@ class SeedRun {
       limits: {
         hintBytesMax: plan.hintBytesMax,
         bytesMax: plan.bytesMax,
+        snapshotBytesMax: plan.snapshotBytesMax ?? null,
         siblingsMax: plan.siblingsMax,
         partBytes: plan.partBytes,
         ...(plan.pipelined && { batchKeysMin: 1 }),

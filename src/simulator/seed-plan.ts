@@ -209,6 +209,8 @@ export interface SeedPlan {
   readonly clockOffsetMsMax: number
   /** Replaces the bound on the replies that a node awaits from one peer (G14). */
   readonly inFlightMax?: number
+  /** Replaces each node's budget for snapshots. */
+  readonly snapshotBytesMax?: number
   readonly hintBytesMax: number
   readonly bytesMax: number
   readonly siblingsMax: number

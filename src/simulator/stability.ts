@@ -85,6 +85,8 @@ export class Stability {
 export const ALL_CLOCKS = 'all clocks'
 /** A write stays in the generation in which it arrived, so it fails if its bucket is cleared meanwhile. */
 export const CLEARING = 'clearing'
+/** Some member has been withholding its replies for a snapshot for longer than a healthy cluster needs. */
+export const LONG_HOLD = 'long hold'
 
 /** The name under which it is recorded that a copy of the host runs. */
 export function cloneOf(host: string): string {

@@ -60,13 +60,21 @@ test('atomic seeds are linearizable', LIMIT, async () => {
     expect(kinds).toContain(`atomic ${kind}`)
 })
 
-test('seeds with transactions are strictly serializable', LIMIT, async () => {
-  const results = await passing('transactions', 4, 20)
-  const kinds = results.flatMap(({ operations, faults }) => Object.keys({ ...operations, ...faults }))
-  for (const kind of ['committed', 'aborted', 'unknown', 'program committed'])
-    expect(kinds).toContain(`atomic transaction ${kind}`)
-  for (const kind of ['atomic list page', 'atomic clearBucket deleted', 'late-command']) expect(kinds).toContain(kind)
-})
+test(
+  'seeds with transactions are strictly serializable, and each of their snapshots is one instant',
+  LIMIT,
+  async () => {
+    const results = await passing('transactions', 4, 20)
+    const kinds = results.flatMap(({ operations, faults }) => Object.keys({ ...operations, ...faults }))
+    for (const kind of ['committed', 'aborted', 'unknown', 'program committed'])
+      expect(kinds).toContain(`atomic transaction ${kind}`)
+    for (const kind of ['atomic list page', 'atomic clearBucket deleted', 'late-command']) expect(kinds).toContain(kind)
+    for (const kind of ['staggered-holds', 'snapshot end ended']) expect(kinds).toContain(kind)
+    const withSeveral = results.filter(({ verdicts }) => (verdicts['G26 snapshots: judged'] ?? 0) >= 3)
+    expect(withSeveral.length).toBeGreaterThan(results.length / 2)
+    expect(results.some(({ verdicts }) => 'G14 unused snapshots: judged' in verdicts)).toBe(true)
+  },
+)
 
 test('the combined hash depends on every history, but not on the process or the checkers', LIMIT, async () => {
   const one = await run({ seed: 7, workload: 'ordinary', isUnwatched: true })

@@ -57,9 +57,9 @@ export interface Request<Sent, Found extends object = Answer> {
 
 export type ExpiryOf = (ttlMs: number | null) => Expiry | null
 
-/** A request that may have taken effect. If its outcome is unknown, `answer` is null and `end` is infinite. */
+/** A request with all its attempts. If its outcome is unknown, `end` is infinite. */
 export interface Attempted<Found> extends Interval {
-  readonly answer: Found | null
+  readonly answer: Found | 'unknown' | 'not-applied'
   readonly expiryOf: ExpiryOf
 }
 
@@ -185,19 +185,19 @@ export class AtomicClient {
     hosts: () => readonly Host[],
     request: Request<Sent> & { callOf(expiryOf: ExpiryOf): Call },
   ): Promise<Answer | null> {
-    const attempted = await this.attempt(key, hosts, request)
-    if (attempted === null) return null
-    const { start, end, answer, expiryOf } = attempted
-    key.operations.push({ call: request.callOf(expiryOf), start, end, answer })
-    return answer
+    const { start, end, answer, expiryOf } = await this.attempt(key, hosts, request)
+    const known = typeof answer === 'string' ? null : answer
+    const operations = answer === 'not-applied' ? key.notApplied : key.operations
+    operations.push({ call: request.callOf(expiryOf), start, end, answer: known })
+    return known
   }
 
-  /** Sends the request, and retries it if it is idempotent. Resolves with null if it was certainly not applied. */
+  /** Sends the request, and retries it if it is idempotent. */
   async attempt<Sent extends { readonly type: string }, Found extends object>(
     key: AtomicKey,
     hosts: () => readonly Host[],
     request: Request<Sent, Found>,
-  ): Promise<Attempted<Found> | null> {
+  ): Promise<Attempted<Found>> {
     const { cluster, operations, trace } = this.#world
     const random = this.#random
     const { kind, detail } = request
@@ -232,10 +232,9 @@ export class AtomicClient {
             void ask(this.#world, host, timeoutMs + LATE_MS, (front) => request.send(front.operations, late))
         })
     }
-    if (answer === 'not-applied') return null
-    const [end, known] = answer === 'unknown' ? [Infinity, null] : [cluster.time.stamp(), answer]
+    const end = answer === 'unknown' ? Infinity : cluster.time.stamp()
     const expiryOf: ExpiryOf = (ttlMs) => (ttlMs === null ? null : this.#expiryOf(start + ttlMs, end + ttlMs))
-    return { start: stampedStart, end, answer: known, expiryOf }
+    return { start: stampedStart, end, answer, expiryOf }
   }
 
   /** Sends GETs and PUTs of several keys through one node at once, as a Redis client does. */

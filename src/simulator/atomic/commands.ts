@@ -12,6 +12,8 @@ export interface AtomicKey {
   /** Whether writes may have idempotency keys. The register then stays for minutes after a delete. */
   readonly remembers: boolean
   readonly operations: Operation[]
+  /** The operations that failed for certain. A snapshot may have one that was still in flight. */
+  readonly notApplied: Operation[]
   /** The value that some client saw last, for conditional writes. */
   seen: { readonly etag: string; readonly value: number } | null
   appends: number

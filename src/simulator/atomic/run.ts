@@ -129,7 +129,7 @@ class Workload {
   }
 
   #named(name: string, remembers: boolean): AtomicKey {
-    const key = this.#keys.get(name) ?? { name, remembers, operations: [], seen: null, appends: 0 }
+    const key = this.#keys.get(name) ?? { name, remembers, operations: [], notApplied: [], seen: null, appends: 0 }
     this.#keys.set(name, key)
     return key
   }

@@ -4,7 +4,7 @@
 import type { Failure, KeyOptions } from '../../dynamo/coordinator/operations.ts'
 import { latestRing } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { ALL_CLOCKS, CLEARING, RECONNECT_MS, spaceOf } from '../stability.ts'
+import { ALL_CLOCKS, CLEARING, LONG_HOLD, RECONNECT_MS, spaceOf } from '../stability.ts'
 import { isMovingSince, type World } from '../world.ts'
 
 /** The longest timeout of the clients, and so how long a write that met a fault may hold up the next ones. */
@@ -51,6 +51,7 @@ export function checkForwardedAvailability(
     !stability.isClearSince(CLEARING, startedAt) && 'the bucket was being cleared',
     'isLocked' in outcome && 'a transaction held the key',
     timeoutMs < QUEUE_MS && 'a short timeout on a contended key',
+    !stability.isClearSince(LONG_HOLD, startedAt) && 'a slow snapshot held the bucket',
   )
   if (isJudged)
     violations.add(

@@ -10,9 +10,9 @@ import type { Operator } from '../faults/operator.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { SimulatedProcess } from '../simulated-process.ts'
-import { ALL_CLOCKS, pauseOf } from '../stability.ts'
-import { wait } from '../virtual-clock.ts'
+import { ALL_CLOCKS } from '../stability.ts'
 import { tally, type World } from '../world.ts'
+import { stop } from './stop.ts'
 
 type Send = Locks['send']
 type Route = Parameters<Send>[0]
@@ -184,7 +184,10 @@ export class CommandAmbushes {
     const { process, locking } = passing
     const delay = (): Promise<void> => sleep(process.clock, random.exponential(DELAY_MS))
     const isAmbushed = random.chance(takesLock(locking) ? this.#rate : 1.5 * this.#rate)
-    if (isAmbushed && random.chance(STOP_RATE)) await this.#stop(passing)
+    if (isAmbushed && random.chance(STOP_RATE)) {
+      const moment = `before ${locking.action} ${locking.key}`
+      await stop(this.#world, this.#operator, random, { host: passing.host, role: 'coordinator', moment })
+    }
     const name = `${takesLock(locking) ? 'lock' : locking.action} ${locking.key}`
     const kind =
       this.#scripted.get(name) ?? (isAmbushed ? random.pick(takesLock(locking) ? ON_LOCKS : ON_OTHERS) : null)
@@ -245,31 +248,6 @@ export class CommandAmbushes {
 
   #correctClock(process: SimulatedProcess): void {
     if (this.#ahead.delete(process)) process.clock.jump(-CLOCK_STEP_MS)
-  }
-
-  /** Pauses or kills the sender. It never resolves after a kill. */
-  async #stop({ host, process, locking }: Passing): Promise<void> {
-    const { cluster, plan, stability } = this.#world
-    const durationMs = this.#random.exponential(5 * DELAY_MS)
-    const isKill = !plan.memory && this.#random.chance(0.5)
-    await sleep(process.clock, 0)
-    if (this.#operator.keepsDown(host)) return
-    this.#note(
-      isKill ? 'coordinator-killed' : 'coordinator-paused',
-      `${host.name} before ${locking.action} ${locking.key}`,
-    )
-    if (isKill) {
-      cluster.crash(host, this.#random.pick(['reset', 'silent'] as const), true)
-      void this.#operator.backAfter(host, durationMs)
-    } else {
-      stability.begin(host.name)
-      process.pause(durationMs)
-      void wait(cluster.time, durationMs + 50).then(() => {
-        stability.disturb(pauseOf(host.name))
-        stability.end(host.name)
-      })
-    }
-    await sleep(process.clock, 0)
   }
 
   #note(kind: string, what: string): void {

@@ -4,11 +4,13 @@
 import type { KeyOperation, TransactionProgram, TransactOutcome } from '../../dynamo/coordinator/operations.ts'
 import { applyStep, type Cell, GET } from '../../core/atomic/steps.ts'
 import { ask } from '../ask.ts'
-import { answerOf, type AtomicClient, type ExpiryOf, type Request } from '../atomic/client.ts'
+import { answerOf, type AtomicClient, type Attempted, type ExpiryOf, type Request } from '../atomic/client.ts'
 import type { AtomicKey } from '../atomic/commands.ts'
 import { ATOMIC_BUCKET, TTLS_MS } from '../atomic/plan.ts'
 import { answerOfStep, contentOf, valueOf } from '../atomic/values.ts'
 import type { Answer, Condition, Step } from '../checkers/linearizability.ts'
+import { asSent, type Sent } from '../checkers/snapshots.ts'
+import type { Part } from '../checkers/strict-serializability.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import type { Group } from './group.ts'
@@ -81,9 +83,19 @@ export class TransactionClient {
 
   /** Runs one operation on every key of the group. Resolves with whether that was answered. */
   onEveryKey(group: Group, op: Op, timeoutMs: number, form: Form = 'idempotent'): Promise<boolean> {
+    return this.onKeys(group, group.keys, op, timeoutMs, form)
+  }
+
+  onKeys(
+    group: Group,
+    keys: readonly AtomicKey[],
+    op: Op,
+    timeoutMs: number,
+    form: Form = 'idempotent',
+  ): Promise<boolean> {
     return this.#run(
       group,
-      group.keys.map((key) => this.#plain(key, op)),
+      keys.map((key) => this.#plain(key, op)),
       form,
       timeoutMs,
     )
@@ -102,7 +114,7 @@ export class TransactionClient {
     trace(`list ${prefix} since ${start.toFixed(2)} through ${host?.name}: ${page.keys.join()}`)
     for (const { name: key } of keys) {
       const parts = [{ key, call: { op: 'get' }, answer: { isMet: true, existed: page.keys.includes(key) } }] as const
-      transactions.push({ parts, start, end: cluster.time.stamp(), outcome: 'observed' })
+      transactions.push(asSent({ parts, start, end: cluster.time.stamp(), outcome: 'observed' }))
     }
   }
 
@@ -132,14 +144,8 @@ export class TransactionClient {
       answerOf: (outcome) => (outcome.type === 'committed' && computed) || verdictOf(outcome, planned),
     }
     const attempted = await this.#client.attempt(anchor, () => this.#world.cluster.serving, request)
-    if (attempted === null) return false
-    const { start, end, answer, expiryOf } = attempted
-    const parts = (answer?.answers ?? planned.map(successOf)).map((one, at) => {
-      const operation = planned[at] as Planned
-      return { key: operation.key.name, call: stepOf(operation, expiryOf), answer: one }
-    })
-    group.transactions.push({ parts, start, end, outcome: answer?.outcome ?? 'unknown' })
-    return answer !== null
+    group.transactions.push(sentOf(planned, attempted))
+    return typeof attempted.answer !== 'string'
   }
 
   /** The program reports the verdict of each run. Like a script, it sometimes takes a while. */
@@ -169,6 +175,14 @@ export class TransactionClient {
       return cells
     }
   }
+}
+
+function sentOf(planned: readonly Planned[], { start, end, answer, expiryOf }: Attempted<Verdict>): Sent {
+  const intent = planned.map((one) => ({ key: one.key.name, call: stepOf(one, expiryOf), answer: successOf(one) }))
+  if (answer === 'not-applied') return { start, end, intent, result: null }
+  if (answer === 'unknown') return asSent({ parts: intent, start, end, outcome: 'unknown' })
+  const parts = answer.answers.map((one, at) => ({ ...(intent[at] as Part), answer: one }))
+  return { start, end, intent, result: { parts, start, end, outcome: answer.outcome } }
 }
 
 function operationOf({ key, op, precondition, amount, ttlMs }: Planned): KeyOperation {

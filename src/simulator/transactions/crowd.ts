@@ -5,10 +5,13 @@ import type { KeyOperation, TransactOutcome } from '../../dynamo/coordinator/ope
 import { ask } from '../ask.ts'
 import { ATOMIC_BUCKET } from '../atomic/plan.ts'
 import { valueOf } from '../atomic/values.ts'
+import type { Interval } from '../checkers/serial-order.ts'
+import { shownIn } from '../checkers/snapshot-readings.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
+import type { Snapshot } from './snapshot-client.ts'
 
 const VALUE_BYTES_MAX = 1 << 20
 /** How much later than its timeout a node may answer before the caller gives up on it. */
@@ -17,6 +20,12 @@ const LATE_MS = 50
 const AFTER_FAILURE_MS = 5
 const READ_TIMEOUT_MS = 2000
 
+/** One caller's transaction. While its outcome is unknown, `end` is infinite. */
+interface Addition extends Interval {
+  readonly ownKey: string
+  readonly outcome: 'committed' | 'not-applied' | 'unknown'
+}
+
 export class Crowd {
   readonly hotKey: string
   /** When each acknowledged commit was answered. */
@@ -24,10 +33,9 @@ export class Crowd {
   readonly #world: World
   readonly #random: SeededRandom
   readonly #ownPrefix: string
-  readonly #ownKeys = new Set<string>()
+  readonly #additions: Addition[] = []
   /** The hot key's value after each acknowledged commit. */
   readonly #sums = new Set<bigint>()
-  #unknown = 0
 
   constructor(world: World, name: string) {
     this.#world = world
@@ -54,7 +62,8 @@ export class Crowd {
   async add(caller: number, host: Host | undefined, timeoutMs: number): Promise<boolean> {
     const { cluster, operations, violations, trace, isWatched } = this.#world
     const ownKey = this.#ownPrefix + caller
-    this.#ownKeys.add(ownKey)
+    const addition: Addition = { ownKey, start: cluster.time.stamp(), end: Infinity, outcome: 'unknown' }
+    this.#additions.push(addition)
     const ops = [this.hotKey, ownKey].map((key): KeyOperation => ({ op: 'increment', key, by: 1n }))
     const outcome = await this.#transact(host, ops, timeoutMs)
     const result = outcome?.type === 'committed' ? outcome.results?.[0] : undefined
@@ -63,33 +72,61 @@ export class Crowd {
     trace(`crowd adds to ${this.hotKey} and ${ownKey} through ${host?.name}: ${sum ?? outcome?.type}`)
     if (sum === null) {
       const isNotApplied = outcome !== null && 'outcome' in outcome && outcome.outcome === 'not-applied'
-      if (!isNotApplied) this.#unknown++
+      if (isNotApplied) Object.assign(addition, { end: cluster.time.stamp(), outcome: 'not-applied' })
       return false
     }
     if (isWatched && this.#sums.has(sum)) violations.add('G25', `two transactions have raised ${this.hotKey} to ${sum}`)
     this.#sums.add(sum)
+    Object.assign(addition, { end: cluster.time.stamp(), outcome: 'committed' })
     this.commitTimes.push(cluster.time.now)
     return true
+  }
+
+  get #keys(): readonly string[] {
+    return [this.hotKey, ...new Set(this.#additions.map(({ ownKey }) => ownKey))]
+  }
+
+  /** Returns null if the snapshot has the counters of an instant at which it was being taken, or lacks a reading of some. */
+  whyNotIn(snapshot: Snapshot): string | null {
+    const keys = this.#keys
+    const shown = shownIn(snapshot.readings, keys)
+    if (shown.size < keys.length) return null
+    const counts = keys.map((key) => shown.get(key)?.value ?? 0)
+    return this.#whyWrong(counts, snapshot)
+  }
+
+  /** `counts` are the values of `#keys` at some instant of the interval. */
+  #whyWrong(counts: readonly number[], { start, end }: Interval): string | null {
+    const [hot = 0, ...own] = counts
+    const total = own.reduce((sum, count) => sum + count, 0)
+    if (hot !== total) return `${this.hotKey} is ${hot}, but the callers' keys add up to ${total}`
+    for (const [at, key] of this.#keys.slice(1).entries()) {
+      const begun = this.#additions.filter((one) => one.ownKey === key && one.start < end)
+      const ended = begun.filter((one) => one.end < start)
+      const acknowledged = ended.filter(({ outcome }) => outcome === 'committed').length
+      const open = begun.length - ended.length
+      const count = own[at] ?? 0
+      const isRight = count >= acknowledged && count <= acknowledged + open
+      if (!isRight) return `${key} is ${count} after ${acknowledged} acknowledged and ${open} open or unknown commits`
+    }
+    return null
   }
 
   /** Call it when there are no faults. */
   async checkCounters(): Promise<void> {
     const { cluster, violations, isWatched } = this.#world
-    const ops = [this.hotKey, ...this.#ownKeys].map((key): KeyOperation => ({ op: 'get', key }))
+    const start = cluster.time.stamp()
+    const ops = this.#keys.map((key): KeyOperation => ({ op: 'get', key }))
     const outcome = await this.#transact(cluster.serving[0], ops, READ_TIMEOUT_MS)
     violations.judges('G25 counters of a crowd')
     if (outcome?.type !== 'committed' || outcome.results === null)
       return violations.add('G25', `the keys of ${this.hotKey} cannot be read after all faults have ended`)
-    const [hot = 0, ...own] = outcome.results.map((result) => {
+    const counts = outcome.results.map((result) => {
       const content = result.type === 'found' ? result.versions[0]?.content : null
       return content ? Number(valueOf(content)) : 0
     })
-    const total = own.reduce((sum, count) => sum + count, 0)
-    const acknowledged = this.commitTimes.length
-    const isRight = hot === total && hot >= acknowledged && hot <= acknowledged + this.#unknown
-    if (isRight || !isWatched) return
-    const commits = `${acknowledged} acknowledged and ${this.#unknown} unknown commits`
-    violations.add('G25', `${this.hotKey} is ${hot} and the callers' keys add up to ${total}, after ${commits}`)
+    const why = isWatched ? this.#whyWrong(counts, { start, end: cluster.time.stamp() }) : null
+    if (why !== null) violations.add('G25', why)
   }
 
   #transact(host: Host | undefined, ops: readonly KeyOperation[], timeoutMs: number): Promise<TransactOutcome | null> {

@@ -8,9 +8,17 @@ import { withStrain } from '../strain-plan.ts'
 
 /** A transaction takes up to seven rounds, and each leaves a request open at a peer that has died silently. */
 const IN_FLIGHT_MAX = 1000
+/** A saved record takes about 500 bytes. */
+const TINY_BUDGETS_BYTES = [2000, 8000, 20_000]
 
 export function transactionPlanOf(seed: number): SeedPlan {
-  return { ...withFollowers(withStrain(atomicPlanOf(seed))), inFlightMax: IN_FLIGHT_MAX }
+  const plan = { ...withFollowers(withStrain(atomicPlanOf(seed))), inFlightMax: IN_FLIGHT_MAX }
+  const random = new SeededRandom(`snapshot budget ${seed}`)
+  return random.chance(0.2) ? { ...plan, snapshotBytesMax: random.pick(TINY_BUDGETS_BYTES) } : plan
+}
+
+export function waitsForUnusedSnapshots({ seed }: SeedPlan): boolean {
+  return seed % 16 === 3
 }
 
 /** The share of the transactions' commands that meet a random ambush. */

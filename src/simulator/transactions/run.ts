@@ -1,15 +1,19 @@
 // Runs one seed with transactions: clients mix them with single operations, commands and listings on groups of three keys,
 // while the ordinary faults come and go and ambushes hit their commands. Some seeds clear the bucket meanwhile. Afterwards
 // no lock may remain, transactions must succeed, also in a crowd, and each group's history must be strictly serializable (G25).
+// Other clients take snapshots all the while (`snapshots.ts`).
 
 import { isLocked } from '../../core/atomic/register.ts'
 import { decodeRecord } from '../../core/causality/record.ts'
+import { invariant } from '../../errors.ts'
 import { ask } from '../ask.ts'
 import { Ambushes } from '../atomic/ambushes.ts'
 import { AtomicClient } from '../atomic/client.ts'
 import type { AtomicKey } from '../atomic/commands.ts'
 import { ATOMIC_BUCKET } from '../atomic/plan.ts'
 import type { Interval } from '../checkers/serial-order.ts'
+import { watchSnapshotBounds } from '../checkers/snapshot-bounds.ts'
+import { asSent } from '../checkers/snapshots.ts'
 import { type Transaction, whyNotSerializable } from '../checkers/strict-serializability.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -22,10 +26,15 @@ import { Crowd } from './crowd.ts'
 import { Group } from './group.ts'
 import { ambushRateOf, isCleared, transactionPlanOf } from './plan.ts'
 import { checkAbandonedQueue, checkLongQueue } from './progress.ts'
+import { SnapshotAmbushes } from './snapshot-ambushes.ts'
+import { runSnapshotScripts } from './snapshot-scripts.ts'
+import { SnapshotWorkload } from './snapshots.ts'
 
 const CLIENTS = 9
 /** The crowd that meets the faults. */
 const CROWD = { callers: 10, timeoutMs: 150, activeMs: 300 }
+/** How many clients take snapshots, and their mean pause. One more does so only during the crowd. */
+const SNAPSHOTS = { clients: 2, pauseMs: 450, pauseInCrowdMs: 60 }
 /** How many groups are in use at a time. */
 const GROUPS = 4
 const ACTIVE_MS = 3000
@@ -59,6 +68,8 @@ class Workload {
   readonly #clears = new Set<Interval>()
   #ambushes: CommandAmbushes | null = null
   #crowd: Crowd | null = null
+  #snapshots: SnapshotWorkload | null = null
+  #snapshotAmbushes: SnapshotAmbushes | null = null
 
   async work({ world, faults }: Stage): Promise<void> {
     const { time } = world.cluster
@@ -72,6 +83,11 @@ class Workload {
           return
     })
     this.#ambushes = ambushes
+    watchSnapshotBounds(world)
+    const snapshotAmbushes = new SnapshotAmbushes(world, faults.operator)
+    const snapshots = new SnapshotWorkload(world, this.#groups)
+    this.#snapshots = snapshots
+    this.#snapshotAmbushes = snapshotAmbushes
     const ambushVotes = async (): Promise<void> => {
       const client = this.#clientOf(world, 'ambusher')
       const onVotes = new Ambushes(world, faults, client)
@@ -82,10 +98,13 @@ class Workload {
     const disturb = (): Promise<unknown> => Promise.all([ambushVotes(), faults.run(isOver)])
     const all = Array.from({ length: CLIENTS }, (_, i) => this.#runClient(world, `client-${i}`, isOver))
     all.push(...SCRIPTS.map((script) => this.#runScript(world, ambushes, script)))
+    for (let i = 0; i < SNAPSHOTS.clients; i++) all.push(snapshots.run(`taker${i}`, SNAPSHOTS.pauseMs, isOver))
+    snapshots.readAfterPurge(this.#newGroup(), new TransactionClient(world, this.#clientOf(world, 'purged')))
     // A clear would reset the counters of a crowd.
-    all.push(isCleared(world.plan) ? this.#clearTwice(world, ambushes) : this.#runCrowd(world))
+    all.push(isCleared(world.plan) ? this.#clearTwice(world, ambushes) : this.#runCrowd(world, snapshots))
     await time.runToCompletion(Promise.all([...all, wait(time, CALM_MS).then(disturb)]), ACTIVE_MS + FAULTS_END_MS)
     ambushes.end()
+    snapshotAmbushes.end()
   }
 
   /** A clear removes the idempotency keys too, so no client retries across one. */
@@ -113,13 +132,17 @@ class Workload {
     }
   }
 
-  async #runCrowd(world: World): Promise<void> {
+  async #runCrowd(world: World, snapshots: SnapshotWorkload): Promise<void> {
     const { time, random } = world.cluster
     const crowd = new Crowd(world, 'crowd')
     this.#crowd = crowd
     await wait(time, random.fork('start of the crowd').next() * (ACTIVE_MS - CROWD.activeMs))
     const until = time.now + CROWD.activeMs
-    await crowd.run(CROWD.callers, CROWD.timeoutMs, () => time.now >= until)
+    const isOver = (): boolean => time.now >= until
+    await Promise.all([
+      crowd.run(CROWD.callers, CROWD.timeoutMs, isOver),
+      snapshots.run('in-crowd', SNAPSHOTS.pauseInCrowdMs, isOver),
+    ])
   }
 
   /** Each seed runs one of the checks of progress. */
@@ -139,6 +162,17 @@ class Workload {
     await new TransactionClient(world, client).onEveryKey(group, script.op, TIMEOUT_MS, script.isProgram && 'program')
     for (const key of group.keys.toReversed())
       await client.operate(key, () => world.cluster.serving, { op: 'get', timeoutMs: 400 })
+  }
+
+  async #runSnapshotScripts(world: World, snapshots: SnapshotWorkload): Promise<void> {
+    const commandAmbushes = this.#ambushes
+    const snapshotAmbushes = this.#snapshotAmbushes
+    invariant(commandAmbushes !== null && snapshotAmbushes !== null, 'the workload has run')
+    const client = this.#clientOf(world, 'snapshot-scripts')
+    const groups = [this.#newGroup(), this.#newGroup()] as const
+    await runSnapshotScripts({ world, client, snapshots, commandAmbushes, snapshotAmbushes, groups })
+    commandAmbushes.end()
+    snapshotAmbushes.end()
   }
 
   #groupAt(place: number): Group {
@@ -192,7 +226,11 @@ class Workload {
 
   async finish(world: World): Promise<void> {
     const { cluster, violations, isWatched } = world
+    const snapshots = this.#snapshots
+    invariant(snapshots !== null, 'the workload has run')
+    await cluster.time.runToCompletion(snapshots.awaitReaders())
     await checkNoLockRemains(world)
+    await cluster.time.runToCompletion(this.#runSnapshotScripts(world, snapshots))
     const useAgain = async (group: Group): Promise<void> => {
       const client = new TransactionClient(world, this.#clientOf(world, `final-${group.prefix}`))
       for (const op of ['get', 'increment'] as const) {
@@ -203,14 +241,18 @@ class Workload {
       await client.list(group)
     }
     await cluster.time.runToCompletion(Promise.all(this.#groups.map(useAgain)))
+    await cluster.time.runToCompletion(snapshots.checkAtRest())
     await cluster.time.runToCompletion(this.#checkCrowds(world))
     await checkNoLockRemains(world)
-    for (const { prefix, keys, history } of this.#groups) {
-      const clears = [...this.#clears].map((clear) => clearOf(keys, clear))
-      const why = isWatched ? whyNotSerializable([...history, ...clears]) : null
+    const clearsOf = ({ keys }: Group): Transaction[] => [...this.#clears].map((clear) => clearOf(keys, clear))
+    for (const group of this.#groups) {
+      const { prefix, history } = group
+      const why = isWatched ? whyNotSerializable([...history, ...clearsOf(group)]) : null
       for (const _ of history) violations.judges('G25 strict serializability')
       if (why !== null) violations.add('G25', `the history of ${prefix}* is not strictly serializable: ${why}`)
     }
+    snapshots.judge((group) => clearsOf(group).map(asSent), this.#crowd)
+    await snapshots.checkUnused()
   }
 }
 
