@@ -25,6 +25,7 @@ export interface TestNode extends QuorateNode {
 type CleanUp = (stop: () => Promise<void>) => void
 
 const ANY_PORT = '127.0.0.1:0'
+const POLLING = { interval: 1, timeout: 20_000 }
 
 /** For the outcomes that a test injects. */
 export const RECEIPT: Receipt = {
@@ -46,17 +47,24 @@ export function startNode(options: Partial<NodeOptions> = {}, cleanUp?: CleanUp)
   return start(createNode({ clock: new StoppedClock(), ...options }, cleanUp))
 }
 
-/** Starts `node-0`, `node-1` and `node-2`, linked over loopback. */
+/** Starts `node-0`, `node-1` and `node-2`, each linked to both others over loopback. */
 export async function startCluster(
   options: Partial<NodeOptions> = {},
   cleanUp?: CleanUp,
 ): Promise<[TestNode, TestNode, TestNode]> {
-  const seed = createNode({ ...options, expect: 3 }, cleanUp)
-  const first = start(seed)
-  const peerAddress = (): string => seed.components?.links.address ?? ANY_PORT
-  await vi.waitUntil(() => peerAddress() !== ANY_PORT, { interval: 1, timeout: 20_000 })
-  const other = (name: string) => start(createNode({ ...options, expect: 3, name, join: [peerAddress()] }, cleanUp))
-  return Promise.all([first, other('node-1'), other('node-2')])
+  const addresses: string[] = []
+  const starting: Promise<TestNode>[] = []
+  // The member table has no usable address for a node on any port, so each node joins all that started before it.
+  for (const name of ['node-0', 'node-1', 'node-2']) {
+    const node = createNode({ ...options, expect: 3, name, join: [...addresses] }, cleanUp)
+    starting.push(start(node))
+    const address = (): string => node.components?.links.address ?? ANY_PORT
+    await vi.waitUntil(() => address() !== ANY_PORT, POLLING)
+    addresses.push(address())
+  }
+  const nodes = await Promise.all(starting)
+  await vi.waitUntil(() => nodes.every(({ components }) => components?.links.members.length === 2), POLLING)
+  return nodes as [TestNode, TestNode, TestNode]
 }
 
 function createNode(options: Partial<NodeOptions>, cleanUp: CleanUp = onTestFinished): QuorateNode {

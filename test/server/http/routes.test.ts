@@ -7,6 +7,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { FastifyInstance, InjectOptions } from 'fastify'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { createHttpServer } from '../../../src/server/http/server.ts'
+import { DEFAULT_TIMINGS, type NodeOptions } from '../../../src/server/node/options.ts'
 import { startCluster, startNode, type TestNode } from './in-memory-node.ts'
 
 let node: TestNode
@@ -19,8 +20,8 @@ beforeEach(async () => {
 afterEach(async () => await app.close())
 
 /** Serves the first node of a cluster of three instead of the single node. */
-async function useCluster(): Promise<TestNode[]> {
-  const nodes = await startCluster()
+async function useCluster(options: Partial<NodeOptions> = {}): Promise<TestNode[]> {
+  const nodes = await startCluster(options)
   await app.close()
   app = await buildHttpApp({ node: (node = nodes[0]), logger: null })
   return nodes
@@ -254,7 +255,8 @@ test("the cluster, ring, hints, repair and stats routes return the node's status
 })
 
 test('dev links are set in dev, and absent elsewhere', async () => {
-  await useCluster()
+  // A cut is silent, so it shows only after the failure timeout.
+  await useCluster({ timings: { ...DEFAULT_TIMINGS, heartbeatMs: 20, failureTimeoutMs: 2000 } })
   const cut = [['node-0', 'node-1']]
   const alone = { 'quorate-forwarded': '?1' }
   const set = await ask('PUT', '/v1/dev/links', { cut, dropRate: 0.5 }, alone)
