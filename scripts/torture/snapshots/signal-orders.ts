@@ -1,7 +1,6 @@
 // Lets a scenario kill or pause a process at a chosen step of a snapshot. `step-signaller.ts` does the work inside the
 // nodes. An order is a file in the cluster's folder, and the node that carries it out appends its name to the file's name.
 
-import { randomUUID } from 'node:crypto'
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Cluster } from '../../harness/cluster.ts'
@@ -38,6 +37,7 @@ export interface GivenOrder extends Disposable {
 }
 
 const ORDER_FILE = 'snapshot.order'
+let ordersGiven = 0
 
 /** The Node.js flags that load `step-signaller.ts` into a node. Pass this as `ClusterOptions.runtimeFlags`. */
 export function takingOrders(name: string, folder: string): readonly string[] {
@@ -53,7 +53,7 @@ export function giveOrder(cluster: Cluster, order: Order): GivenOrder {
   const claimOf = ({ name }: NodeProcess): string => `${file}.${name}`
   for (const node of cluster.nodes) rmSync(claimOf(node), { force: true })
   // The id makes the nodes count anew, and the rename keeps them from reading half a file.
-  writeFileSync(`${file}.new`, JSON.stringify({ ...order, id: randomUUID() }))
+  writeFileSync(`${file}.new`, JSON.stringify({ ...order, id: ++ordersGiven }))
   renameSync(`${file}.new`, file)
   return {
     sender: () => cluster.nodes.find((node) => existsSync(claimOf(node))),

@@ -27,7 +27,7 @@ async function replicaWith(bucket: string, keys: readonly string[]) {
       memtable: storage.memtable,
       keyIndexes: new KeyIndexes(storage.memtable, STILL_CLOCK, new AbortController().signal),
       bootstrap,
-      service: { isResyncing: () => false, synced: (found) => Promise.resolve(found) },
+      service: { isResyncing: () => false, synced: (_bucket, found) => Promise.resolve(found) },
       clusterView: () => clusterView,
       hybrid: new HybridClock(),
       clock: STILL_CLOCK,
@@ -86,7 +86,7 @@ test('a bootstrapping partition is named and left out, and a resyncing one is na
     {},
     {
       bootstrap: { isBootstrapping: (id) => id === ALL[1] },
-      service: { isResyncing: (id) => id !== ALL[0], synced: (found) => Promise.resolve(found) },
+      service: { isResyncing: (id) => id !== ALL[0], synced: (_bucket, found) => Promise.resolve(found) },
     },
   )
   expect(reply).toMatchObject({ end: null, bootstrapping: [ALL[1]], resyncing: [ALL[2], ALL[3]] })

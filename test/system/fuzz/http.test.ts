@@ -34,14 +34,16 @@ it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, {
 })
 
 // The only member cannot leave or be removed, a key or its bucket may not be what an operation needs, and a lease token
-// cannot be made up. These problems therefore count as reaching the handler.
+// or a snapshot's id cannot be made up. These problems therefore count as reaching the handler.
 const PAST_VALIDATION = new Set([
   'quorum-at-risk',
   'not-found',
   'touch-unsupported',
   'increment-unsupported',
   'update-unsupported',
+  'wrong-bucket-mode',
   'bad-lease-token',
+  'bad-snapshot',
   'no-feed',
   'no-replacement',
 ])
