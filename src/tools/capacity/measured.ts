@@ -39,19 +39,19 @@ export interface CostModel {
 
 /** The CPU microseconds of one operation, summed over three nodes, by benchmark row. */
 export const MEASURED_ROWS = {
-  'http-get-64': 159,
-  'http-put-64': 390,
-  'pipelined-lww-get': 17.8,
-  'pipelined-lww-put': 71.1,
-  'large-get': 186,
-  'large-put': 1403,
-  'hot-get': 287,
-  'hot-cached-get': 130,
+  'http-get-64': 217,
+  'http-put-64': 538,
+  'pipelined-lww-get': 40,
+  'pipelined-lww-put': 160,
+  'large-get': 334,
+  'large-put': 2152,
+  'hot-get': 592,
+  'hot-cached-get': 213,
 }
 /** The bytes of one operation between the client and its node, and between the nodes. */
 export const MEASURED_TRAFFIC = {
-  'http-get-64': { clientBytes: 792, peerBytes: 42.3 },
-  'http-put-64': { clientBytes: 712, peerBytes: 343 },
+  'http-get-64': { clientBytes: 792, peerBytes: 41.8 },
+  'http-put-64': { clientBytes: 708, peerBytes: 343 },
 }
 /** The replicas that those reads and writes reached, and the sizes of their keys and values. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
@@ -85,7 +85,7 @@ export const MEASURED: CostModel = {
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
   restart: { each: 13e-6, perByte: 8e-9 },
   rebuild: { each: 7e-6, perByte: 35e-9 },
-  processBytes: 175e6,
+  processBytes: 177e6,
 }
 
 export function costFor(cost: Cost, bytes: number): number {
