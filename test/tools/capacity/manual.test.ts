@@ -7,6 +7,7 @@ import {
   MEASURED,
   MEASURED_ROWS,
   MEASURED_TRAFFIC,
+  REFERENCE_CORE_SHARE,
   requestCost,
 } from '../../../src/tools/capacity/measured.ts'
 import { runCli } from '../cli/fake-node.ts'
@@ -39,7 +40,11 @@ test.each([
   ['http-put-64', MEASURED.writeCpu, 3],
 ] as const)("the coordinator's and the replicas' costs add up to the row %s", (name, cost, copies) => {
   expect(Math.min(cost.once.each, cost.copy.each)).toBeGreaterThan(0)
-  expect(requestCost(cost, copies, 0) * 1e6).toBeCloseTo(MEASURED_ROWS[name])
+  expect(requestCost(cost, copies, 0) * 1e6).toBeCloseTo(MEASURED_ROWS[name] * REFERENCE_CORE_SHARE)
+})
+
+test('the page states the share by which the planner scales those rows', () => {
+  expect(performance).toContain(`multiplies these CPU times by ${REFERENCE_CORE_SHARE}`)
 })
 
 test('the planner has the process overhead of a busy node', () => {
@@ -66,7 +71,7 @@ test.each([
   ['hot-cached-get', '--r 1 --local-cache 100ms'],
 ] as const)('the planner advises as many nodes for a hot key as the row %s needs', async (name, options) => {
   // The load is that of a little over nine nodes at 0.7 cores, which leaves room for their rounds of replica requests.
-  const reads = Math.round((9.1 * 0.7 * 1e6) / MEASURED_ROWS[name])
+  const reads = Math.round((9.1 * 0.7 * 1e6) / (MEASURED_ROWS[name] * REFERENCE_CORE_SHARE))
   const hotKey = '--items 1000 --value-size 100 --writes 0 --peak 1 --lose-nodes 0 --n 3 --hot-reads 100%'
   expect(numbersIn(await planned(`${hotKey} --reads ${reads} ${options}`))[0]).toBe(10)
 })
