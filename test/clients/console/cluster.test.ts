@@ -30,6 +30,13 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
   const rowOf = (member: string) => page.getByRole('table', { name: 'Members' }).getByRole('row', { name: member })
   const put = (path: string, body: string): Promise<Response> =>
     fetch(`${cluster.urls[0]}/v1/${path}`, { method: 'PUT', body, headers: { 'content-type': 'application/json' } })
+  const untilIsolated = async (index: number): Promise<void> => {
+    const isIsolated = async (): Promise<boolean> => {
+      const text = await (await fetch(`${cluster.urls[index]}/v1/cluster`)).text()
+      return text.match(/"status":"unreachable"/g)?.length === 4
+    }
+    await until(`node-${index} is isolated`, isIsolated, WAIT_MS)
+  }
   /** The bucket lasts for one test, because its replication factor would count in the plans of later tests. */
   const createBucket = async (name: string, settings: object): Promise<void> => {
     expect((await put(`buckets/${name}`, JSON.stringify(settings))).ok).toBe(true)
@@ -185,11 +192,7 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
 
     await page.getByLabel('Through').selectOption('node-2')
     await press(page, 'Isolate node-2')
-    const isIsolated = async (): Promise<boolean> => {
-      const text = await (await fetch(`${cluster.urls[2]}/v1/cluster`)).text()
-      return text.match(/"status":"unreachable"/g)?.length === 4
-    }
-    await until('node-2 is isolated', isIsolated, WAIT_MS)
+    await untilIsolated(2)
     await page.getByLabel('Key', { exact: true }).fill('alone')
     await press(page, 'Write')
     await shows(page, 'Failed (HTTP 503)')
@@ -213,6 +216,8 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await page.getByLabel('Through').selectOption('node-0')
     await press(page, 'Isolate node-0')
     await shows(page, '4 links cut')
+    // A write to members that still count as alive would get its hints only after the heal, and on other nodes.
+    await untilIsolated(0)
     await page.getByLabel('Key', { exact: true }).fill('paused')
     await page.getByLabel('W', { exact: true }).selectOption('one')
     await press(page, 'Write')
