@@ -54,7 +54,7 @@ export async function startCluster(
 ): Promise<[TestNode, TestNode, TestNode]> {
   const addresses: string[] = []
   const starting: Promise<TestNode>[] = []
-  // The member table has no usable address for a node on any port, so each node joins all that started before it.
+  // The member table has port 0 for these nodes, so each must be given the addresses of those that started before it.
   for (const name of ['node-0', 'node-1', 'node-2']) {
     const node = createNode({ ...options, expect: 3, name, join: [...addresses] }, cleanUp)
     starting.push(start(node))
