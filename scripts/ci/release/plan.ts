@@ -59,14 +59,14 @@ interface ScenarioCost {
 }
 
 const SCENARIO_COSTS: Readonly<Record<ScenarioName, ScenarioCost>> = {
-  steps: { minutes: 28, load: WAITING },
-  partition: { minutes: 16, load: BUSY, exclusive: MOUNTS },
-  snapshots: { minutes: 16, load: BUSY },
-  members: { minutes: 16, load: BUSY },
-  power: { minutes: 10, load: BUSY, exclusive: MOUNTS },
-  transactions: { minutes: 10, load: BUSY },
+  steps: { minutes: 85, load: BUSY },
+  transactions: { minutes: 50, load: BUSY },
+  kill: { minutes: 37, load: BUSY },
+  partition: { minutes: 32, load: BUSY, exclusive: MOUNTS },
+  snapshots: { minutes: 32, load: BUSY },
+  members: { minutes: 24, load: BUSY },
+  power: { minutes: 19, load: BUSY, exclusive: MOUNTS },
   reachability: { minutes: 9, load: WAITING, exclusive: MOUNTS },
-  kill: { minutes: 9, load: BUSY },
   disk: { minutes: 8, load: BUSY, exclusive: MOUNTS },
   identity: { minutes: 8, load: BUSY },
   atomic: { minutes: 7, load: BUSY },
