@@ -76,8 +76,8 @@ const { 'http-get-64': read, 'http-put-64': write } = MEASURED_TRAFFIC
 
 export const MEASURED: CostModel = {
   memory: { each: 32, perByte: 1.1 },
-  diskFactor: 1.8,
-  diskWriteFactor: 3.3,
+  diskFactor: 1.7,
+  diskWriteFactor: 3,
   writeCpu: cpuOf('http-put-64', 'large-put', 'pipelined-lww-put', MEASURED_COPIES.write),
   readCpu: cpuOf('http-get-64', 'large-get', 'pipelined-lww-get', MEASURED_COPIES.read),
   // The coordinator was one of three replicas: it sent each write to two others, and asked for digests instead of
@@ -87,8 +87,8 @@ export const MEASURED: CostModel = {
     read: Math.round(read.peerBytes / (1 + READ_ALL_RATE)),
   },
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
-  restart: { each: 13e-6, perByte: 8e-9 },
-  rebuild: { each: 7e-6, perByte: 35e-9 },
+  restart: { each: 4e-6, perByte: 8e-9 },
+  rebuild: { each: 15e-6, perByte: 9e-9 },
   processBytes: 177e6,
 }
 
