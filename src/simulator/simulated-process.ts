@@ -21,6 +21,8 @@ export class SimulatedProcess {
   readonly open: { files: number; connections: number } = { files: 0, connections: 0 }
   readonly onKill: Set<() => void> = new Set()
   readonly #time: VirtualTime
+  /** The callbacks that have come due during a pause, oldest first, by the event that made them due. */
+  readonly #overdue = new Map<() => void, () => void>()
   #alive = true
   #heldUntil = 0
 
@@ -62,18 +64,35 @@ export class SimulatedProcess {
   }
 
   at(time: number, callback: () => void): Timer {
-    let timer: Timer
     const due = (): void => {
       if (!this.#alive) return
-      if (this.#heldUntil > this.#time.now) timer = this.#time.at(this.#heldUntil, due)
-      else callback()
+      if (!this.paused && this.#overdue.size === 0) return callback()
+      this.#overdue.set(due, callback)
+      this.#runOldestOverdue()
     }
-    timer = this.#time.at(time, due)
+    const timer = this.#time.at(time, due)
     return {
-      cancel() {
+      cancel: () => {
         timer.cancel()
+        this.#overdue.delete(due)
       },
     }
+  }
+
+  /**
+   * Each overdue callback gets an event, so that microtasks run between them. The event takes the oldest callback
+   * instead of its own, because prolonging a pause changes the order of the events.
+   */
+  #runOldestOverdue(): void {
+    const [oldest] = this.#overdue
+    if (!this.#alive || oldest === undefined) return
+    if (this.paused) {
+      this.#time.at(this.#heldUntil, () => this.#runOldestOverdue())
+      return
+    }
+    const [due, callback] = oldest
+    this.#overdue.delete(due)
+    callback()
   }
 }
 

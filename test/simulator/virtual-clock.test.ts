@@ -90,6 +90,19 @@ describe('a process', () => {
     expect(ran).toEqual(['a@105', 'b@105'])
   })
 
+  test('keeps its overdue callbacks in order if its pause is prolonged, and drops those that are cancelled', async () => {
+    const time = new VirtualTime()
+    const process = new SimulatedProcess(time, 'node')
+    const seen: string[] = []
+    const note = (dueAt: number) => process.at(dueAt, () => seen.push(`${dueAt} at ${time.now}`))
+    const timers = [10, 15, 30, 150, 200].map(note)
+    process.pause(100)
+    time.at(20, () => process.pause(180))
+    time.at(120, () => timers[1]!.cancel())
+    await time.runUntilIdle()
+    expect(seen).toEqual(['10 at 200', '30 at 200', '150 at 200', '200 at 200'])
+  })
+
   test('has its own wall clock: offset, drift and jumps leave intervals alone', async () => {
     const time = new VirtualTime()
     const { clock } = new SimulatedProcess(time, 'node', { offsetMs: 100, drift: 0.01 })

@@ -208,6 +208,17 @@ describe('a hold', () => {
     await cluster.time.runToCompletion(Promise.all(takes))
   })
 
+  test('that runs out during stalls of its member ends before anything that became due later', async () => {
+    const { r0, cluster } = await beginAtomic()
+    const process = r0.process!
+    const holder = holderOf(r0)
+    holder.hold(holdRequest(r0))
+    const holding = new Promise((resolve) => process.after(HOLD_MS_MAX + 10, () => resolve(holder.stats.holding)))
+    process.pause(HOLD_MS_MAX + 20)
+    cluster.time.after(HOLD_MS_MAX + 5, () => process.pause(100))
+    expect(await cluster.time.runToCompletion(holding)).toBe(0)
+  })
+
   test('of a coordinator that dies delays writes for less than half a second', async () => {
     const scenario = await beginAtomic()
     const { r0, last, cluster } = scenario
