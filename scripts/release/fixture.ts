@@ -1,13 +1,14 @@
 // Records data directories that a release wrote, with the answers that it gave for them. Uses only the HTTP API, the
 // Redis port and the command line. Every kind of record is written three times: into a checkpoint, into the WAL alone, and
 // while one node is down. From feature level 2 on, the cluster has values on disk and so disk format 6, while the single
-// node keeps format 5. From level 3 on, the nodes are stopped with the locks of unfinished transactions.
+// node keeps format 5. From level 3 on, the nodes are stopped with the locks of unfinished transactions. From level 4
+// on, a second backup reads those locks from a snapshot, and the cluster's member table has a cancelled replacement.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Cluster } from '../harness/cluster.ts'
-import { type Answer, type CallOptions, kvPath } from '../harness/http-client.ts'
+import { type Answer, type CallOptions, jsonBody, kvPath } from '../harness/http-client.ts'
 import { until } from '../harness/waiting.ts'
 import { featureLevelOf } from './checkout.ts'
 import { FOLLOWED, FOLLOWED_SETTINGS, type Follower, writeFollowerSamples } from './follower-samples.ts'
@@ -58,6 +59,17 @@ interface Put {
   readonly body: string
 }
 
+interface BackupSummary {
+  readonly keys: number
+  /** Absent without a snapshot. */
+  readonly snapshotAt: string | undefined
+}
+
+interface Replacement {
+  readonly member: string
+  readonly with: string
+}
+
 export interface Fixture extends FixtureKind {
   readonly recordedAtMs: number
   readonly clusterId: string
@@ -75,6 +87,10 @@ export interface Fixture extends FixtureKind {
   readonly followers?: readonly Follower[]
   /** A release has these, and Redis sets and sorted sets, from feature level 3 on. */
   readonly lockedKeys?: readonly LockedKey[]
+  /** A release has this backup of the locked keys from feature level 4 on. */
+  readonly snapshotBackup?: BackupSummary
+  /** A cluster has this from feature level 4 on. */
+  readonly cancelledReplacement?: Replacement
   readonly listings: readonly { readonly path: string; readonly pages: readonly Page[] }[]
 }
 
@@ -105,7 +121,7 @@ export async function storageStats(cluster: Cluster, index: number): Promise<Sto
   return (await cluster.json<{ storage: StorageStats }>(cluster.node(index), '/v1/stats')).storage
 }
 
-/** Writes `<name>.tar.gz`, `<name>.json`, `<name>.backup` and `<name>.standby.tar.gz` into the folder. */
+/** Writes `<name>.tar.gz`, `<name>.json`, `<name>.backup`, `<name>.snapshot.backup` and `<name>.standby.tar.gz`. */
 export async function recordFixture(kind: FixtureKind, main: string, folder: string): Promise<void> {
   // A reopened node connects to the addresses stored in its directory, so use ones that no other test or local cluster
   // listens on.
@@ -177,6 +193,8 @@ class Recorder {
     if (onDisk) await this.#untilOnDisk(2 * DISK_SAMPLES + changedIn('files').length)
     const followers = hasFeeds ? await this.#follow(`${basePath}.standby.tar.gz`) : null
 
+    const cancelledReplacement = this.#level >= 4 && nodes.length > 1 ? await this.#cancelReplacement() : null
+
     const stored = [await storageStats(cluster, nodes.length - 1)]
     if (nodes.length > 1) {
       await cluster.node(nodes.length - 1).kill()
@@ -200,11 +218,12 @@ class Recorder {
     const { id: clusterId } = await cluster.json<{ id: string }>(first, '/v1/cluster')
     const { preferenceLists } = await cluster.json<{ preferenceLists: unknown }>(first, '/v1/ring')
     const buckets = await cluster.json<unknown>(first, '/v1/buckets')
-    if (this.#hasModes) {
-      const { status } = await runCommand(first.main, ['backup', `${basePath}.backup`, '--url', first.url])
-      if (status !== 0) throw new Error(`quorate backup exited with ${status}`)
-    }
+    const hasSnapshots = this.#level >= 4
+    if (this.#hasModes) await this.#backUp(`${basePath}.backup`, hasSnapshots ? ['--require-snapshot'] : [])
     const lockedKeys = hasLocks ? await writeLockSamples(cluster, (...request) => this.#send(...request)) : null
+    const snapshotBackup = hasSnapshots
+      ? await this.#backUp(`${basePath}.snapshot.backup`, ['--bucket', LOCKED, '--require-snapshot'])
+      : null
     const running = await Promise.all(cluster.serving.map((_, index) => storageStats(cluster, index)))
     await Promise.all(cluster.serving.slice(1).map((node) => node.terminate()))
     await first.kill()
@@ -221,6 +240,8 @@ class Recorder {
       ...(this.#hasModes && { retries: this.#retries }),
       ...(followers && { followers }),
       ...(lockedKeys && { lockedKeys }),
+      ...(snapshotBackup && { snapshotBackup }),
+      ...(cancelledReplacement && { cancelledReplacement }),
       listings,
     }
   }
@@ -288,6 +309,33 @@ class Recorder {
     await standby.node(0).terminate()
     archive(standby, standbyArchive)
     return followers
+  }
+
+  /** The request stays in the member table, where only the cancellation keeps it from taking effect. */
+  async #cancelReplacement(): Promise<Replacement> {
+    const cluster = this.#cluster
+    const replacement = { member: cluster.node(1).name, with: 'awaited' }
+    const path = `/v1/cluster/members/${replacement.member}/replace`
+    const untilPending = async (count: number): Promise<void> => {
+      for (const node of cluster.nodes) {
+        const hasCount = async (): Promise<boolean> =>
+          (await cluster.json<{ replacements: unknown[] }>(node, '/v1/cluster')).replacements.length === count
+        await until(`${node.name} has ${count} pending replacements`, hasCount, WITHIN_MS)
+      }
+    }
+    await cluster.call(cluster.node(0), 'POST', path, jsonBody({ with: replacement.with }))
+    await untilPending(1)
+    await cluster.call(cluster.node(2), 'DELETE', path)
+    await untilPending(0)
+    return replacement
+  }
+
+  async #backUp(file: string, flags: readonly string[]): Promise<BackupSummary> {
+    const { main, url } = this.#cluster.node(0)
+    const { status, stdout } = await runCommand(main, ['backup', file, ...flags, '--url', url, '--json'])
+    if (status !== 0) throw new Error(`quorate backup exited with ${status}`)
+    const { keys, snapshotAt } = JSON.parse(stdout) as BackupSummary
+    return { keys, snapshotAt }
   }
 
   /** Waits until value files hold all three replicas of this many values. */

@@ -2,6 +2,7 @@
 // would rarely leave one on disk. This makes the nodes lose some commands of the transactions in `lock-samples.ts`, as a
 // network might. The locks then stay until the nodes start without this file. The release writes every byte itself.
 
+import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type * as LocksModule from '../../src/extensions/atomic/locks.ts'
@@ -9,7 +10,10 @@ import type { Locking } from '../../src/core/atomic/lock.ts'
 import type { CommandReply } from '../../src/support/protocol/atomic-messages.ts'
 
 const lockedBucket = new URL(import.meta.url).searchParams.get('bucket')
-const locksFile = join(dirname(process.argv[1] ?? ''), 'atomic/locks.ts')
+// Release 0.4.0 has no folder `extensions`.
+const places = ['extensions/atomic/locks.ts', 'atomic/locks.ts']
+const locksFile = places.map((place) => join(dirname(process.argv[1] ?? ''), place)).find(existsSync)
+if (locksFile === undefined) throw new Error(`the release has none of these files: ${places.join(', ')}`)
 const { Locks } = (await import(pathToFileURL(locksFile).href)) as typeof LocksModule
 
 const NO_ANSWER: CommandReply = {

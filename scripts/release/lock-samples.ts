@@ -32,7 +32,7 @@ const SAMPLES = [
   { name: 'released', op: { op: 'put', text: 'after' }, before: 'before', after: 'after' },
 ] as const
 
-/** Nothing can read or list the bucket afterwards, so take the backup first. */
+/** Only a snapshot can read or list the bucket afterwards, so take the backup of all buckets first. */
 export async function writeLockSamples(cluster: Cluster, send: Send): Promise<LockedKey[]> {
   const keys: LockedKey[] = []
   for (const state of ['decided', 'undecided']) {

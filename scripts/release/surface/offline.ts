@@ -28,6 +28,7 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   siblingsMax: '50',
   siblingBytesMax: '8388608',
   hintBytesMax: '512KiB',
+  snapshotBytesMax: '4MiB',
   memoryBytesMax: '1.5GiB',
   diskBytesMax: '2GiB',
   segmentBytesMax: '1MiB',

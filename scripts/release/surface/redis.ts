@@ -56,6 +56,7 @@ export async function probeRedis(facts: Facts, port: number, level: number): Pro
   for (const [, field] of String(await send('INFO')).matchAll(/^(\w+):/gm)) add(`INFO has ${field}`)
   for (const [, name, arity, , ...positions] of (await send('COMMAND')).slice(1))
     add(`COMMAND lists ${[name, arity, ...positions.slice(0, 3)].join(' ')}`)
+  if (level >= 4) add(`ROLE -> ${shown(await send('ROLE'))}`)
   for (const line of commandsIn(VARYING)) add(`${line} -> ${String(await send(line)).charAt(0)}`)
 }
 

@@ -5,6 +5,7 @@ import { Cluster } from '../../harness/cluster.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
 import { until } from '../../harness/waiting.ts'
 import { featureLevelOf } from '../checkout.ts'
+import { probeCancellation, probeRepairSwitches } from './administration.ts'
 import type { Facts } from './facts.ts'
 import { probeFollowing } from './following.ts'
 import { addMetrics } from './metrics.ts'
@@ -65,7 +66,12 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
     await probeRecovery(probe, cluster.folder)
     await probeSentinel(facts, first.sentinelPort)
   }
-  if (level >= 4) await probeSnapshots(probe, cluster.folder)
+  if (level >= 4) {
+    await probeSnapshots(probe, cluster.folder)
+    await probeCancellation(probe)
+    await probeRepairSwitches(probe)
+    await probe.get('/readyz?joined=true')
+  }
   await observeStatus()
 
   // One node is down: writes leave hints, and a change of members waits for that node.

@@ -293,6 +293,28 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
       expect((await call('GET', path, {})).body.toString(), path).toBe('new')
     }
   })
+
+  // This test changes the members, so it comes last.
+  if (fixture.cancelledReplacement)
+    test('its cancelled replacement stays cancelled when the awaited node joins, and a new one counts', async () => {
+      const { member, with: awaited } = fixture.cancelledReplacement!
+      const pending = async () =>
+        (await cluster.json<{ replacements: object[] }>(cluster.node(0), '/v1/cluster')).replacements
+      expect(await pending()).toEqual([])
+      const names = [...cluster.nodes.map(({ name }) => name), awaited]
+      const joining = await cluster.another(awaited, join(cluster.folder, awaited))
+      cluster.nodes = [...cluster.nodes, joining]
+      await cluster.startNodes([joining], ...fixture.args, ...SLOW_FAILURE_DETECTION)
+      await cluster.untilStable()
+      const { members } = (await cluster.members(joining))!
+      expect(members.map(({ name }) => name).sort()).toEqual(names.sort())
+
+      const path = `/v1/cluster/members/${member}/replace`
+      await cluster.call(cluster.node(0), 'POST', path, jsonBody({ with: 'another' }))
+      expect(await pending()).toHaveLength(1)
+      await cluster.call(cluster.node(0), 'DELETE', path)
+      expect(await pending()).toEqual([])
+    })
 })
 
 // Every release's files age on a single node, and only the latest release's hints do in a cluster.
@@ -348,5 +370,21 @@ test.each(recordings.filter(([, { retries }]) => retries))(
       if (isIn(path, 'crowded') && [read.status, content.status].includes(404)) continue
       expect(restorable(read), path).toEqual(restorable(content))
     }
+  },
+)
+
+test.each(recordings.filter(([, { snapshotBackup }]) => snapshotBackup))(
+  'the backup that %s read from a snapshot has its committed transaction whole, and nothing of its undecided one',
+  { timeout: 2 * WITHIN_MS },
+  async (_name, fixture, archive) => {
+    const flag = clockFlag(fixture, HOUR_MS)
+    await using cluster = await Cluster.start({ nodes: 1, args: fixture.args, runtimeFlags: () => [flag] })
+    const file = archive.replace(/tar\.gz$/, 'snapshot.backup')
+    const { keys, snapshotAt } = fixture.snapshotBackup!
+    const args = ['restore', file, '--url', cluster.node(0).url, '--json']
+    const { status, stdout } = await runCommand(MAIN, args, { NODE_OPTIONS: flag })
+    expect(status, stdout).toBe(0)
+    expect(JSON.parse(stdout)).toMatchObject({ stored: keys, snapshot: true, snapshotAt })
+    await expectResolved(cluster, fixture)
   },
 )
