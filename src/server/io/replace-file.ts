@@ -1,10 +1,11 @@
 // Changes a small file so that readers see the old content or the new, and concurrent changes do not undo each other.
 // The new content is written to `<file>.lock`, which is created exclusively and then renamed over the file.
 
-import { type FileHandle, open, realpath, rename, rm, stat } from 'node:fs/promises'
+import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { systemCode } from './system-error.ts'
+import { followLinks } from './follow-links.ts'
+import { creationFailure, systemCode } from './system-error.ts'
 import { readSmallFile } from './watched-files.ts'
 
 const LOCK_WAIT_MS = 10_000
@@ -15,7 +16,9 @@ const LOCK_RETRY_MS = 20
  * one keeps its mode and owner, so that its readers keep their access, and a symbolic link to it stays a link.
  */
 export async function replaceFile(path: string, change: (content: Buffer | null) => string): Promise<void> {
-  const target = (await unlessMissing(realpath(path))) ?? path
+  const found = await followLinks(path)
+  if (found.type !== 'path') throw new Error('it stands for a descriptor, which cannot be replaced; name a file')
+  const target = found.path
   const lockPath = `${target}.lock`
   const lock = await takeLock(lockPath)
   try {
@@ -45,7 +48,7 @@ async function takeLock(lockPath: string): Promise<FileHandle> {
     try {
       return await open(lockPath, 'wx', 0o600)
     } catch (error) {
-      if (systemCode(error) !== 'EEXIST') throw error
+      if (systemCode(error) !== 'EEXIST') throw new Error(creationFailure(lockPath, error), { cause: error })
       if (performance.now() > giveUpAt)
         throw new Error(`${lockPath} exists; if no other command is changing the file, remove it`, { cause: error })
     }

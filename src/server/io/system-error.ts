@@ -1,5 +1,6 @@
 // Reads the code of an error that a system call raised, and puts it into words for an operator.
 
+import { dirname } from 'node:path'
 import { getSystemErrorMap, getSystemErrorMessage } from 'node:util'
 import { messageOf } from '../../errors.ts'
 
@@ -15,8 +16,15 @@ export function describeCode(code: string): string {
   return text === undefined ? code : `${text} (${code})`
 }
 
+/** Why `path` could not be created. It names the folder, unless the file's own name is the obstacle. */
+export function creationFailure(path: string, error: unknown): string {
+  const concernsName = ['ENAMETOOLONG', 'EEXIST', 'EISDIR'].includes(systemCode(error) ?? '')
+  const subject = concernsName ? JSON.stringify(path) : `a file in the folder ${JSON.stringify(dirname(path))}`
+  return `cannot create ${subject}: ${reasonOf(error)}`
+}
+
 /** The system's words for the error, or else its message. */
 export function reasonOf(error: unknown): string {
   const errno = error instanceof Error && 'errno' in error ? error.errno : null
-  return typeof errno === 'number' ? getSystemErrorMessage(errno) : messageOf(error)
+  return typeof errno === 'number' && errno < 0 ? getSystemErrorMessage(errno) : messageOf(error)
 }

@@ -1,18 +1,31 @@
 // Runs a script of the repository as a child of this command. Scripts are not part of the installed package.
 
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { Socket } from 'node:net'
 import { CommandError, EXIT } from '../command/exit-status.ts'
 import { PROJECT_FOLDER } from './clone.ts'
+import { type CommandIo, printRaw } from './command-io.ts'
 
 /** Resolves when the script succeeds. Otherwise its exit status becomes this command's. */
-export async function runCloneScript(path: string, args: readonly string[]): Promise<void> {
+export async function runCloneScript(path: string, args: readonly string[], io: CommandIo): Promise<void> {
   const file = `${PROJECT_FOLDER}${path}`
-  const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', file, ...args], { stdio: 'inherit' })
+  // A script does not notice a short write to a file, so its output goes there through this process.
+  const isFile = io.stdout.fd !== undefined && !(io.stdout instanceof Socket)
+  const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', file, ...args], {
+    stdio: ['inherit', isFile ? 'pipe' : 'inherit', 'inherit'],
+  })
   const forward = (signal: NodeJS.Signals): void => void child.kill(signal)
   process.on('SIGINT', forward).on('SIGTERM', forward)
-  const status = await new Promise<number>((resolve, reject) => {
-    child.once('error', reject)
-    child.once('exit', (code) => resolve(code ?? EXIT.failed))
-  }).finally(() => process.off('SIGINT', forward).off('SIGTERM', forward))
-  if (status !== 0) throw new CommandError('', status)
+  const exited = once(child, 'exit').finally(() => process.off('SIGINT', forward).off('SIGTERM', forward))
+  const relay = async (): Promise<void> => {
+    try {
+      for await (const chunk of child.stdout ?? []) await printRaw(io, chunk as Buffer)
+    } catch (error) {
+      child.kill()
+      throw error
+    }
+  }
+  await Promise.all([exited, relay()])
+  if (child.exitCode !== 0) throw new CommandError('', child.exitCode ?? EXIT.failed)
 }

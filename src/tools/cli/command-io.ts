@@ -5,24 +5,23 @@
 import { isUtf8 } from 'node:buffer'
 import type { Readable, Writable } from 'node:stream'
 import { stripVTControlCharacters, styleText } from 'node:util'
+import { isClosedPipe, unwritableStream } from '../command/file-errors.ts'
 import { counted, escapeDocument, escapeText } from '../command/text.ts'
-import { codeOf } from '../../errors.ts'
+import { checkedStream } from './standard-streams.ts'
 
 export interface CommandIo {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly stdin: Readable & { readonly isTTY?: boolean }
-  readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number }
+  readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number; readonly fd?: number }
   readonly stderr: Writable & { readonly isTTY?: boolean }
 }
 
 export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green'
 
 export function processIo(): CommandIo {
-  // A reader may close the pipe (`quorate keys b | head`). The command goes on, because its status is not known yet.
-  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code !== 'EPIPE') throw error
-  })
-  return { env: process.env, stdin: process.stdin, stdout: process.stdout, stderr: process.stderr }
+  const stdout = checkedStream(process.stdout)
+  const stderr = checkedStream(process.stderr)
+  return { env: process.env, stdin: process.stdin, stdout, stderr }
 }
 
 /** Writes a result: unchanged to a pipe or file, with control characters escaped to a terminal. */
@@ -59,11 +58,17 @@ export async function printRaw(io: CommandIo, data: string | Uint8Array): Promis
   await printRawIfRead(io, data)
 }
 
+/**
+ * Every result is written here. It rejects with a CommandError unless all of `data` was written, or the reader has closed
+ * the pipe (`quorate keys b | head`).
+ */
 export function printRawIfRead(io: CommandIo, data: string | Uint8Array): Promise<boolean> {
   return new Promise((resolve, reject) => {
     io.stdout.write(data, (error) => {
-      if (!error || codeOf(error) === 'EPIPE') resolve(!error)
-      else reject(error)
+      // A stream that has failed refuses later writes without the cause.
+      const cause = error && (io.stdout.errored ?? error)
+      if (!cause || isClosedPipe(cause)) resolve(!cause)
+      else reject(unwritableStream('standard output', cause))
     })
   })
 }

@@ -1,10 +1,13 @@
 // The top level of the CLI: finds the command, runs it, and maps its result or error to an exit status.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Command, CommanderError } from 'commander'
 import { CommandError, EXIT } from '../command/exit-status.ts'
-import { escapeText } from '../command/text.ts'
+import { isClosedPipe } from '../command/file-errors.ts'
+import { escapeText, quote } from '../command/text.ts'
+import { reasonOf, systemCode } from '../../server/io/system-error.ts'
 import { COMMANDS, commandOf } from './catalogue.ts'
-import { printJson, processIo, printStatus, styled, warn, type CommandIo } from './command-io.ts'
+import { printJson, printRaw, processIo, printStatus, styled, warn, type CommandIo } from './command-io.ts'
 import { readCommandLine } from './command-line.ts'
 import { addNodeFlags } from './node-command.ts'
 import { withoutUrlCredentials } from './proxy-address.ts'
@@ -12,18 +15,34 @@ import { packageVersion } from './version.ts'
 
 /** Runs one command line (without `node` and the script) to its end. Never throws; the result is the exit status. */
 export async function run(argv: readonly string[], io: CommandIo = processIo()): Promise<number> {
+  let hasLostMessages = false
+  io.stderr.on('error', (error) => (hasLostMessages ||= !isClosedPipe(error)))
+  // The function that writes a result reports its failure.
+  io.stdout.on('error', () => {})
+  const status = await execute(argv, io).then(
+    () => EXIT.done,
+    (error: unknown) => conclude(error, io),
+  )
+  // A stream emits its error after the write has returned.
+  await nextTurn()
+  // A node counts the lines that it cannot log, and its status says only how it has stopped.
+  return status === EXIT.done && hasLostMessages && commandOf(argv) !== 'start' ? EXIT.failed : status
+}
+
+async function execute(argv: readonly string[], io: CommandIo): Promise<void> {
+  // Commander cannot wait for a write, so its help and version are printed when it is done.
+  let help = ''
+  const program = await assemble(argv, io, (text) => (help += text))
   try {
-    const program = await assemble(argv, io)
     const { words, warnings } = readCommandLine(program, argv)
     for (const warning of warnings) warn(io, warning)
     await program.parseAsync([...words], { from: 'user' })
-    return EXIT.done
-  } catch (error) {
-    return await conclude(error, io)
+  } finally {
+    if (help !== '') await printRaw(io, help)
   }
 }
 
-async function assemble(argv: readonly string[], io: CommandIo): Promise<Command> {
+async function assemble(argv: readonly string[], io: CommandIo, writeOut: (text: string) => void): Promise<Command> {
   const program = new Command('quorate')
     .description('A leaderless, Dynamo-style key-value store with tunable quorums.')
     .version(packageVersion(), '-V, --version')
@@ -31,7 +50,7 @@ async function assemble(argv: readonly string[], io: CommandIo): Promise<Command
     .showHelpAfterError('(add --help for the options)')
     .exitOverride()
     .configureOutput({
-      writeOut: (text) => void io.stdout.write(text),
+      writeOut,
       writeErr: (text) => void io.stderr.write(text),
       getOutHasColors: () => io.stdout.isTTY === true,
       getErrHasColors: () => io.stderr.isTTY === true,
@@ -83,9 +102,14 @@ async function conclude(error: unknown, io: CommandIo): Promise<number> {
       : EXIT.usage
   }
   if (error instanceof CommandError) {
-    if (error.json !== undefined) await printJson(io, error.json)
+    // The command's own failure decides the status, even if its JSON cannot be written.
+    if (error.json !== undefined) await printJson(io, error.json).catch((failure: unknown) => conclude(failure, io))
     if (error.message !== '') printError(io, error.message.split('\n'))
     return error.status
+  }
+  if (error instanceof Error && systemCode(error) !== null && 'path' in error) {
+    printError(io, [`cannot use ${quote(String(error.path))}: ${reasonOf(error)}`])
+    return EXIT.failed
   }
   const { message, stack = message } = error instanceof Error ? error : new Error(String(error))
   printError(io, `quorate failed: ${stack.replace(message, () => escapeText(message))}`.split('\n'))

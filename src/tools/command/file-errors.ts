@@ -1,8 +1,9 @@
 // Explains why a file that the user named cannot be read or written.
 
 import { readFileSync } from 'node:fs'
+import { codeOf } from '../../errors.ts'
 import { reasonOf } from '../../server/io/system-error.ts'
-import { CommandError, UsageError } from './exit-status.ts'
+import { CommandError, EXIT, UsageError } from './exit-status.ts'
 import { escapeText, quote } from './text.ts'
 
 export function readNamedFile(path: string): Buffer {
@@ -19,4 +20,14 @@ export function unreadableFile(path: string, error: unknown): CommandError {
 
 export function unwritableFile(path: string, error: unknown, status: number): CommandError {
   return new CommandError(`cannot write ${quote(path)}: ${escapeText(reasonOf(error))}`, status)
+}
+
+/** `name` is a description, or a path that is already quoted. */
+export function unwritableStream(name: string, error: unknown): CommandError {
+  return new CommandError(`cannot write to ${name}: ${escapeText(reasonOf(error))}`, EXIT.failed)
+}
+
+/** A socket whose reader has left data unread is reset instead of broken. */
+export function isClosedPipe(error: unknown): boolean {
+  return codeOf(error) === 'EPIPE' || codeOf(error) === 'ECONNRESET'
 }

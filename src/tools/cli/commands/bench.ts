@@ -32,19 +32,19 @@ export function register(command: Command, io: CommandIo): void {
       const hasOptions = command.options.some(
         (option) => command.getOptionValueSource(option.attributeName()) === 'cli',
       )
-      if (name !== undefined) return runNamed(name, args, hasOptions)
+      if (name !== undefined) return runNamed(name, args, hasOptions, io)
       if (hasOptions || nodeFlags(command).url !== undefined) return runLoad(command, io)
       await print(io, `${benchmarks().join('\n')}\n`)
       printStatus(io, `"quorate bench <name>" runs one of these; ${USE_URL}`)
     })
 }
 
-async function runNamed(name: string, args: readonly string[], hasOptions: boolean): Promise<void> {
+async function runNamed(name: string, args: readonly string[], hasOptions: boolean, io: CommandIo): Promise<void> {
   const names = benchmarks()
   if (!names.includes(name))
     throw new UsageError(`there is no benchmark ${quote(name)}; there are: ${names.join(', ')}; ${USE_URL}`)
   if (hasOptions) throw new UsageError(`put the options of the benchmark "${name}" after its name`)
-  await runCloneScript(`${FOLDER}/${name}.ts`, args)
+  await runCloneScript(`${FOLDER}/${name}.ts`, args, io)
 }
 
 function benchmarks(): string[] {

@@ -18,7 +18,7 @@ interface Flags {
 }
 
 export function register(command: Command, io: CommandIo): void {
-  if (IS_CLONE) return passToScript(command)
+  if (IS_CLONE) return passToScript(command, io)
   const seed = new Option('--seed <number>', 'run only this seed').argParser(integer(0, Number.MAX_SAFE_INTEGER))
   command
     .requiredOption('--merge <file>', 'the module that exports your merge function')
@@ -33,11 +33,11 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-function passToScript(command: Command): void {
+function passToScript(command: Command, io: CommandIo): void {
   command
     .argument('[arguments...]', 'arguments for the simulator; --help lists them')
     .helpOption(false)
     .allowUnknownOption()
     .passThroughOptions()
-    .action(async (args: readonly string[]) => runCloneScript('scripts/simulate.ts', args))
+    .action(async (args: readonly string[]) => runCloneScript('scripts/simulate.ts', args, io))
 }

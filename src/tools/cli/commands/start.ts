@@ -44,7 +44,6 @@ export function register(command: Command, io: CommandIo): void {
       const settings = orders?.settings ?? configurationOf(command, io).settings
       // A closed pipe or a full disk behind stdout or stderr must not end the node.
       const outputs = standardOutputs()
-      io.stderr.on('error', () => {})
       try {
         const count = orders === null ? await explained(Promise.try(processCount, settings)) : 1
         if (count > 1) {

@@ -3,7 +3,9 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
 import { escapeText, quote } from '../../command/text.ts'
+import { messageOf } from '../../../errors.ts'
 import { replaceFile } from '../../../server/io/replace-file.ts'
+import { reasonOf } from '../../../server/io/system-error.ts'
 import { readSmallFile, WATCHED_FILE_BYTES_MAX } from '../../../server/io/watched-files.ts'
 import { isScope, SCOPE_RULE } from '../../../server/service/scopes.ts'
 import {
@@ -80,8 +82,17 @@ async function create(flags: TokenFlags & { name: string; scope: string[] }, io:
     if (entries.length >= TOKENS_MAX) throw new Error(`it has the limit of ${TOKENS_MAX} tokens`)
     return [...entries, { name, hash: hashToken(token), scopes, createdAt }]
   })
-  if (flags.json) await printJson(io, { name, scopes, createdAt, token })
-  else await print(io, `${token}\n`)
+  try {
+    if (flags.json) await printJson(io, { name, scopes, createdAt, token })
+    else await print(io, `${token}\n`)
+  } catch (error) {
+    // Nobody has the token, and its name would keep the command from being run again.
+    const outcome = await remove(name, path).then(
+      () => `the token ${name} was not created`,
+      () => `the token ${name} is stored but lost, so revoke it`,
+    )
+    throw new CommandError(`${messageOf(error)}; ${outcome}`)
+  }
   printStatus(io, `created the token ${name}; only its hash is stored, so it cannot be shown again`)
 }
 
@@ -97,7 +108,14 @@ async function list(flags: TokenFlags, io: CommandIo): Promise<void> {
 async function revoke(name: string, flags: TokenFlags, io: CommandIo): Promise<void> {
   if (looksLikeToken(name))
     throw new UsageError('give the name of the token, not the token; "quorate token list" shows the names')
-  const path = pathOf(flags, io)
+  const left = await remove(name, pathOf(flags, io))
+  if (flags.json) await printJson(io, { revoked: name })
+  printStatus(io, `revoked the token ${name}; nodes that read this file refuse it within seconds`)
+  if (left === 0) warn(io, 'no token is left, so those nodes refuse every client until you create one')
+}
+
+/** Returns the number of tokens that are left. */
+async function remove(name: string, path: string): Promise<number> {
   let left = 0
   await update(path, (content) => {
     if (content === null) throw new Error('it does not exist')
@@ -111,9 +129,7 @@ async function revoke(name: string, flags: TokenFlags, io: CommandIo): Promise<v
     left = others.length
     return others
   })
-  if (flags.json) await printJson(io, { revoked: name })
-  printStatus(io, `revoked the token ${name}; nodes that read this file refuse it within seconds`)
-  if (left === 0) warn(io, 'no token is left, so those nodes refuse every client until you create one')
+  return left
 }
 
 function pathOf({ authFile }: TokenFlags, io: CommandIo): string {
@@ -137,6 +153,6 @@ async function explained<T>(prefix: string, attempt: () => Promise<T>): Promise<
     return await attempt()
   } catch (error) {
     if (error instanceof CommandError || !(error instanceof Error)) throw error
-    throw new CommandError(prefix + escapeText(error.message))
+    throw new CommandError(prefix + escapeText(reasonOf(error)))
   }
 }
