@@ -24,7 +24,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/clients/client/{applications,atomic,buckets,calls,codecs,dispatcher-failover,failover,routing}.test.ts',
   'test/tools/cli/{compile-cache,start-addresses,start-log,start-resources}.test.ts',
   // Tests that need Linux, root, GNU tools, Helm or the Docker client.
-  'test/tools/cli/completion.test.ts',
+  'test/tools/cli/{completion,output}.test.ts',
   'test/tooling/deploy/{helm,stack,swarm-functions}.test.ts',
   'test/server/http/listeners.test.ts',
   'test/server/io/{data-directory,descriptors,directory-lock,full-disk}.test.ts',
@@ -56,7 +56,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/server/http/{fuzz,hostile-bytes,pipelining,watch}.test.ts',
   'test/clients/client/{dispatcher-retries,handles,slow-nodes}.test.ts',
   'test/tools/cli/cluster.test.ts',
-  'test/tools/transfer/{files,input,redis-source,snapshots}.test.ts',
+  'test/tools/transfer/{earlier-file,files,input,redis-source,snapshots}.test.ts',
   'test/tooling/ci/{fresh-seed,release-check}.test.ts',
 ]
 

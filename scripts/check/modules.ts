@@ -102,7 +102,10 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     types: ['atomic', 'key-commands'],
   },
   command: { values: ['client', 'io'], packages: ['undici'] },
-  transfer: { values: ['command', 'client', 'resp', 'service', 'io', 'core', 'key-record'], packages: ['csv-parse'] },
+  transfer: {
+    values: ['command', 'client', 'resp', 'service', 'io', 'config', 'core', 'key-record'],
+    packages: ['csv-parse'],
+  },
   cli: {
     values: [
       'transfer',

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import type { Connection } from '../transfer/connection.ts'
 import type { Environment, Warn } from '../transfer/environment.ts'
-import { type CommandIo, print, printJson, printRawIfRead, printStatus, warn } from './command-io.ts'
+import { type CommandIo, print, printIfRead, printJson, printRawIfRead, printStatus, warn } from './command-io.ts'
 import { credentialsOf } from './credentials.ts'
 import { integer, level, secondsUpTo } from './flag-values.ts'
 import { type NodeFlags, originsOf } from './node-command.ts'
@@ -23,11 +23,12 @@ export async function openConnection(flags: TransferFlags, io: CommandIo, onWarn
 export function environmentOf(command: Command, io: CommandIo): Environment {
   const flags = command.optsWithGlobals<TransferFlags>()
   return {
-    connect: () => openConnection(flags, io, (line) => warn(io, line)),
+    connect: (onWarning = (line) => warn(io, line)) => openConnection(flags, io, onWarning),
     input: io.stdin,
-    async output(data) {
-      if (io.stdout.isTTY) await print(io, data.toString())
-      else if (!(await printRawIfRead(io, data))) throw new Error('its reader has closed the pipe')
+    output: {
+      isTerminal: io.stdout.isTTY === true,
+      fd: io.stdout.fd,
+      write: (data) => (io.stdout.isTTY ? printIfRead(io, data.toString()) : printRawIfRead(io, data)),
     },
     warn: (line) => warn(io, line),
     note: (line) => printStatus(io, line),
@@ -60,6 +61,7 @@ function addTransferFlags(command: Command): Command {
 export function addReadFlags(command: Command): Command {
   command
     .option('--resume', 'continue the partial file of an interrupted run')
+    .option('--allow-empty', 'replace a file that holds keys even if a bucket is unknown, empty or left out')
     .option(
       '-r, --r <count>',
       'replicas that each read waits for; 1 saves what is left without a quorum (default: enough to see every strict write)',

@@ -2,17 +2,20 @@
 // interrupted file can be continued after any member.
 //
 // Gzip's own checksums do not cover its headers, and cannot tell that whole members are missing. So the last member,
-// which is not compressed and has a fixed size, holds the SHA-256 of every byte before it.
+// which is not compressed and has a fixed size, holds the SHA-256 of every byte before it. Unpacking the file loses
+// those bytes, but keeps the checksum as its last line, which still shows that the file is not truncated.
 
 import { createHash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { crc32, gzip } from 'node:zlib'
+import { UsageError } from '../command/exit-status.ts'
 import { flagAt, jsonObject, numberAt, parseJson, textAt } from '../command/json-object.ts'
 import { quote } from '../command/text.ts'
+import { reasonOf } from '../../server/io/system-error.ts'
 import { type BucketEntry, entriesIn } from './buckets.ts'
 import { ByteWindow } from './input/byte-window.ts'
-import { gunzip } from './input/decoding.ts'
+import { gunzip, toUtf8 } from './input/decoding.ts'
 import { BrokenInput, TOO_LARGE } from './input/item.ts'
 import { readJson } from './input/json-reader.ts'
 import { hasKey, isMarked, ItemError, toRecord } from './input/to-record.ts'
@@ -103,6 +106,13 @@ export function caveatsMember({ leftSnapshot, ...others }: Caveats): Buffer {
 
 const TRAILER_BYTES = trailer('0'.repeat(64)).length
 const CHUNK_BYTES = 256 * 1024
+const GZIP_START = Buffer.of(0x1f, 0x8b)
+/** The first bytes, in hexadecimal, of zstd, xz, bzip2 and ZIP. */
+const OTHER_PACKERS = /^(?:28b52ffd|fd377a58|425a683\d|504b0304)/
+const NOT_A_BACKUP = 'it is not a backup, or its start is damaged; "quorate import" reads an export'
+
+/** Only `original` has a checksum that can be checked, and caveats. A truncated file looks `repacked` until it is read. */
+export type Packing = 'original' | 'unpacked' | 'repacked'
 
 /** All methods throw BrokenInput. They report the fraction of the file that they have read. */
 export class BackupFile {
@@ -114,19 +124,26 @@ export class BackupFile {
     this.#size = size
   }
 
+  async packing(): Promise<Packing> {
+    if (!(await this.#read(0, GZIP_START.length)).equals(GZIP_START)) return 'unpacked'
+    return (await this.#recordedDigest()) === null ? 'repacked' : 'original'
+  }
+
   /** Returns the file's checksum if it is right. */
   async checkDigest(onProgress: (fraction: number) => void): Promise<string> {
-    if (!(await this.#read(0, 2)).equals(Buffer.of(0x1f, 0x8b)))
-      throw new BrokenInput('it is not a backup, or its start is damaged; "quorate import" reads an export')
-    const found = await this.#read(Math.max(0, this.#size - TRAILER_BYTES), TRAILER_BYTES)
-    if (!found.includes('{"sha256":"'))
-      throw new BrokenInput('it does not end with a checksum, so it is truncated, altered or not a backup')
+    const recorded = await this.#recordedDigest()
     const hash = createHash('sha256')
-    for await (const chunk of this.#content(onProgress)) hash.update(chunk)
+    for await (const chunk of this.#bytes(this.#size - TRAILER_BYTES, onProgress)) hash.update(chunk)
     const digest = hash.digest('hex')
-    if (!found.equals(trailer(digest)))
-      throw new BrokenInput('its checksum does not match, so it is damaged or altered')
+    if (digest !== recorded) throw new BrokenInput('its checksum does not match, so it is damaged or altered')
     return digest
+  }
+
+  /** Null unless the file ends with a trailer. */
+  async #recordedDigest(): Promise<string | null> {
+    const found = await this.#read(Math.max(0, this.#size - TRAILER_BYTES), TRAILER_BYTES)
+    const digest = /"sha256":"([0-9a-f]{64})"/.exec(found.toString('latin1'))?.[1]
+    return digest !== undefined && found.equals(trailer(digest)) ? digest : null
   }
 
   /** Null if the file records none. */
@@ -146,7 +163,15 @@ export class BackupFile {
   async *parts(onProgress: (fraction: number) => void): AsyncGenerator<BackupPart, void> {
     let names: Set<string> | null = null
     let isInBucket = false
-    for await (const item of readJson(new ByteWindow(gunzip(this.#content(onProgress))), { isLines: true })) {
+    const packing = await this.packing()
+    const text =
+      packing === 'original'
+        ? gunzip(this.#bytes(this.#size - TRAILER_BYTES, onProgress))
+        : this.#alteredText(packing, onProgress)
+    let hasEnded = false
+    for await (const item of readJson(new ByteWindow(text), { isLines: true })) {
+      if (hasEnded) throw new BrokenInput(`line ${item.line} follows its checksum, which must be the last line`)
+      if (item.type === 'bad' && names === null) throw new BrokenInput(NOT_A_BACKUP)
       if (item.type === 'bad' && item.reason === TOO_LARGE && isInBucket) {
         yield { type: 'unusable', subject: `line ${item.line}`, reason: item.reason }
         continue
@@ -157,7 +182,8 @@ export class BackupFile {
         const header = headerIn(item.value)
         names = new Set(header.buckets.map(({ name }) => name))
         yield { type: 'header', header }
-      } else if (fields !== null || !isInBucket) {
+      } else if (packing !== 'original' && fields?.has('sha256') === true) hasEnded = true
+      else if (fields !== null || !isInBucket) {
         const name = fields && textAt(fields, 'bucket')
         if (name === null || !names.delete(name))
           throw new BrokenInput(`line ${item.line} starts no bucket of the header`)
@@ -177,11 +203,26 @@ export class BackupFile {
         }
       }
     }
-    if (names === null || names.size > 0) throw new BrokenInput('it ends before its last bucket')
+    if (names === null) throw new BrokenInput(NOT_A_BACKUP)
+    if (packing !== 'original' && !hasEnded)
+      throw new BrokenInput('it does not end with a checksum, so it is truncated or altered')
+    if (names.size > 0) throw new BrokenInput('it ends before its last bucket')
   }
 
-  async *#content(onProgress: (fraction: number) => void): AsyncGenerator<Buffer> {
-    const end = this.#size - TRAILER_BYTES
+  /** A shell or an editor may have changed the encoding of an unpacked file, and a backup may have been packed twice. */
+  async *#alteredText(packing: Packing, onProgress: (fraction: number) => void): AsyncGenerator<Buffer> {
+    if (OTHER_PACKERS.test((await this.#read(0, 4)).toString('hex')))
+      throw new BrokenInput('it was packed with another program than gzip; unpack it with that program first')
+    const bytes = this.#bytes(this.#size, onProgress)
+    try {
+      yield* toUtf8(packing === 'repacked' ? gunzip(bytes) : bytes, undefined, () => {})
+    } catch (error) {
+      // Its advice is about the options of an import.
+      throw error instanceof UsageError ? new BrokenInput(NOT_A_BACKUP) : error
+    }
+  }
+
+  async *#bytes(end: number, onProgress: (fraction: number) => void): AsyncGenerator<Buffer> {
     for (let at = 0; at < end;) {
       const chunk = await this.#read(at, Math.min(CHUNK_BYTES, end - at))
       if (chunk.length === 0) throw new BrokenInput('it was truncated while it was being read')
@@ -192,17 +233,24 @@ export class BackupFile {
   }
 
   async #read(position: number, length: number): Promise<Buffer> {
-    const { buffer, bytesRead } = await this.#handle.read(Buffer.allocUnsafe(length), 0, length, position)
-    return buffer.subarray(0, bytesRead)
+    try {
+      const { buffer, bytesRead } = await this.#handle.read(Buffer.allocUnsafe(length), 0, length, position)
+      return buffer.subarray(0, bytesRead)
+    } catch (error) {
+      throw new BrokenInput(`reading it failed: ${reasonOf(error)}`)
+    }
   }
 }
 
 /** Null if the file cannot be read, or does not start like a backup. */
-export async function headerOfFile(path: string): Promise<BackupHeader | null> {
+export async function outlineOfFile(path: string): Promise<{ header: BackupHeader; isSalvaged: boolean } | null> {
   try {
     await using handle = await open(path)
-    for await (const part of new BackupFile(handle, (await handle.stat()).size).parts(() => {}))
-      if (part.type === 'header') return part.header
+    const backup = new BackupFile(handle, (await handle.stat()).size)
+    const caveats = await backup.caveats()
+    for await (const part of backup.parts(() => {}))
+      if (part.type === 'header')
+        return { header: part.header, isSalvaged: part.header.salvaged === true || caveats?.salvaged === true }
     return null
   } catch {
     return null
@@ -212,7 +260,7 @@ export async function headerOfFile(path: string): Promise<BackupHeader | null> {
 function headerIn(value: unknown): BackupHeader {
   const fields = jsonObject(value)
   const version = numberAt(fields, 'quorateBackup')
-  if (version === null) throw new BrokenInput('it does not start with the header of a backup')
+  if (version === null) throw new BrokenInput(NOT_A_BACKUP)
   if (version !== VERSION)
     throw new BrokenInput(
       `it has format ${version}, and this version of quorate reads format ${VERSION}; use a newer one`,

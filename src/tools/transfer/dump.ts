@@ -1,14 +1,18 @@
 // Runs `quorate export` and `quorate backup`. Both write the records of some buckets as lines, and can continue from
 // the end of any page. The steps are in `dump/`.
 
+import { CommandError, UsageError } from '../command/exit-status.ts'
+import { quote } from '../command/text.ts'
 import { SALVAGED } from './backup-format.ts'
-import { keepEarlierFile, keepForeignBackup } from './dump/earlier-file.ts'
+import { type Destination, openDestination } from './destination.ts'
+import { protectEarlierFile } from './dump/earlier-file.ts'
 import { backupLayout, exportLayout, type Layout } from './dump/layout.ts'
 import { writeBuckets } from './dump/passes.ts'
 import type { Position } from './dump/position.ts'
 import { incomplete, report } from './dump/report.ts'
 import { type DumpOptions, isSalvage, type Run, snapshotPolicyOf } from './dump/run.ts'
 import { SnapshotKeeper } from './dump/snapshot.ts'
+import { refuseUnknownBuckets } from './dump/unknown-bucket.ts'
 import type { Environment } from './environment.ts'
 import { openOutput } from './output.ts'
 import { Stopwatch } from './summary.ts'
@@ -18,33 +22,69 @@ export function runExport(
   options: DumpOptions & { bucket: string; prefix?: string },
   env: Environment,
 ): Promise<void> {
-  return dump(file, exportLayout(options.bucket, options.prefix ?? ''), options, env)
+  const table = /\.([ct]sv)(?:\.gz)?$/i.exec(file)?.[1]
+  if (table !== undefined)
+    env.warn(`${quote(file)} gets JSON Lines, because export does not write ${table.toUpperCase()}; name it .jsonl`)
+  return dump(file, exportLayout(options.bucket, options.prefix ?? '', /\.gz$/i.test(file)), options, env)
 }
 
 export function runBackup(file: string, options: DumpOptions & { bucket?: string[] }, env: Environment): Promise<void> {
   return dump(file, backupLayout(options.bucket ?? [], isSalvage(options)), options, env)
 }
 
+type Request = Pick<Run, 'file' | 'destination' | 'layout' | 'options' | 'policy'>
+
 async function dump(file: string, layout: Layout, options: DumpOptions, env: Environment): Promise<void> {
-  const { command, prefix, names } = layout
   const policy = snapshotPolicyOf(options)
+  await using destination = await openDestination(file, env)
+  refuseUnfitStream(destination, layout, options)
+  const request = { file, destination, layout, options, policy }
+  if (destination.type === 'stream' && destination.getsMessages && layout.isCompressed)
+    await copyInSilence(request, env)
+  else await copy(request, env)
+}
+
+function refuseUnfitStream(destination: Destination, layout: Layout, options: DumpOptions): void {
+  if (destination.type === 'file') return
+  if (options.resume === true) throw new UsageError('--resume needs a regular file to continue')
+  if (destination.isTerminal && layout.isCompressed)
+    throw new UsageError(`the ${layout.command} is compressed and is not shown on a terminal; name a file`)
+}
+
+/** Any line on stderr would land in the compressed data. Progress and the summary can be left out, but no warning. */
+async function copyInSilence(request: Request, env: Environment): Promise<void> {
+  const fail = (line: string): never => {
+    throw new CommandError(
+      `stderr goes to the same place as the ${request.layout.command}, which this message damages: ${line}; redirect stderr elsewhere`,
+    )
+  }
+  await copy(request, {
+    ...env,
+    connect: () => env.connect(fail),
+    warn: fail,
+    note: fail,
+    summarize: async (json, text, usesOutput) => (usesOutput ? undefined : env.summarize(json, text)),
+    startProgress: async () => ({ update() {}, stop() {} }),
+  })
+}
+
+async function copy(request: Request, env: Environment): Promise<void> {
+  const { destination, layout, options } = request
   await using connection = await env.connect()
-  const job = JSON.stringify([command, connection.clusterId, names, prefix])
-  await using output = await openOutput(file, job, options.resume === true, env)
+  if (destination.type === 'file') await refuseUnknownBuckets(destination.path, { ...request, connection })
+  await using output = await openOutput(destination, layout.job(connection.clusterId), options.resume === true, env)
   await using keeper = new SnapshotKeeper(connection)
-  const run: Run = { layout, options, policy, connection, output, keeper, stopwatch: new Stopwatch(), env }
-  if (isSalvage(options)) env.warn(`the ${command} ${SALVAGED}`)
+  const run: Run = { ...request, connection, output, keeper, stopwatch: new Stopwatch(), env }
+  if (isSalvage(options)) env.warn(`the ${layout.command} ${SALVAGED}`)
   let position: Position
   try {
     position = await writeBuckets(run)
     await connection.confirm()
     await layout.end(output, position)
-    if (command === 'backup' && output.partialPath !== null) await keepForeignBackup(file, connection, env)
-    if (position.isPartial && output.partialPath !== null) await keepEarlierFile(file, env)
-    await output.finish()
+    await output.finish((path) => protectEarlierFile(path, run, position))
   } catch (error) {
     keeper.release()
     throw await incomplete(error, run)
   }
-  await report(file, run, position)
+  await report(run, position)
 }

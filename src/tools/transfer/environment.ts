@@ -11,12 +11,21 @@ export interface Progress {
 
 export type Warn = (line: string) => void
 
+export interface StandardOutput {
+  readonly isTerminal: boolean
+  /** Undefined if the stream has no descriptor. */
+  readonly fd: number | undefined
+  /** Waits for a slow reader. Returns false if the reader has closed the pipe, and throws a CommandError if it fails. */
+  write(data: Buffer): Promise<boolean>
+}
+
 export interface Environment {
-  readonly connect: () => Promise<Connection>
+  /** `onWarning` takes the place of `warn`. */
+  readonly connect: (onWarning?: Warn) => Promise<Connection>
   /** What the file name "-" reads. */
   readonly input: Readable
-  /** What the file name "-" writes to. It waits for a slow reader. */
-  readonly output: (data: Buffer) => Promise<void>
+  /** What the file name "-" writes to. */
+  readonly output: StandardOutput
   readonly warn: Warn
   /** Gets a line that is neither a warning nor a result. */
   readonly note: (line: string) => void

@@ -19,6 +19,7 @@ import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
 import { lookUpTarget } from './new-bucket.ts'
 import type { KeyRecord } from '../../support/key-record.ts'
+import { isStandardInput } from './source.ts'
 import { Stopwatch, Tally } from './summary.ts'
 
 export interface WriteOptions extends Pick<WriterOptions, 'concurrency' | 'w'> {
@@ -75,9 +76,10 @@ const INTERRUPT_GRACE_MS = 3000
 
 export async function runImport(file: string, options: ImportOptions, env: ImportEnvironment): Promise<void> {
   const input = { ...options, name: file, rule: keyRule(options, env) }
-  const source = open(file, env)
+  const isPiped = await isStandardInput(file)
+  const source = isPiped ? { chunks: env.input, bytes: 0 } : open(file)
   try {
-    if (file !== '-') await refuseOtherFormats(file)
+    if (!isPiped) await refuseOtherFormats(file)
     if (options.bucket === undefined) throw new UsageError("error: required option '--bucket <bucket>' not specified")
     await using connection = await env.connect()
     const bucket = await lookUpTarget(connection, options.bucket)
@@ -93,8 +95,7 @@ interface Source {
   readonly bytes: number
 }
 
-function open(file: string, env: Environment): Source {
-  if (file === '-') return { chunks: env.input, bytes: 0 }
+function open(file: string): Source {
   try {
     const stat = statSync(file)
     if (stat.isDirectory()) throw new Error('it is a directory')

@@ -2,12 +2,14 @@
 // disk, so FILE is never partial. FILE.partial.json records how far it is valid, for `--resume`.
 
 import { createHash, type Hash } from 'node:crypto'
-import { type FileHandle, open, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { type FileHandle, lstat, open, readFile, rename, rm, stat, unlink, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
+import { CommandError, EXIT } from '../command/exit-status.ts'
 import { unwritableFile } from '../command/file-errors.ts'
 import { jsonObject, numberAt, parseJson, textAt } from '../command/json-object.ts'
 import { quote } from '../command/text.ts'
+import { creationFailure, systemCode } from '../../server/io/system-error.ts'
+import type { Destination, StreamDestination } from './destination.ts'
 import type { Environment } from './environment.ts'
 
 export interface Output extends AsyncDisposable {
@@ -28,29 +30,37 @@ export interface Output extends AsyncDisposable {
   saveCheckpoint(): Promise<void>
   /** Empties a file. It must not be called on a stream. */
   startOver(): Promise<void>
-  finish(): Promise<void>
+  /** A file calls `beforeReplacing` when it is on disk, with the path that it is about to get. */
+  finish(beforeReplacing: (path: string) => Promise<void>): Promise<void>
 }
 
 const CHECKPOINT_INTERVAL_MS = 1000
 const SNAPSHOT_JOB_SUFFIX = ' with a snapshot'
 
 /** `job` describes what is being written. Only the same job can resume a file. */
-export async function openOutput(file: string, job: string, resume: boolean, env: Environment): Promise<Output> {
-  const found = file === '-' ? null : await stat(file).catch(() => null)
-  if (found?.isDirectory()) throw unwritableFile(file, new Error('it is a directory; name a file in it'), EXIT.usage)
-  const isStream = file === '-' || file === '/dev/stdout' || found?.isFile() === false
-  if (isStream && resume) throw new UsageError('--resume needs a regular file to continue')
+export async function openOutput(
+  destination: Destination,
+  job: string,
+  resume: boolean,
+  env: Environment,
+): Promise<Output> {
+  if (destination.type === 'stream') return streamOutput(destination)
   try {
-    if (file === '-' || file === '/dev/stdout') return streamOutput(env.output, null)
-    if (!isStream) return await PartialFile.open(found === null ? file : await realpath(file), job, resume, env)
-    const handle = await open(file, 'w')
-    return streamOutput((data) => handle.writeFile(data), handle)
+    return await PartialFile.open(destination.path, job, resume, env)
   } catch (error) {
-    throw error instanceof CommandError ? error : unwritableFile(file, error, EXIT.usage)
+    throw failureOf(error, `${destination.path}.partial`, EXIT.usage)
   }
 }
 
-function streamOutput(write: (data: Buffer) => Promise<void>, handle: FileHandle | null): Output {
+/** Names the file that the failed system call was about, which is `path` if the call used a descriptor. */
+function failureOf(error: unknown, path: string, status: number): CommandError {
+  if (error instanceof CommandError) return error
+  if (!(error instanceof Error)) return unwritableFile(path, error, status)
+  const named = 'dest' in error ? error.dest : 'path' in error ? error.path : path
+  return unwritableFile(String(named), error, status)
+}
+
+function streamOutput(stream: StreamDestination): Output {
   const hash = createHash('sha256')
   let bytes = 0
   return {
@@ -63,13 +73,23 @@ function streamOutput(write: (data: Buffer) => Promise<void>, handle: FileHandle
     async write(data) {
       hash.update(data)
       bytes += data.length
-      await write(data).catch((error: unknown) => Promise.reject(unwritableFile('the output', error, EXIT.failed)))
+      await stream.write(data)
     },
     checkpoint: () => Promise.resolve(),
     saveCheckpoint: () => Promise.resolve(),
     startOver: () => Promise.reject(new Error('a stream cannot start over')),
     finish: () => Promise.resolve(),
-    [Symbol.asyncDispose]: async () => handle?.close(),
+    [Symbol.asyncDispose]: () => Promise.resolve(),
+  }
+}
+
+/** Not every platform can open or sync a folder, so only a failure of the disk counts. */
+async function syncFolder(path: string): Promise<void> {
+  try {
+    await using folder = await open(path, 'r')
+    await folder.sync()
+  } catch (error) {
+    if (systemCode(error) === 'EIO' || systemCode(error) === 'ENOSPC') throw unwritableFile(path, error, EXIT.failed)
   }
 }
 
@@ -97,10 +117,14 @@ class PartialFile implements Output {
       })
       return file
     }
+    for (const leftover of [partial, `${partial}.json`])
+      if ((await lstat(leftover).catch(() => null)) !== null) await unlink(leftover)
     if (resume) env.note(`there is nothing to resume in ${quote(partial)}; starting from the beginning`)
     else if (exists) env.note(`discarding ${quote(partial)} from an earlier run; --resume would continue it`)
-    await Promise.all([rm(partial, { force: true }), rm(`${partial}.json`, { force: true })])
-    return new PartialFile(path, job, await open(partial, 'ax+', 0o600))
+    const handle = await open(partial, 'ax+', 0o600).catch((error: unknown) => {
+      throw unwritableFile(path, new Error(creationFailure(partial, error)), EXIT.usage)
+    })
+    return new PartialFile(path, job, handle)
   }
 
   private constructor(path: string, job: string, handle: FileHandle) {
@@ -163,22 +187,26 @@ class PartialFile implements Output {
     if (this.#unsaved === null) return
     await this.#requireOwnFile()
     await this.#handle.datasync()
-    await writeFile(`${this.partialPath}.new`, this.#unsaved, { mode: 0o600 })
+    await writeFile(`${this.partialPath}.new`, this.#unsaved, { mode: 0o600 }).catch(async (error: unknown) => {
+      await rm(`${this.partialPath}.new`, { force: true })
+      throw unwritableFile(`${this.partialPath}.new`, error, EXIT.failed)
+    })
     await rename(`${this.partialPath}.new`, `${this.partialPath}.json`)
     this.#unsaved = null
     this.#saveAt = performance.now() + CHECKPOINT_INTERVAL_MS
   }
 
-  finish(): Promise<void> {
+  finish(beforeReplacing: (path: string) => Promise<void>): Promise<void> {
     return this.#writing(async () => {
       await this.#handle.sync()
+      await this.#requireOwnFile()
+      await beforeReplacing(this.#path)
+      // That may have taken a while.
       await this.#requireOwnFile()
       await rename(this.partialPath, this.#path)
       this.#unsaved = null
       await Promise.all(['json', 'new'].map((suffix) => rm(`${this.partialPath}.${suffix}`, { force: true })))
-      // Not every platform can sync a directory.
-      await using directory = await open(dirname(this.#path), 'r').catch(() => null)
-      await directory?.sync().catch(() => {})
+      await syncFolder(dirname(this.#path))
     })
   }
 
@@ -192,7 +220,7 @@ class PartialFile implements Output {
     try {
       await work()
     } catch (error) {
-      throw unwritableFile(this.partialPath, error, EXIT.failed)
+      throw failureOf(error, this.partialPath, EXIT.failed)
     }
   }
 

@@ -1,14 +1,9 @@
 // Runs `quorate restore`. It reads the backup three times through one file descriptor: for its checksum, for the form
 // of its records, and only then to write them.
 
-import { createReadStream } from 'node:fs'
-import { type FileHandle, mkdtemp, open, rm, stat, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
-import { unreadableFile } from '../command/file-errors.ts'
+import { CommandError, EXIT } from '../command/exit-status.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
-import { BackupFile, type BackupHeader, type Caveats, NO_SNAPSHOT, SALVAGED } from './backup-format.ts'
+import { BackupFile, type BackupHeader, type Caveats, NO_SNAPSHOT, type Packing, SALVAGED } from './backup-format.ts'
 import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
 import { type Bucket, type BucketEntry, isAtomicEntry } from './buckets.ts'
 import type { Connection } from './connection.ts'
@@ -17,18 +12,23 @@ import type { Environment } from './environment.ts'
 import { BrokenInput } from './input/item.ts'
 import { prepareBuckets, type SettingsOptions } from './restore-buckets.ts'
 import { raiseRevisions } from './revisions.ts'
+import { openBackup } from './source.ts'
 import { Stopwatch, Tally } from './summary.ts'
 
 export interface RestoreOptions extends Pick<WriterOptions, 'concurrency' | 'w'>, SettingsOptions {
   readonly failuresMax: number
   readonly verify?: boolean
+  /** Accepts a backup that was unpacked or packed again. */
+  readonly unverified?: boolean
   /** The buckets to restore; by default all. */
   readonly bucket?: readonly string[]
 }
 
 interface Contents {
   readonly header: BackupHeader
-  readonly sha256: string
+  readonly packing: Packing
+  /** Null unless the packing is the original one. */
+  readonly sha256: string | null
   readonly caveats: Caveats
   /** By bucket. `expired` counts values. */
   readonly counts: ReadonlyMap<string, { keys: number; values: number; expired: number }>
@@ -38,9 +38,10 @@ interface Contents {
 const KEPT_NAMED_MAX = 10
 
 export async function runRestore(file: string, options: RestoreOptions, env: Environment): Promise<void> {
-  await using handle = await openInput(file, env)
+  await using handle = await openBackup(file, env)
   const backup = new BackupFile(handle, (await handle.stat()).size)
   const contents = await verify(backup, file, options, env)
+  checkPacking(contents.packing, file, options, env)
   const wanted = options.bucket ?? [...contents.counts.keys()]
   const absent = wanted.find((name) => !contents.counts.has(name))
   if (absent !== undefined) {
@@ -83,6 +84,23 @@ export async function runRestore(file: string, options: RestoreOptions, env: Env
   throw new CommandError('restore incomplete; fix the cause and run it again: stored keys are not written twice')
 }
 
+function checkPacking(packing: Packing, file: string, options: RestoreOptions, env: Environment): void {
+  if (packing === 'original') return
+  const how = packing === 'unpacked' ? 'unpacked' : 'unpacked and packed again, or compressed twice'
+  const cause = `${quote(file)} is a backup that was ${how}`
+  if (options.unverified !== true)
+    throw new CommandError(
+      `${cause}, so its checksum cannot be checked; use the original file, or add --unverified to accept this one${effectOfRefusal(options)}`,
+    )
+  env.warn(
+    `${cause}, so its checksum and its caveats are gone: nothing shows whether it was altered, lacks keys or has left its snapshot`,
+  )
+}
+
+function effectOfRefusal(options: RestoreOptions): string {
+  return options.verify === true ? '' : '; nothing was restored'
+}
+
 function warnOfCaveats({ salvaged, partial, lost, leftSnapshot }: Caveats, env: Environment): void {
   if (salvaged) env.warn(`the backup ${SALVAGED}`)
   if (partial) env.warn('the backup is incomplete, because some partitions had no complete replica within reach')
@@ -100,6 +118,7 @@ function jsonOf(contents: Contents): object {
     ...(salvaged && { salvaged }),
     ...(partial && { partial }),
     ...(lost > 0 && { lost }),
+    ...(contents.sha256 === null && { unverified: true }),
   }
 }
 
@@ -117,29 +136,12 @@ function snapshotLines(contents: Contents, buckets: readonly BucketEntry[]): str
   return [`${atomic} from a snapshot taken at ${snapshotAt ?? startedAt}`]
 }
 
-/** A pipe can be read only once, so it is copied to a temporary file that has no name. */
-async function openInput(file: string, env: Environment): Promise<FileHandle> {
-  try {
-    const found = file === '-' ? null : await stat(file)
-    if (found?.isDirectory()) throw new Error('it is a directory')
-    if (found?.isFile()) return await open(file, 'r')
-    const folder = await mkdtemp(join(tmpdir(), 'quorate-restore-'))
-    const handle = await open(join(folder, 'backup'), 'wx+', 0o600)
-    await rm(folder, { recursive: true })
-    await writeFile(handle, found === null ? env.input : createReadStream(file))
-    return handle
-  } catch (error) {
-    const isPartial = (await stat(`${file}.partial`).catch(() => null)) !== null
-    const unreadable = unreadableFile(file, error)
-    if (!isPartial) throw unreadable
-    throw new UsageError(`${unreadable.message}; the backup is incomplete, and "quorate backup --resume" continues it`)
-  }
-}
-
 async function verify(backup: BackupFile, file: string, options: RestoreOptions, env: Environment): Promise<Contents> {
   const progress = await env.startProgress()
   try {
-    const sha256 = await backup.checkDigest((fraction) => progress.update(fraction, 'checking the checksum'))
+    const packing = await backup.packing()
+    const onProgress = (fraction: number): void => progress.update(fraction, 'checking the checksum')
+    const sha256 = packing === 'original' ? await backup.checkDigest(onProgress) : null
     const counts = new Map<string, { keys: number; values: number; expired: number }>()
     const now = Date.now()
     let header: BackupHeader = { startedAt: '', clusterId: '', buckets: [] }
@@ -165,11 +167,12 @@ async function verify(backup: BackupFile, file: string, options: RestoreOptions,
       lost,
       leftSnapshot: leftSnapshot || hasMark,
     }
-    return { header, sha256, counts, caveats }
+    return { header, packing, sha256, counts, caveats }
   } catch (error) {
     if (!(error instanceof BrokenInput)) throw error
-    const effect = options.verify === true ? '' : '\nnothing was restored'
-    throw new CommandError(`${quote(file)} is not a valid backup: ${escapeText(error.message)}${effect}`)
+    throw new CommandError(
+      `${quote(file)} is not a valid backup: ${escapeText(error.message)}${effectOfRefusal(options)}`,
+    )
   } finally {
     progress.stop()
   }
@@ -188,8 +191,9 @@ async function describe(contents: Contents, file: string, env: Environment): Pro
   const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0)
   const age = caveats.salvaged ? `salvaged at ${startedAt}, and possibly stale` : `as of ${startedAt}`
   const lack = caveats.partial || caveats.lost > 0 ? '; some keys are missing' : ''
+  const state = sha256 === null ? 'readable, but unverified' : 'intact'
   const lines = [
-    `${quote(file)} is intact: ${counted(keys, 'key')} in ${counted(buckets.length, 'bucket')}, ${age}${lack}`,
+    `${quote(file)} is ${state}: ${counted(keys, 'key')} in ${counted(buckets.length, 'bucket')}, ${age}${lack}`,
     ...buckets.map(
       (one) =>
         `  ${one.name}: ${counted(one.keys, 'key')}, ${counted(one.values, 'value')}, ${one.expired} expired since`,

@@ -60,6 +60,15 @@ test.each([
   if (unpack === gunzipSync) expect((await cli(`restore --verify ${file}`)).stdout).toContain('20 keys in 2 buckets')
 })
 
+test('a compressed export is resumed', async () => {
+  const file = join(scratchDirectory(), 'out.gz')
+  failing = 'y/3b'
+  expect((await cli(`export --bucket y ${file}`)).status).toBe(4)
+  failing = 'y/0a'
+  expect((await cli(`export --bucket y ${file} --resume`)).status).toBe(0)
+  expect(keysIn(String(gunzipSync(readFileSync(file))))).toEqual(keysOf('y'))
+})
+
 test('only the same command resumes a partial file, and only an unchanged one', async () => {
   const file = join(scratchDirectory(), 'out')
   failing = 'y/3b'

@@ -1,7 +1,6 @@
 // `quorate backup`: writes all buckets and their settings to one compressed file with a checksum.
 
 import type { Command } from 'commander'
-import { UsageError } from '../../command/exit-status.ts'
 import type { CommandIo } from '../command-io.ts'
 import { collect } from '../flag-values.ts'
 import { addNodeFlags } from '../node-command.ts'
@@ -19,8 +18,6 @@ Its atomic buckets come from one snapshot, so each transaction is in it whole or
 If no snapshot can be taken, the command warns and reads live data.`,
     )
   addReadFlags(command).action(async (file: string) => {
-    if (file === '-' && io.stdout.isTTY)
-      throw new UsageError('a backup is compressed and is not shown on a terminal; name a file')
     const { runBackup } = await import('../../transfer/dump.ts')
     await runBackup(file, command.optsWithGlobals(), environmentOf(command, io))
   })

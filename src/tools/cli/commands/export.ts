@@ -7,7 +7,7 @@ import { addReadFlags, environmentOf } from '../transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
-    .argument('[file]', 'the file to write; without one, or with "-", standard output')
+    .argument('[file]', 'the JSON Lines file to write, compressed if it ends in .gz; by default "-", standard output')
     .requiredOption('--bucket <bucket>', 'the bucket to read')
     .option('--prefix <text>', 'only the keys that start with this')
     .addHelpText(

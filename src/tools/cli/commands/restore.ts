@@ -13,6 +13,7 @@ export function register(command: Command, io: CommandIo): void {
       '--verify',
       'only check the file, and show what it holds and whether it is a snapshot; this needs no cluster',
     )
+    .option('--unverified', 'accept a backup that was unpacked or packed again, and so has lost its checksum')
     .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
     .option('--overwrite', "replace other values and settings by the backup's (default: keep them)")
     .option('--keep-settings', 'configure no bucket, and restore into the buckets as they are')

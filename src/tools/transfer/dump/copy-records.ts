@@ -52,7 +52,10 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
       position.isPartial = true
     }
   }
-  if (names.includes(bucket) && cursor === null && position.keys === keysBefore)
+  if (cursor !== null || position.keys > keysBefore) return
+  position.emptyBuckets ??= []
+  position.emptyBuckets.push(bucket)
+  if (names.includes(bucket))
     env.warn(`the bucket ${quote(bucket)} holds no keys${prefix === '' ? '' : ` that start with ${quote(prefix)}`}`)
 }
 

@@ -1,29 +1,70 @@
-// Renames the file that a finished export or backup would replace, if it may hold keys that the new one lacks.
+// Decides what becomes of the file that a finished export or backup replaces.
+//
+// A scheduled job must go on working when keys are deleted on purpose, so the new file always gets the name. If it is
+// worse for a reason that a normal day does not bring, the earlier file is kept under another name. If it has only
+// shrunk, a copy after each run could fill the disk, so the command just warns.
 
-import { realpath, rename, stat } from 'node:fs/promises'
+import { lstat, rename } from 'node:fs/promises'
 import { EXIT } from '../../command/exit-status.ts'
 import { unwritableFile } from '../../command/file-errors.ts'
-import { quote } from '../../command/text.ts'
-import { headerOfFile } from '../backup-format.ts'
-import type { Connection } from '../connection.ts'
-import type { Environment } from '../environment.ts'
+import { counted, quote } from '../../command/text.ts'
+import { type EarlierContents, earlierContents } from './earlier-contents.ts'
+import type { Position } from './position.ts'
+import type { Run } from './run.ts'
 
-/** A scheduled backup of a cluster that was created again must not replace the last backup of the old one. */
-export async function keepForeignBackup(file: string, { clusterId }: Connection, env: Environment): Promise<void> {
-  const header = await headerOfFile(file)
-  if (header === null || header.clusterId === clusterId) return
-  await setAside(file, encodeURIComponent(header.clusterId), 'held a backup of a different cluster, which', env)
+/** The most that are listed; the rest are only counted. */
+const BUCKETS_NAMED_MAX = 5
+
+/** Call it when the new file is on disk, just before that is renamed to `path`. */
+export async function protectEarlierFile(path: string, run: Run, position: Position): Promise<void> {
+  const earlier = await earlierContents(path)
+  if (earlier === null) return
+  const { file, layout, connection, env } = run
+  const keep = async (suffix: string, why: string): Promise<void> => {
+    const kept = await unusedName(`${path}.${suffix}`)
+    await rename(path, kept).catch((error: unknown) => Promise.reject(unwritableFile(kept, error, EXIT.failed)))
+    env.warn(`${quote(file)} ${why}, so it is kept as ${quote(kept)}`)
+  }
+  const clusterId = earlier.header?.clusterId ?? connection.clusterId
+  if (layout.command === 'backup' && clusterId !== connection.clusterId)
+    return keep(encodeURIComponent(clusterId), 'held a backup of a different cluster')
+  const reason = reasonToKeep(earlier, run, position)
+  if (reason !== null) return keep(earlier.modifiedAt.toISOString().replaceAll(':', ''), reason)
+  const loss = lossOf(earlier, run, position)
+  if (loss !== null) env.warn(`${quote(file)} ${loss}`)
 }
 
-/** A salvage that lacks partitions must not replace a file that may have them. */
-export async function keepEarlierFile(file: string, env: Environment): Promise<void> {
-  const found = await stat(file).catch(() => null)
-  if (found) await setAside(file, found.mtime.toISOString().replaceAll(':', ''), 'may hold the missing keys, and', env)
+function reasonToKeep(earlier: EarlierContents, { layout, options }: Run, position: Position): string | null {
+  const { command } = layout
+  if (earlier.keys === 0 && !earlier.hasUnknownParts) return null
+  if (position.isPartial === true || position.lost !== undefined) return 'may hold the missing keys'
+  if (earlier.header !== null && command === 'export') return 'held a backup, which an export cannot stand in for'
+  if (earlier.header !== null && !earlier.isSalvaged && position.isSalvaged === true)
+    return 'held a backup that was read with a quorum'
+  if (options.allowEmpty === true) return null
+  if (position.keys === 0)
+    return `held ${earlier.keys > 0 ? counted(earlier.keys, 'key') : 'other data'}, and the new ${command} has no keys`
+  const leftOut = layout.names.length === 0 ? [] : [...earlier.buckets.difference(new Set(layout.names))]
+  return leftOut.length > 0 ? `held keys of ${listOf(leftOut)}, which --bucket leaves out` : null
 }
 
-async function setAside(file: string, suffix: string, why: string, env: Environment): Promise<void> {
-  const path = await realpath(file)
-  const kept = `${path}.${suffix}`
-  await rename(path, kept).catch((error: unknown) => Promise.reject(unwritableFile(kept, error, EXIT.failed)))
-  env.warn(`${quote(file)} ${why} is kept as ${quote(kept)}`)
+function lossOf(earlier: EarlierContents, { layout: { command } }: Run, position: Position): string | null {
+  const filled = new Set(position.buckets).difference(new Set(position.emptyBuckets))
+  const gone = [...earlier.buckets.difference(filled)]
+  if (gone.length > 0) return `held keys of ${listOf(gone)}, and the ${command} that replaces it has none of them`
+  if (position.keys * 2 >= earlier.keys) return null
+  return `held ${counted(earlier.keys, 'key')}, and the ${command} that replaces it has ${position.keys}`
+}
+
+function listOf(buckets: readonly string[]): string {
+  const named = buckets.slice(0, BUCKETS_NAMED_MAX).map(quote).join(', ')
+  const others = buckets.length - BUCKETS_NAMED_MAX
+  return others > 0 ? `${named} and ${counted(others, 'other bucket')}` : named
+}
+
+/** A file that an earlier run has kept is not replaced either. */
+async function unusedName(wanted: string): Promise<string> {
+  let name = wanted
+  for (let number = 2; (await lstat(name).catch(() => null)) !== null; number++) name = `${wanted}.${number}`
+  return name
 }

@@ -1,5 +1,5 @@
 // What sets a backup apart from an export. Both write the records of some buckets as lines. A backup adds a header, a line
-// before each bucket, compression and a checksum.
+// before each bucket and a checksum, and is always compressed.
 
 import { type KeyRecord, markedBackupLineOf, markedExportLineOf } from '../../../support/key-record.ts'
 import { bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
@@ -20,6 +20,9 @@ export interface Layout {
   readonly prefix: string
   /** The buckets that the user named. */
   readonly names: readonly string[]
+  readonly isCompressed: boolean
+  /** Describes what is written. Only the same job can resume a file. */
+  job(clusterId: string): string
   list(connection: Connection): Promise<Listing>
   /** What precedes the first bucket. It must be called after the snapshot is taken. */
   head(connection: Connection, buckets: readonly BucketEntry[], position: Position): Promise<Buffer | null>
@@ -32,11 +35,13 @@ export interface Layout {
   end(output: Output, position: Position): Promise<void>
 }
 
-export function exportLayout(bucket: string, prefix: string): Layout {
+export function exportLayout(bucket: string, prefix: string, isCompressed: boolean): Layout {
   return {
     command: 'export',
     prefix,
     names: [bucket],
+    isCompressed,
+    job: (clusterId) => JSON.stringify(['export', clusterId, [bucket], prefix, ...(isCompressed ? ['gzip'] : [])]),
     async list(connection) {
       const { settings } = await lookUpBucket(connection, bucket)
       return { buckets: [{ name: bucket, configured: false, settings }] }
@@ -44,8 +49,11 @@ export function exportLayout(bucket: string, prefix: string): Layout {
     head: () => Promise.resolve(null),
     bucketLine: () => '',
     markedLine: markedExportLineOf,
-    encode: (lines) => Promise.resolve(Buffer.from(lines)),
-    end: () => Promise.resolve(),
+    encode: isCompressed ? compress : (lines) => Promise.resolve(Buffer.from(lines)),
+    async end(output) {
+      // An empty file is not valid gzip.
+      if (isCompressed && output.bytes === 0) await output.write(await compress(''))
+    },
   }
 }
 
@@ -55,6 +63,8 @@ export function backupLayout(names: readonly string[], isSalvage: boolean): Layo
     command: 'backup',
     prefix: '',
     names,
+    isCompressed: true,
+    job: (clusterId) => JSON.stringify(['backup', clusterId, names, '']),
     list: (connection) => (names.length === 0 ? allBuckets(connection, isSalvage) : namedBuckets(connection, names)),
     async head(connection, buckets, { startedAt, atomicBuckets, snapshot }) {
       // The floor only rises, so one that is read after the snapshot covers every revision in it.

@@ -20,6 +20,8 @@ export interface Position {
   cursor: string | null
   keys: number
   values: number
+  /** The buckets that were read and had no keys; absent if there are none. */
+  emptyBuckets?: string[]
   /** The keys that were left out because they cannot be read; absent if there are none. */
   lost?: number
   /** Some partition had no complete replica within reach. */

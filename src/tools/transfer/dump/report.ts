@@ -7,8 +7,8 @@ import type { Position } from './position.ts'
 import type { Run } from './run.ts'
 
 /** Prints the summary, and then throws if keys are missing. */
-export async function report(file: string, run: Run, position: Position): Promise<void> {
-  const { layout, connection, output, stopwatch, env } = run
+export async function report(run: Run, position: Position): Promise<void> {
+  const { file, destination, layout, connection, output, stopwatch, env } = run
   const { command } = layout
   const { startedAt, buckets, keys, values, lost, isPartial, isSalvaged, snapshot } = position
   const json = {
@@ -30,7 +30,7 @@ export async function report(file: string, run: Run, position: Position): Promis
   const done = `${counted(keys, 'key')} of ${from} ${command === 'export' ? 'exported' : 'backed up'}`
   const sizes = `${counted(values, 'value')}, ${counted(output.bytes, 'byte')}`
   const text = `${done} ${stopwatch.describe(keys)}: ${sizes}${remarkOn(position, command)}`
-  await env.summarize(json, text, output.partialPath === null)
+  await env.summarize(json, text, destination.type === 'stream' && destination.displacesSummary)
   if (isPartial)
     throw new CommandError(
       `the ${command} is saved but incomplete, because some partitions have no complete replica within reach; keep the previous one, and run this again when more members are up`,
@@ -50,15 +50,16 @@ function remarkOn({ snapshot, atomicBuckets, isSalvaged }: Position, command: 'e
 }
 
 /** Returns the error with which a failed run ends. */
-export async function incomplete(error: unknown, { layout: { command }, output }: Run): Promise<unknown> {
+export async function incomplete(error: unknown, { layout, output }: Run): Promise<unknown> {
+  const { command } = layout
   if (!(error instanceof CommandError) || (error.status === EXIT.usage && output.bytes === 0)) return error
   // A pipeline hides the exit status. A backup lacks its checksum, and an export ends with a line that is not JSON.
   if (output.partialPath === null && command === 'export')
-    await output.write(Buffer.from('THIS EXPORT IS INCOMPLETE\n')).catch(() => {})
+    await output.write(await layout.encode('THIS EXPORT IS INCOMPLETE\n')).catch(() => {})
   if (output.bytes === 0) return error
   const advice =
     output.partialPath === null || error instanceof ReplacedError
       ? ''
       : `; add --resume to continue ${quote(output.partialPath)}`
-  return new CommandError(`${error.message}\n${command} incomplete${advice}`, error.status)
+  return new CommandError(`${error.message}; ${command} incomplete${advice}`, error.status)
 }

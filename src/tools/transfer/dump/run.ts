@@ -3,6 +3,7 @@
 import { UsageError } from '../../command/exit-status.ts'
 import type { Level } from '../../../core/membership/bucket-settings.ts'
 import type { Connection } from '../connection.ts'
+import type { Destination } from '../destination.ts'
 import type { Environment } from '../environment.ts'
 import type { Output } from '../output.ts'
 import type { Stopwatch } from '../summary.ts'
@@ -12,6 +13,7 @@ import type { SnapshotKeeper } from './snapshot.ts'
 export interface DumpOptions {
   readonly r?: Level
   readonly resume?: boolean
+  readonly allowEmpty?: boolean
   /** False with `--no-snapshot`. */
   readonly snapshot?: boolean
   readonly requireSnapshot?: boolean
@@ -20,6 +22,9 @@ export interface DumpOptions {
 export type SnapshotPolicy = 'none' | 'preferred' | 'required'
 
 export interface Run {
+  /** As the user has named it. */
+  readonly file: string
+  readonly destination: Destination
   readonly layout: Layout
   readonly options: DumpOptions
   readonly policy: SnapshotPolicy

@@ -147,7 +147,9 @@ async function* unlessWrapper(
     else yield item.reason === TOO_LARGE ? { ...item, reason: TOO_LARGE + advice } : item
   }
   if (jsonObject(first.value).has('quorateBackup')) {
-    throw needsOption('the input is a backup, which holds several buckets; load it with "quorate restore"')
+    throw needsOption(
+      'the input is a backup, which holds several buckets; load it with "quorate restore", and add --unverified if it was unpacked',
+    )
   } else if (isNamedLines || hasKey(first, rule)) yield first
   else {
     const { value: second } = await items.next()

@@ -1,0 +1,62 @@
+// Refuses to replace a file that holds keys with the export or backup of a bucket that does not exist. Reading such a
+// bucket is no error for a node, so a mistyped name would give an empty file.
+
+import { jsonBody } from '../../command/answers.ts'
+import { CommandError } from '../../command/exit-status.ts'
+import { jsonObject } from '../../command/json-object.ts'
+import { quote } from '../../command/text.ts'
+import { editDistance } from '../../../support/config/nearest.ts'
+import { holdsKeys, salvageBucket } from '../bucket-reader.ts'
+import { configuredBuckets, entriesIn, lookUpBucket } from '../buckets.ts'
+import type { Connection } from '../connection.ts'
+import { earlierContents } from './earlier-contents.ts'
+import { isSalvage, type Run } from './run.ts'
+
+type Job = Pick<Run, 'file' | 'layout' | 'options' | 'connection'>
+
+/** Names are compared by this many characters, which bounds the work for thousands of buckets. */
+const COMPARED_LENGTH_MAX = 64
+
+/** `path` is the file that the job would replace. */
+export async function refuseUnknownBuckets(path: string, job: Job): Promise<void> {
+  const { file, layout, options, connection } = job
+  if (options.allowEmpty === true || layout.names.length === 0) return
+  const earlier = await earlierContents(path, 1)
+  if (earlier === null || earlier.keys === 0) return
+  const configured = await configuredBuckets(connection)
+  for (const name of layout.names) {
+    if (configured.has(name) || (await mayHoldKeys(name, job))) continue
+    const nearest = nearestTo(name, [...configured, ...(await listedBuckets(connection, isSalvage(options)))])
+    const advice = nearest === null ? 'check --bucket and --url' : `the nearest bucket is ${quote(nearest)}`
+    throw new CommandError(
+      `the bucket ${quote(name)} has neither keys nor settings, so ${quote(file)} is kept as it is; ${advice}, or add --allow-empty to replace the file anyway`,
+    )
+  }
+}
+
+async function mayHoldKeys(name: string, { connection, options }: Job): Promise<boolean> {
+  const bucket = await lookUpBucket(connection, name)
+  const levels = options.r === undefined ? bucket.readLevels : [options.r]
+  if (!isSalvage(options)) return holdsKeys(connection, { ...bucket, readLevels: levels })
+  for await (const event of salvageBucket(connection, { bucket: name, prefix: '', levels, cursor: null })) {
+    if (event.type === 'gap') return true
+    if (event.type === 'records' && event.records.length + event.lost.length > 0) return true
+  }
+  return false
+}
+
+/** The list only serves a suggestion, so it may be incomplete, and a refusal counts as an empty one. */
+async function listedBuckets(connection: Connection, withoutQuorum: boolean): Promise<string[]> {
+  const path = `/v1/buckets?all=true${withoutQuorum ? '&salvage=true' : ''}`
+  const answer = await connection.ask({ method: 'GET', path })
+  return entriesIn(jsonObject(jsonBody(answer))).map(({ name }) => name)
+}
+
+function nearestTo(name: string, known: readonly string[]): string | null {
+  const compared = (text: string): string => text.slice(0, COMPARED_LENGTH_MAX).toLowerCase()
+  const ranked = known
+    .filter((other) => other !== name)
+    .map((other) => ({ other, edits: editDistance(compared(name), compared(other), 1) }))
+    .toSorted((a, b) => a.edits - b.edits)
+  return ranked[0]?.other ?? null
+}

@@ -1,0 +1,148 @@
+// An export or a backup never replaces a better file in silence.
+
+import { lstatSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { fakeCluster, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
+import { scratchDirectory } from '../cli/started-node.ts'
+import { servedNode } from './served-node.ts'
+
+let url: string
+let folder: string
+let file: string
+
+const cli = (line: string): Promise<Ran> => runCli([...line.split(' '), '--url', url])
+const keptFiles = (): Buffer[] =>
+  readdirSync(folder)
+    .filter((name) => join(folder, name) !== file)
+    .map((name) => readFileSync(join(folder, name)))
+
+async function save(line: string): Promise<Buffer> {
+  expect(await cli(`${line} ${file} -q`)).toMatchObject({ status: 0 })
+  return readFileSync(file)
+}
+
+beforeEach(async () => {
+  url = (await servedNode()).url
+  folder = scratchDirectory()
+  file = join(folder, 'out')
+  for (const key of ['orders a1', 'orders b1', 'orders b2', 'users u']) await cli(`put ${key} tea`)
+})
+
+describe.each([
+  ['backup', 'out'],
+  ['export', 'out'],
+  ['export', 'out.gz'],
+])('%s to %s', (command, name) => {
+  beforeEach(() => void (file = join(folder, name)))
+
+  test.each(['', ' --r 1', ' --resume'])('of an unknown bucket%s keeps a file with keys', async (flags) => {
+    const good = await save(`${command} --bucket orders`)
+    expect(await cli(`${command} ${file} --bucket order${flags}`)).toEqual({
+      status: 1,
+      stdout: '',
+      stderr: saying(/^[^\n]*"order" has neither keys nor settings.*nearest bucket is "orders".*--allow-empty.*\n$/),
+    })
+    expect([readFileSync(file), keptFiles()]).toEqual([good, []])
+  })
+
+  test('of an unknown bucket only warns with --allow-empty, or if the file holds no keys', async () => {
+    const good = await save(`${command} --bucket orders`)
+    for (const flags of [' --allow-empty', ''])
+      expect(await cli(`${command} ${file} --bucket order${flags}`)).toMatchObject({
+        status: 0,
+        stderr: saying('"order" holds no keys'),
+      })
+    expect([readFileSync(file).equals(good), keptFiles()]).toEqual([false, []])
+  })
+
+  test('of an empty bucket with settings succeeds, and keeps the earlier file once', async () => {
+    const good = await save(`${command} --bucket orders`)
+    await cli('bucket fresh conflict=lww')
+    expect(await cli(`${command} ${file} --bucket fresh`)).toMatchObject({ status: 0, stderr: saying('is kept as') })
+    await save(`${command} --bucket fresh`)
+    expect(keptFiles()).toEqual([good])
+  })
+
+  test('warns if less than half of the keys are left, and not before', async () => {
+    await save(`${command} --bucket orders`)
+    await cli('delete orders a1')
+    expect(await cli(`${command} ${file} --bucket orders -q`)).toMatchObject({ status: 0, stderr: '' })
+    await cli('put orders a1 tea')
+    await save(`${command} --bucket orders`)
+    for (const key of ['b1', 'b2']) await cli(`delete orders ${key}`)
+    expect(await cli(`${command} ${file} --bucket orders`)).toMatchObject({ status: 0, stderr: saying('held 3 keys') })
+    expect(keptFiles()).toEqual([])
+  })
+
+  test('that lacks a lost key keeps the earlier file', async () => {
+    let isLost = false
+    const node = await fakeCluster(({ url: path }) => {
+      if (!path.includes('x/')) return { status: 200, body: { keys: ['j', 'k'] } }
+      return isLost && path.includes('x/k') ? problem(500, 'value-lost') : { status: 200, body: 'v' }
+    })
+    onTestFinished(() => node.close())
+    url = node.url
+    const good = await save(`${command} --bucket x`)
+    isLost = true
+    expect(await cli(`${command} ${file} --bucket x`)).toMatchObject({ status: 1, stderr: saying('is kept as') })
+    expect(keptFiles()).toEqual([good])
+  })
+})
+
+test('one unknown bucket among known ones keeps a backup, even an unpacked one', async () => {
+  const unpacked = gunzipSync(await save('backup'))
+  writeFileSync(file, unpacked)
+  expect(await cli(`backup ${file} --bucket orders --bucket Users`)).toMatchObject({
+    status: 1,
+    stderr: saying('nearest bucket is "users"'),
+  })
+  expect(readFileSync(file)).toEqual(unpacked)
+})
+
+test.each([
+  ['export --bucket orders', 'export --bucket orders --prefix c', 'the new export has no keys'],
+  ['backup', 'backup --bucket orders', '"users", which --bucket leaves out'],
+  ['backup', 'export --bucket orders', 'held a backup'],
+  ['backup', 'backup --r 1', 'read with a quorum'],
+])('the file of "%s" is kept once when "%s" takes its name', async (first, second, why) => {
+  const good = await save(first)
+  expect(await cli(`${second} ${file}`)).toMatchObject({ status: 0, stderr: saying(why) })
+  await save(second)
+  expect(keptFiles()).toEqual([good])
+})
+
+test('a backup of all buckets names one that has lost its keys, and keeps the file if all have', async () => {
+  await save('backup')
+  await cli('delete users u')
+  expect(await cli(`backup ${file}`)).toMatchObject({ status: 0, stderr: saying('held keys of "users"') })
+  const good = readFileSync(file)
+  for (const key of ['a1', 'b1', 'b2']) await cli(`delete orders ${key}`)
+  expect(await cli(`backup ${file}`)).toMatchObject({ status: 0, stderr: saying('the new backup has no keys') })
+  expect(keptFiles()).toEqual([good])
+})
+
+test('an empty export keeps a file of another kind', async () => {
+  writeFileSync(file, 'id,name\n1,Alice\n')
+  expect(await cli(`export ${file} --bucket none`)).toMatchObject({ status: 0, stderr: saying('held other data') })
+  expect(keptFiles().map(String)).toEqual(['id,name\n1,Alice\n'])
+})
+
+test('a kept backup of another cluster is not replaced by the next one', async () => {
+  const other = await fakeCluster(() => ({ status: 200, body: { keys: [] } }))
+  onTestFinished(() => other.close())
+  const good = await save('backup')
+  for (let round = 0; round < 2; round++) {
+    await runCli(['backup', file, '--bucket', 'x', '--allow-empty', '--url', other.url])
+    await save('backup --bucket users')
+  }
+  expect(keptFiles()).toHaveLength(4)
+  expect(keptFiles()).toContainEqual(good)
+})
+
+test('a link stays a link, whether its target exists or not', async () => {
+  symlinkSync('target', file)
+  for (let round = 0; round < 2; round++) await save('export --bucket users')
+  expect([lstatSync(file).isSymbolicLink(), readdirSync(folder)]).toEqual([true, ['out', 'target']])
+})
