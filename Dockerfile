@@ -22,7 +22,9 @@ FROM node:24-bookworm-slim
 LABEL org.opencontainers.image.title="Quorate" \
       org.opencontainers.image.description="A leaderless, Dynamo-style quorum key-value store" \
       org.opencontainers.image.licenses="MIT"
+# A restore copies a piped backup to TMPDIR. Only the volume is sure to be writable, and a tmpfs would count as the node's memory.
 ENV NODE_ENV=production \
+    TMPDIR=/data \
     QUORATE_HOST=0.0.0.0 \
     QUORATE_PEER_HOST=0.0.0.0
 WORKDIR /app

@@ -38,7 +38,7 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
   })
 
   test(
-    'serves, passes its own health check, stores a value, and shuts down cleanly',
+    'serves, passes its own health check, stores a value, restores it from a pipe, and shuts down cleanly',
     { timeout: 120_000 },
     async () => {
       expect(image.run(image.healthCheck).status).toBe(1)
@@ -62,6 +62,12 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
         const quorate = image.entry.slice(0, 2)
         expect(image.run([...quorate, 'put', 'b', 'k', 'value']).status).toBe(0)
         expect(image.run([...quorate, 'get', 'b', 'k']).output).toContain('value')
+        const copy = '"$@" backup - | "$@" restore - --json'
+        expect(image.run(['sh', '-c', copy, 'sh', ...quorate])).toEqual({
+          status: 0,
+          output: expect.stringContaining('"stored":1') as unknown,
+        })
+        expect(image.run(['ls', '-A', '/data']).output).not.toContain('restore')
         const page = "fetch('http://127.0.0.1:7480/console').then((r) => r.text()).then(console.log)"
         expect(image.run(['node', '-e', page]).output).toContain('<div id="app">')
         node.kill(image.stopSignal as NodeJS.Signals)
