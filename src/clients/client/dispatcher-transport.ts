@@ -10,6 +10,7 @@
 
 import { type ConnectionWatcher, watchConnections } from './dispatcher-connections.ts'
 import { explainDispatchError } from './dispatcher-failures.ts'
+import { expectStream } from './dispatcher-streams.ts'
 import { type HttpRequest, type HttpResponse, prefixOf } from './http.ts'
 import { clock } from './time.ts'
 import { errorOf, type Exchange, type Sending, Transport } from './transport.ts'
@@ -69,8 +70,9 @@ export class DispatcherTransport extends Transport implements ConnectionWatcher 
     if (wasAnswered) this.#answeredAt = clock.now()
   }
 
-  protected start({ method, path, headers = {}, body }: HttpRequest, exchange: Exchange): void {
-    const handler = new Handler(this, exchange, method !== 'GET' && method !== 'HEAD')
+  protected start(request: HttpRequest, exchange: Exchange): void {
+    const { method, path, headers = {}, body } = request
+    const handler = new Handler(this, exchange, request)
     exchange.sending = handler
     const options = {
       origin: this.origin,
@@ -105,18 +107,21 @@ interface Controller {
 class Handler implements Sending {
   readonly #transport: DispatcherTransport
   readonly #exchange: Exchange
+  readonly #path: string
   readonly #isWrite: boolean
   /** Null until the request starts. */
   #controller: Controller | null = null
+  #stopUpload: (() => void) | null = null
   #timesSent = 0
   /** Zero until the response begins. */
   #status = 0
   #headers: HttpResponse['headers'] = {}
 
-  constructor(transport: DispatcherTransport, exchange: Exchange, isWrite: boolean) {
+  constructor(transport: DispatcherTransport, exchange: Exchange, { method, path }: HttpRequest) {
     this.#transport = transport
     this.#exchange = exchange
-    this.#isWrite = isWrite
+    this.#path = path
+    this.#isWrite = method !== 'GET' && method !== 'HEAD'
   }
 
   get mayHaveLeft(): boolean {
@@ -127,6 +132,7 @@ class Handler implements Sending {
   cancel(reason: Error): void {
     if (this.#controller === null) return
     this.#transport.requestEnded(false)
+    this.#stopUpload?.()
     this.#controller.abort(reason)
   }
 
@@ -135,7 +141,8 @@ class Handler implements Sending {
     const isFirstStart = this.#controller === null
     this.#controller = controller
     if (isFirstStart) this.#transport.requestStarted()
-    else if (this.#isWrite) this.#failAsRepeated()
+    else if (this.#isWrite) return this.#failAsRepeated()
+    this.#stopUpload = expectStream(this.#path)
   }
 
   /** The retries of undici 6 report no second start, and show only here, when the request has been written again. */
@@ -162,6 +169,7 @@ class Handler implements Sending {
   onResponseEnd(): void {
     if (this.#exchange.hasEnded) return
     if (this.#controller !== null) this.#transport.requestEnded(true)
+    this.#stopUpload?.()
     this.#exchange.complete(this.#status, this.#headers)
   }
 
