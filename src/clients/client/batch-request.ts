@@ -21,7 +21,7 @@ import {
 import { nodeTimeoutMs, parseReceipt, siblingsIn, unquoted } from './single-request.ts'
 
 const MESSAGE_PACK = 'application/msgpack'
-/** A node refuses an expiry in the past, so one that is nearer than this, by either clock, is sent as a TTL. */
+/** A node refuses an expiry in the past, so a caller's that is nearer than this, by either clock, is sent as a TTL. */
 const EXPIRY_AHEAD_MS_MIN = 2000
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true, int64AsType: 'number' })
@@ -109,8 +109,8 @@ export function fieldsOf(operation: Operation, { clock }: Channel): Record<strin
   if (ttlMs !== undefined) fields['ttl'] = ttlMs === null ? 'none' : `${ttlMs}ms`
   if (expiresAtMs !== undefined) {
     const aheadMs = expiresAtMs - Date.now()
-    if (operation.isCopy || (aheadMs >= EXPIRY_AHEAD_MS_MIN && expiresAtMs >= clock.after(EXPIRY_AHEAD_MS_MIN)))
-      fields['expiresAt'] = expiresAtMs
+    const isFar = aheadMs >= EXPIRY_AHEAD_MS_MIN && expiresAtMs >= clock.after(EXPIRY_AHEAD_MS_MIN)
+    if (isFar || operation.isCopy || operation.isExpiryKept) fields['expiresAt'] = expiresAtMs
     else fields['ttl'] = `${Math.max(1, aheadMs)}ms`
   }
   if (operation.idempotencyKey !== undefined) fields['idempotencyKey'] = operation.idempotencyKey

@@ -27,6 +27,7 @@ import { keyId } from './context-memory.ts'
 import { amountOf, fieldsOf, namesOf, updateContent } from './data-types.ts'
 import { QuorateError } from './errors.ts'
 import { endable, followFeed, followKey } from './following.ts'
+import { keptExpiry } from './kept-expiry.ts'
 import { change as sendChange, create, read, replace, write } from './key-operations.ts'
 import { pages, untilAborted } from './listing.ts'
 import type { Locks } from './locks.ts'
@@ -239,11 +240,7 @@ export class BucketHandle<T> implements Bucket<T> {
           const keepsTtl = options.keepTtl === true && found.values.length > 0
           return {
             content: options.keepMeta === true ? { ...content, meta: { ...entry.meta, ...content.meta } } : content,
-            ...(keepsTtl && {
-              ttlMs: undefined,
-              expiresAtMs: undefined,
-              ...expiryOf({ expiresAt: entry.expiresAt }, null),
-            }),
+            ...(keepsTtl && keptExpiry(entry.expiresAt)),
           }
         })
       }),

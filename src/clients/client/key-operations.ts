@@ -11,6 +11,7 @@ import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
 import { ConflictError, isConflict, type Outcome, type QuorateError } from './errors.ts'
 import { bucketPath, jsonReplyOf } from './http.ts'
+import { refusesExpiry } from './kept-expiry.ts'
 import type { Failure, Operation, Success } from './operations.ts'
 import { PROBE_TIMEOUT_MS } from './probes.ts'
 import type { Session } from './session.ts'
@@ -145,10 +146,15 @@ export async function write(session: Session, call: Call, operation: Operation):
   const preparing = session.settings.prepare(bucket, call)
   if (preparing !== null) await preparing
   const hadValue = session.contexts.get(id)?.hasValue === true
-  const result = await session.execute(call, operation, ({ code }) =>
+  const result = await session.execute(call, operation, (failure) => {
     // After an unknown outcome, only the same write may be repeated. It fits once another writer has merged the key.
-    code === 'too-many-siblings' && (call.isInDoubt || operation.context === 'latest') ? 'later' : undefined,
-  )
+    if (failure.code === 'too-many-siblings' && (call.isInDoubt || operation.context === 'latest')) return 'later'
+    if (!call.isInDoubt || operation.isExpiryKept !== true || !refusesExpiry(failure)) return undefined
+    // An earlier attempt may have come in time, so the write is repeated with the shortest life that a node accepts.
+    operation.expiresAtMs = undefined
+    operation.ttlMs = 1
+    return 'again'
+  })
   if (op !== 'touch' || result.status !== 404) remember(session, operation, id, result, op !== 'delete')
   // An earlier attempt of this delete may have removed the value.
   if (op === 'delete' && call.isInDoubt && hadValue && result.receipt.superseded === 0)

@@ -29,8 +29,10 @@ export interface Operation {
   readonly expectConflict?: Mode | undefined
   readonly content?: Content | undefined
   /** Null: no expiry. Undefined: the bucket's default. */
-  readonly ttlMs?: number | null | undefined
-  readonly expiresAtMs?: number | undefined
+  ttlMs?: number | null | undefined
+  expiresAtMs?: number | undefined
+  /** Whether `expiresAtMs` was read from a node, and so is not on the client's clock. */
+  readonly isExpiryKept?: boolean | undefined
   /** In an atomic bucket, a write without one gets its own before its first attempt. */
   idempotencyKey?: string | undefined
   /** On a retry under an idempotency key: the time since the first attempt. */

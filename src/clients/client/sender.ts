@@ -16,8 +16,9 @@ import { sendSingle } from './single-request.ts'
 import { clearTimeout, clock, setImmediate, setTimeout } from './time.ts'
 
 const BATCH_OPERATIONS_MAX = 1000
+const NODE_BATCH_BYTES_MAX = 8 << 20
 /** Half of a node's limit, because sizes are estimated. */
-export const BATCH_BYTES_MAX = 4 << 20
+export const BATCH_BYTES_MAX: number = NODE_BATCH_BYTES_MAX / 2
 /** A larger value gains nothing from a batch, and would delay the operations beside it. */
 const BATCHED_BYTES_MAX = 256 << 10
 /** While a batch of `BUSY_BATCH` operations is in flight, fewer than `FULL_BATCH` wait for a round trip, up to `HOLD_MS_MAX`. */
@@ -36,7 +37,10 @@ interface Pending {
   readonly timeoutMs: number
   readonly bytes: number
   readonly resolve: (result: Result) => void
+  /** Whether it shares no request with other operations. */
   isAlone: boolean
+  /** Whether it is sent as a batch even if it is the only operation. */
+  needsBatch: boolean
 }
 
 export class Sender {
@@ -56,10 +60,14 @@ export class Sender {
     const bytes = estimatedBytes(operation)
     const hasNoBatchForm = operation.op === 'renew' || operation.op === 'release' || operation.waits === true
     const isAlone = !this.#batches || hasNoBatchForm || bytes > BATCHED_BYTES_MAX
+    // Only a batch can carry an exact expiry, or a lease read that does not wait.
+    const needsBatch = isAlone
+      ? operation.isExpiryKept === true && bytes <= NODE_BATCH_BYTES_MAX
+      : (operation.expiresAtMs ?? operation.leaseMs) !== undefined
     return new Promise((resolve) => {
       // Nothing needs to wait for a read whose caller has gone. A write keeps its key until the node has answered.
       if (operation.op === 'get') call.onStop = () => resolve(NOT_SENT)
-      queue.add({ call, operation, timeoutMs, bytes, resolve, isAlone })
+      queue.add({ call, operation, timeoutMs, bytes, resolve, isAlone, needsBatch })
     })
   }
 }
@@ -168,8 +176,11 @@ class NodeQueue {
     members.forEach((pending, index) => {
       this.#bytes -= pending.bytes
       const result = results === 'unsupported' ? 'alone' : (results[index] ?? 'alone')
-      if (result === 'alone') pending.isAlone = true
-      else if (sendsModes && isModeUnknown(result)) this.#endpoint.modelessUntil = clock.now() + UNSUPPORTED_MS
+      if (result === 'alone') {
+        pending.isAlone = true
+        // A batch of several may have been refused for its size.
+        pending.needsBatch = members.length > 1 && pending.operation.isExpiryKept === true
+      } else if (sendsModes && isModeUnknown(result)) this.#endpoint.modelessUntil = clock.now() + UNSUPPORTED_MS
       else return this.#answer(pending, result)
       pending.call.isWriting = false
       this.#waiting.push(pending)
@@ -181,12 +192,8 @@ class NodeQueue {
     const sent = ({ operation }: Pending): Operation =>
       sendsModes ? operation : { ...operation, expectConflict: undefined }
     const [first] = members
-    if (first !== undefined && members.length === 1) {
-      // Only a batch can carry an exact expiry, or a lease read that does not wait.
-      const needsBatch =
-        (first.operation.expiresAtMs ?? first.operation.leaseMs) !== undefined && canBatch && !first.isAlone
-      if (!needsBatch) return [await sendSingle(this.#endpoint, sent(first), first.timeoutMs)]
-    }
+    if (first !== undefined && members.length === 1 && !(first.needsBatch && canBatch))
+      return [await sendSingle(this.#endpoint, sent(first), first.timeoutMs)]
     const timeouts = members.map(({ timeoutMs }) => timeoutMs)
     return sendBatch(this.#endpoint, members.map(sent), Math.min(...timeouts), Math.max(...timeouts))
   }

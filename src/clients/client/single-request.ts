@@ -70,7 +70,7 @@ export async function sendSingle(
   const deadline = clock.now() + limitMs
   const [method, suffix] = ROUTES[op]
   const path = kvPath(bucket, key) + suffix
-  const headers = headersOf(operation, timeoutMs)
+  const headers = headersOf(operation, endpoint, timeoutMs)
   if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
   const body = op === 'increment' ? Buffer.from(JSON.stringify({ by: operation.by })) : content?.bytes
   const target = watch ? `${path}/watch${queryText({ after: watch.after, wait: watch.waitMs / 1000 })}` : path
@@ -123,15 +123,15 @@ function leaseOf(response: HttpResponse): LeaseResult {
   }
 }
 
-function headersOf(operation: Operation, timeoutMs: number): Record<string, string> {
-  const { context, r, w, sloppy, content, expiresAtMs, idempotencyKey, ifMatch, ifNoneMatch } = operation
+function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): Record<string, string> {
+  const { context, r, w, sloppy, content, idempotencyKey, ifMatch, ifNoneMatch } = operation
   const headers: Record<string, string> = { 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)) }
   if (context !== undefined) headers['quorate-context'] = context
   if (r !== undefined) headers['quorate-r'] = String(r)
   if (w !== undefined) headers['quorate-w'] = String(w)
   if (sloppy !== undefined) headers['quorate-sloppy'] = sloppy ? '?1' : '?0'
   if (operation.expectConflict !== undefined) headers['quorate-expect-conflict'] = operation.expectConflict
-  const ttlMs = expiresAtMs === undefined ? operation.ttlMs : Math.max(1, expiresAtMs - Date.now())
+  const ttlMs = ttlMsOf(operation, endpoint)
   // Seconds without a unit are the one spelling that every release reads.
   if (ttlMs !== undefined) headers['quorate-ttl'] = ttlMs === null ? 'none' : String(ttlMs / 1000)
   if (idempotencyKey !== undefined) headers['idempotency-key'] = `"${idempotencyKey.replace(/["\\]/g, '\\$&')}"`
@@ -149,6 +149,13 @@ function headersOf(operation: Operation, timeoutMs: number): Record<string, stri
   if (content.contentEncoding !== undefined) headers['content-encoding'] = encode(content.contentEncoding)
   for (const [name, value] of Object.entries(content.meta ?? NO_META)) headers[META_PREFIX + name] = encode(value)
   return headers
+}
+
+/** A single request has no header for a time. */
+function ttlMsOf({ ttlMs, expiresAtMs, isExpiryKept }: Operation, endpoint: Channel): number | null | undefined {
+  if (expiresAtMs === undefined) return ttlMs
+  const nowMs = isExpiryKept === true ? endpoint.clock.after(0) : Date.now()
+  return Math.max(1, expiresAtMs - nowMs)
 }
 
 export function unquoted(etag: unknown): string | null {

@@ -9,6 +9,7 @@ import type { Transaction } from './bucket-api.ts'
 import { beforeWrite, checkFlag, checkName, invalid, shown, shownKey } from './arguments.ts'
 import type { Call } from './call.ts'
 import { ConflictError, isConflict, QuorateError } from './errors.ts'
+import { type Expiry, hasKeptExpiryPassed, keptExpiry } from './kept-expiry.ts'
 import { requireAtomic } from './key-operations.ts'
 import { type Content, NO_META, type Operation, type StoredSibling, type Success } from './operations.ts'
 import type { Session } from './session.ts'
@@ -18,7 +19,6 @@ import { recordedResult, recordPut } from './transaction-record.ts'
 import { sendTransaction } from './transaction-request.ts'
 import type { TransactionIncrementOptions, TransactionSetOptions } from './types.ts'
 import { afterConflict, conditionOn } from './update.ts'
-import { expiryOf } from './values.ts'
 
 /** What a transaction needs of its bucket's handle. The functions that return an operation check their arguments. */
 export interface TransactionBucket<T> {
@@ -71,7 +71,7 @@ export async function transact<T, R>(
   }
 }
 
-/** Returns false if a key has changed since it was read. */
+/** Returns false if a key has changed or expired since it was read. */
 async function commit(
   session: Session,
   call: Call,
@@ -86,7 +86,7 @@ async function commit(
     await sendTransaction(session, call, bucket, checks, writes)
     return true
   } catch (error) {
-    if (isConflict(error, 'precondition-failed')) return false
+    if (isConflict(error, 'precondition-failed') || hasKeptExpiryPassed(error, writes)) return false
     // A bucket that only its first write will make atomic has no keys that could have changed.
     const isUnwritten = isConflict(error, 'wrong-bucket-mode') && error.problem?.['configured'] === false
     if (isUnwritten && writes.length === 0 && [...reads.values()].every(({ status }) => status === 404)) return true
@@ -153,7 +153,7 @@ class Run<T> {
       const [stored] = (await this.read(key)).values
       const [put, ...increments] = this.#writes.get(key) ?? []
       if (stored === undefined || put === undefined) continue
-      this.#writes.set(key, [withExpiry(put, expiryOf({ expiresAt: stored.expiresAt }, null)), ...increments])
+      this.#writes.set(key, [withExpiry(put, keptExpiry(stored.expiresAt)), ...increments])
     }
   }
 
@@ -226,8 +226,8 @@ class Run<T> {
   }
 }
 
-function withExpiry(put: Operation, { ttlMs, expiresAtMs }: Pick<Operation, 'ttlMs' | 'expiresAtMs'>): Operation {
-  return { ...put, ttlMs, expiresAtMs }
+function withExpiry(put: Operation, { ttlMs, expiresAtMs, isExpiryKept }: Expiry): Operation {
+  return { ...put, ttlMs, expiresAtMs, isExpiryKept }
 }
 
 /** What a key will hold after one of the function's own writes. */

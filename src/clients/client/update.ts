@@ -9,6 +9,7 @@ import { shownKey } from './arguments.ts'
 import { isLinearizable } from './atomic.ts'
 import type { Call } from './call.ts'
 import { isConflict, TimeoutError } from './errors.ts'
+import { type Expiry, hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
 import type { Mode, Operation, Success } from './operations.ts'
 import { backOff } from './retry.ts'
@@ -28,7 +29,7 @@ export async function update(
   get: Operation,
   put: Operation,
   hasMerge: boolean,
-  change: (found: Success) => Promise<Pick<Operation, 'content' | 'ttlMs' | 'expiresAtMs'>>,
+  change: (found: Success) => Promise<Pick<Operation, 'content'> & Expiry>,
 ): Promise<void> {
   for (let round = 0; ; round++) {
     const startedAt = clock.now()
@@ -48,8 +49,10 @@ export async function update(
       await write(session, call, { ...next, ...conditionOn(found) })
       return
     } catch (error) {
-      const isFull = isConflict(error, 'too-many-siblings')
-      if (!(isAtomic ? isConflict(error, 'precondition-failed') && !call.isInDoubt : isFull)) throw error
+      const isOutdated = isAtomic
+        ? isConflict(error, 'precondition-failed') && !call.isInDoubt
+        : isConflict(error, 'too-many-siblings')
+      if (!isOutdated && !hasKeptExpiryPassed(error, [next])) throw error
     }
     if (!isAtomic) await backOff(call, round, 0)
     else await afterConflict(call, `update of ${shownKey(put.bucket, put.key)}`, round, clock.now() - startedAt)
