@@ -34,7 +34,7 @@ import type { Locks } from './locks.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
 import type { Session } from './session.ts'
 import { unquoted } from './single-request.ts'
-import { isRecordKey, recordKeyOf } from './transaction-record.ts'
+import { recordKeyOf } from './transaction-record.ts'
 import { transact, type TransactionBucket } from './transaction.ts'
 import type {
   BucketOptions,
@@ -443,8 +443,7 @@ export class BucketHandle<T> implements Bucket<T> {
       timeout,
       ended,
     })) {
-      const ownKeys = keys.filter((key) => !isRecordKey(key))
-      const changes = ownKeys.map((key): Change<T> => {
+      const changes = keys.map((key): Change<T> => {
         const item = items.get(key)
         if (item === undefined) return { key, deleted: true }
         const { value, ...rest } = this.#values.resolve(key, item.values)

@@ -5,6 +5,7 @@ import { checkName, invalid, millisecondsOf, shown, shownKey, timeoutMsOf } from
 import { onAbort } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import { UnavailableError } from './errors.ts'
+import { HiddenRecords } from './hidden-records.ts'
 import { jsonReplyOf } from './http.ts'
 import { itemsOf, type ListedPage } from './listing.ts'
 import { type Failure, isRecord, malformed, type Success } from './operations.ts'
@@ -193,10 +194,12 @@ export function followFeed(
     }
     return { ok: true, keys: changes.map(({ key }) => String(key)), items, cursor: next, more: more === true }
   }
+  const records = new HiddenRecords(session, bucket)
   return follow(session, describe, options, async (polling) => {
     const page = await poll(session, { describe, route: null, send }, isCaughtUp ? polling : { ...polling, waitMs: 0 })
+    const keys = await records.visibleKeys(page.keys, polling)
     cursor = page.cursor
     isCaughtUp = !page.more
-    return page
+    return { ...page, keys }
   })
 }

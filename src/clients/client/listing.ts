@@ -1,15 +1,22 @@
 // Reads a bucket's listing page by page. A cursor is valid on every node, so each page fails over on its own.
+//
+// A node counts the hidden records of transactions towards a page's limit, so small pages would take a request for each. In
+// key order the records are adjacent, and the listing continues beyond their range. In hash order they are scattered, and a
+// page gets extra room in proportion to the records in the one before.
 
 import { checkName, invalid, shown } from './arguments.ts'
 import { AbortError, ConflictError } from './errors.ts'
-import { queryText } from './http.ts'
+import { HiddenRecords } from './hidden-records.ts'
+import { type HttpRequest, queryText } from './http.ts'
 import { isRecord, type StoredSibling } from './operations.ts'
 import type { Session } from './session.ts'
 import { nodeTimeoutMs, siblingsIn } from './single-request.ts'
-import { isRecordKey } from './transaction-record.ts'
+import { AFTER_RECORDS, RECORD_PREFIX } from './transaction-record.ts'
 import type { ListOptions, PageOptions } from './types.ts'
 
-const PAGE_SIZE_DEFAULT = 1000
+const PAGE_SIZE_MAX = 1000
+/** The extra room in a page for each record in the previous one. */
+const RECORDS_GROWTH = 4
 
 export interface ListedItem {
   readonly context: string | null
@@ -24,6 +31,9 @@ export interface ListedPage {
   readonly cursor: string | null
 }
 
+/** Where a page begins. A cursor is a position, and stays valid when the range changes. */
+type Position = Pick<ListOptions, 'start' | 'end'> & { readonly cursor: string | undefined }
+
 /** `wanted` returns how many more keys the caller needs. No page has more, so its cursor skips none. */
 export async function* pages(
   session: Session,
@@ -32,31 +42,71 @@ export async function* pages(
   withValues: boolean,
   wanted: () => number,
 ): AsyncGenerator<ListedPage> {
-  const { prefix, pageSize = PAGE_SIZE_DEFAULT, r, order, start, end } = options
+  const { pageSize = PAGE_SIZE_MAX, order, start, end } = options
+  checkListing(options)
+  const isInOrder = orderCheck(options)
+  const records = new HiddenRecords(session, bucket)
+  let position: Position = { start, end, cursor: options.cursor ?? undefined }
+  let roomForRecords = 0
+  for (;;) {
+    const keysMax = wanted() < pageSize ? wanted() : pageSize
+    let limit = roomForRecords === 0 ? keysMax : Math.min(PAGE_SIZE_MAX, keysMax + roomForRecords)
+    let page: ListedPage
+    let keys: readonly string[]
+    for (;;) {
+      page = await readPage(session, bucket, options, { ...position, limit, values: withValues || undefined })
+      keys = await records.visibleKeys(page.keys, options)
+      const firstUnwanted = keys[wanted()]
+      if (firstUnwanted === undefined || limit <= wanted()) break
+      // Only a node can make the cursor before that key.
+      limit = Math.min(limit - 1, page.keys.indexOf(firstUnwanted))
+    }
+    if (!isInOrder(page.keys))
+      throw new ConflictError('upgrade-required', `${describeListing(bucket)} failed: ${ORDER_IGNORED}`)
+    yield { ...page, keys }
+    if (page.cursor === null || wanted() <= 0) return
+    const endsInRecords = page.keys.at(-1) !== keys.at(-1)
+    if (order === undefined || !endsInRecords) position = { ...position, cursor: page.cursor }
+    else if (order === 'asc') position = { start: AFTER_RECORDS, end, cursor: undefined }
+    else position = { start, end: RECORD_PREFIX, cursor: undefined }
+    roomForRecords = order === undefined ? RECORDS_GROWTH * (page.keys.length - keys.length) : 0
+  }
+}
+
+function checkListing(options: PageOptions): void {
+  const { order, start, end } = options
   for (const name of ['prefix', 'start', 'end'] as const)
     if (options[name] !== undefined) checkName(name, options[name])
   if (order !== 'asc' && order !== 'desc' && (order !== undefined || (start ?? end) !== undefined))
     throw invalid(`order must be "asc" or "desc", and start and end need it (got ${shown(order)})`)
-  const describe = (): string => `listing bucket ${shown(bucket)}`
-  const isInOrder = orderCheck(options)
-  let cursor = options.cursor ?? undefined
+  const cursor = options.cursor ?? undefined
   if (cursor !== undefined && (typeof cursor !== 'string' || !cursor.isWellFormed()))
     throw invalid(`cursor must be the cursor of the previous page (got ${shown(cursor)})`, 'bad-cursor')
-  do {
-    const limit = wanted() < pageSize ? wanted() : pageSize
-    const query = queryText({ prefix, order, start, end, limit, cursor, values: withValues || undefined })
-    const path = `/v1/kv/${encodeURIComponent(bucket)}${query}`
-    const page = await session.call(describe, false, options, (call) =>
-      session.json(call, (timeoutMs) => {
-        const headers = { 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)), ...(r && { 'quorate-r': String(r) }) }
-        return { method: 'GET', path, headers }
-      }),
-    )
-    const keys = Array.isArray(page['keys']) ? page['keys'].map(String) : []
-    if (!isInOrder(keys)) throw new ConflictError('upgrade-required', `${describe()} failed: ${ORDER_IGNORED}`)
-    cursor = page['more'] === true && typeof page['cursor'] === 'string' ? page['cursor'] : undefined
-    yield { keys: keys.filter((key) => !isRecordKey(key)), items: itemsOf(page['items']), cursor: cursor ?? null }
-  } while (cursor !== undefined && wanted() > 0)
+}
+
+async function readPage(
+  session: Session,
+  bucket: string,
+  options: PageOptions,
+  { start, end, limit, cursor, values }: Position & { readonly limit: number; readonly values: true | undefined },
+): Promise<ListedPage> {
+  const { prefix, order, r } = options
+  const path = `/v1/kv/${encodeURIComponent(bucket)}${queryText({ prefix, order, start, end, limit, cursor, values })}`
+  const request = (timeoutMs: number): HttpRequest => {
+    const headers = { 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)), ...(r && { 'quorate-r': String(r) }) }
+    return { method: 'GET', path, headers }
+  }
+  const describe = (): string => describeListing(bucket)
+  const page = await session.call(describe, false, options, (call) => session.json(call, request))
+  return {
+    keys: Array.isArray(page['keys']) ? page['keys'].map(String) : [],
+    items: itemsOf(page['items']),
+    cursor: page['more'] === true && typeof page['cursor'] === 'string' ? page['cursor'] : null,
+  }
+}
+
+function describeListing(bucket: string): string {
+  return `listing bucket ${shown(bucket)}`
 }
 
 export const ORDER_IGNORED = 'the node ignored the order or the range; upgrade all nodes'
@@ -73,8 +123,9 @@ export function orderCheck({
   const [low, high] = [Buffer.from(start), end ? Buffer.from(end) : null]
   let last: Buffer | null = null
   const follows = (key: string): boolean => {
-    const [before, bytes] = [last, (last = Buffer.from(key))]
-    const isNext = before === null || bytes.compare(before) === (order === 'desc' ? -1 : 1)
+    const bytes = Buffer.from(key)
+    const isNext = last === null || bytes.compare(last) === (order === 'desc' ? -1 : 1)
+    last = bytes
     return isNext && bytes.compare(low) >= 0 && (high === null || bytes.compare(high) < 0)
   }
   return (keys) => order === undefined || keys.every(follows)

@@ -148,7 +148,9 @@ export class Session {
       },
     })
     if ((operation.ifMatch ?? operation.ifNoneMatch) !== undefined) this.#noteCondition(bucket, result.receipt)
-    this.settings.noteAtomic(bucket, isLinearizable(result))
+    const isAtomic = isLinearizable(result)
+    if (isAtomic) this.warnings.checkAtomicWrite(operation)
+    this.settings.noteAtomic(bucket, isAtomic)
     this.topology.noteRingVersion(result.receipt.ring)
     return result
   }

@@ -10,7 +10,9 @@ import { DecodeError, messageOf } from './errors.ts'
 import { isRecord, type Operation, type StoredSibling } from './operations.ts'
 
 /** It sorts after most keys, so that a record seldom becomes the key at which its transaction is decided. */
-const RECORD_PREFIX = '~quorate/transactions/'
+export const RECORD_PREFIX = '~quorate/transactions/'
+/** The least key that sorts after all records. */
+export const AFTER_RECORDS = '~quorate/transactions0'
 const RECORD_TTL_MS = 24 * 3_600_000
 /** As for the header. */
 const IDEMPOTENCY_KEY_CHARS_MAX = 64
@@ -22,7 +24,7 @@ export function recordKeyOf(idempotencyKey: unknown): string {
   throw invalid(`idempotencyKey has at most ${IDEMPOTENCY_KEY_CHARS_MAX} characters (got ${token.length})`)
 }
 
-/** A handle leaves records out of its listings and feeds, because they are not values of its type. */
+/** Only in an atomic bucket is such a key a record. */
 export function isRecordKey(key: string): boolean {
   return key.startsWith(RECORD_PREFIX)
 }

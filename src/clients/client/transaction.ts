@@ -58,6 +58,7 @@ export async function transact<T, R>(
     }
     const [outcome] = await Promise.allSettled([(async () => body(run.tx))()])
     const { reads, writes } = await run.end(outcome.status === 'fulfilled')
+    for (const write of writes) session.warnings.checkAtomicWrite(write)
     if (recordKey !== null && outcome.status === 'fulfilled' && writes.length > 0)
       writes.push(beforeWrite(() => recordPut(name, recordKey, outcome.value)))
     const sawOneInstant = [...reads.keys()].every((key) => snapshot.has(key))

@@ -23,7 +23,7 @@ export interface ClientOptions {
   readonly batch?: boolean | undefined
   /** The memory for the contexts that give read-your-writes and monotonic reads. Default: 16 MiB. */
   readonly contextBytesMax?: number | undefined
-  /** With `false`, there is no process warning about a lossy `update` or value, an inexact condition or kept settings. */
+  /** With `false`, there is no process warning about a bucket, such as that of a lossy `update`. */
   readonly warnings?: boolean | undefined
 }
 
@@ -139,7 +139,7 @@ export interface ListOptions extends CallOptions {
   readonly prefix?: string | undefined
   /** The most keys to return in all. Default: no limit. */
   readonly limit?: number | undefined
-  /** Keys per request, at most 1000. `timeout` applies to each request. */
+  /** Keys per request, at most 1000, besides room for the records of transactions. `timeout` applies to each request. */
   readonly pageSize?: number | undefined
   /** Lists in the byte order of the keys' UTF-8. The bucket must be `ordered`. */
   readonly order?: 'asc' | 'desc' | undefined

@@ -1,6 +1,8 @@
 // Process warnings about calls that succeed but probably do not do what their caller meant. Each is given once for a bucket.
 
 import { shown } from './arguments.ts'
+import type { Operation } from './operations.ts'
+import { isRecordKey, RECORD_PREFIX } from './transaction-record.ts'
 
 /** A program may use any number of buckets. After this many warnings there are no more. */
 const WARNINGS_MAX = 1000
@@ -26,6 +28,14 @@ export class Warnings {
   inexactCondition(bucket: string): void {
     const effect = 'ifMatch and ifNoneMatch are not exact, and two concurrent writes can both pass a condition'
     this.#warn('QUORATE_INEXACT_CONDITION', bucket, `is not atomic, so ${effect}; use a bucket with conflict=atomic`)
+  }
+
+  /** Warns if a caller's write in an atomic bucket stores a value where the records of transactions are. */
+  checkAtomicWrite({ op, bucket, key }: Operation): void {
+    if ((op !== 'put' && op !== 'increment') || !isRecordKey(key)) return
+    const reason = `is atomic, so its keys under ${shown(RECORD_PREFIX)} are for the records of transactions`
+    const effect = `listings and feeds leave out ${shown(key)}, and a transaction may take it for its record`
+    this.#warn('QUORATE_RESERVED_KEY', bucket, `${reason}: ${effect}; use another key`)
   }
 
   /** `keeper` is the option or the call that has left the settings alone. */

@@ -21,6 +21,8 @@ export interface Served {
   client(options?: ClientOptions): Client
   /** The names in all `PUT /v1/buckets/{bucket}` so far. */
   bucketPuts(): string[]
+  /** How many pages of listings were requested so far. */
+  listings(): number
 }
 
 /** Serves `node`, or else a new cluster of one node. Each token is the name of its scope. */
@@ -41,5 +43,6 @@ export async function serve(newBuckets: NewBucketPolicy = 'siblings', node?: Tes
     return db
   }
   const bucketPuts = (): string[] => proxy.recording().match(/(?<=PUT \/v1\/buckets\/)\S+/g) ?? []
-  return { admin: client(), app: client({ token: 'write:*' }), client, bucketPuts }
+  const listings = (): number => proxy.recording().match(/GET \/v1\/kv\/[^/\s]+\?/g)?.length ?? 0
+  return { admin: client(), app: client({ token: 'write:*' }), client, bucketPuts, listings }
 }
