@@ -77,22 +77,25 @@ function spyOnWarnings(): () => string[] {
 describe('a key of the application under the records’ prefix', () => {
   const key = `${PREFIX}mine`
 
-  test.each(['siblings', 'lww', 'counter'] as const)('is listed and fed in a bucket with conflict=%s', async (conflict) => {
-    const warnings = spyOnWarnings()
-    const db = (await serve()).client({ warnings: true })
-    await db.createBucket('b', { conflict, changesSeconds: 60 })
-    const bucket = db.bucket<number>('b')
-    await (conflict === 'counter' ? bucket.increment(key) : bucket.set(key, 1))
-    expect(await Array.fromAsync(bucket.keys())).toEqual([key])
-    expect((await bucket.page()).entries).toMatchObject([{ key, value: 1 }])
-    const fed = new Set<string>()
-    for await (const { changes, more } of bucket.changes()) {
-      for (const change of changes) fed.add(change.key)
-      if (!more) break
-    }
-    expect([...fed]).toEqual([key])
-    expect(warnings()).toEqual([])
-  })
+  test.each(['siblings', 'lww', 'counter'] as const)(
+    'is listed and fed in a bucket with conflict=%s',
+    async (conflict) => {
+      const warnings = spyOnWarnings()
+      const db = (await serve()).client({ warnings: true })
+      await db.createBucket('b', { conflict, changesSeconds: 60 })
+      const bucket = db.bucket<number>('b')
+      await (conflict === 'counter' ? bucket.increment(key) : bucket.set(key, 1))
+      expect(await Array.fromAsync(bucket.keys())).toEqual([key])
+      expect((await bucket.page()).entries).toMatchObject([{ key, value: 1 }])
+      const fed = new Set<string>()
+      for await (const { changes, more } of bucket.changes()) {
+        for (const change of changes) fed.add(change.key)
+        if (!more) break
+      }
+      expect([...fed]).toEqual([key])
+      expect(warnings()).toEqual([])
+    },
+  )
 
   test('is listed once another client has replaced the atomic bucket', async () => {
     const { admin, app } = await serve()

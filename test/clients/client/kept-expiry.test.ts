@@ -78,7 +78,7 @@ test('an update in doubt whose expiry then passes repeats its write instead of i
   )
   node.settings = { n: 1, conflict: 'atomic' }
   await using db = createClient(node.url, { discover: false, timeout: '30s' })
-  const change = vi.fn((count = 0) => count + 1)
+  const change = vi.fn((count: number = 0) => count + 1)
   expect(await db.bucket<number>('b').update('k', change, { keepTtl: true })).toBe(2)
   expect(change).toHaveBeenCalledOnce()
   const [first] = (unpack(node.received[1]!.body) as { ops: { idempotencyKey: string }[] }).ops
