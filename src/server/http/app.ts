@@ -19,6 +19,7 @@ import { documentPermission, refusalAfterBody, refusalOfAccess } from './authori
 import { OPERATIONS } from './batch/operations.ts'
 import { BatchScheduler } from './batch/scheduler.ts'
 import { BodyBudget } from './body-budget.ts'
+import { refuseBodyFieldsInQuery } from './body-fields.ts'
 import { BrowserGuard } from './browser-guard.ts'
 import { endUnread, keepsAlive } from './connections.ts'
 import { Decoder } from './decoder.ts'
@@ -231,6 +232,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.decorateRequest('routedAtMs', 0)
   app.decorateRequest('principal')
   app.addHook('onRoute', documentPermission)
+  app.addHook('onRoute', refuseBodyFieldsInQuery)
   const document = openApiDocument(app, node.version)
   /** By route, then by method. */
   const latencies = new Map<string, Map<string, Pick<RouteLatency, 'observe'>>>()

@@ -7,7 +7,8 @@ import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
 const BODY_BYTES_MAX = 1024
-const WANTED = 'a whole number from -9223372036854775808 to 9223372036854775807, as a string of digits beyond 2^53'
+const RANGE = 'a whole number from -9223372036854775808 to 9223372036854775807'
+const WANTED = `${RANGE}, as a string of digits beyond 2^53`
 
 /** Throws a `Refusal`. An absent amount is 1. */
 export function readAmount(by: unknown): bigint {
@@ -18,9 +19,25 @@ export function readAmount(by: unknown): bigint {
   return amount
 }
 
-/** Reads `{"by": n}` whatever its Content-Type, as `curl -d` calls everything a form. Throws a `Refusal`. */
-export function readIncrementBody(body: Buffer): bigint {
-  if (body.length === 0) return readAmount(undefined)
+/** The amount of a single request, from its body or from `?by=`. Throws a `Refusal`. */
+export function readIncrement(body: Buffer, inQuery: string | undefined): bigint {
+  const inBody = amountInBody(body)
+  if (inQuery === undefined) return readAmount(inBody)
+  const amount = parseInt64(inQuery)
+  if (amount === null)
+    throw badParameter(`by must be ${RANGE}, without a plus sign or leading zeros (got ${quoted(inQuery)})`)
+  const bodyAmount = inBody === undefined ? amount : readAmount(inBody)
+  if (bodyAmount === amount) return amount
+  throw badParameter(`the query parameter by (${amount}) contradicts the body's (${bodyAmount}); send only one of them`)
+}
+
+function badParameter(detail: string): Refusal {
+  return new Refusal('bad-query', detail, { fields: { parameter: 'by' } })
+}
+
+/** Reads `{"by": n}` whatever its Content-Type, as `curl -d` calls everything a form. */
+function amountInBody(body: Buffer): unknown {
+  if (body.length === 0) return undefined
   const text = body.toString('utf8', 0, BODY_BYTES_MAX)
   const fields = body.length > BODY_BYTES_MAX ? undefined : parseJson(text)
   if (!isFields(fields))
@@ -34,7 +51,7 @@ export function readIncrementBody(body: Buffer): bigint {
   // The parser has rounded a large number, but its digits are still in the text.
   const digits =
     typeof by === 'number' && !Number.isSafeInteger(by) ? /^\s*\{\s*"by"\s*:\s*(-?\d+)\s*\}/.exec(text) : null
-  return readAmount(digits?.[1] ?? by)
+  return digits?.[1] ?? by
 }
 
 function parseJson(text: string): unknown {

@@ -51,7 +51,8 @@ export function jsonRoutes(app: FastifyInstance, tag: string): AddRoute {
   const add = (method: HTTPMethods, url: string, route: JsonRoute<RouteGenericInterface>): void => {
     const { permission, permissionWithoutChange, answer, problems = [], handler, ...rest } = route
     const { preValidation, exposeHeadRoute, ...schema } = rest
-    const implied = [...(schema.querystring ? ['bad-query' as const] : []), ...(schema.body ? BODY_PROBLEMS : [])]
+    const checksQuery = schema.querystring !== undefined || schema.body !== undefined
+    const implied = [...(checksQuery ? ['bad-query' as const] : []), ...(schema.body ? BODY_PROBLEMS : [])]
     const response = {
       [answer.type === 'null' ? 204 : 200]: answer,
       ...problemDocs(...COMMON_PROBLEMS, ...implied, ...problems),

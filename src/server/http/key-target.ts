@@ -22,7 +22,7 @@ export interface KeyParams {
 
 export interface KeyRoute {
   Params: KeyParams
-  Querystring: OptionQuery & Readonly<Partial<Record<'explain' | 'sibling' | 'after' | 'wait', string>>>
+  Querystring: OptionQuery & Readonly<Partial<Record<'explain' | 'sibling' | 'after' | 'wait' | 'by', string>>>
 }
 
 export type HttpKeyRequest = FastifyRequest<KeyRoute>

@@ -94,7 +94,8 @@ function nearestName(given: string, known: readonly string[]): string {
   return known.reduce((best, name) => (distance(given, name) < distance(given, best) ? name : best))
 }
 
-function letters(name: string): string {
+/** A name without its case, its word separators and our header prefix. */
+export function letters(name: string): string {
   return name
     .slice(0, COMPARED_CHARS_MAX)
     .replace(OUR_PREFIX, '')

@@ -55,6 +55,34 @@ test.for([
   expect((await post(body, headers)).json()).toMatchObject({ status, code })
 })
 
+const postWithQuery = (query: string, payload: string): Promise<LightMyRequestResponse> =>
+  app.inject({ method: 'POST', url: `/v1/kv/hits/home/increment?${query}`, payload })
+
+test.for([
+  ['by=-30', '', -30],
+  ['by=0', '', 0],
+  ['by=7', '{}', 7],
+  ['by=7', '{"by": "7"}', 7],
+  ['by=9007199254740993', '{"by": 9007199254740993}', '9007199254740993'],
+] as const)('?%s is the amount, with the body "%s"', async ([query, body, value]) => {
+  await app.inject({ method: 'DELETE', url: '/v1/kv/hits/home' })
+  expect((await postWithQuery(query, body)).json()).toEqual({ value })
+})
+
+test.for([
+  ['by=2', '{"by": 1}', 'contradicts the body'],
+  ['by=9007199254740992', '{"by": 9007199254740993}', 'contradicts the body'],
+  ['by=', '', 'by must be a whole number'],
+  ['by=1.5', '', 'by must be a whole number'],
+  ['by=+5', '', 'without a plus sign'],
+  ['by=9223372036854775808', '', 'by must be a whole number'],
+  ['by=1&by=1', '', 'give it once'],
+  ['BY=2', '', 'did you mean by?'],
+] as const)('?%s with the body "%s" is refused', async ([query, body, detail]) => {
+  const problem = { status: 400, code: 'bad-query', detail: expect.stringContaining(detail) as string }
+  expect((await postWithQuery(query, body)).json()).toMatchObject(problem)
+})
+
 test('other buckets refuse an increment, and ignore a malformed idempotency key on DELETE', async () => {
   expect((await post('', {}, 'carts')).json()).toMatchObject({ status: 409, code: 'increment-unsupported' })
   const remove = async (bucket: string): Promise<number> =>

@@ -8,6 +8,7 @@ import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs, t
 import { EVENT_STREAM_TYPE } from '../event-stream.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { type OperationName, requestSchemas, schemasOf } from '../options.ts'
+import { parameterOf } from '../parameters.ts'
 import type { ProblemCode } from '../problems.ts'
 import { KeyPath, SiblingsJson, UPDATE_FIELDS, WatchQuery } from '../schemas.ts'
 
@@ -264,6 +265,10 @@ export const INCREMENT_SCHEMA: FastifySchema = {
   operationId: 'incrementKey',
   description:
     'Adds `by` to the value in an `atomic` or `counter` bucket, and returns the sum. A key without a value counts as 0. Quorate-TTL, or else the bucket’s default, applies only if the increment creates the key. With an Idempotency-Key, a retry through any node counts once. An `atomic` bucket stores decimal text and answers a retry with the first sum; a `counter` bucket returns the sum as far as the replicas that it read know it.',
+  querystring: Type.Object({
+    ...schemasOf('increment', 'parameter'),
+    by: parameterOf(int64(''), 'The amount, as in the body. If both have one, the two must agree.'),
+  }),
   body: jsonBody(only({ by: optional(int64('Default: 1.')) })),
   response: writeResponses(
     {

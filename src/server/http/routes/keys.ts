@@ -20,7 +20,7 @@ import { EMPTY_BODY, readBody } from '../body.ts'
 import type { Decoder } from '../decoder.ts'
 import { refusalOfRejected, throwIfRejected } from '../failures.ts'
 import { arrivedBeforeDrain, callerOf, whileConnected } from '../incoming-request.ts'
-import { readIncrementBody } from '../increment.ts'
+import { readIncrement } from '../increment.ts'
 import {
   deleteResponse,
   getResponse,
@@ -232,7 +232,8 @@ function parseRetriable(request: HttpKeyRequest): ParsedRequest {
 function parseIncrement(request: HttpKeyRequest): IncrementRequest {
   const parsed = parseRetriable(request)
   parsed.ttlMs = readOption(OPTIONS.ttl, request.raw.headers, request.query)
-  return Object.assign(parsed, { by: readIncrementBody(Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY) })
+  const body = Buffer.isBuffer(request.body) ? request.body : EMPTY_BODY
+  return Object.assign(parsed, { by: readIncrement(body, request.query.by) })
 }
 
 function parseUpdate(request: HttpKeyRequest): UnparsedUpdate {
