@@ -4,6 +4,9 @@
 
 const MAJOR_MIN = 24
 
+// Without a listener, Node opens its debugger on SIGUSR1, which log rotation sends. That port asks for no token.
+process.on('SIGUSR1', () => {})
+
 const major = Number.parseInt(process.versions.node, 10)
 if (major < MAJOR_MIN) {
   const alternative = import.meta.url.endsWith('.ts')
@@ -16,7 +19,8 @@ if (major < MAJOR_MIN) {
   process.exitCode = 1
 } else {
   const args = process.argv.slice(2)
-  const { reexecAsServer, useCompileCache } = await import('./tools/cli/runtime.ts')
+  const { closeUnrequestedDebugger, reexecAsServer, useCompileCache } = await import('./tools/cli/runtime.ts')
+  closeUnrequestedDebugger()
   useCompileCache()
   const { commandOf } = await import('./tools/cli/catalogue.ts')
   const command = commandOf(args) ?? ''

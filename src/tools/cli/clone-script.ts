@@ -12,7 +12,8 @@ export async function runCloneScript(path: string, args: readonly string[], io: 
   const file = `${PROJECT_FOLDER}${path}`
   // A script does not notice a short write to a file, so its output goes there through this process.
   const isFile = io.stdout.fd !== undefined && !(io.stdout instanceof Socket)
-  const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', file, ...args], {
+  const flags = ['--disable-warning=ExperimentalWarning', '--disable-sigusr1']
+  const child = spawn(process.execPath, [...flags, file, ...args], {
     stdio: ['inherit', isFile ? 'pipe' : 'inherit', 'inherit'],
   })
   const forward = (signal: NodeJS.Signals): void => void child.kill(signal)

@@ -1,5 +1,5 @@
 // Tunes the Node process that runs a server: V8 flags and allocator settings, which can be set only at process start,
-// and the compile cache. The user's own settings take precedence.
+// the compile cache and the debugger. The user's own settings take precedence.
 
 import { accessSync, constants } from 'node:fs'
 import { enableCompileCache } from 'node:module'
@@ -16,6 +16,8 @@ import { join } from 'node:path'
  *
  * A request passes through hundreds of short functions. By default they are fully optimized only after some hundred
  * thousand requests, so a lightly loaded node would run slower code for hours. Lower thresholds shorten that.
+ *
+ * `--disable-sigusr1` keeps the debugger closed until `main.ts` has its listener for that signal.
  */
 const SERVER_FLAGS: readonly string[] = [
   '--min-semi-space-size=16',
@@ -25,6 +27,7 @@ const SERVER_FLAGS: readonly string[] = [
   '--invocation-count-for-turbofan=800',
   '--minimum-invocations-after-ic-update=200',
   '--disable-warning=ExperimentalWarning',
+  '--disable-sigusr1',
 ]
 
 /**
@@ -67,6 +70,16 @@ export function reexecAsServer(script: string, args: readonly string[]): void {
   } catch {
     // If the re-exec is not permitted, the node runs untuned and only uses more memory.
   }
+}
+
+const INSPECT_FLAG = /(?:^|[\s"])--inspect(?:[-_](?:brk|wait))?(?:[=\s"]|$)/
+
+/** Closes the debugger that a SIGUSR1 has opened while Node was starting. One that a flag asks for stays open. */
+export function closeUnrequestedDebugger(): void {
+  const flags = [...process.execArgv, process.env['NODE_OPTIONS'] ?? '']
+  if (!process.features.inspector || flags.some((flag) => INSPECT_FLAG.test(flag))) return
+  const inspector = process.getBuiltinModule('node:inspector')
+  if (inspector.url() !== undefined) inspector.close()
 }
 
 /**

@@ -98,7 +98,7 @@ spec:
             {{- end }}
           # This passes once the write-ahead log is replayed, which may take 30 minutes.
           startupProbe:
-            exec: { command: [node, --no-warnings, /app/health-check.js] }
+            exec: { command: [node, --no-warnings, --disable-sigusr1, /app/health-check.js] }
             periodSeconds: 5
             timeoutSeconds: 10
             failureThreshold: 360
