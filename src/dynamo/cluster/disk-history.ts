@@ -4,6 +4,9 @@
 // A run enters the history only once it serves and has a peer. Starts that are refused, a clone that never serves, and
 // restarts without any peer therefore neither count as a divergence nor push earlier runs out of the history.
 //
+// A release below feature level 4 keeps no history, so peers know only how long it made the log. The first entry says
+// how far such releases may have written. A rollback to one of them moves that point.
+//
 // Invariants:
 // - A run reports no LSN before its entry in the history is durable.
 // - Once this node has been told that it is an old copy, it serves nothing, also after a restart on the same directory
@@ -12,6 +15,7 @@
 import { QuorateError, reportIfBug } from '../../errors.ts'
 import type { RunPosition } from '../../support/protocol/history-messages.ts'
 import { type Lsn, type Storage, tryToStore } from '../storage/storage.ts'
+import { wasServedByEarlierRelease } from './feature-levels.ts'
 
 /** A peer that has missed more runs than this cannot judge the directory, and admits it. */
 export const RUNS_MAX = 32
@@ -21,10 +25,14 @@ const RUNS = 'runs'
 /** With the cluster name, the catalog entry that marks an old copy. */
 const OLD_COPY_PREFIX = 'old-copy/'
 
+type HistoryStorage = Pick<Storage, 'catalogText' | 'setCatalog' | 'lastLsn'>
 type StoredRun = Omit<RunPosition, 'lsn'> & { readonly lsn: number | null }
 
-/** The first entry. It ends with the length that the log had when the history began. */
-const BEFORE_HISTORY: StoredRun = { number: 0, run: '0', lsn: null }
+/** The run number of a process that keeps no history. */
+export const UNNUMBERED = 0
+
+/** Stands for the runs without a history. It ends with the length that the log had when the history began. */
+const BEFORE_HISTORY: StoredRun = { number: UNNUMBERED, run: '0', lsn: null }
 
 export interface DiskHistoryDeps {
   readonly storage: Storage
@@ -45,12 +53,28 @@ export interface DiskHistoryDeps {
  * Records where the last run ended, and returns all earlier runs, oldest first. Call it before anything else writes to
  * the storage.
  */
-export function endLastRun(storage: Storage): readonly RunPosition[] {
+export function endLastRun(storage: HistoryStorage, self: string): readonly RunPosition[] {
   const text = storage.catalogText(RUNS)
   const stored = text === undefined ? [BEFORE_HISTORY] : (JSON.parse(text) as readonly StoredRun[])
   const ended = stored.map((run) => ({ ...run, lsn: run.lsn ?? storage.lastLsn }))
-  if (stored.at(-1)?.lsn === null) storeRuns(storage, ended)
-  return ended
+  if (stored.at(-1)?.lsn !== null) return ended
+  const mayFollowRollback = text !== undefined && wasServedByEarlierRelease(storage, self)
+  const runs = mayFollowRollback ? afterRollback(ended, storage.lastLsn) : ended
+  storeRuns(storage, runs)
+  return runs
+}
+
+/** Puts the end of a rollback first, where all releases look for it, and keeps the point at which the history began. */
+function afterRollback(runs: readonly RunPosition[], lsn: Lsn): readonly RunPosition[] {
+  const beginning = runs.findLastIndex(({ number }) => number === UNNUMBERED)
+  if (beginning < 0) return runs
+  return [{ ...BEFORE_HISTORY, lsn }, ...runs.slice(beginning)]
+}
+
+/** The runs that fit in the history. The entries for the runs without a history go first, and together. */
+function latestOf(runs: readonly StoredRun[]): readonly StoredRun[] {
+  const numbered = runs.filter(({ number }) => number !== UNNUMBERED)
+  return numbered.length < RUNS_MAX ? runs : numbered.slice(-RUNS_MAX)
 }
 
 export class DiskHistory {
@@ -86,7 +110,7 @@ export class DiskHistory {
     if (this.#recordedAt !== null || !isServingWithPeers()) return
     const number = (endedRuns.at(-1)?.number ?? 0) + 1
     tryToStore(() => {
-      this.#recordedAt = storeRuns(storage, [...endedRuns, { number, run, lsn: null }].slice(-RUNS_MAX))
+      this.#recordedAt = storeRuns(storage, latestOf([...endedRuns, { number, run, lsn: null }]))
       storage.synced(this.#recordedAt).then(onRecorded, reportIfBug)
     })
   }
@@ -107,7 +131,7 @@ export class DiskHistory {
   }
 }
 
-function storeRuns(storage: Storage, runs: readonly StoredRun[]): Lsn {
+function storeRuns(storage: HistoryStorage, runs: readonly StoredRun[]): Lsn {
   return storage.setCatalog(RUNS, Buffer.from(JSON.stringify(runs)))
 }
 

@@ -3,7 +3,7 @@
 //
 // The length of a log does not show that, because a copy's log grows with every start. So a member's *watermark* is the
 // last run of it that this node has seen, with the highest durable LSN that the run reported. A directory descends from
-// the watermark only if its history (`disk-history.ts`) has that run, ending no earlier. No clock takes part.
+// the watermark only if its history (`disk-history.ts`) has that run, ending no earlier. That needs no clock.
 //
 // Watermarks are kept in memory, so that a cluster whose nodes are all restored from snapshots can start. But a
 // watermark that has refused a directory becomes a *verdict*. It is stored and told to all members, because a
@@ -16,11 +16,10 @@ import { incarnationOf } from '../link/handshake.ts'
 import type { DiskVerdict, RunPosition } from '../../support/protocol/history-messages.ts'
 import type { HelloFrame } from '../../support/protocol/messages.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
+import { UNNUMBERED } from './disk-history.ts'
 
 /** Followed by the member's name; the value is the verdict as JSON. */
 const CATALOG_PREFIX = 'disk-verdict/'
-/** The run number of a process that keeps no history. */
-const UNNUMBERED = 0
 
 /** What a process says about its data directory. */
 export interface DiskClaim {
@@ -133,8 +132,13 @@ function isBehindVerdict(claim: DiskClaim, verdict: DiskVerdict): boolean {
   if (byHistory !== null) return byHistory
   // A copy whose log has grown looks like the true directory, so both are refused.
   if (!verdict.isLengthTrusted) return true
-  const first = claim.endedRuns?.[0]
-  return first?.number === UNNUMBERED ? first.lsn < verdict.lsn : isShorter(claim, verdict)
+  const runs = claim.endedRuns ?? []
+  const [first] = runs
+  if (first?.number !== UNNUMBERED) return isShorter(claim, verdict)
+  // A directory cannot tell a rollback from an upgrade of a release with a history, so `first` may include what a copy
+  // has written since. The names of runs are in the order of their clocks, which can thus refuse but never admit.
+  const previous = runs.findLast(({ run }) => run < verdict.run) ?? first
+  return Math.min(first.lsn, previous.lsn) < verdict.lsn
 }
 
 /** Null if one of the two has no history. */

@@ -28,6 +28,11 @@ interface Advertised {
 /** Followed by the member's name; the value is `<storage> <level>`. Level 0 has no entry. */
 const CATALOG_PREFIX = 'feature-level/'
 
+/** Whether an earlier release was the last to serve from this directory. Those remove the entry of a node's own level. */
+export function wasServedByEarlierRelease(storage: Pick<Storage, 'catalogText'>, self: string): boolean {
+  return storage.catalogText(CATALOG_PREFIX + self) === undefined
+}
+
 export class FeatureLevels {
   readonly #deps: FeatureLevelsDeps
   readonly #advertised = new Map<string, Advertised>()
@@ -109,12 +114,12 @@ export class FeatureLevels {
 
   /** Brings the catalog in line with the member table; call it whenever the table changes. */
   persist(): void {
-    const { storage, self } = this.#deps
+    const { storage } = this.#deps
     const table = this.#deps.table()
     if (table === null) return
     const wanted = new Map<string, string>()
     for (const member of table.members) {
-      const level = member.name === self ? NO_FEATURE_LEVEL : this.of(member.name)
+      const level = this.of(member.name)
       if (level > NO_FEATURE_LEVEL) wanted.set(CATALOG_PREFIX + member.name, `${member.storage} ${level}`)
     }
     tryToStore(() => {

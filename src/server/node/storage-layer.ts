@@ -49,7 +49,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
   })
   const recoveredLsn = storage.lastLsn
   storage.onFailed((error) => lifecycle.onStorageFailed(error))
-  const endedRuns = endLastRun(storage)
+  const endedRuns = endLastRun(storage, options.name)
   const identity = await identityOf(storage, random)
   const clusterViewCache = new ClusterViewCache(options.name)
   const clusterView = clusterViewCache.required

@@ -109,7 +109,10 @@ test('an older node lowers the level while it is a member, and a member that lef
   expect(await cluster.time.runToCompletion(nodeOf(r0).changeMembers(leaving, true))).toMatchObject({ type: 'ok' })
   await scenario.until(() => nodeOf(r0).status.cluster().members.length === 2)
   expect(levels(r0).cluster).toBe(FEATURE_LEVEL)
-  expect(r0.node?.components?.storage.catalogNames('feature-level/')).toEqual([`feature-level/${scenario.r2.name}`])
+  expect(r0.node?.components?.storage.catalogNames('feature-level/')).toEqual([
+    `feature-level/${r0.name}`,
+    `feature-level/${scenario.r2.name}`,
+  ])
 })
 
 test.each([
