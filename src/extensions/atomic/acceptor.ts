@@ -75,6 +75,11 @@ export class Acceptor {
     return heldIn(this.#deps.storage.memtable.get(partition, bucket, key))
   }
 
+  /** See `BootstrapState.predatesMove`. False if the members have changed since the address was made. */
+  predatesMove(address: AtomicAddress, { lsn }: Stored): boolean {
+    return this.whyNot(address) === null && this.#deps.bootstrap.predatesMove(lsn)
+  }
+
   prepare(request: PrepareRequest, budgetMs: number): Answered<PrepareReply> {
     const reason = this.whyNot(request)
     if (reason !== null) return { type: 'refused', reason }

@@ -115,7 +115,8 @@ export class PaxosRound implements AcceptingRound {
     const { canAsk, acceptor, replicas } = this.#deps
     const { primaries, acceptors } = this
     const isAcceptor = acceptors.includes(this.self)
-    const own = isAcceptor ? acceptor.held(this.address) : NOTHING_HELD
+    const stored = isAcceptor ? acceptor.held(this.address) : null
+    const own = stored ?? NOTHING_HELD
     const others = slowLast(acceptors, replicas.slow).filter((member) => member !== this.self && canAsk(member))
     const inReach = isAcceptor ? [this.self, ...others] : others
     // A copy is no vote, and a membership change needs two majorities. Otherwise a bare majority can settle the read.
@@ -144,7 +145,19 @@ export class PaxosRound implements AcceptingRound {
         return quorumDisagrees ? 'doubtful' : 'open'
       },
     })
-    return chosen
+    return chosen ?? (stored && this.#chosenBeforeMove(stored))
+  }
+
+  /**
+   * The vote of a key's only acceptor is chosen, and if it predates a membership change, streaming delivers it to the new
+   * acceptors. The read then needs no write, for which those may have no room. Returns null in every other case.
+   */
+  #chosenBeforeMove(own: Stored): Held | null {
+    const { readers } = this.primaries
+    const isOnlyAcceptor = readers.length === 1 && readers[0] === this.self
+    const report = this.#reports.get(this.self)
+    if (!isOnlyAcceptor || own.register === null || report?.ballot !== own.ballot || !report.isVote) return null
+    return this.#deps.acceptor.predatesMove(this.address, own) ? report : null
   }
 
   /** After `read`: the sweep stamps of the acceptors that hold no register, by member. */
