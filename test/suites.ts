@@ -41,7 +41,7 @@ export const LONG_SUITES: readonly string[] = [
   // Sweeps over the moments of a bucket's deletion and a member's removal.
   'test/system/scenarios/cluster/{absent-members,bucket-deletion,removals}.test.ts',
   // Scenarios that simulate minutes or move megabytes.
-  'test/system/scenarios/cluster/{attempts,auto-removal,clock-steps,disk-reserve,eviction,large-values,member-down,members,watching}.test.ts',
+  'test/system/scenarios/cluster/{attempts,auto-removal,clock-steps,disk-reserve,eviction,large-values,member-down,members,memory-budget,watching}.test.ts',
   // Other files that take more than about six seconds on two slow cores. The core's property tests stay quick.
   'test/system/scenarios/cluster/{actors,atomic,commands,event-ids,event-log,expired-removals,first-writes,formation}.test.ts',
   'test/system/scenarios/cluster/{full-replica,hints,one-write,pending-replacements,reachability,reads-while-primaries-move}.test.ts',

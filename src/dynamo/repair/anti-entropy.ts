@@ -6,8 +6,9 @@ import { MalformedBytes } from '../../core/bytes.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { QuorateError, reportIfBug } from '../../errors.ts'
 import type { FinishedRound } from '../replica/resync-state.ts'
+import type { Shortage } from '../storage/storage-space.ts'
 import { DigestComparison, type DigestComparisonDeps } from './digest-comparison.ts'
-import { DiskSkips } from './page-merge.ts'
+import { Skips } from './page-merge.ts'
 import { PartitionSync, type PartitionSyncDeps, type Round } from './partition-sync.ts'
 import { requireClusterView, SyncRequests, type SyncRequestsDeps } from './sync-requests.ts'
 import { RepairThrottle } from './throttle.ts'
@@ -19,7 +20,14 @@ export interface RoundOutcome extends FinishedRound {
   readonly keysMerged: number
 }
 
-/** A round on a full disk fetches records only to skip them, so the next one waits this many times its duration. */
+/** Follows a round that has skipped records. */
+interface Pause {
+  readonly shortage: Shortage
+  /** The monotonic time until which the next round is postponed, unless there is room earlier. */
+  readonly until: number
+}
+
+/** A round on a full node fetches records only to skip them, so the next one waits this many times its duration. */
 const FULL_PAUSE_RATIO = 4
 /** Each sync waits for the network and for both disks, and holds one page of records in memory. */
 const CONCURRENT_SYNCS = 3
@@ -34,10 +42,10 @@ export class AntiEntropy {
    */
   readonly #syncedIn = new Map<string, string>()
   readonly #syncedAt = new Map<string, number>()
-  /** What the latest round has skipped for lack of disk space. */
-  #skips = new DiskSkips()
-  /** For each peer whose last round skipped records, the time until which a full disk postpones the next. */
-  readonly #pausedUntil = new Map<string, number>()
+  /** What the latest round has skipped for lack of room. */
+  #skips = new Skips()
+  /** For each peer whose last round skipped records. */
+  readonly #pauses = new Map<string, Pause>()
 
   constructor(deps: AntiEntropyDeps) {
     this.#deps = deps
@@ -45,9 +53,10 @@ export class AntiEntropy {
     this.#comparison = new DigestComparison(deps)
   }
 
-  /** Whether a member holds records that this node needs and has no disk space for. */
-  get lacksSpace(): boolean {
-    return this.#skips.partitions.size > 0 || this.#pausedUntil.keys().some((peer) => this.#deps.peers.reachable(peer))
+  /** What this node lacks for records that it needs from a member; null if it has room for all. */
+  get shortage(): Shortage | null {
+    const paused = this.#pauses.entries().find(([peer]) => this.#deps.peers.reachable(peer))
+    return this.#skips.shortage ?? paused?.[1].shortage ?? null
   }
 
   /** The monotonic time at which the last successful round with this peer began. */
@@ -56,19 +65,20 @@ export class AntiEntropy {
   }
 
   /**
-   * Runs one round with one peer. Rejects with a `QuorateError` if a request fails or the disk has no room. The caller
+   * Runs one round with one peer. Rejects with a `QuorateError` if a request fails or a record has no room. The caller
    * runs one round at a time.
    */
   async round(peer: string): Promise<RoundOutcome> {
-    const { bootstrap, rebuildTracker, clock, storage } = this.#deps
+    const { bootstrap, rebuildTracker, clock } = this.#deps
     rebuildTracker.resetIfRestarted()
     const { syncDigest, membersDigest } = requireClusterView(this.#deps)
     const startedAt = clock.monotonic()
-    const isPaused = startedAt < (this.#pausedUntil.get(peer) ?? -Infinity)
-    if (isPaused && storage.space.isFull) throw noSpaceError()
+    for (const [member, { shortage }] of this.#pauses) if (!this.#isStillShort(shortage)) this.#pauses.delete(member)
+    const pause = this.#pauses.get(peer)
+    if (pause !== undefined && startedAt < pause.until) throw noRoomError(pause.shortage)
 
     this.#throttle.notePeerLoad(0)
-    this.#skips = new DiskSkips()
+    this.#skips = new Skips()
     const round: Round = {
       requests: new SyncRequests(this.#deps, this.#throttle, peer),
       throttle: this.#throttle,
@@ -77,17 +87,26 @@ export class AntiEntropy {
     }
     const partitions = await this.#comparison.partitionsToSync(round.requests)
     const keysMerged = await this.#syncAll(round, partitions)
-    if (round.skips.partitions.size > 0) {
-      this.#pausedUntil.set(peer, clock.monotonic() + FULL_PAUSE_RATIO * (clock.monotonic() - startedAt))
-      throw noSpaceError()
+    const { shortage } = round.skips
+    if (shortage !== null) {
+      const now = clock.monotonic()
+      this.#pauses.set(peer, { shortage, until: now + FULL_PAUSE_RATIO * (now - startedAt) })
+      await rebuildTracker.noteCompared(peer, round.skips.partitions)
+      throw noRoomError(shortage)
     }
 
-    this.#pausedUntil.delete(peer)
+    this.#pauses.delete(peer)
     this.#syncedAt.set(peer, startedAt)
     const isWhole = !round.isPartial
     if (isWhole && requireClusterView(this.#deps).syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
     await rebuildTracker.noteCompared(peer)
     return { differing: partitions.length, keysMerged, startedAt, membersDigest, isWhole }
+  }
+
+  /** A single record of a cache keeps a storage from being full, so memory is judged by the live data too. */
+  #isStillShort(shortage: Shortage): boolean {
+    const { space } = this.#deps.storage
+    return space.isFull || (shortage === 'memory' && space.spareBytes < 0)
   }
 
   /** Replaces a round when there is no other member. The local data is then complete by definition. */
@@ -131,9 +150,11 @@ export class AntiEntropy {
   }
 }
 
-function noSpaceError(): QuorateError {
-  return new QuorateError(
-    'storage-full',
-    'this node has no disk space for the records that it lacks; free space or delete data',
-  )
+const NO_ROOM: Readonly<Record<Shortage, string>> = {
+  disk: 'this node has no disk space for the records that it lacks; free space or delete data',
+  memory: 'this node has no memory for the records that it lacks; raise its memory budget or delete data',
+}
+
+function noRoomError(shortage: Shortage): QuorateError {
+  return new QuorateError('storage-full', NO_ROOM[shortage])
 }

@@ -9,8 +9,10 @@ import type { SyncReply } from '../../support/protocol/messages.ts'
 import type { Replica } from '../replica/replica.ts'
 import { bringsValue } from '../replica/write-limits.ts'
 import type { Storage } from '../storage/storage.ts'
+import type { Shortage } from '../storage/storage-space.ts'
 import { type PackedRecord, unpackRecords } from './packed-records.ts'
 import { type RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
+import { tombstoneBytesOf } from './tombstone-bytes.ts'
 
 export interface PageMergeDeps {
   readonly clock: Clock
@@ -24,26 +26,42 @@ export interface SyncInProgress {
   /** The peer's partition clock, or undefined if the peer is bootstrapping. */
   readonly peerClock: DotSet | undefined
   readonly throttle: RepairThrottle
-  readonly skips: DiskSkips
+  readonly skips: Skips
   /** Throws if the sync must not go on. Called after every yield. */
   readonly assertStillOwned: () => void
-  /** Called for every record of the page, with its size. */
+  /** Called for every record of the page that is not skipped, with its size. */
   readonly noteReceived: (name: KeyName, bytes: number, isPacked: boolean) => void
   /** Whether a record is one that this replica should store. */
   readonly belongs: (name: KeyName) => boolean
   readonly conflictOf: (bucket: string) => Conflict
 }
 
-/** What one round has left out for lack of disk space. */
-export class DiskSkips {
+/** What one round has left out for lack of room. */
+export class Skips {
   /** The partitions in which a record was skipped. */
   readonly partitions: Set<PartitionId> = new Set()
-  /** The first partition in which a tombstone was skipped. No other may take space for tombstones. */
+  /** The first partition in which a tombstone found no disk space. No other may take space for tombstones. */
   firstShort: PartitionId | null = null
+  /** What the last skipped record lacked. */
+  shortage: Shortage | null = null
+
+  add(partition: PartitionId, shortage: Shortage): void {
+    this.partitions.add(partition)
+    this.shortage = shortage
+  }
+}
+
+type Outcome = 'changed' | 'unchanged' | 'skipped'
+
+/** A sync, with the memory that tombstones took when the page arrived. That is 0 unless the storage was full. */
+interface PageInProgress extends SyncInProgress {
+  readonly tombstoneBytes: number
 }
 
 /** Returns the number of records that changed. */
-export async function mergePage(deps: PageMergeDeps, sync: SyncInProgress, page: SyncReply): Promise<number> {
+export async function mergePage(deps: PageMergeDeps, inProgress: SyncInProgress, page: SyncReply): Promise<number> {
+  const { space, memtable } = deps.storage
+  const sync = { ...inProgress, tombstoneBytes: space.isFull ? tombstoneBytesOf(memtable) : 0 }
   const { partition, throttle } = sync
   const turns = new TimeSlicer(deps.clock)
   const nextSlice = async (): Promise<void> => {
@@ -57,37 +75,40 @@ export async function mergePage(deps: PageMergeDeps, sync: SyncInProgress, page:
   for (const { bucket, key, keyState } of page.records) {
     if (turns.isOver(WORK.merged)) await nextSlice()
     const name = { partition, bucket, key }
-    sync.noteReceived(name, key.length + keyState.length, false)
-    if (sync.belongs(name) && mergeKeyState(deps, sync, name, decodeKeyState(keyState))) changed++
+    const outcome = sync.belongs(name) ? mergeKeyState(deps, sync, name, decodeKeyState(keyState)) : 'unchanged'
+    if (outcome !== 'skipped') sync.noteReceived(name, key.length + keyState.length, false)
+    if (outcome === 'changed') changed++
   }
 
   for (const packed of page.packed ? unpackRecords(page.packed) : []) {
     if (turns.isOver(WORK.copied)) await nextSlice()
     const name = { partition, bucket: packed.bucket, key: packed.key }
-    sync.noteReceived(name, packed.key.length + packed.bytes.length, true)
-    if (sync.belongs(name) && mergePacked(deps, sync, name, packed)) changed++
+    const outcome = sync.belongs(name) ? mergePacked(deps, sync, name, packed) : 'unchanged'
+    if (outcome !== 'skipped') sync.noteReceived(name, packed.key.length + packed.bytes.length, true)
+    if (outcome === 'changed') changed++
   }
 
   throttle.noteWork(turns.sliceMs)
   return changed
 }
 
-function mergePacked(deps: PageMergeDeps, sync: SyncInProgress, name: KeyName, packed: PackedRecord): boolean {
+function mergePacked(deps: PageMergeDeps, sync: PageInProgress, name: KeyName, packed: PackedRecord): Outcome {
   const { replica, storage } = deps
-  if (replica.storeIfNew(name, packed.record, packed.bytes)) return true
+  if (replica.storeIfNew(name, packed.record, packed.bytes)) return 'changed'
   // A write that arrived during the bootstrap is merged with the full context of the peer's record.
   const hasRecord = storage.memtable.has(name.partition, name.bucket, name.key)
   const contextClock = hasRecord ? sync.peerClock : undefined
   return mergeKeyState(deps, sync, name, keyStateOf(packed.record, contextClock ?? DotSet.empty()))
 }
 
-function mergeKeyState({ replica }: PageMergeDeps, sync: SyncInProgress, name: KeyName, arriving: KeyState): boolean {
-  const { partition, skips } = sync
+function mergeKeyState({ replica }: PageMergeDeps, sync: PageInProgress, name: KeyName, arriving: KeyState): Outcome {
+  const { partition, skips, tombstoneBytes } = sync
   const isReserveOpen = skips.firstShort === null || skips.firstShort === partition
   const mayUseReserve = isReserveOpen && !bringsValue(arriving)
-  const merged = replica.mergeSynced(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), mayUseReserve)
-  if (merged !== null) return merged.changed
-  if (mayUseReserve) skips.firstShort = partition
-  skips.partitions.add(partition)
-  return false
+  const room = { mayUseReserve, tombstoneBytes }
+  const merged = replica.mergeSynced(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), room)
+  if (typeof merged !== 'string') return merged.changed ? 'changed' : 'unchanged'
+  if (merged === 'disk' && mayUseReserve) skips.firstShort = partition
+  skips.add(partition, merged)
+  return 'skipped'
 }

@@ -9,9 +9,9 @@
 // Invariant: the clocks are joined only after every record in the peer's snapshot that the local clock lacked has been
 // merged and the writes that the peer has evicted are accounted for, and never if the peer is bootstrapping.
 //
-// On a full disk a sync skips the records that do not fit, and so joins no clock. It still merges the deletes, which
-// are what frees the space. Tombstones that take space are purged only once their partition is synced completely, so
-// the last room goes to one partition at a time. Spread over many, it would complete none.
+// While the disk or memory is full, a sync skips the records that do not fit, and so joins no clock. It still merges the
+// deletes, which are what frees the room. Tombstones that take space are purged only once their partition is synced
+// completely, so a disk's last room goes to one partition at a time. Spread over many, it would complete none.
 
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet } from '../../core/causality/dot-set-bytes.ts'
@@ -23,7 +23,7 @@ import { invariant, QuorateError } from '../../errors.ts'
 import type { SyncReply } from '../../support/protocol/messages.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import { EvictedWrites } from './evicted-writes.ts'
-import { type DiskSkips, mergePage, type SyncInProgress } from './page-merge.ts'
+import { mergePage, type Skips, type SyncInProgress } from './page-merge.ts'
 import type { RebuildTracker } from './rebuild-tracker.ts'
 import { type PageQuery, peerLostError, requireClusterView, type SyncRequests } from './sync-requests.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
@@ -38,8 +38,8 @@ export interface PartitionSyncDeps extends SyncServiceDeps {
 export interface Round {
   readonly requests: SyncRequests
   readonly throttle: RepairThrottle
-  /** What the round has skipped for lack of disk space. */
-  readonly skips: DiskSkips
+  /** What the round has skipped for lack of room. */
+  readonly skips: Skips
   /** Whether the round has found a partition bootstrapping on either side. */
   isPartial: boolean
 }
@@ -127,7 +127,7 @@ export class PartitionSync {
     return merged
   }
 
-  /** Whether a record of the partition did not fit on the disk. */
+  /** Whether a record of the partition did not fit. */
   get #hasSkipped(): boolean {
     return this.#round.skips.partitions.has(this.#partition)
   }
@@ -247,12 +247,12 @@ export class PartitionSync {
     return changed
   }
 
-  /** Returns whether the record changed. One for which the disk has no room counts as skipped. */
+  /** Returns whether the record changed. One for which there is no room counts as skipped. */
   #reconcile(name: KeyName, keyState: KeyState, theirs: DotSet): boolean {
     const conflict = this.#conflictOf(name.bucket)
-    const isChanged = this.#deps.replica.reconcile(name, keyState, theirs, conflict, this.#wasBootstrapping)
-    if (isChanged === undefined) this.#round.skips.partitions.add(this.#partition)
-    return isChanged === true
+    const result = this.#deps.replica.reconcile(name, keyState, theirs, conflict, this.#wasBootstrapping)
+    if (typeof result === 'string') this.#round.skips.add(this.#partition, result)
+    return result === true
   }
 
   /**

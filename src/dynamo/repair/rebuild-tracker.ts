@@ -75,13 +75,28 @@ export class RebuildTracker {
     return known
   }
 
-  /** Records that a round with this peer has finished, and completes the partitions that are ready. */
-  async noteCompared(peer: string): Promise<void> {
+  /**
+   * Records that a round with this peer has finished, and completes the partitions that are ready. `skipped` has the
+   * partitions in which a record found no room. The others complete all the same, so that their tombstones can be purged.
+   */
+  async noteCompared(peer: string, skipped: Iterable<PartitionId> = []): Promise<void> {
     const { bootstrap, clusterView } = this.#deps
     // Ignore a round that began before the current bootstrap or membership change.
     if (!bootstrap.isActive || bootstrap.syncId !== this.#syncId) return
-    this.#compared.set(peer, clusterView().storageOf(peer) ?? '')
+    const lacksRecords = Iterator.from(skipped).some((partition) => this.#isNeeded(partition))
+    if (!lacksRecords) this.#compared.set(peer, clusterView().storageOf(peer) ?? '')
     await this.complete()
+  }
+
+  /**
+   * Whether the bootstrap needs this node to have all records of the partition. A complete replica may lag behind while
+   * no member goes, because each new replica syncs with every old one. So a full member does not hold up the join that
+   * would relieve it. A member that goes may have no successor, and then the remaining replicas must take its writes.
+   */
+  #isNeeded(partition: PartitionId): boolean {
+    const { ring, participants } = this.#deps.clusterView()
+    const isAnyGoing = ring.members.some((member) => ring.isGoing(member) || !participants.includes(member))
+    return isAnyGoing || this.#deps.bootstrap.isBootstrapping(partition)
   }
 
   /**

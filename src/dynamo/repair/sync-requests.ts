@@ -63,7 +63,7 @@ export class SyncRequests {
     const { rebuildTracker, pageBytes, replica, storage } = this.#deps
     rebuildTracker.progress.sample(this.#deps.clock.monotonic())
     await this.#throttle.next()
-    // Full memory does not stop repair, so it must not outrun the disk.
+    // Data that outran the disk would fill memory, and the sync would then skip records that have room on disk.
     if (storage.space.spillLag) await storage.space.spillLag
     if (storage.space.checkpointLag) await storage.space.checkpointLag
     if (storage.space.isBacklogged) await storage.synced(storage.lastLsn)

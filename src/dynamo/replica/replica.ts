@@ -37,10 +37,12 @@ import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
 import { hasRefs } from '../storage/references.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
+import type { Shortage } from '../storage/storage-space.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import { mergeFitsOnDisk } from './disk-room.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
 import { Evictor } from './eviction/evictor.ts'
+import { mergeFitsInMemory } from './memory-room.ts'
 import type { PartitionIndexes } from './partition-index.ts'
 import { ReplyHolds } from './reply-holds.ts'
 import { SyncWaits } from './sync-waits.ts'
@@ -63,7 +65,7 @@ import { type PriorState, priorStateOf, type Written, writtenOf } from './writte
 export interface WriteOptions {
   /**
    * Limits apply to client writes. Repair and handoff bypass most of them, because the write may already be
-   * acknowledged. No write bypasses the disk's reserve.
+   * acknowledged. No write bypasses the disk's reserve or the memory budget.
    */
   readonly intent: 'client' | 'repair' | 'handoff'
   readonly relaxesLimits?: boolean | undefined
@@ -82,8 +84,8 @@ export interface WriteOptions {
   /** Whether the caller needs this replica's context. A caller that is itself a primary does not. */
   readonly returnContext: boolean
   /**
-   * The sender is leaving the cluster. Accept its hint even when memory is full: no node can join to add capacity
-   * until it has left.
+   * The sender is leaving the cluster, and no node can join to add capacity until it has left. So its hint may use the
+   * room that a full storage keeps for repair.
    */
   readonly isFinalHandoff?: boolean
   /** Set for the writes of a batch. They do not wait for the fsync, so pass their results through `whenWritten`. */
@@ -97,6 +99,14 @@ export interface Moment {
   readonly isFull: boolean
   /** `StorageSpace.diskRoomBytes`. Each write subtracts from it. */
   diskRoomBytes: number
+}
+
+/** How much of a full storage's room a record from a sync may use. */
+export interface SyncRoom {
+  /** Whether the record may use the part of the disk's reserve that is kept for removals. */
+  readonly mayUseReserve?: boolean
+  /** See `MemoryBudget.hasRoomForRepair`. */
+  readonly tombstoneBytes?: number
 }
 
 export type Refused = { readonly type: 'refused'; readonly reason: RefusalReason }
@@ -217,7 +227,7 @@ export class Replica {
     const moment = options.batch ?? this.moment()
     const evictedUpTo = cache?.marks.timestampOf(name.partition)
     const proposed = { before, merged, keyState, evictedUpTo, relaxesLimits: options.relaxesLimits }
-    const reason = this.#whyNotWrite(proposed, moment, options)
+    const reason = this.#whyNotWrite(proposed, moment, options, cache)
     if (reason !== null) {
       invariant(options.intent !== 'client' || merged.stored, "a client's write that is already known is never refused")
       return { type: 'refused', reason }
@@ -268,8 +278,13 @@ export class Replica {
     return cache.merge(partition, before, arriving, peerClock)
   }
 
-  /** Checks a write against the disk's reserve, which binds every writer, and then against the limits of its intent. */
-  #whyNotWrite(proposed: Proposed, moment: Moment, options: WriteOptions): RefusalReason | null {
+  /** Checks a write against the room that binds every writer, and then against the limits of its intent. */
+  #whyNotWrite(
+    proposed: Proposed,
+    moment: Moment,
+    options: WriteOptions,
+    cache: CacheBucket | undefined,
+  ): RefusalReason | null {
     const { before, merged } = proposed
     const loggedBytes = loggedBytesOf(merged.record?.versions)
     moment.diskRoomBytes -= loggedBytes
@@ -279,8 +294,10 @@ export class Replica {
     const isRetry = options.intent === 'client' && !merged.stored
     if (isShortOfRoom && !isRetry && !mergeFitsOnDisk(this.#storage.space, before, merged, isRemoval))
       return 'storage-full'
-
     const isOverQuota = moment.isFull && !isRemoval
+    const needsMemory = isOverQuota && options.intent !== 'client' && cache === undefined
+    if (needsMemory && !mergeFitsInMemory(this.#storage.space, before, merged, isRemoval)) return 'storage-full'
+
     switch (options.intent) {
       case 'client':
         this.#served += 1 + extraRequestsFor(loggedBytes)
@@ -489,29 +506,34 @@ export class Replica {
 
   /**
    * Merges one record from an anti-entropy sync. `peerClock` is the peer's partition clock at the time of its snapshot.
-   * Returns null, and leaves the record as it is, if the disk has no room for the result.
+   * Returns what is short, and leaves the record as it is, if there is no room for the result.
    */
   mergeSynced(
     name: KeyName,
     keyState: KeyState,
     peerClock: DotSet | undefined,
     conflict: Conflict,
-    isRemoval: boolean = !bringsValue(keyState),
-  ): Merged | null {
+    { mayUseReserve = !bringsValue(keyState), tombstoneBytes }: SyncRoom = {},
+  ): Merged | Shortage {
+    const { space } = this.#storage
     const cache = this.#prepareFor(name, keyState, 'repair')
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
     const clock = this.#storage.clockOf(name.partition)
     const merged = this.#merge(name, before, clock, keyState, conflict, cache, peerClock)
     const isFromFullSync = peerClock !== undefined
-    if (!mergeFitsOnDisk(this.#storage.space, before, merged, isRemoval, isFromFullSync)) return null
+    if (!mergeFitsOnDisk(space, before, merged, mayUseReserve, isFromFullSync)) return 'disk'
+    // A peer may hold any number of tombstones, and those of keys that this replica lacks free nothing here.
+    const isRemoval = before !== undefined && !bringsValue(keyState)
+    // A cache has made room for the record by evicting others.
+    if (cache === undefined && !mergeFitsInMemory(space, before, merged, isRemoval, tombstoneBytes)) return 'memory'
     if (merged.changed) this.#commit(name, entry, before, merged, cache)
     return merged
   }
 
   /**
    * Stores a packed record unchanged (`repair/packed-records.ts`); `bytes` is its encoding. Returns false, and changes
-   * nothing, if this replica knows the key or one of its dots, if the bucket evicts, or if the disk is short of room.
+   * nothing, if this replica knows the key or one of its dots, if the bucket evicts, or if room is short.
    */
   storeIfNew({ partition, bucket, key }: KeyName, record: KeyRecord, bytes: Buffer): boolean {
     const storage = this.#storage
@@ -519,6 +541,8 @@ export class Replica {
     const dots = record.versions.map(({ dot }) => dot)
     if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => clock.has(dot))) return false
     if (this.evictor.of(bucket) !== undefined || bytes.length > storage.space.diskRoomBytes) return false
+    this.evictor.makeRoom(undefined, key, record)
+    if (!storage.space.hasMemoryForRepair()) return false
     storage.putRecord(partition, bucket, key, bytes, dots)
     const position = { bucket, key, hash: keyHash(bucket, key) }
     this.#indexes.update(partition, position, EMPTY_RECORD, record, expiryOf(bytes, 0))
@@ -527,7 +551,7 @@ export class Replica {
 
   /**
    * Stores an acceptor's vote in place of `before`, the record of the `entry` that the caller has just looked up.
-   * Returns null, and leaves the record as it is, if the disk has no room.
+   * Returns null, and leaves the record as it is, if there is no room.
    */
   storeVote(
     name: KeyName,
@@ -538,14 +562,16 @@ export class Replica {
   ): Merged | null {
     this.#served += extraRequestsFor(loggedBytesOf(vote.versions))
     const merged = mergeIntoRecord(before, this.#storage.clockOf(name.partition), vote, 'lww')
-    if (!mergeFitsOnDisk(this.#storage.space, before, merged, isRemoval)) return null
+    const { space } = this.#storage
+    if (!mergeFitsOnDisk(space, before, merged, isRemoval)) return null
+    if (!mergeFitsInMemory(space, before, merged, isRemoval)) return null
     if (merged.changed) this.#commit(name, entry, before, merged, undefined)
     return merged
   }
 
   /**
    * Reconciles one record in a Merkle leaf that differs from a complete peer's, regardless of the clocks. `keyState` is
-   * empty if the peer has no record. Returns whether the local record changed, or undefined if the disk has no room.
+   * empty if the peer has no record. Returns whether the local record changed, or what is short.
    *
    * A bootstrapping replica trusts the peer fully. Between complete replicas with equal clocks, one side may hold a
    * live version of which the other has no trace. That means corruption or, in `lww`, a late write (see "Not proved" in
@@ -558,9 +584,9 @@ export class Replica {
     peerClock: DotSet,
     conflict: Conflict,
     bootstrapping: boolean,
-  ): boolean | undefined {
+  ): boolean | Shortage {
     if (this.evictor.of(name.bucket)) return false
-    if (bootstrapping) return this.mergeSynced(name, keyState, peerClock, conflict)?.changed
+    if (bootstrapping) return isChangedBy(this.mergeSynced(name, keyState, peerClock, conflict))
     const entry = this.#entry(name)
     const record = entry && decodeRecord(entry.bytes)
     // A value that expired and was purged before the clocks stepped back must not be mistaken for a lost one.
@@ -572,9 +598,9 @@ export class Replica {
       const mayAllBePurged = record.versions.every(mayBePurgedBy(nowMs, futureMs))
       // If a live version is held, omit the peer's clock, so that only what the peer's stub explicitly superseded is
       // dropped.
-      if (!mayAllBePurged) return this.mergeSynced(name, keyState, undefined, conflict)?.changed
+      if (!mayAllBePurged) return isChangedBy(this.mergeSynced(name, keyState, undefined, conflict))
       this.#purgeHorizon.advance(record.versions, nowMs)
-      return this.mergeSynced(name, keyState, peerClock, conflict)?.changed
+      return isChangedBy(this.mergeSynced(name, keyState, peerClock, conflict))
     }
 
     const clock = this.#storage.clockOf(name.partition)
@@ -584,7 +610,7 @@ export class Replica {
       MERGE_POLICIES[conflict].ordersByTimestamp && isPurgedAtPeer(record, keyState, peerClock, mayBePurged)
     const isLost = keyState.versions.some((version) => isLostHere(record, clock, version, conflict, mayBePurged))
     if (!isLost && !isPurgedThere) {
-      if (record) return this.mergeSynced(name, keyState, undefined, conflict)?.changed
+      if (record) return isChangedBy(this.mergeSynced(name, keyState, undefined, conflict))
       return this.#learnTokenTombstones(name, keyState, conflict)
     }
 
@@ -594,7 +620,8 @@ export class Replica {
     // The clock covers the peer's versions, so the merge would refuse them as superseded if it saw the whole clock.
     const clockWithoutKey = clock.subtract(keyState.seen)
     const merged = mergeIntoRecord(kept, clockWithoutKey, keyState, conflict)
-    if (!mergeFitsOnDisk(this.#storage.space, record, merged)) return undefined
+    if (!mergeFitsOnDisk(this.#storage.space, record, merged)) return 'disk'
+    if (!mergeFitsInMemory(this.#storage.space, record, merged, false)) return 'memory'
     this.#commit(name, entry, record, merged, undefined)
     return true
   }
@@ -608,8 +635,7 @@ export class Replica {
     const clock = this.#storage.clockOf(name.partition)
     if (tokenTombstones.length === 0 || !keyState.versions.every(({ dot }) => clock.has(dot))) return false
     const stub = { versions: NO_VERSIONS, seen: keyState.seen, tokenTombstones }
-    const merged = this.mergeSynced(name, stub, undefined, conflict)
-    return merged !== null && merged.changed
+    return isChangedBy(this.mergeSynced(name, stub, undefined, conflict)) === true
   }
 
   /** Ends a full sync by adopting the peer's clock. This is valid only after every differing record has been merged. */
@@ -731,6 +757,10 @@ export class Replica {
 }
 
 const NO_VERSIONS: readonly Version[] = []
+
+function isChangedBy(result: Merged | Shortage): boolean | Shortage {
+  return typeof result === 'string' ? result : result.changed
+}
 
 /** Whether an atomic key's versions are at most one, which this acceptor voted for and did not merely copy. */
 function isOwnVote(versions: readonly Version[]): boolean {

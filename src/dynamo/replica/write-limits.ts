@@ -107,7 +107,7 @@ function exceedsSiblingLimits(
 }
 
 /** False for tombstones and markers, which a full storage still accepts because they free memory. */
-export function bringsValue({ versions }: KeyState): boolean {
+export function bringsValue({ versions }: Pick<KeyState, 'versions'>): boolean {
   return versions.some((version) => version.content !== null && !isMarker(version) && !isExpiryMarker(version))
 }
 

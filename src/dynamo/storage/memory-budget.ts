@@ -28,6 +28,13 @@ const FLOOR = { bytes: 16 << 20, share: 1 / 8 }
 /** How far data may exceed its target while it moves to disk. `HYSTERESIS` of the budget applies if it is larger. */
 const ALLOWANCE = { bytes: 16 << 20, shareMost: 1 / 12 }
 
+/** Repair may take this share of the allowance beyond the size at which clients' writes are refused. */
+const REPAIR_SHARE = 1 / 2
+/** What repair may add to a storage that starts above that, so that a few writes do not hold up a membership change. */
+const REPAIR_BYTES_WHEN_OVER = 1 << 20
+/** The share of the budget up to which tombstones do not count against repair. */
+const TOMBSTONE_SHARE_MAX = 1 / 8
+
 /** The interval between forced garbage collections. It doubles while they do not help. */
 const COLLECT_MS = { min: 5000, max: 600_000 }
 /** Garbage may be why a storage is full, so a collection is forced after this long, and whenever that time has doubled. */
@@ -95,6 +102,8 @@ export class MemoryBudget {
   #fullSince = 0
   /** The peak data size since the storage became full. */
   #dataMax = 0
+  /** The smallest data size since the start. */
+  #dataMin = Infinity
   #collectedAt = -Infinity
   #collectMs = COLLECT_MS.min
   /** Whether resident memory has been below `#near` at some time since the last forced collection. */
@@ -153,9 +162,30 @@ export class MemoryBudget {
     const { dataBytes, processMemory } = this.#options
     const data = dataBytes()
     if (processMemory !== null && now - this.#sampledAt >= SAMPLE_MS) this.#addSample(now, processMemory(), data)
+    this.#dataMin = Math.min(this.#dataMin, data)
     this.#updateIsFull(data)
     this.#collectIfDue(now, data)
     return this.#isFull
+  }
+
+  /**
+   * Whether repair may add data. It may add a little more than clients, so that replicas which became full at slightly
+   * different times still converge. It goes by the estimates instead of the last sample, because the garbage of a
+   * transfer must not stop one that fits.
+   *
+   * Tombstones are purged only once their partition is in sync. If they counted, a node that is full of them could never
+   * sync, and so never purge them.
+   */
+  hasRoomForRepair(now: number, hintBytes: number, tombstoneBytes: number): boolean {
+    if (!this.isFullAt(now)) return true
+    const { bytesMax, dataBytes } = this.#options
+    const otherBytes = this.isSampled ? this.#overhead + Math.max(this.#otherBuffers, hintBytes) : 0
+    const extraBytes = this.allowanceBytes * REPAIR_SHARE
+    const dataBytesMax = Math.max(
+      Math.max(this.#floor, this.#limit - otherBytes) + extraBytes,
+      this.#dataMin + Math.min(extraBytes, REPAIR_BYTES_WHEN_OVER),
+    )
+    return dataBytes() - Math.min(tombstoneBytes, bytesMax * TOMBSTONE_SHARE_MAX) < dataBytesMax
   }
 
   /** The data and the overhead. Data that has shrunk since the last sample counts until the next one. */

@@ -15,6 +15,9 @@ import type { WriteAheadLog } from './wal.ts'
 /** What a removal may add to a record or hint, for its causal context and its idempotency token. */
 export const REMOVAL_BYTES_MAX = 1024
 
+/** What a change has no room in. */
+export type Shortage = 'disk' | 'memory'
+
 /** The memory allocated per byte of live items, including their share of dead items. */
 const ALLOCATED_PER_BYTE = 1.1
 /** Eviction keeps the data below this, which leaves a margin in the arena's address space. */
@@ -63,6 +66,13 @@ export class StorageSpace {
   /** See `MemoryBudget.freeBytes`. */
   get freeMemoryBytes(): number {
     return this.#memory.freeBytes
+  }
+
+  /** See `MemoryBudget.hasRoomForRepair`. */
+  hasMemoryForRepair(tombstoneBytes: number = 0): boolean {
+    const { memtable, hints } = this.#state
+    if (memtable.addressesUsed >= 1) return false
+    return this.#memory.hasRoomForRepair(this.#clock.monotonic(), hints.bytes, tombstoneBytes)
   }
 
   /** The most new data that the disk can take. Unlike `isFull` it binds every writer, repair included. */

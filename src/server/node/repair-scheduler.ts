@@ -353,12 +353,13 @@ export class RepairScheduler {
   }
 
   get progress(): Progress {
-    const { bootstrap, rebuildTracker, partitionHandoff, options } = this.#deps
+    const { bootstrap, rebuildTracker, partitionHandoff, antiEntropy, options } = this.#deps
     const { arrived, keys, bytes } = rebuildTracker.progress
     // The count is unknown until the first round, so report at least one while bootstrapping.
     const awaited = bootstrap.isActive ? rebuildTracker.awaitedPartitions : 0
     const open = bootstrap.isActive ? Math.max(1, awaited) : 0
-    const pace = open > 0 ? rebuildTracker.progress.pace(options.clock.monotonic(), awaited) : undefined
+    const isMoving = open > 0 && antiEntropy.shortage === null
+    const pace = isMoving ? rebuildTracker.progress.pace(options.clock.monotonic(), awaited) : undefined
     return { open, done: arrived.size, keys, bytes, leaving: partitionHandoff.left, ...(pace && { pace }) }
   }
 

@@ -96,11 +96,11 @@ export class Evictor {
   }
 
   /** Makes room for a write to any bucket. `target` is that bucket, if it has eviction. */
-  makeRoom(target: CacheBucket | undefined, key: string, keyState: KeyState): void {
+  makeRoom(target: CacheBucket | undefined, key: string, arriving: Pick<KeyState, 'versions'>): void {
     if (this.#buckets.size === 0) return
     // While values are still moving to disk, do not evict from caches to make room for other buckets.
     if (target === undefined && this.#deps.storage.space.spillLag !== null) return
-    const bytes = sizeOf(key, keyState)
+    const bytes = sizeOf(key, arriving)
     for (let left = 2 * bytes + CATCH_UP_BYTES; left > 0;) {
       const freed = this.#evictFor(target, bytes)
       if (freed === 0) return
@@ -134,7 +134,7 @@ export class Evictor {
 }
 
 /** About what a record with these versions would take. */
-function sizeOf(key: string, { versions }: KeyState): number {
+function sizeOf(key: string, { versions }: Pick<KeyState, 'versions'>): number {
   let bytes = RECORD_OVERHEAD_BYTES + KEY_OVERHEAD_BYTES + key.length
   for (const { content } of versions) bytes += valueLengthOf(content)
   return bytes

@@ -29,13 +29,16 @@ export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEnt
   for (const bucket of parts.setAside.stalled.slice(0, BUCKETS_MAX))
     stalls.push(stall('disk', `to set aside the writes that the creation of ${bucket} left behind`))
   const isAnotherLeaving = clusterViewCache.table?.transitions.leaving.some((member) => member !== self)
-  if (antiEntropy.lacksSpace) {
+  const { exceeded } = storage.status.capacity
+  const { shortage } = antiEntropy
+  const forHints = 'for the hints of a leaving member, which can hold up the membership change'
+  if (shortage !== null) {
     const bootstrapWork = ring.pending ? 'the membership change' : 'its rebuild'
     const work = bootstrap.isActive ? bootstrapWork : 'repair'
-    stalls.push(stall('disk', `for the data that it lacks, so ${work} cannot finish`))
-  } else if (isAnotherLeaving && storage.status.capacity.exceeded.disk)
-    stalls.push(stall('disk', 'for the hints of a leaving member, which can hold up the membership change'))
-  if (ring.pending && storage.status.capacity.exceeded.log)
+    stalls.push(stall(shortage, `for the data that it lacks, so ${work} cannot finish`))
+  } else if (isAnotherLeaving && exceeded.disk) stalls.push(stall('disk', forHints))
+  else if (isAnotherLeaving && !storage.space.hasMemoryForRepair()) stalls.push(stall('memory', forHints))
+  if (ring.pending && exceeded.log)
     stalls.push(stall('disk', 'for its write-ahead log, so the membership change cannot finish'))
   return [...stalls, ...waitsOf(parts)]
 }

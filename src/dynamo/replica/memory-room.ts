@@ -1,0 +1,28 @@
+// Decides whether memory can take the result of a merge that repair brings. That data may be acknowledged already, but
+// it is safe where it comes from, while a process that outgrows its budget may be killed. So repair waits for room, and
+// meanwhile merges only what takes none.
+
+import { isLockedVersion } from '../../core/atomic/register.ts'
+import type { KeyRecord, Merged } from '../../core/causality/record.ts'
+import { REMOVAL_BYTES_MAX, type StorageSpace } from '../storage/storage-space.ts'
+import { bringsValue, loggedBytesOf } from './write-limits.ts'
+
+/**
+ * Whether memory has room to replace the record `before` with the merged one. `isRemoval` says that the change only
+ * takes data away. For `tombstoneBytes`, see `MemoryBudget.hasRoomForRepair`.
+ */
+export function mergeFitsInMemory(
+  space: StorageSpace,
+  before: KeyRecord | undefined,
+  { record, stored }: Merged,
+  isRemoval: boolean,
+  tombstoneBytes: number = 0,
+): boolean {
+  if (record === null || !stored || space.hasMemoryForRepair(tombstoneBytes)) return true
+
+  const grownBytes = loggedBytesOf(record.versions) - loggedBytesOf(before?.versions)
+  if (!isRemoval) return before !== undefined && grownBytes <= 0
+  // The write of a committed transaction cannot be refused.
+  const releasesLock = before?.versions.some(isLockedVersion) === true
+  return grownBytes < REMOVAL_BYTES_MAX || releasesLock || !bringsValue(record)
+}
