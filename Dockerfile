@@ -24,6 +24,7 @@ LABEL org.opencontainers.image.title="Quorate" \
       org.opencontainers.image.licenses="MIT"
 # A restore copies a piped backup to TMPDIR. Only the volume is sure to be writable, and a tmpfs would count as the node's memory.
 ENV NODE_ENV=production \
+    NODE_OPTIONS=--disable-sigusr1 \
     TMPDIR=/data \
     QUORATE_HOST=0.0.0.0 \
     QUORATE_PEER_HOST=0.0.0.0
@@ -41,5 +42,5 @@ STOPSIGNAL SIGTERM
 # The start period covers the longest recovery (about 200,000 keys per second) and ends at the first success. After that it takes a minute of
 # failures, so that a busy machine does not lose its node. The check reads QUORATE_PORT and QUORATE_PROCESSES, so use those instead of the flags.
 HEALTHCHECK --interval=5s --timeout=10s --start-period=30m --retries=12 CMD ["node", "--no-warnings", "--disable-sigusr1", "/app/health-check.js"]
-ENTRYPOINT ["node", "--disable-sigusr1", "/app/dist/main.js"]
+ENTRYPOINT ["node", "/app/dist/main.js"]
 CMD ["start", "--data", "/data"]
