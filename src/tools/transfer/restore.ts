@@ -49,7 +49,8 @@ export async function runRestore(file: string, options: RestoreOptions, env: Env
     throw new CommandError(`the backup has no bucket ${quote(absent)}; it has ${names}`, EXIT.notFound)
   }
   warnOfCaveats(contents.caveats, env)
-  if (options.verify === true) return describe(contents, file, env)
+  // Without `await`, a failure would count as unhandled while the file is being closed.
+  if (options.verify === true) return await describe(contents, file, env)
   await using connection = await env.connect()
   const entries = contents.header.buckets.filter(({ name }) => wanted.includes(name))
   const buckets = await prepareBuckets(connection, entries, options, env.warn)
