@@ -13,7 +13,7 @@ export interface CommandIo {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly stdin: Readable & { readonly isTTY?: boolean }
   readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number; readonly fd?: number }
-  readonly stderr: Writable & { readonly isTTY?: boolean }
+  readonly stderr: Writable & { readonly isTTY?: boolean; readonly bytesWritten?: number }
 }
 
 export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green'

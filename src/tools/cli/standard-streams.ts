@@ -7,20 +7,28 @@ import { writeFileSync } from 'node:fs'
 import { Socket } from 'node:net'
 import { Writable } from 'node:stream'
 
-export function checkedStream(stream: Writable & { readonly fd: number }): Writable & { readonly fd: number } {
-  const { fd } = stream
+export function checkedStream(stream: Writable & { readonly fd?: number }): Writable {
   // A worker thread's stream has no descriptor.
-  if (stream instanceof Socket || fd === undefined) return stream
-  const file = new Writable({
-    write(chunk: Buffer, _encoding, done) {
-      try {
-        // This repeats a short write. It is synchronous, so that stdout and stderr keep their order in one file.
-        writeFileSync(fd, chunk)
-      } catch (error) {
-        return done(error as Error)
-      }
-      done()
-    },
-  })
-  return Object.assign(file, { fd })
+  return stream instanceof Socket || stream.fd === undefined ? stream : new FileStream(stream.fd)
+}
+
+class FileStream extends Writable {
+  readonly fd: number
+  bytesWritten = 0
+
+  constructor(fd: number) {
+    super()
+    this.fd = fd
+  }
+
+  override _write(chunk: Buffer, _encoding: string, done: (error?: Error) => void): void {
+    try {
+      // This repeats a short write. It is synchronous, so that stdout and stderr keep their order in one file.
+      writeFileSync(this.fd, chunk)
+    } catch (error) {
+      return done(error as Error)
+    }
+    this.bytesWritten += chunk.length
+    done()
+  }
 }

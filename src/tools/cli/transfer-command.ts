@@ -23,7 +23,7 @@ export async function openConnection(flags: TransferFlags, io: CommandIo, onWarn
 export function environmentOf(command: Command, io: CommandIo): Environment {
   const flags = command.optsWithGlobals<TransferFlags>()
   return {
-    connect: (onWarning = (line) => warn(io, line)) => openConnection(flags, io, onWarning),
+    connect: () => openConnection(flags, io, (line) => warn(io, line)),
     input: io.stdin,
     output: {
       isTerminal: io.stdout.isTTY === true,
@@ -32,6 +32,7 @@ export function environmentOf(command: Command, io: CommandIo): Environment {
     },
     warn: (line) => warn(io, line),
     note: (line) => printStatus(io, line),
+    hasPrintedMessages: () => (io.stderr.bytesWritten ?? 0) > 0,
     async summarize(json, text, usesOutput) {
       if (!usesOutput) await (flags.json ? printJson(io, json) : print(io, `${text}\n`))
       else if (!flags.quiet) printStatus(io, flags.json ? JSON.stringify(json) : text)

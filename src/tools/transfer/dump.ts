@@ -53,19 +53,15 @@ function refuseUnfitStream(destination: Destination, layout: Layout, options: Du
 
 /** Any line on stderr would land in the compressed data. Progress and the summary can be left out, but no warning. */
 async function copyInSilence(request: Request, env: Environment): Promise<void> {
-  const fail = (line: string): never => {
-    throw new CommandError(
-      `stderr goes to the same place as the ${request.layout.command}, which this message damages: ${line}; redirect stderr elsewhere`,
-    )
-  }
   await copy(request, {
     ...env,
-    connect: () => env.connect(fail),
-    warn: fail,
-    note: fail,
     summarize: async (json, text, usesOutput) => (usesOutput ? undefined : env.summarize(json, text)),
     startProgress: async () => ({ update() {}, stop() {} }),
   })
+  if (env.hasPrintedMessages())
+    throw new CommandError(
+      `the ${request.layout.command} is damaged by a warning, because stderr goes to the same place; redirect stderr elsewhere`,
+    )
 }
 
 async function copy(request: Request, env: Environment): Promise<void> {

@@ -20,8 +20,7 @@ export interface StandardOutput {
 }
 
 export interface Environment {
-  /** `onWarning` takes the place of `warn`. */
-  readonly connect: (onWarning?: Warn) => Promise<Connection>
+  readonly connect: () => Promise<Connection>
   /** What the file name "-" reads. */
   readonly input: Readable
   /** What the file name "-" writes to. */
@@ -29,6 +28,8 @@ export interface Environment {
   readonly warn: Warn
   /** Gets a line that is neither a warning nor a result. */
   readonly note: (line: string) => void
+  /** Whether the program has written anything to stderr. */
+  readonly hasPrintedMessages: () => boolean
   /** Gets the result in two forms. Here and below, `usesOutput` says that the records themselves go to `output`. */
   readonly summarize: (json: object, text: string, usesOutput?: boolean) => Promise<void>
   readonly startProgress: (usesOutput?: boolean) => Promise<Progress>

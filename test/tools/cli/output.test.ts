@@ -66,6 +66,16 @@ describe.skipIf(process.platform !== 'linux')('the output of a command', () => {
     },
   )
 
+  test.each(['backup other', 'restore out --verify', 'export other --bucket docs'])(
+    'fails "%s" if its summary cannot be written',
+    async (line) => {
+      expect(await shell(`quorate backup out -q && quorate ${line} -q >/dev/full`)).toMatchObject({
+        status: 1,
+        stderr: oneLine('cannot write to standard output'),
+      })
+    },
+  )
+
   test('keeps the status of a failure whose JSON cannot be written', async () => {
     expect(await shell('quorate get docs none --json >/dev/full')).toMatchObject({
       status: 3,
@@ -121,7 +131,10 @@ describe.skipIf(process.platform !== 'linux')('the output of a command', () => {
 
   test('is an intact backup or a failure if stderr goes to the same file', async () => {
     expect(await shell('quorate backup - >out 2>&1 && quorate restore out --verify')).toMatchObject({ status: 0 })
-    expect((await shell('quorate backup - --bucket none >out 2>&1')).status).toBe(1)
+    for (const warned of ['--bucket none >out 2>&1', '--r all --r quorum 2>&1 | cat >out']) {
+      expect((await shell(`quorate backup - ${warned}`)).status).toBe(1)
+      expect(contentOf('out')).toContain('is damaged by a warning')
+    }
   })
 
   test.each(['-', '/dev/stdout', '/dev/tty'])('is never a backup on the terminal %s', async (name) => {
