@@ -46,7 +46,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/system/scenarios/cluster/{actors,atomic,commands,event-ids,event-log,expired-removals,first-writes,formation}.test.ts',
   'test/system/scenarios/cluster/{full-replica,hints,one-write,pending-replacements,reachability,reads-while-primaries-move}.test.ts',
   'test/system/scenarios/cluster/{reserved-mode,settings,slow-members,tombstones,touch,watched-repairs}.test.ts',
-  'test/system/scenarios/cluster/{transaction-contention,transaction-reads,transactions}.test.ts',
+  'test/system/scenarios/cluster/{snapshot-callers,transaction-contention,transaction-reads,transactions}.test.ts',
   'test/simulator/{faults,followers,partitions,shrink,values-on-disk}.test.ts',
   'test/simulator/merge/merge-client.test.ts',
   'test/core/causality/naive-model.test.ts',

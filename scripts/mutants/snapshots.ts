@@ -59,7 +59,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     edit(RESOLUTION, 'lockOfAttempt(anchor, ', 'lockOfAttempt({ lock: anchor.lock, decisions: [] }, '),
   ]),
   mutant('created-key-read-live', [
-    edit(MARKED_STATE, '    saved.set(key, {', '    if (ballot === NO_BALLOT) return\n    saved.set(key, {'),
+    edit(MARKED_STATE, '    saved.set(key, {', '    if (ballot === NO_BALLOT) return 0\n    saved.set(key, {'),
   ]),
   mutant('purged-key-read-live', [
     edit(MARKED_STATE, 'if (isSelected && saved.ballot !== NO_BALLOT) found.set(saved.key, saved)', ''),

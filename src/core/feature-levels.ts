@@ -124,4 +124,8 @@ export const LEVEL_OF = {
   settledTables: 4,
   /** The messages that take and read a snapshot. */
   snapshots: 4,
+
+  // Release 0.6.0.
+  /** One member takes the snapshots that the others are asked for. An older one charges for each hold of a round. */
+  snapshotRounds: 5,
 } as const

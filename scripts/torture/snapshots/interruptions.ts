@@ -25,8 +25,6 @@ const NODE_FAULTS: readonly NodeFault[] = (['the coordinator', 'a holder'] as co
 const SHORT_FAULT: NodeFault = { role: 'the coordinator', step: 'before the resume', signal: 'SIGSTOP' }
 /** The command is waiting for its snapshot, or reading it. */
 const COMMAND_STEPS: readonly Step[] = ['before the hold', 'before a read']
-/** Abandoned snapshots must not reach the limit of 16, at which the nodes refuse further ones. */
-const ABANDONED_MAX = 10
 /** A snapshot ends after a minute without use, and the nodes look for those once a second. */
 const FREED_TARGET_MS = 65_000
 const FREED_WITHIN_MS = 180_000
@@ -42,14 +40,14 @@ export async function interruptSnapshots(stage: Stage): Promise<Backup[]> {
   await cluster.configure(CONTROL_BUCKET, { conflict: 'atomic' })
   // A light load gives the abandoned snapshots records to save, and leaves the CPU to the probes.
   await using clients = accounts.start(random.fork('clients during interruptions'), 1000)
-  const coordinators = random.fork('coordinators')
+  const entries = random.fork('entries')
   for (const fault of short ? [SHORT_FAULT] : random.fork('interruptions').shuffle(NODE_FAULTS))
-    await interruptNode(stage, coordinators.pick(cluster.nodes), fault)
+    await interruptNode(stage, entries.pick(cluster.nodes), fault)
 
   const paused: InterruptedBackup[] = []
   for (const step of short ? [] : COMMAND_STEPS) {
-    await interruptCommand(stage, coordinators.pick(cluster.nodes), step, 'SIGKILL')
-    paused.push(await interruptCommand(stage, coordinators.pick(cluster.nodes), step, 'SIGSTOP'))
+    await interruptCommand(stage, entries.pick(cluster.nodes), step, 'SIGKILL')
+    paused.push(await interruptCommand(stage, entries.pick(cluster.nodes), step, 'SIGSTOP'))
   }
   await untilFreed(stage)
 
@@ -62,16 +60,17 @@ export async function interruptSnapshots(stage: Stage): Promise<Backup[]> {
   return backups
 }
 
-async function interruptNode(stage: Stage, coordinator: NodeProcess, { role, step, signal }: NodeFault): Promise<void> {
+/** The client asks `entry`, which passes its requests to the first member. */
+async function interruptNode(stage: Stage, entry: NodeProcess, { role, step, signal }: NodeFault): Promise<void> {
   const { cluster, verdict } = stage
-  await untilFewAreOpen(stage)
+  const coordinator = cluster.node(0)
   const others = cluster.nodes.filter((node) => node !== coordinator)
   const nodes = (role === 'the coordinator' ? [coordinator] : others).map(({ name }) => name)
   await using probes = await WriteProbes.start(stage)
   using order = giveOrder(cluster, { nodes, step, signal })
   // A snapshot may be refused before it reaches the step.
   await using reader = startLoad(1, { pauseMs: POLL_MS }, async () => {
-    await useSnapshot(stage, coordinator)
+    await useSnapshot(stage, entry)
     return order.sender() === undefined
   })
   await until(`${role} is ${step}`, () => order.sender() !== undefined, PROGRESS_WITHIN_MS)
@@ -98,7 +97,6 @@ async function interruptCommand(
   signal: Signal,
 ): Promise<InterruptedBackup> {
   const { cluster, verdict } = stage
-  await untilFewAreOpen(stage)
   const what = `${signal} of the command ${step}`
   const file = join(cluster.folder, `${what.replaceAll(' ', '-')}.backup`)
   await using probes = await WriteProbes.start(stage)
@@ -115,14 +113,6 @@ async function interruptCommand(
   verdict.inject(`${signal} of the command during a snapshot`)
   await probes.judge(what, cluster.nodes)
   return { file, what, beganAt, command }
-}
-
-function untilFewAreOpen({ cluster }: Stage): Promise<void> {
-  const areFew = async (): Promise<boolean> => {
-    const stats = await Promise.all(cluster.nodes.map((node) => cluster.snapshots(node)))
-    return stats.every(({ open }) => open <= ABANDONED_MAX)
-  }
-  return until(`at most ${ABANDONED_MAX} snapshots are open`, areFew, FREED_WITHIN_MS, POLL_MS)
 }
 
 async function untilFreed({ cluster, short, verdict, printStatus }: Stage): Promise<void> {

@@ -1,6 +1,6 @@
 // Limits how often and for how long a member holds its replies, so that clients that ask for snapshots in a loop, or
 // several at once, cannot starve the writers. Holds that overlap form one stretch. The rate is limited by a token bucket
-// whose tokens are milliseconds of holding.
+// whose tokens are milliseconds of holding. `rounds.ts` paces itself by the same rule.
 //
 // Invariants: no stretch lasts longer than `HOLD_MS_MAX`, and a long one is followed by a gap of the same length.
 
@@ -10,35 +10,40 @@ import { HOLD_MS_MAX } from './limits.ts'
 
 /** The share of the time that holds may take in the long run. */
 const TIME_SHARE = 1 / 5
-/** Even a short hold costs this much, which allows four a second. */
+/** Even a short stretch costs this much, which allows four a second. */
 const COST_MS_MIN = 50
-/** What a member saves up while it is not asked: enough for twenty short holds. */
+/** What a member saves up while it is not asked: enough for twenty short stretches. */
 const CREDIT_MS_MAX = 1000
 /** A write waits for up to three replies in a row, which shorter stretches delay by less than half a second in all. */
 const LONG_STRETCH_MS = HOLD_MS_MAX / 2
 
 export class HoldAllowance {
   readonly #clock: Clock
-  /** Negative after a stretch that was longer than the credit that was left. */
+  /** As of `#stretchBeganAt`. Negative after a stretch that was longer than the credit that was left. */
   #creditMs = CREDIT_MS_MAX
-  #updatedAt = -Infinity
   /** The holds of the current stretch that have not ended. */
   #holds = 0
-  #stretchBeganAt = 0
+  #stretchBeganAt = -Infinity
   #gapEndsAt = -Infinity
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** Returns how long a hold that begins now may last, or null if none may begin. Each hold must be ended. */
-  begin(): number | null {
+  /** How long it is until a hold may begin. One may always join the current stretch. */
+  get waitMs(): number {
+    if (this.#holds > 0) return 0
     const now = this.#clock.monotonic()
-    this.#creditMs = Math.min(CREDIT_MS_MAX, this.#creditMs + (now - this.#updatedAt) * TIME_SHARE)
-    this.#updatedAt = now
-    if (this.#creditMs < COST_MS_MIN || now < this.#gapEndsAt) return null
-    this.#creditMs -= COST_MS_MIN
-    if (this.#holds === 0) this.#stretchBeganAt = now
+    return Math.max(0, (COST_MS_MIN - this.#creditAt(now)) / TIME_SHARE, this.#gapEndsAt - now)
+  }
+
+  /** Call only if `waitMs` is 0. Returns how long the hold may last. Each hold must be ended. */
+  begin(): number {
+    const now = this.#clock.monotonic()
+    if (this.#holds === 0) {
+      this.#creditMs = this.#creditAt(now) - COST_MS_MIN
+      this.#stretchBeganAt = now
+    }
     this.#holds++
     return Math.max(0, this.#stretchBeganAt + HOLD_MS_MAX - now)
   }
@@ -52,5 +57,14 @@ export class HoldAllowance {
     const stretchMs = Math.min(now - this.#stretchBeganAt, HOLD_MS_MAX)
     this.#creditMs -= Math.max(0, stretchMs - COST_MS_MIN)
     if (stretchMs > LONG_STRETCH_MS) this.#gapEndsAt = now + stretchMs
+  }
+
+  /** Gives up the credit that was saved up before the current stretch. */
+  forfeitCredit(): void {
+    this.#creditMs = Math.min(this.#creditMs, 0)
+  }
+
+  #creditAt(now: number): number {
+    return Math.min(CREDIT_MS_MAX, this.#creditMs + (now - this.#stretchBeganAt) * TIME_SHARE)
   }
 }

@@ -11,7 +11,6 @@ import type { BootstrapState } from '../../dynamo/replica/bootstrap-state.ts'
 import type { Refused } from '../../dynamo/replica/replica.ts'
 import type { ReplyHolds } from '../../dynamo/replica/reply-holds.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
-import { invariant } from '../../errors.ts'
 import type { Clock, Timer } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type {
@@ -23,7 +22,8 @@ import type {
 } from '../../support/protocol/snapshot-messages.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import { HoldAllowance } from './hold-allowance.ts'
-import { OPEN_SNAPSHOTS_MAX, UNUSED_MS_MAX } from './limits.ts'
+import { partsToDisplace, partToShed } from './giving-way.ts'
+import { UNUSED_MS_MAX } from './limits.ts'
 import { MarkedState } from './marked-state.ts'
 
 export interface HolderDeps {
@@ -47,8 +47,9 @@ export interface Part {
   readonly state: MarkedState
   /** Null once the member has resumed. */
   hold: Hold | null
-  /** In monotonic time. */
+  /** The monotonic time of the last read, or of the mark if there was none. */
   usedAt: number
+  wasRead: boolean
 }
 
 interface Hold {
@@ -75,7 +76,7 @@ const MARK_BYTES = 6
 /** How often the parts are checked while there are any. */
 const REVIEW_MS = 1000
 /** The causes of this many ends are remembered, for the reader's error message. */
-const ENDS_REMEMBERED = 64
+const ENDS_REMEMBERED = 1024
 /** Saved records may take this much however little memory is free, so that a full node can be backed up. */
 const BYTES_WHEN_FULL = 2 ** 20
 
@@ -85,6 +86,8 @@ export class Holder {
   /** Both by nonce. */
   readonly #parts = new Map<string, Part>()
   readonly #ends = new Map<string, EndCause>()
+  /** The memory of the saved records of all parts. */
+  #bytes = 0
   #review: Timer | null = null
   readonly #counts = { holds: 0, heldMs: 0, overBudget: 0 }
 
@@ -108,11 +111,13 @@ export class Holder {
     if (reason !== null) return { type: 'refused', reason }
     const refusal = this.#whyNotHold(request)
     if (refusal !== null) return { type: 'snapshot-hold', refusal, mark: 0 }
-    const allowedMs = this.#allowance.begin()
-    if (allowedMs === null) return { type: 'snapshot-hold', refusal: 'too-frequent', mark: 0 }
-
-    const buckets = new Set(request.buckets.map(({ bucket }) => bucket))
     const now = clock.monotonic()
+    const displaced = partsToDisplace([...this.#parts.values()], request, now)
+    if (displaced === null) return { type: 'snapshot-hold', refusal: 'too-many', mark: 0 }
+    for (const part of displaced) this.end(part.request.nonce, 'unused')
+
+    const allowedMs = this.#allowance.begin()
+    const buckets = new Set(request.buckets.map(({ bucket }) => bucket))
     const part: Part = {
       request,
       mark: Buffer.from(random.bytes(MARK_BYTES)).readUIntLE(0, MARK_BYTES),
@@ -124,6 +129,7 @@ export class Holder {
         timer: clock.after(allowedMs, () => this.end(nonce, 'released')),
       },
       usedAt: now,
+      wasRead: false,
     }
     this.#parts.set(nonce, part)
     this.#counts.holds++
@@ -135,7 +141,7 @@ export class Holder {
   #whyNotHold(request: HoldRequest): HoldRefusal | null {
     if (this.#deps.clusterView().ring.pending !== null) return 'membership-change'
     if (!this.#isComplete(request)) return 'rebuilding'
-    return this.#parts.size >= OPEN_SNAPSHOTS_MAX ? 'too-many' : null
+    return this.#allowance.waitMs > 0 ? 'too-frequent' : null
   }
 
   /** Whether this member has all partitions of the buckets of which it is a primary replica. */
@@ -175,6 +181,7 @@ export class Holder {
       return 'members'
     }
     part.usedAt = clock.monotonic()
+    part.wasRead = true
     return part
   }
 
@@ -189,6 +196,7 @@ export class Holder {
     if (part === undefined) return
     this.#endHold(part)
     this.#parts.delete(nonce)
+    this.#bytes -= part.state.bytes
     this.#remember(nonce, cause)
     if (this.#parts.size > 0) return
     this.#deps.storage.beforeRecord = null
@@ -222,8 +230,10 @@ export class Holder {
   }
 
   readonly #saveBeforeChange = (partition: PartitionId, bucket: string, key: string): void => {
-    for (const { state } of this.#parts.values()) state.saveBeforeChange(partition, bucket, key)
-    this.#shrinkTo(this.#deps.bytesMax, 'budget')
+    for (const { state } of this.#parts.values()) {
+      this.#bytes += state.saveBeforeChange(partition, bucket, key)
+      this.#shrinkTo(this.#deps.bytesMax, 'budget')
+    }
     this.#leaveMemoryToWrites()
   }
 
@@ -236,20 +246,13 @@ export class Holder {
     this.#shrinkTo(Math.max(BYTES_WHEN_FULL, this.#deps.storage.space.freeMemoryBytes), 'memory')
   }
 
-  get #bytes(): number {
-    let bytes = 0
-    for (const { state } of this.#parts.values()) bytes += state.bytes
-    return bytes
-  }
-
-  /** Ends the largest parts until the others fit. */
+  /** Ends parts until the others fit. */
   #shrinkTo(bytesMax: number, cause: 'budget' | 'memory'): void {
     while (this.#bytes > bytesMax) {
-      const [largest] = [...this.#parts.values()].sort((a, b) => b.state.bytes - a.state.bytes)
-      invariant(largest !== undefined, 'saved records belong to a part')
+      const { state, request } = partToShed([...this.#parts.values()], this.#deps.clock.monotonic())
       this.#counts.overBudget++
-      this.#deps.logger.warn({ bytes: largest.state.bytes, bytesMax }, WARNINGS[cause])
-      this.end(largest.request.nonce, cause)
+      this.#deps.logger.warn({ bytes: state.bytes, bytesMax }, WARNINGS[cause])
+      this.end(request.nonce, cause)
     }
   }
 

@@ -4,8 +4,19 @@
 export const HOLD_MS_MAX = 250
 /** A member drops a part that nobody has read for this long. */
 export const UNUSED_MS_MAX = 60_000
-/** Every first change of a key is saved once for each open snapshot. */
-export const OPEN_SNAPSHOTS_MAX = 16
+/** A part that nobody has read for this long gives way if another snapshot needs its place or its memory. */
+export const IDLE_MS = 5000
+/** The tries that share one round of holds. */
+export const ROUND_TRIES_MAX = 16
+/** The tries that wait for a round at one member. */
+export const WAITING_TRIES_MAX = 1024
+/**
+ * Every first change of a key is saved once for each open snapshot. Four full rounds a second take longer than `IDLE_MS` to
+ * fill these places, so abandoned snapshots cannot keep them all.
+ */
+export const OPEN_SNAPSHOTS_MAX = 512
+/** The buckets of all open snapshots together, each of which takes a few hundred bytes. */
+export const OPEN_BUCKETS_MAX = 160_000
 /** The default of the budget for saved records, as a share of the node's memory budget. */
 export const MEMORY_SHARE_DEFAULT: number = 1 / 16
 /** A reply or a page takes no further record once its registers have this size. */

@@ -51,19 +51,21 @@ export class MarkedState {
     return this.#bytes
   }
 
-  /** Call before any change of a record, in whatever bucket. */
-  saveBeforeChange(partition: PartitionId, bucket: string, key: string): void {
+  /** Call before any change of a record, in whatever bucket. Returns the memory that it has taken. */
+  saveBeforeChange(partition: PartitionId, bucket: string, key: string): number {
     const partitions = this.#saved.get(bucket)
-    if (partitions === undefined) return
+    if (partitions === undefined) return 0
     let saved = partitions.get(partition)
     if (saved === undefined) {
       saved = new Map()
       partitions.set(partition, saved)
     }
-    if (saved.has(key)) return
+    if (saved.has(key)) return 0
     const { ballot, register } = heldIn(this.#memtable.peek(partition, bucket, key))
     saved.set(key, { bucket, key, hash: keyHash(bucket, key), ballot, register: register && unpooledCopy(register) })
-    this.#bytes += SAVED_OVERHEAD_BYTES + 2 * key.length + (register?.length ?? 0)
+    const bytes = SAVED_OVERHEAD_BYTES + 2 * key.length + (register?.length ?? 0)
+    this.#bytes += bytes
+    return bytes
   }
 
   get(partition: PartitionId, bucket: string, key: string): Pick<Held, 'ballot' | 'register'> {

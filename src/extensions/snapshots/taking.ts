@@ -1,4 +1,4 @@
-// The coordinator's side of taking a snapshot: it asks the members to hold, and tells them to resume once enough of them
+// The coordinator's side of one try at a snapshot: it asks the members to hold, and tells them to resume once enough of them
 // do.
 //
 // Invariant: all counted holders were holding at the moment when the first resume was sent. Each had confirmed its mark
@@ -10,9 +10,9 @@ import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-v
 import { hasMajorities } from '../../core/quorum/cover.ts'
 import { quorumCall } from '../../dynamo/coordinator/quorum-call.ts'
 import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
-import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
-import type { HoldRefusal, HoldReply, HoldRequest, ResumeReply } from '../../support/protocol/snapshot-messages.ts'
+import type { HoldReply, HoldRequest, ResumeReply, SnapshotObstacle } from '../../support/protocol/snapshot-messages.ts'
 import { type HoldersDeps, membersInOrder, release } from './holders.ts'
 import { HOLD_MS_MAX } from './limits.ts'
 
@@ -29,8 +29,6 @@ export interface TakingDeps extends HoldersDeps {
   readonly background: (work: Promise<void>) => void
 }
 
-export type SnapshotObstacle = HoldRefusal | 'upgrade-required' | 'members-unreachable' | 'too-slow' | 'bucket-change'
-
 export interface NoSnapshot {
   readonly type: 'no-snapshot'
   readonly obstacle: SnapshotObstacle
@@ -43,36 +41,15 @@ export type TakeOutcome = { readonly type: 'taken'; readonly id: SnapshotId } | 
 /** The rest of a member's hold is left for the resume to reach it. */
 const CONFIRM_MS = HOLD_MS_MAX * 0.8
 const RESUME_BUDGET_MS = 1000
-const TRIES_MAX = 3
-/** Longer than a hold, so that the operations that one try has held up can finish before the next. */
-const PAUSE_MS = 300
-/** The obstacles that may be gone after the pause. A refusal for a stale table also brings the tables in line. */
-const PASSING: ReadonlySet<SnapshotObstacle> = new Set(['too-slow', 'bucket-change', 'membership-change'])
 
-/** `buckets` are the names of atomic buckets, without duplicates. */
-export async function takeSnapshot(
-  deps: TakingDeps,
-  buckets: readonly string[],
-  timeoutMs: number,
-): Promise<TakeOutcome> {
-  const { clock } = deps
-  const deadlineAt = clock.monotonic() + timeoutMs
-  for (let tries = 1; ; tries++) {
-    const outcome = await new SnapshotTry(deps, buckets).run()
-    if (outcome.type === 'taken' || !PASSING.has(outcome.obstacle)) return outcome
-    const hasTime = clock.monotonic() + PAUSE_MS + HOLD_MS_MAX < deadlineAt
-    if (tries === TRIES_MAX || !hasTime) return outcome
-    await sleep(clock, PAUSE_MS)
-  }
-}
-
-class SnapshotTry {
+export class SnapshotTry {
   readonly #deps: TakingDeps
   readonly #view: ClusterView
   readonly #request: HoldRequest
   readonly #replicationFactors: readonly number[]
   readonly #areAtomic: boolean
 
+  /** `names` are those of atomic buckets, without duplicates. */
   constructor(deps: TakingDeps, names: readonly string[]) {
     const view = deps.clusterView()
     const buckets = names.map((name) => {
@@ -99,7 +76,7 @@ class SnapshotTry {
     const { nonce, membersDigest } = this.#request
     const members = membersInOrder(this.#view)
     const asked = members.filter(deps.canAsk)
-    const known = this.#knownObstacle(asked)
+    const known = this.knownObstacle()
     if (known !== null) return known
 
     const holds = await this.#hold(asked)
@@ -130,8 +107,9 @@ class SnapshotTry {
   }
 
   /** What this node can tell without holding up anything. */
-  #knownObstacle(inReach: readonly string[]): NoSnapshot | null {
+  knownObstacle(): NoSnapshot | null {
     const { ring } = this.#view
+    const inReach = ring.members.filter(this.#deps.canAsk)
     const outdated = this.#deps.knownMembersBelow(LEVEL_OF.snapshots)
     if (outdated.length > 0) return noSnapshot('upgrade-required', outdated)
     if (ring.pending !== null) return noSnapshot('membership-change', [])
@@ -234,6 +212,6 @@ function obstacleOf(answer: HoldReply | Loss | undefined): SnapshotObstacle | nu
   return 'members-unreachable'
 }
 
-function noSnapshot(obstacle: SnapshotObstacle, members: readonly string[]): NoSnapshot {
+export function noSnapshot(obstacle: SnapshotObstacle, members: readonly string[]): NoSnapshot {
   return { type: 'no-snapshot', obstacle, members }
 }

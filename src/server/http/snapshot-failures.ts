@@ -17,7 +17,7 @@ const OBSTACLES: Readonly<Record<NoSnapshot['obstacle'], string>> = {
   'members-unreachable': 'a snapshot needs a majority of the replicas of every key, and these members are unreachable',
   rebuilding: 'a snapshot needs a majority of complete replicas of every key, and these members are still rebuilding',
   'too-slow': 'a snapshot needs a majority of the replicas of every key, and these members did not answer in time',
-  'too-many': 'too many snapshots are open; each ends when it is deleted, or a minute after its last read',
+  'too-many': 'too many snapshots are in use; delete those that you have read, and try again',
   'too-frequent': 'snapshots are being requested too often, and each holds up writes for a moment; try again',
 }
 const NAMES_MEMBERS: ReadonlySet<NoSnapshot['obstacle']> = new Set([
@@ -30,7 +30,7 @@ const NAMES_MEMBERS: ReadonlySet<NoSnapshot['obstacle']> = new Set([
 const END_CAUSES: Readonly<Record<EndCause, (member: string) => string>> = {
   unknown: (member) => `it ended some time ago, or ${member} has restarted`,
   released: () => 'it was deleted, or an earlier read found that it had ended',
-  unused: () => 'nobody read it for a minute',
+  unused: () => 'nobody read it for a minute, or for five seconds while other snapshots needed its place',
   budget: (member) => `the records that changed after it exceeded --snapshot-bytes-max on ${member}`,
   memory: (member) => `${member} needed its memory for writes`,
   members: () => 'the members of the cluster have changed',

@@ -9,10 +9,11 @@ import { type Loss, lossOf } from '../../dynamo/coordinator/replica-answers.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { Holder } from '../../extensions/snapshots/holder.ts'
 import { bucketsOfSnapshot, endSnapshot, type HoldersDeps } from '../../extensions/snapshots/holders.ts'
-import { MEMORY_SHARE_DEFAULT } from '../../extensions/snapshots/limits.ts'
+import { MEMORY_SHARE_DEFAULT, ROUND_TRIES_MAX } from '../../extensions/snapshots/limits.ts'
 import { listSnapshot } from '../../extensions/snapshots/listing.ts'
 import { getMarked, type PartReaderDeps, scanMarked } from '../../extensions/snapshots/part-reader.ts'
-import { takeSnapshot } from '../../extensions/snapshots/taking.ts'
+import { answerTake, takeSnapshot } from '../../extensions/snapshots/requesting.ts'
+import { Rounds } from '../../extensions/snapshots/rounds.ts'
 import { PROTOCOL_VERSION, type ReplyOf } from '../../support/protocol/messages.ts'
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import type { SnapshotsApi } from './api.ts'
@@ -46,19 +47,28 @@ export function buildSnapshotPlane(
     const reply = await Promise.try(requests.handle, self, request, { budgetMs, time: 0 }).catch(lossOf)
     return reply as ReplyOf[(typeof request)['type']] | Loss
   }
+  const rounds = new Rounds({
+    clock,
+    stopping: lifecycle.background.signal,
+    background: lifecycle.background.own,
+    triesPerRound: () => (featureLevels.knownMembersBelow(LEVEL_OF.snapshotRounds).length > 0 ? 1 : ROUND_TRIES_MAX),
+  })
   const deps = {
     clock,
     random,
     clusterView,
     ask,
+    rounds,
     memtable: storage.memtable,
     notServing: lifecycle.whyNotServing,
     background: lifecycle.background.own,
     nowMs: () => msFromHybrid(lifecycle.hybrid.read(clock.now())),
     storedNameOf: (bucket: string) => storedNameOf(bucket, buckets.generationOf(bucket)),
     canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= LEVEL_OF.snapshots,
+    levelOf: (member: string) => featureLevels.of(member),
     knownMembersBelow: featureLevels.knownMembersBelow,
   }
+  requests.registerGuarded('snapshot-take', (_from, request) => answerTake(deps, request))
   return {
     holder,
     take: (names, timeoutMs) => takeSnapshot(deps, names, timeoutMs),

@@ -2,6 +2,7 @@
 // and hardly any bug can show in so short a time. Each try to take a snapshot therefore gets a fate that the network, a
 // clock or a crash can give it too.
 
+import { NOT_SENT } from '../../dynamo/coordinator/replica-answers.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { HoldRequest, ResumeRequest } from '../../support/protocol/snapshot-messages.ts'
@@ -58,6 +59,8 @@ const HOLD_MS_MAX = 250
 const STAGGER_MS_MAX = 180
 const HASTY_HOLD_MS = 3
 const DELAY_MS = HOLD_MS_MAX / 2
+/** The share of the tries that do not reach the usual coordinator, so that several members coordinate at once. */
+const STRAY_RATE = 0.5
 
 export class SnapshotAmbushes {
   readonly #world: World
@@ -96,6 +99,7 @@ export class SnapshotAmbushes {
     const request: Replicas['request'] = replicas.request.bind(replicas)
     replicas.request = (member, sent, options) => {
       const send = (): ReturnType<typeof request<typeof sent>> => request(member, sent, options)
+      if (sent.type === 'snapshot-take' && this.#strays()) return Promise.resolve(NOT_SENT)
       if (sent.type !== 'snapshot-hold' && sent.type !== 'snapshot-resume') return send()
       return this.#pass({ host, process, member, request: sent, send })
     }
@@ -107,6 +111,11 @@ export class SnapshotAmbushes {
         (this.#fateOf(asked.nonce) === 'hasty-holders' && this.#random.chance(0.4))
       return isHasty ? withShortHold(process, () => hold(asked)) : hold(asked)
     }
+  }
+
+  /** A script relies on the node that its client asks being the coordinator. */
+  #strays(): boolean {
+    return this.#nextScript !== null || (!this.#isOver && this.#random.chance(STRAY_RATE))
   }
 
   #scriptOf(nonce: string): HoldScript | undefined {

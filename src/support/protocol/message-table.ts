@@ -51,6 +51,7 @@ import {
   SNAPSHOT_RELEASE,
   SNAPSHOT_RESUME,
   SNAPSHOT_SCAN,
+  SNAPSHOT_TAKE,
 } from './snapshot-messages.ts'
 import { PACE, REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
 import { CHANGES, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
@@ -259,6 +260,7 @@ const MESSAGES: Table = {
   'snapshot-coverage': { code: 94, ...SNAPSHOT_COVERAGE },
   'snapshot-scan': { code: 95, ...SNAPSHOT_SCAN },
   'snapshot-get': { code: 96, ...SNAPSHOT_GET },
+  'snapshot-take': { code: 97, ...SNAPSHOT_TAKE },
 }
 
 type KeyRate = ReplyOf['rates']['keys'][number]

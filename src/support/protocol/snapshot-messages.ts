@@ -1,8 +1,9 @@
-// The messages that take, read and end a snapshot (snapshots/README.md). Each names the snapshot by its nonce. Feature
-// level 4.
+// The messages that take, read and end a snapshot (snapshots/README.md). Feature level 4, and 5 for
+// `snapshot-take`. The others name the snapshot by its nonce.
 
 import type { Ballot } from '../../core/atomic/paxos.ts'
-import { bucket, key, KEY_BYTES_MAX, label } from './fields.ts'
+import { NONCE_BYTES, type SnapshotId } from '../../core/atomic/snapshot.ts'
+import { bucket, key, KEY_BYTES_MAX, label, NAME_BYTES_MAX, reject } from './fields.ts'
 import {
   AMOUNT,
   BINARY,
@@ -23,9 +24,41 @@ import type { ListPosition } from './listing-messages.ts'
 const HOLD_REFUSALS = ['membership-change', 'rebuilding', 'too-many', 'too-frequent'] as const
 export type HoldRefusal = (typeof HOLD_REFUSALS)[number]
 
+/** Why no snapshot was taken. Append-only too. */
+const OBSTACLES = [
+  'membership-change',
+  'rebuilding',
+  'too-many',
+  'too-frequent',
+  'upgrade-required',
+  'members-unreachable',
+  'too-slow',
+  'bucket-change',
+] as const
+export type SnapshotObstacle = (typeof OBSTACLES)[number]
+
 /** Why a member no longer has its part. It is `unknown` after a restart, or long after the end. Append-only too. */
 const END_CAUSES = ['unknown', 'released', 'unused', 'budget', 'memory', 'members', 'generation'] as const
 export type EndCause = (typeof END_CAUSES)[number]
+
+/** Asks the receiver to make one try at a snapshot, in its next round that has room. */
+export interface TakeRequest {
+  readonly type: 'snapshot-take'
+  readonly membersDigest: string
+  /** The names without a generation. */
+  readonly buckets: readonly string[]
+  /** How long the try may wait for its round. */
+  readonly waitMs: number
+}
+
+export interface TakeReply {
+  readonly type: 'snapshot-take'
+  readonly id: SnapshotId | null
+  /** Null if there is an id. */
+  readonly obstacle: SnapshotObstacle | null
+  /** The members that are in the way. */
+  readonly members: readonly string[]
+}
 
 export interface HeldBucket {
   /** The stored name. */
@@ -128,6 +161,7 @@ export interface SnapshotGetReply extends MarkedRecords {
 }
 
 export type SnapshotRequest =
+  | TakeRequest
   | HoldRequest
   | ResumeRequest
   | ReleaseRequest
@@ -136,6 +170,7 @@ export type SnapshotRequest =
   | SnapshotGetRequest
 
 export type SnapshotReply =
+  | TakeReply
   | HoldReply
   | ResumeReply
   | ReleaseReply
@@ -146,6 +181,14 @@ export type SnapshotReply =
 const LABEL: Field<string> = { parse: label }
 const BUCKET: Field<string> = { parse: bucket }
 const KEY: Field<string> = { parse: key }
+const NONCE_TEXT = new RegExp(`^[0-9a-f]{${2 * NONCE_BYTES}}$`)
+/** The receiver packs this nonce into an id, so a label is not strict enough. */
+const NONCE: Field<string> = {
+  parse: (fields, at) => {
+    const nonce = label(fields, at)
+    return NONCE_TEXT.test(nonce) ? nonce : reject(at, 'a nonce')
+  },
+}
 const KEY_OR_EMPTY = textOf(KEY_BYTES_MAX)
 const POSITION = tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY })
 const RECORDS = {
@@ -153,6 +196,17 @@ const RECORDS = {
   isCovered: BOOLEAN,
   records: listOf(tuple<MarkedRecord>({ key: KEY, ballot: AMOUNT, register: nullable(BINARY) })),
   end: nullable(POSITION),
+}
+
+export const SNAPSHOT_TAKE: Layouts<TakeRequest, TakeReply> = {
+  request: { membersDigest: LABEL, buckets: listOf(BUCKET), waitMs: INTEGER },
+  reply: {
+    id: nullable(
+      tuple<SnapshotId>({ nonce: NONCE, takenAtMs: AMOUNT, membersDigest: LABEL, holders: listOf(INTEGER) }),
+    ),
+    obstacle: nullable(oneOf(OBSTACLES)),
+    members: listOf(textOf(NAME_BYTES_MAX)),
+  },
 }
 
 export const SNAPSHOT_HOLD: Layouts<HoldRequest, HoldReply> = {

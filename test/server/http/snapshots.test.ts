@@ -1,6 +1,6 @@
 // The routes of snapshots: their answers, their problems and their permissions.
 
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { AccessControl } from '../../../src/server/service/access-control.ts'
 import { startCluster, startNode, type TestNode } from './in-memory-node.ts'
@@ -108,8 +108,10 @@ test('a bad request names its cause', async () => {
 })
 
 test('a refusal has its obstacle', async () => {
-  const { take } = await atomicNode()
-  for (let open = 0; open < 16; open++) expect((await take(['a'])).statusCode).toBe(200)
+  const node = await startNode()
+  await node.putBucket('a', { conflict: 'atomic' })
+  vi.spyOn(node.snapshots, 'take').mockResolvedValue({ type: 'no-snapshot', obstacle: 'too-many', members: [] })
+  const { take } = await serve(node)
   const refused = await take(['a'])
   expect(refused.json()).toMatchObject({ status: 503, code: 'no-snapshot', obstacle: 'too-many' })
   expect(refused.headers['retry-after']).toBe('1')

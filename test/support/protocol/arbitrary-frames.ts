@@ -310,6 +310,12 @@ export const request: Arbitrary<Request> = fc.oneof(
     membersDigest: label,
     buckets: fc.array(fc.record({ bucket, settingsVersion: amount }), { maxLength: 3 }),
   }),
+  fc.record({
+    type: fc.constant('snapshot-take' as const),
+    membersDigest: label,
+    buckets: fc.array(bucket, { maxLength: 3 }),
+    waitMs: fc.nat(),
+  }),
   fc.record({ type: fc.constant('snapshot-resume' as const), nonce: label, mark: whole }),
   fc.record({ type: fc.constant('snapshot-release' as const), nonce: label }),
   fc.record({ type: fc.constant('snapshot-coverage' as const), nonce: label }),
@@ -485,6 +491,19 @@ export const reply: Arbitrary<Reply> = fc.oneof(
     type: fc.constant('snapshot-hold' as const),
     refusal: orNull(fc.constantFrom('membership-change' as const, 'too-frequent' as const)),
     mark: whole,
+  }),
+  fc.record({
+    type: fc.constant('snapshot-take' as const),
+    id: orNull(
+      fc.record({
+        nonce: fc.stringMatching(/^[0-9a-f]{24}$/),
+        takenAtMs: whole,
+        membersDigest: label,
+        holders: fc.array(fc.nat(), { maxLength: 3 }),
+      }),
+    ),
+    obstacle: orNull(fc.constantFrom('membership-change' as const, 'bucket-change' as const)),
+    members: fc.array(bucket, { maxLength: 3 }),
   }),
   fc.record({ type: fc.constant('snapshot-resume' as const), wasHolding: fc.boolean() }),
   fc.record({ type: fc.constant('snapshot-release' as const) }),

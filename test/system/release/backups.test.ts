@@ -1,11 +1,11 @@
 // Release 0.4.0 knows no snapshots. It must still read what is written with one, and a cluster that has such a member
-// is backed up without one.
+// is backed up without one. Release 0.5.0 holds snapshots, but takes none for another node.
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { Cluster } from '../../../scripts/harness/cluster.ts'
+import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { checkOut, whyUnavailable } from '../../../scripts/release/checkout.ts'
 import { releaseOf } from '../../../scripts/release/releases.ts'
 import { runCommand } from '../../../scripts/release/surface/probe.ts'
@@ -74,3 +74,27 @@ test('beside a node of 0.4.0 a backup warns that it has no snapshot, through eit
     for (const { stdout } of [saved, verified]) expect(JSON.parse(stdout)).toMatchObject({ keys: 10, snapshot: false })
   }
 })
+
+test(
+  'beside a node of 0.5.0 several backups at once get their snapshots, through any node',
+  WITHIN,
+  async ({ skip }) => {
+    const older = releaseOf('0.5.0').commit
+    const why = whyUnavailable(older)
+    if (why !== null) skip(why)
+    using release = checkOut(older)
+    await using cluster = await Cluster.prepare({ nodes: 3, args: ['--partitions', '8', ...SLOW_FAILURE_DETECTION] })
+    // The first member would coordinate all snapshots if it knew how.
+    cluster.node(0).main = release.main
+    await cluster.startNodes(cluster.nodes)
+    await cluster.whole(WITHIN.timeout)
+    await fill(cluster, 10)
+    const backups = [...cluster.nodes, ...cluster.nodes].map(({ url }, at) =>
+      runCli(['backup', join(cluster.folder, `backup-${at}`), '--url', url, '--require-snapshot', '--json']),
+    )
+    for (const { status, stdout, stderr } of await Promise.all(backups)) {
+      expect(status, stderr).toBe(0)
+      expect(JSON.parse(stdout)).toMatchObject({ keys: 10, snapshot: true })
+    }
+  },
+)

@@ -14,8 +14,8 @@ import { valuesIn } from '../key-store.ts'
 
 /** How long an obstacle to taking or reading a snapshot may last, unless `--retry-for` is shorter. */
 export const OBSTACLE_MS_MAX = 5000
-/** A snapshot ends after a minute without use, so two of these reads may fail. */
-const KEEP_ALIVE_INTERVAL_MS = 15_000
+/** A snapshot gives way to others after five seconds without use, so one of these reads may fail. */
+const KEEP_ALIVE_INTERVAL_MS = 2000
 /** A snapshot ends by itself, so a command does not wait long for its release. */
 const RELEASE_MS_MAX = 3000
 

@@ -1,7 +1,8 @@
 // Snapshots of atomic buckets: what they contain, what a hold delays, and how they end.
 
 import { describe, expect, test } from 'vitest'
-import { HOLD_MS_MAX, OPEN_SNAPSHOTS_MAX } from '../../../../src/extensions/snapshots/limits.ts'
+import { FEATURE_LEVEL } from '../../../../src/core/feature-levels.ts'
+import { HOLD_MS_MAX } from '../../../../src/extensions/snapshots/limits.ts'
 import type { HoldReply } from '../../../../src/support/protocol/snapshot-messages.ts'
 import { beginAtomic, beginIncrement, BUCKET } from './atomic-helpers.ts'
 import { configure, KEY, MIB, nodeOf, type Scenario } from './scenario.ts'
@@ -270,7 +271,7 @@ describe('taking one', () => {
       members: [r1.name],
     })
     await scenario.kill(r1)
-    configure(r1, { featureLevel: 4 })
+    configure(r1, { featureLevel: FEATURE_LEVEL })
     await scenario.restart(r1)
     await scenario.kill(r2)
     cluster.start(cluster.add())
@@ -278,22 +279,25 @@ describe('taking one', () => {
     expect(await tryTake(scenario, r0)).toMatchObject({ obstacle: 'membership-change' })
   })
 
-  test('is limited in number and in rate', async () => {
+  test('waits for its turn, of which there are twenty in a burst and then four a second', async () => {
     const scenario = await beginAtomic({ nodes: 3, bucket: { n: 1 } })
     const { r0, cluster } = scenario
-    const open = []
-    for (let at = 0; at < OPEN_SNAPSHOTS_MAX; at++) open.push(await take(scenario, r0))
-    expect(await tryTake(scenario, r0)).toMatchObject({ obstacle: 'too-many' })
-    for (const id of open) await cluster.time.runToCompletion(nodeOf(r0).snapshots.end(id))
-    let taken = 0
-    for (const until = cluster.time.now + 10_000; cluster.time.now < until; await cluster.time.runFor(20)) {
-      const outcome = await tryTake(scenario, r0)
-      if (outcome.type === 'taken') await cluster.time.runToCompletion(nodeOf(r0).snapshots.end(outcome.id))
-      else expect(outcome.obstacle).toBe('too-frequent')
-      taken += Number(outcome.type === 'taken')
-    }
-    expect(taken).toBeGreaterThan(20)
-    expect(taken).toBeLessThan(50)
+    const startedAt = cluster.time.now
+    for (let taken = 0; taken < 20; taken++) await take(scenario, r0)
+    expect(cluster.time.now - startedAt).toBeLessThan(250)
+    for (let taken = 0; taken < 40; taken++) await take(scenario, r0)
+    expect((cluster.time.now - startedAt) / 1000).toBeCloseTo(10, 0)
+  })
+
+  test('is refused by a member that other coordinators have asked too often', async () => {
+    const { r0 } = await beginAtomic()
+    const holder = holderOf(r0)
+    const refusals = Array.from({ length: 21 }, (_, at) => {
+      const { refusal } = holder.hold(holdRequest(r0, `nonce-${at}`)) as HoldReply
+      holder.end(`nonce-${at}`, 'released')
+      return refusal
+    })
+    expect(refusals).toEqual([...Array.from({ length: 20 }, () => null), 'too-frequent'])
   })
 })
 

@@ -1,0 +1,88 @@
+// Gets a client its snapshot. It sends each try to the member that coordinates them, and tries again after an obstacle that
+// may pass.
+//
+// The coordinator is the first member in name order that this node can reach. That choice only keeps callers from competing
+// (`rounds.ts`). Any number of coordinators is safe, so nobody is elected, and a node that gets no answer coordinates by itself.
+
+import { LEVEL_OF } from '../../core/feature-levels.ts'
+import { sleep } from '../../support/ports/clock.ts'
+import type { SnapshotObstacle, TakeReply, TakeRequest } from '../../support/protocol/snapshot-messages.ts'
+import { membersInOrder } from './holders.ts'
+import { HOLD_MS_MAX } from './limits.ts'
+import type { Rounds } from './rounds.ts'
+import { noSnapshot, SnapshotTry, type TakeOutcome, type TakingDeps } from './taking.ts'
+
+export interface RequestingDeps extends TakingDeps {
+  readonly rounds: Rounds
+  readonly levelOf: (member: string) => number
+}
+
+const TRIES_MAX = 3
+/** Longer than a hold, so that the operations that one try has held up can finish before the next. */
+const PAUSE_MS = 300
+/** What another coordinator has for a try and its reply, once the round has begun. */
+const FORWARDED_TRY_MS = 3 * HOLD_MS_MAX
+/** The obstacles that may be gone after the pause. A refusal for a stale table also brings the tables in line. */
+const PASSING: ReadonlySet<SnapshotObstacle> = new Set([
+  'too-slow',
+  'too-frequent',
+  'bucket-change',
+  'membership-change',
+])
+
+/** `buckets` are the names of atomic buckets, without duplicates. */
+export async function takeSnapshot(
+  deps: RequestingDeps,
+  buckets: readonly string[],
+  timeoutMs: number,
+): Promise<TakeOutcome> {
+  const { clock } = deps
+  const lastStartAt = clock.monotonic() + timeoutMs - HOLD_MS_MAX
+  for (let tries = 1; ; tries++) {
+    const outcome = new SnapshotTry(deps, buckets).knownObstacle() ?? (await tryOnce(deps, buckets, lastStartAt))
+    if (outcome.type === 'taken' || !PASSING.has(outcome.obstacle)) return outcome
+    if (tries === TRIES_MAX || clock.monotonic() + PAUSE_MS >= lastStartAt) return outcome
+    await sleep(clock, PAUSE_MS)
+  }
+}
+
+/** `lastStartAt` is the monotonic time after which no try begins. */
+async function tryOnce(deps: RequestingDeps, buckets: readonly string[], lastStartAt: number): Promise<TakeOutcome> {
+  const { clock, canAsk, levelOf } = deps
+  const leftMs = (): number => Math.max(0, lastStartAt - clock.monotonic())
+  const view = deps.clusterView()
+  const coordinator = membersInOrder(view).find(
+    (member) => canAsk(member) && levelOf(member) >= LEVEL_OF.snapshotRounds,
+  )
+  // The other half of the time is left for a try here, in case the coordinator has stalled. The coordinator's own clients wait
+  // no longer, or they would outlast all others in a long queue.
+  const waitMs = Math.floor(leftMs() / 2)
+  if (coordinator === undefined || coordinator === view.self) return tryInRound(deps, buckets, waitMs)
+
+  const request: TakeRequest = { type: 'snapshot-take', membersDigest: view.membersDigest, buckets, waitMs }
+  const answer = await deps.ask(coordinator, request, waitMs + FORWARDED_TRY_MS)
+  if (answer.type === 'snapshot-take') {
+    const { id, obstacle, members } = answer
+    if (id !== null) return { type: 'taken', id }
+    // This node may reach members that the coordinator cannot.
+    if (obstacle !== null && obstacle !== 'members-unreachable') return noSnapshot(obstacle, members)
+  }
+  return leftMs() > 0 ? tryInRound(deps, buckets, leftMs()) : noSnapshot('too-slow', [coordinator])
+}
+
+/** Makes a try for another node. */
+export async function answerTake(deps: RequestingDeps, { buckets, waitMs }: TakeRequest): Promise<TakeReply> {
+  const outcome = await tryInRound(deps, buckets, waitMs)
+  if (outcome.type === 'taken') return { type: 'snapshot-take', id: outcome.id, obstacle: null, members: [] }
+  return { type: 'snapshot-take', id: null, obstacle: outcome.obstacle, members: outcome.members }
+}
+
+async function tryInRound(deps: RequestingDeps, buckets: readonly string[], waitMs: number): Promise<TakeOutcome> {
+  const { rounds } = deps
+  const runTry = async (): Promise<TakeOutcome> => {
+    const outcome = await new SnapshotTry(deps, buckets).run()
+    if (outcome.type === 'no-snapshot' && outcome.obstacle === 'too-frequent') rounds.slowDown()
+    return outcome
+  }
+  return (await rounds.join(waitMs, runTry)) ?? noSnapshot('too-frequent', [])
+}

@@ -1,0 +1,75 @@
+// Queues the tries at a snapshot that one member coordinates, and starts them in rounds.
+//
+// A snapshot needs most members to hold at once, and each member holds only so often. If every node asked whenever a
+// client does, the members would spend their turns on different requests, and none would be granted. So the tries wait in
+// order of arrival, and a round begins only when the members' allowance has room for it. The tries of a round start together, so
+// their holds overlap and cost a member one turn. They share nothing else: each has its own buckets, obstacles and parts.
+
+import { type Clock, sleep } from '../../support/ports/clock.ts'
+import { HoldAllowance } from './hold-allowance.ts'
+import { WAITING_TRIES_MAX } from './limits.ts'
+
+export interface RoundsDeps {
+  readonly clock: Clock
+  readonly stopping: AbortSignal
+  readonly background: (work: Promise<void>) => void
+  /** How many tries may share the next round. */
+  readonly triesPerRound: () => number
+}
+
+export class Rounds {
+  readonly #deps: RoundsDeps
+  /** A round outlasts the holds that it asks for, so it costs at least as much here as it does any member. */
+  readonly #allowance: HoldAllowance
+  /** The functions that start the waiting tries, oldest first. */
+  readonly #waiting = new Set<() => Promise<void>>()
+  #isRunning = false
+
+  constructor(deps: RoundsDeps) {
+    this.#deps = deps
+    this.#allowance = new HoldAllowance(deps.clock)
+  }
+
+  /** Calls `runTry` in the next round that has room. Resolves with null if no such round begins within `waitMs`. */
+  async join<Outcome>(waitMs: number, runTry: () => Promise<Outcome>): Promise<Outcome | null> {
+    if (this.#waiting.size >= WAITING_TRIES_MAX) return null
+    const { promise, resolve } = Promise.withResolvers<Outcome | null>()
+    const start = async (): Promise<void> => {
+      this.#waiting.delete(start)
+      timer.cancel()
+      resolve(await runTry())
+    }
+    const timer = this.#deps.clock.after(waitMs, () => {
+      this.#waiting.delete(start)
+      resolve(null)
+    })
+    this.#waiting.add(start)
+    if (!this.#isRunning) this.#deps.background(this.#runRounds())
+    return promise
+  }
+
+  /**
+   * Call during a round in which members refuse to hold so soon. They have spent their credit on another coordinator, so
+   * the next round must wait until they have earned a turn.
+   */
+  slowDown(): void {
+    this.#allowance.forfeitCredit()
+  }
+
+  async #runRounds(): Promise<void> {
+    const { clock, stopping, triesPerRound } = this.#deps
+    this.#isRunning = true
+    while (this.#waiting.size > 0 && !stopping.aborted) {
+      const { waitMs } = this.#allowance
+      if (waitMs > 0) {
+        await sleep(clock, Math.ceil(waitMs), stopping)
+        continue
+      }
+      const round = this.#waiting.values().take(triesPerRound()).toArray()
+      this.#allowance.begin()
+      await Promise.all(round.map((start) => start()))
+      this.#allowance.end()
+    }
+    this.#isRunning = false
+  }
+}
