@@ -227,7 +227,7 @@ describe('the bundled server', { timeout: TIMEOUT_MS }, () => {
     const resolved = execFileSync(process.execPath, [installed('scripts/deploy/resolve-stack.js')], { input: trace })
     const lines = readFileSync(join(ROOT, 'src/tools/cli/program.ts'), 'utf8').split('\n')
     expect(String(resolved)).toContain(
-      `(src/tools/cli/program.ts:${lines.findIndex((line) => line.includes('writeOut')) + 1}:`,
+      `(src/tools/cli/program.ts:${lines.findIndex((line) => line.includes('printRaw(io, help)')) + 1}:`,
     )
   })
 
