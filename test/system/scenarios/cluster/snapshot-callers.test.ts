@@ -151,7 +151,11 @@ describe('places', () => {
     const scenario = await beginAtomic({ nodes: 3, bucket: { n: 1 } })
     const { cluster, r0 } = scenario
     const [kept, unread] = [await take(scenario, r0), await take(scenario, r0)]
-    await cluster.time.runToCompletion(Promise.all(Array.from({ length: OPEN_SNAPSHOTS_MAX - 2 }, () => beginTake(r0))))
+    const callers = 128
+    for (let left = OPEN_SNAPSHOTS_MAX - 2; left > 0; left -= callers) {
+      const takes = Array.from({ length: Math.min(left, callers) }, () => beginTake(r0))
+      await cluster.time.runToCompletion(Promise.all(takes))
+    }
     expect(await tryTake(scenario, r0)).toMatchObject({ obstacle: 'too-many' })
     await expectReadable(scenario, kept)
     await cluster.time.runFor(IDLE_MS)
