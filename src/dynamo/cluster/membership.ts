@@ -12,6 +12,14 @@ import type { FormationView } from '../../core/membership/formation-view.ts'
 import type { Identity } from '../../core/membership/identity.ts'
 import { type Change, isChange } from '../../core/membership/changes.ts'
 import { type ClusterParams, MemberTable } from '../../core/membership/member-table.ts'
+import {
+  isHeard,
+  type Proposer,
+  withNewsOfRemoved,
+  withOverdueRemovals,
+  withProposal,
+  withRequest,
+} from '../../core/membership/proposals.ts'
 import { Ring } from '../../core/ring/ring.ts'
 import { invariant, QuorateError, reportIfBug } from '../../errors.ts'
 import type { PeerAdmission } from '../link/settings.ts'
@@ -49,6 +57,7 @@ export class Membership {
   readonly held: HeldChanges = new HeldChanges()
   readonly #deps: MembershipDeps
   readonly #self: Identity
+  readonly #proposer: Proposer
   #entry: ClusterEntry | null
   #table: MemberTable | null = null
   #ring: Ring | null = null
@@ -71,6 +80,7 @@ export class Membership {
     // Round the weight to the precision that it has on the wire and on disk.
     this.#self = { ...deps.self, weight: Math.round(deps.self.weight * 100) / 100 }
     this.#deps = { ...deps, self: this.#self }
+    this.#proposer = { name: this.#self.name, reaches: (member) => deps.linkedStorageOf(member) !== null }
     this.#nameTaken = new PersistentRefusal(deps.silenceMs)
     this.#departure = new Departure(this.#self.name, deps.linkedStorageOf)
     this.#placements = new PlacementCache(deps.storage)
@@ -265,25 +275,12 @@ export class Membership {
     // of its removal from the others.
     if (this.#table.transitions.isBeingRemoved(from)) {
       if (this.#deps.needsRemoved(from))
-        this.#publishInBackground((table) => this.#withNewsOfRemoved(table, theirs.table))
+        this.#publishInBackground((table) => withNewsOfRemoved(table, this.#self.name, theirs.table))
       return
     }
     const merged = this.#table.merge(theirs.table)
     if (merged === 'foreign-cluster') this.#deps.onForeignTable(from, theirs.table)
     else if (merged !== this.#table) this.#adopt(merged)
-  }
-
-  /**
-   * A removed member serves a sync only under the same table, so what it alone knows must be taken over. This node
-   * publishes that as its own proposal, provided that it may still make one and that it includes no agreement.
-   */
-  #withNewsOfRemoved(table: MemberTable, theirs: MemberTable): MemberTable {
-    const merged = table.merge(theirs)
-    if (merged === 'foreign-cluster' || merged.syncDigest === table.syncDigest) return table
-    const me = this.#self.name
-    const isSameTransition = merged.transitions.layouts.length === table.transitions.layouts.length
-    const mayAdopt = isSameTransition && table.transitions.mayExtend(me) && merged.transitions.mayExtend(me)
-    return mayAdopt ? merged : table
   }
 
   #receiveView(author: Identity, view: FormationView): void {
@@ -314,7 +311,7 @@ export class Membership {
     const change = { type: 'join', name, weight, zone } as const
     const me = this.#self.name
     const withJoin = (table: MemberTable): MemberTable => {
-      if (table.member(name) || !this.#isHeard(table)) return table
+      if (table.member(name) || !isHeard(table, me)) return table
       return this.#withZones(table.invite(me, joiningNode, change), change)
     }
     this.#proposeUnlessHeld(change, withJoin).catch(reportIfBug)
@@ -348,29 +345,14 @@ export class Membership {
     return this.#publish((table) => table.moved(table.transitions.cancel(this.#self.name, name, round)))
   }
 
-  /** Proposes a change of the ring layout. Resolves once the proposal is durable on this node. */
-  propose(change: Change): Promise<void> {
-    invariant(isChange(change), 'a proposed change is one that peers can decode')
-    return this.#publish((table) => this.#withProposal(table, change))
-  }
-
-  #withProposal(table: MemberTable, change: Change): MemberTable {
-    const { transitions } = table
-    const me = this.#self.name
-    const { participants, removed } = transitions
-    const areInReach = participants.every(
-      (name) => name === me || name === change.name || removed.has(name) || this.#deps.linkedStorageOf(name) !== null,
-    )
-    return this.#isHeard(table) ? table.moved(transitions.propose(me, change, areInReach)) : table
-  }
-
-  /** Whether the others would take a proposal of this node. They ignore the table of a member that is being removed. */
-  #isHeard({ transitions }: MemberTable): boolean {
-    return transitions.mayPropose(this.#self.name) && !transitions.isBeingRemoved(this.#self.name)
+  /** Proposes changes of the ring layout. Resolves once they are durable on this node. */
+  propose(...changes: readonly Change[]): Promise<void> {
+    invariant(changes.every(isChange), 'a proposed change is one that peers can decode')
+    return this.#publish((table) => withRequest(table, this.#proposer, changes))
   }
 
   #withZones(table: MemberTable, change: Change): MemberTable {
-    return zonesToAdd(table, change).reduce((after, added) => this.#withProposal(after, added), table)
+    return zonesToAdd(table, change).reduce((after, added) => withProposal(after, this.#proposer, added), table)
   }
 
   /**
@@ -506,17 +488,14 @@ export class Membership {
     this.#pendingAttributes = null
     this.#proposeUnlessHeld(
       attributes,
-      (table) => this.#withZones(this.#withProposal(table, attributes), attributes),
+      (table) => this.#withZones(withProposal(table, this.#proposer, attributes), attributes),
       () => this.#deps.storage.setCatalog(ATTRIBUTES, null),
     ).catch(reportIfBug)
   }
 
   #proposeOverdueRemovals(): void {
-    for (const removal of this.#table?.transitions.overdueRemovals ?? [])
-      this.#publishInBackground((table) => {
-        const after = this.#withProposal(table, removal)
-        return after.revision === table.revision ? table : after
-      })
+    if (this.#table?.transitions.overdueRemovals.length)
+      this.#publishInBackground((table) => withOverdueRemovals(table, this.#proposer))
   }
 
   /** A leaving node acknowledges only once `isFree`. */
@@ -547,7 +526,7 @@ function decodeStoredTable(bytes: Uint8Array): MemberTable {
   }
 }
 
-function ringOf({ transitions, params }: MemberTable): Ring {
+export function ringOf({ transitions, params }: MemberTable): Ring {
   const { layouts, next, step } = transitions
   const pending = step === 'committed' ? null : { layout: next, isRead: step === 'cutover' }
   return new Ring(layouts, params.partitions, pending)

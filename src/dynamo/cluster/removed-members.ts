@@ -14,16 +14,15 @@
 //   no longer counts.
 
 import { LEVEL_OF } from '../../core/feature-levels.ts'
-import { type Change, type MemberRemoval, textOf } from '../../core/membership/changes.ts'
+import { type Change, textOf } from '../../core/membership/changes.ts'
 import type { Transitions } from '../../core/membership/transitions.ts'
-import { holdersOfOnlyCopies } from '../../core/quorum/cover.ts'
-import type { Ring } from '../../core/ring/ring.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
 import type { Membership } from './membership.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
+import { membersToSyncWith, passNote, removalsToCheck } from './removal-check.ts'
 
 /** Followed by a note. */
 const CATALOG_PREFIX = 'removal-note/'
@@ -59,10 +58,7 @@ export class RemovedMembers {
     const { self, membership } = this.#deps
     const transitions = membership.table?.transitions
     if (transitions?.step !== 'streaming') return []
-    const isGivenUp = (name: string): boolean =>
-      transitions.removals.some((one) => one.name === name && one.isForced && one.replacement === undefined)
-    const hasPassed = (name: string): boolean => this.#notes.has(passNote(transitions, name))
-    return removedRingMembers(transitions).filter((name) => name !== self && !isGivenUp(name) && !hasPassed(name))
+    return removalsToCheck(transitions).filter((name) => name !== self && !this.#notes.has(passNote(transitions, name)))
   }
 
   /** Those of them that the last check has found to be needed. */
@@ -101,7 +97,7 @@ export class RemovedMembers {
 
   /** Call whenever the member table changes, and periodically. */
   async check(): Promise<void> {
-    const { membership } = this.#deps
+    const { membership, buckets, peers } = this.#deps
     const before = membership.table?.transitions
     if (!before || this.awaited.length === 0 || this.#isChecking) return
     this.#isChecking = true
@@ -111,26 +107,14 @@ export class RemovedMembers {
     const { ring, table } = membership
     if (!hasHeardAll || !ring || table?.transitions.digest !== before.digest) return
     const { transitions } = table
-    this.#needed = this.#holdersAmongUnforced(ring, transitions)
-    for (const name of this.awaited) if (!this.#needed.includes(name)) this.#addNote(passNote(transitions, name))
-  }
-
-  /**
-   * An operator who forces a removal accepts the loss of what it shares with the removals that are under way. That does
-   * not extend to a pending replacement which it merely sets off.
-   */
-  #holdersAmongUnforced(ring: Ring, transitions: Transitions): readonly string[] {
-    const { settingsInUse } = this.#deps.buckets
-    const removalsOf = (name: string): readonly MemberRemoval[] =>
-      transitions.removals.filter((one) => one.name === name)
-    const removed = removedRingMembers(transitions)
-    const unforced = removed.filter((name) => !removalsOf(name).some((change) => this.isForced(change)))
-    const amongUnforced = holdersOfOnlyCopies(ring, settingsInUse, unforced)
-    const amongAll = holdersOfOnlyCopies(ring, settingsInUse, removed)
-    return unforced.filter((name) => {
-      const isReplaced = removalsOf(name).every(({ replacement }) => replacement !== undefined)
-      return (isReplaced ? amongAll : amongUnforced).includes(name)
+    this.#needed = membersToSyncWith({
+      transitions,
+      ring,
+      buckets: buckets.settingsInUse,
+      isForced: (removal) => this.isForced(removal),
+      reaches: (member) => peers.reachable(member),
     })
+    for (const name of this.awaited) if (!this.#needed.includes(name)) this.#addNote(passNote(transitions, name))
   }
 
   /**
@@ -161,15 +145,6 @@ export class RemovedMembers {
     this.#notes.delete(note)
     tryToStore(() => this.#deps.storage.setCatalog(CATALOG_PREFIX + note, null))
   }
-}
-
-function removedRingMembers(transitions: Transitions): readonly string[] {
-  return [...transitions.removed].filter((name) => transitions.isBeingRemoved(name) && transitions.mayPropose(name))
-}
-
-/** A pass holds for one transition, and only until the removal is cancelled. */
-function passNote(transitions: Transitions, name: string): string {
-  return `passed ${name} ${transitions.layouts.length} ${transitions.cancellationsOf(name)}`
 }
 
 function returnNote(change: Change): string {

@@ -19,17 +19,13 @@ export async function cancelReplacement(
   name: string,
 ): Promise<CancelOutcome> {
   const { membership, featureLevels, links } = components
-  const silent = await exchangeTables(components, options, name)
+  const silent = await exchangeTables(components, options)
   const transitions = membership.table?.transitions
-  if (!transitions?.names.has(name)) return { type: 'unknown-member', name }
-  if (transitions.isBeingReplaced(name)) return { type: 'replacement-begun', name }
-  if (silent.length > 0) return { type: 'members-unreachable', members: silent, outcome: 'not-applied' }
-  const request = transitions.pendingReplacements.find((change) => change.name === name)
-  if (!request) return { type: 'no-replacement', name }
-  const older = featureLevels.membersBelow(LEVEL_OF.cancellations)
-  if (older.length > 0) return { type: 'upgrade-required', feature: 'cancelling a replacement', members: older }
+  if (!transitions) return { type: 'unknown-member', name }
+  const refusal = refusalOfCancel(transitions, name, silent, featureLevels.membersBelow)
+  if (refusal) return refusal
 
-  const { round = 0 } = request
+  const round = transitions.cancellationsOf(name)
   const mayCancel = (member: string): boolean => transitions.mayCancel(member)
   const publisher = [options.name, ...ringMembersOf(transitions)].find(mayCancel) ?? options.name
   if (publisher === options.name) {
@@ -39,7 +35,7 @@ export async function cancelReplacement(
     await exchangeTableWith(components, options, publisher)
   }
 
-  const unconfirmed = await exchangeTables(components, options, name)
+  const unconfirmed = neededAmong(await exchangeTables(components, options), transitions, name)
   const after = membership.table?.transitions
   if (!after?.names.has(name) || after.isBeingReplaced(name)) return { type: 'replacement-begun', name }
   if (unconfirmed.length > 0) return { type: 'members-unreachable', members: unconfirmed, outcome: 'unknown' }
@@ -48,13 +44,34 @@ export async function cancelReplacement(
   return { type: 'cancelled' }
 }
 
-/** Returns the ring members that did not answer, except `replaced` and those that are to be removed. */
-async function exchangeTables(components: Components, options: NodeOptions, replaced: string): Promise<string[]> {
+/** `silent` are the ring members that did not answer. Null if the replacement may be cancelled. */
+export function refusalOfCancel(
+  transitions: Transitions,
+  name: string,
+  silent: readonly string[],
+  membersBelow: (level: number) => readonly string[],
+): CancelOutcome | null {
+  if (!transitions.names.has(name)) return { type: 'unknown-member', name }
+  if (transitions.isBeingReplaced(name)) return { type: 'replacement-begun', name }
+  const missing = neededAmong(silent, transitions, name)
+  if (missing.length > 0) return { type: 'members-unreachable', members: missing, outcome: 'not-applied' }
+  if (!transitions.pendingReplacements.some((change) => change.name === name)) return { type: 'no-replacement', name }
+  const older = membersBelow(LEVEL_OF.cancellations)
+  return older.length > 0 ? { type: 'upgrade-required', feature: 'cancelling a replacement', members: older } : null
+}
+
+/** A cancellation can do without the member that was to be replaced, and without those that are to be removed. */
+function neededAmong(members: readonly string[], transitions: Transitions, replaced: string): string[] {
+  return members.filter((member) => member !== replaced && !transitions.removed.has(member))
+}
+
+/** Returns the ring members that did not answer. */
+async function exchangeTables(components: Components, options: NodeOptions): Promise<string[]> {
   const transitions = components.membership.table?.transitions
   if (!transitions) return []
   const others = ringMembersOf(transitions).filter((member) => member !== options.name)
   const answered = await Promise.all(others.map((member) => exchangeTableWith(components, options, member)))
-  return others.filter((member, i) => !answered[i] && member !== replaced && !transitions.removed.has(member))
+  return others.filter((_, i) => !answered[i])
 }
 
 /** Resolves with whether the member has answered. */

@@ -1,0 +1,157 @@
+// The operator's commands and automatic removal, as one node carries them out. This file only gathers from the state what a
+// real node gathers from its peers. Every decision is made by the node's own code. Each function returns whether the
+// command was accepted.
+
+import { LEVEL_OF } from '../../src/core/feature-levels.ts'
+import type { Level } from '../../src/core/membership/bucket-settings.ts'
+import { type Change, replacementOf } from '../../src/core/membership/changes.ts'
+import type { MemberTable } from '../../src/core/membership/member-table.ts'
+import { withRequest } from '../../src/core/membership/proposals.ts'
+import { isCoverWithout } from '../../src/core/quorum/cover.ts'
+import { Ring } from '../../src/core/ring/ring.ts'
+import type { MemberCondition } from '../../src/server/node/membership/member-changes.ts'
+import { obstacleAmongMembers, obstacleInPlan } from '../../src/server/node/membership/removal-obstacles.ts'
+import { refusalOfCancel } from '../../src/server/node/membership/replacement-cancel.ts'
+import { type GuardFacts, judge, type Verdict } from '../../src/server/node/membership/verdict.ts'
+import { SystemClock } from '../../src/server/io/system-clock.ts'
+import type { AbsenceReply } from '../../src/support/protocol/removal-messages.ts'
+import { adopt, adoptW, bucketsAt, peersOf, proposerOf } from './background.ts'
+import { bucketWith, identityOf, PARTITIONS, type State } from './state.ts'
+import { ringIn } from './writes.ts'
+
+/** A plan yields only between replication factors, and there is one. */
+const clock = new SystemClock()
+const { n: N } = bucketWith('quorum')
+
+function factsAt(state: State, by: string): GuardFacts {
+  const { table } = state.node(by)
+  const conditionOf = (name: string): MemberCondition => (state.areLinked(by, name) ? 'complete' : 'away')
+  return {
+    table,
+    conditions: new Map(table.names.map((name) => [name, conditionOf(name)])),
+    buckets: bucketsAt(state, by),
+    membersBelow: (level) => (state.level < level ? table.names : []),
+    isForced: (removal) => removal.isForced,
+  }
+}
+
+function unreachableFrom(state: State, by: string): string[] {
+  return state.node(by).table.names.filter((name) => !state.areLinked(by, name))
+}
+
+/** `leave`, `remove`, `replace` or `set`. */
+export async function request(state: State, by: string, change: Change): Promise<boolean> {
+  const facts = factsAt(state, by)
+  const verdict = await judge(facts, [change], clock)
+  if (verdict.refusal) return false
+  if (change.type === 'remove' && change.replacement === undefined) state.named.add(change.name)
+  if (change.type === 'remove' && change.isForced) state.forced.add(change.name)
+  carryOut(state, by, change, verdict, withRequest(facts.table, proposerOf(state, by), [change]))
+  return true
+}
+
+export function replace(
+  state: State,
+  by: string,
+  name: string,
+  replacement: string,
+  isForced: boolean,
+): Promise<boolean> {
+  const isUp = state.areLinked(by, name)
+  return request(
+    state,
+    by,
+    isUp ? { type: 'leave', name, replacement } : { type: 'remove', name, isForced, replacement },
+  )
+}
+
+export async function join(state: State, by: string, name: string): Promise<boolean> {
+  const facts = factsAt(state, by)
+  const zone = facts.table.members[0]?.zone ?? ''
+  const change = { type: 'join', name, weight: 1, zone } as const
+  const verdict = await judge(facts, [change], clock)
+  if (verdict.refusal) return false
+  carryOut(state, by, change, verdict, facts.table.invite(by, identityOf(name, zone), change))
+  state.nodes.set(name, { ...state.node(by), name, formerW: [] })
+  return true
+}
+
+/** Publishes the table with the change, and checks rules 2 and 3 against the plan. */
+function carryOut(state: State, by: string, change: Change, { plan }: Verdict, table: MemberTable): void {
+  const before = state.node(by).table.transitions
+  const after = table.transitions
+  adopt(state, by, table)
+  const announced = [change.name, ...plan.setsOff.map(({ member }) => member), ...before.leaving]
+  for (const name of after.leaving) {
+    if (!announced.includes(name)) state.breakRule(3, `${name} departs, although the plan does not list it`)
+    const isRemovedByIt = after.removed.has(name) && !before.leaving.includes(name)
+    if (isRemovedByIt && state.areLinked(by, name) && !state.named.has(name))
+      state.breakRule(2, `${name} is up and is removed, although no removal named it`)
+  }
+  // The plan of a replacement assumes that the new node joins.
+  if (before.step !== 'committed' || after.step !== 'streaming' || replacementOf(change) !== null) return
+  const ring = new Ring([...after.layouts, after.next], PARTITIONS)
+  for (const { name, after: planned } of plan.members) {
+    const owned = ring.ownedPartitions(name, N).length
+    if (owned !== planned) state.breakRule(3, `${name} gets ${owned} partitions, but the plan says ${planned}`)
+  }
+}
+
+export function cancel(state: State, by: string, name: string): boolean {
+  const { table, membersBelow } = factsAt(state, by)
+  const { transitions } = table
+  const silent = unreachableFrom(state, by).filter((member) => transitions.mayPropose(member))
+  if (refusalOfCancel(transitions, name, silent, membersBelow)) return false
+  const publisher = [by, ...peersOf(state, by)].find((member) => transitions.mayCancel(member))
+  if (publisher === undefined) return false
+  const theirs = state.node(publisher).table
+  return adopt(
+    state,
+    publisher,
+    theirs.moved(theirs.transitions.cancel(publisher, name, transitions.cancellationsOf(name))),
+  )
+}
+
+/** Any node can raise `w`. Writes under a lower one are strict only once a cover has it, so it is lowered only then. */
+export function changeW(state: State, by: string, w: Level): boolean {
+  const node = state.node(by)
+  if (w === 'one' && !isCoverWithout(ringIn(node.table), bucketWith(node.w), unreachableFrom(state, by))) return false
+  adoptW(state, by, { w, wVersion: 1 + Math.max(...state.nodes.values().map(({ wVersion }) => wVersion)) })
+  return true
+}
+
+/** The period of `--remove-after` has passed for this member. Checks rule 4. */
+export async function removeAutomatically(state: State, by: string, name: string): Promise<boolean> {
+  const facts = factsAt(state, by)
+  const { table, conditions } = facts
+  if (table.transitions.removed.has(name)) return false
+  const gone = unreachableFrom(state, by)
+  const memory = { dataBytes: 0, freeBytes: 1 }
+  const reply: AbsenceReply = {
+    type: 'absence',
+    silentMs: Infinity,
+    syncedMs: 0,
+    unreachable: gone,
+    memory,
+    disk: null,
+  }
+  const survey = {
+    table,
+    hosts: new Map(table.names.map((member) => [member, member])),
+    gone,
+    outdated: facts.membersBelow(LEVEL_OF.removals),
+    replies: new Map(peersOf(state, by).map((member) => [member, reply])),
+    conditions,
+    hostsMin: state.hostsMin,
+    nMax: N,
+  }
+  const change = { type: 'remove', name, isForced: false } as const
+  if (obstacleAmongMembers(survey, [name]) !== null) return false
+  if (obstacleInPlan(survey, (await judge(facts, [change], clock)).plan, () => 0) !== null) return false
+  if (!(await request(state, by, change))) return false
+  const { transitions } = state.node(by).table
+  const left = [...transitions.names].filter((member) => !transitions.leaving.includes(member))
+  if (left.length < state.hostsMin)
+    state.breakRule(4, `${left.length} hosts remain, and --hosts-min is ${state.hostsMin}`)
+  return true
+}

@@ -1,0 +1,82 @@
+// `npm run explore`: tries every short sequence of membership commands and failures, and prints the shortest one that
+// breaks a rule. README.md has the rules.
+//
+// The search is imported only after the options are read, because a mutant applies only to modules that load later.
+
+import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { MEMBERSHIP_MUTANTS } from '../mutants/membership.ts'
+import { applyMutant } from '../mutants/mutant.ts'
+import { releaseOf } from '../release/releases.ts'
+
+const USAGE = `npm run explore [-- OPTIONS]
+
+  --members LIST  the sizes of the cluster, from 3 to 6 (default 3,4,5,6)
+  --levels LIST   the feature levels at which it starts, from 3 on (default 3 and this build's)
+  --steps N       the length of the longest sequence (default 4)
+  --commands N    how many of its steps may be commands (default 2)
+  --w LIST        the bucket's w at the start (default quorum,one)
+  --first STEP    begin every sequence with this step, as it is printed; repeat it for several
+  --rules LIST    the rules to check (default 1,2,3,4,5,6); rule 6 takes the latest release from git
+  --mutant NAME   run with this deliberate bug: ${MEMBERSHIP_MUTANTS.map(({ name }) => name).join(', ')}`
+
+const { values: flags } = readArguments(
+  {
+    options: {
+      members: { type: 'string', default: '3,4,5,6' },
+      levels: { type: 'string' },
+      steps: { type: 'string', default: '4' },
+      commands: { type: 'string', default: '2' },
+      w: { type: 'string', default: 'quorum,one' },
+      first: { type: 'string', multiple: true, default: [] },
+      rules: { type: 'string', default: '1,2,3,4,5,6' },
+      mutant: { type: 'string' },
+    },
+  },
+  USAGE,
+)
+if (flags.mutant !== undefined)
+  applyMutant(
+    MEMBERSHIP_MUTANTS.find(({ name }) => name === flags.mutant) ??
+      refuse(`there is no mutant "${flags.mutant}"`, USAGE),
+  )
+const { FEATURE_LEVEL } = await import('../../src/core/feature-levels.ts')
+const { comparisonWith } = await import('./released.ts')
+const { search } = await import('./search.ts')
+
+const sizes = numbersIn('members', flags.members, 3, 6)
+const levels = numbersIn('levels', flags.levels ?? `${FEATURE_LEVEL},3`, 3, FEATURE_LEVEL)
+const rules = numbersIn('rules', flags.rules, 1, 6)
+const quorums = flags.w
+  .split(',')
+  .map((w) => (w === 'quorum' || w === 'one' ? w : refuse('--w takes quorum and one', USAGE)))
+const options = {
+  first: flags.first,
+  stepsMax: wholeNumber('steps', flags.steps, 1, USAGE),
+  commandsMax: wholeNumber('commands', flags.commands, 0, USAGE),
+  rules,
+  checkTable: rules.includes(6) ? await comparisonWith(releaseOf().commit) : () => {},
+}
+process.exitCode = await explore()
+
+async function explore(): Promise<number> {
+  for (const members of sizes) {
+    for (const level of levels) {
+      for (const w of quorums) {
+        const { states, counterexample } = await search({ members, level, w }, options)
+        console.log(`${members} members, feature level ${level}, w=${w}: ${states} states`)
+        if (counterexample === null) continue
+        for (const [i, step] of counterexample.steps.entries()) console.log(`  ${i + 1}. ${step}`)
+        console.log(`rule ${counterexample.rule} is broken: ${counterexample.what}`)
+        return 1
+      }
+    }
+  }
+  console.log('no rule is broken')
+  return 0
+}
+
+function numbersIn(flag: string, list: string, least: number, most: number): number[] {
+  const numbers = list.split(',').map((text) => wholeNumber(flag, text, least, USAGE))
+  if (numbers.some((number) => number > most)) refuse(`--${flag} takes numbers from ${least} to ${most}`, USAGE)
+  return numbers
+}

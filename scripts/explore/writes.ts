@@ -1,0 +1,95 @@
+// Tracks the copies of strict writes. After every step, clients make every write that the quorums allow, each on as few
+// replicas as will acknowledge it. So no step is spent on writing, and no unlucky write is missed.
+
+import type { MemberTable } from '../../src/core/membership/member-table.ts'
+import { effectiveQuorum } from '../../src/core/quorum/level.ts'
+import { type PartitionId, partitionId } from '../../src/core/ring/partition.ts'
+import type { Ring } from '../../src/core/ring/ring.ts'
+import { ringOf } from '../../src/dynamo/cluster/membership.ts'
+import { bitsOf, bucketWith, namesIn, type Node, PARTITIONS, type State, type Write } from './state.ts'
+
+const { n: N } = bucketWith('quorum')
+const RINGS_MAX = 50_000
+const rings = new Map<string, Ring>()
+
+export function ringIn(table: MemberTable): Ring {
+  const { digest, layouts } = table.transitions
+  // The digest does not cover the initial members.
+  const key = `${layouts[0]?.ringMembers.length} ${digest}`
+  if (rings.size > RINGS_MAX) rings.clear()
+  const ring = rings.get(key) ?? ringOf(table)
+  rings.set(key, ring)
+  return ring
+}
+
+function idOf(partition: number): PartitionId {
+  return partitionId(partition, N)
+}
+
+/** Adds the writes that the nodes can acknowledge now. A replica serves only requests based on its own table. */
+export function writeEverywhere(state: State): void {
+  const live = [...state.nodes.values()].filter(({ place }) => place !== 'dead')
+  const groups = Map.groupBy(live, ({ place, table }) => `${place} ${table.digest}`)
+  state.writes = withoutSaferOnes([...state.writes, ...groups.values().flatMap(writesAmong)])
+}
+
+function writesAmong(nodes: readonly Node[]): Write[] {
+  const { table, w } = nodes[0] as Node
+  const ring = ringIn(table)
+  const present = bitsOf(nodes.map(({ name }) => name))
+  const writes: Write[] = []
+  for (let partition = 0; partition < PARTITIONS; partition++) {
+    const { readers, others } = ring.quorumsOf(idOf(partition))
+    const quorums = [readers, others ?? readers].map((replicas) => ({
+      replicas: bitsOf(replicas),
+      needed: effectiveQuorum(w, replicas.length),
+    }))
+    const available = bitsOf(ring.primaries(idOf(partition))) & present
+    // This visits every subset of the available replicas.
+    for (let holders = available; holders > 0; holders = (holders - 1) & available)
+      if (quorums.every(({ replicas, needed }) => countOf(holders & replicas) >= needed))
+        writes.push({ partition, holders })
+  }
+  return writes
+}
+
+function countOf(bits: number): number {
+  let count = 0
+  for (let left = bits; left > 0; left &= left - 1) count++
+  return count
+}
+
+/** A write that has all the holders of another one cannot be lost before it. */
+function withoutSaferOnes(writes: readonly Write[]): Write[] {
+  const kept: number[][] = Array.from({ length: PARTITIONS }, () => [])
+  // A subset is the smaller number, so it comes first.
+  for (const { partition, holders } of writes.toSorted((a, b) => a.holders - b.holders)) {
+    const known = kept[partition] as number[]
+    if (!known.some((fewer) => (fewer & holders) === fewer)) known.push(holders)
+  }
+  return kept.flatMap((known, partition) => known.map((holders) => ({ partition, holders })))
+}
+
+/** A round of anti-entropy: the node pulls the partitions that it shares with each source. */
+export function syncFrom(state: State, name: string, sources: readonly string[]): void {
+  const ring = ringIn(state.node(name).table)
+  const sourceBits = bitsOf(sources)
+  state.writes = state.writes.map(({ partition, holders }) => {
+    const primaries = ring.primaries(idOf(partition))
+    const isCopied = primaries.includes(name) && (holders & sourceBits & bitsOf(primaries)) !== 0
+    return { partition, holders: isCopied ? holders | bitsOf([name]) : holders }
+  })
+}
+
+/** Drops the copies that are outside the ring which `table` has just committed, and checks rule 1. */
+export function dropMovedCopies(state: State, table: MemberTable): void {
+  const ring = ringIn(table)
+  const givenUp = bitsOf([...state.forced])
+  state.writes = state.writes.flatMap(({ partition, holders }) => {
+    const left = holders & bitsOf(ring.primaries(idOf(partition)))
+    if (left !== 0) return [{ partition, holders: left }]
+    if ((holders & givenUp) === 0)
+      state.breakRule(1, `a strict write on ${namesIn(holders).join(' and ')} is lost, although nothing was forced`)
+    return []
+  })
+}

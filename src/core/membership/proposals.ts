@@ -1,0 +1,51 @@
+// How one member adds its proposals to the member table, and what it takes from the table of a member that is being
+// removed.
+
+import type { Change } from './changes.ts'
+import type { MemberTable } from './member-table.ts'
+
+export interface Proposer {
+  readonly name: string
+  /** Whether its link to the member is up. */
+  readonly reaches: (member: string) => boolean
+}
+
+/** Whether the others would take a proposal of this member. They ignore the table of one that is being removed. */
+export function isHeard({ transitions }: MemberTable, member: string): boolean {
+  return transitions.mayPropose(member) && !transitions.isBeingRemoved(member)
+}
+
+/** Returns the same table if the others would not take the proposal. */
+export function withProposal(table: MemberTable, by: Proposer, change: Change): MemberTable {
+  if (!isHeard(table, by.name)) return table
+  const { transitions } = table
+  const { participants, removed } = transitions
+  const others = participants.filter((name) => name !== by.name && name !== change.name && !removed.has(name))
+  return table.moved(transitions.propose(by.name, change, others.every(by.reaches)))
+}
+
+/** Proposes the changes that the guard has approved. */
+export function withRequest(table: MemberTable, by: Proposer, changes: readonly Change[]): MemberTable {
+  let after = table
+  for (const change of changes) after = withProposal(after, by, after.transitions.asNewRequest(change))
+  return after
+}
+
+/** Proposes again the removals that were deferred although the current transition waits for their members. */
+export function withOverdueRemovals(table: MemberTable, by: Proposer): MemberTable {
+  let after = table
+  for (const removal of table.transitions.overdueRemovals) after = withProposal(after, by, removal)
+  return after.revision === table.revision ? table : after
+}
+
+/**
+ * A removed member serves a sync only under the same table, so what it alone knows must be taken over. `self` publishes
+ * that as its own proposal, provided that it may still make one and that it includes no agreement.
+ */
+export function withNewsOfRemoved(table: MemberTable, self: string, theirs: MemberTable): MemberTable {
+  const merged = table.merge(theirs)
+  if (merged === 'foreign-cluster' || merged.syncDigest === table.syncDigest) return table
+  const isSameTransition = merged.transitions.layouts.length === table.transitions.layouts.length
+  const mayAdopt = isSameTransition && table.transitions.mayExtend(self) && merged.transitions.mayExtend(self)
+  return mayAdopt ? merged : table
+}

@@ -1,0 +1,49 @@
+// Decides which removed members the others must sync with before a removal takes effect. `removed-members.ts` gathers the
+// facts and keeps the results.
+
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
+import type { MemberRemoval } from '../../core/membership/changes.ts'
+import type { Transitions } from '../../core/membership/transitions.ts'
+import { holdersOfOnlyCopies } from '../../core/quorum/cover.ts'
+import type { Ring } from '../../core/ring/ring.ts'
+
+export interface RemovalFacts {
+  readonly transitions: Transitions
+  readonly ring: Ring
+  readonly buckets: readonly BucketSettings[]
+  /** Whether an operator's force still counts for this removal. */
+  readonly isForced: (removal: MemberRemoval) => boolean
+  readonly reaches: (member: string) => boolean
+}
+
+/** The members whose removal is streaming and needs the check, because no operator has given up their data for good. */
+export function removalsToCheck(transitions: Transitions): readonly string[] {
+  const isGivenUp = (name: string): boolean =>
+    transitions.removals.some((one) => one.name === name && one.isForced && one.replacement === undefined)
+  return removedRingMembers(transitions).filter((name) => !isGivenUp(name))
+}
+
+/**
+ * An operator who forces a removal accepts the loss of what it shares with the removals that are under way. That does
+ * not extend to a pending replacement which it merely sets off.
+ */
+export function membersToSyncWith({ transitions, ring, buckets, isForced }: RemovalFacts): readonly string[] {
+  const removalsOf = (name: string): readonly MemberRemoval[] => transitions.removals.filter((one) => one.name === name)
+  const removed = removedRingMembers(transitions)
+  const unforced = removed.filter((name) => !removalsOf(name).some(isForced))
+  const amongUnforced = holdersOfOnlyCopies(ring, buckets, unforced)
+  const amongAll = holdersOfOnlyCopies(ring, buckets, removed)
+  return unforced.filter((name) => {
+    const isReplaced = removalsOf(name).every(({ replacement }) => replacement !== undefined)
+    return (isReplaced ? amongAll : amongUnforced).includes(name)
+  })
+}
+
+/** A pass holds for one transition, and only until the removal is cancelled. */
+export function passNote(transitions: Transitions, name: string): string {
+  return `passed ${name} ${transitions.layouts.length} ${transitions.cancellationsOf(name)}`
+}
+
+function removedRingMembers(transitions: Transitions): readonly string[] {
+  return [...transitions.removed].filter((name) => transitions.isBeingRemoved(name) && transitions.mayPropose(name))
+}
