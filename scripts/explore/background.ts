@@ -1,16 +1,35 @@
 // What the nodes do without being asked. Gossip and the periodic checks are taken to be instant, so `settle` runs them
 // after every step. Acknowledgements and anti-entropy take time, so they are steps of their own.
 
+import { FEATURE_LEVEL } from '../../src/core/feature-levels.ts'
+import type { Change, MemberRemoval } from '../../src/core/membership/changes.ts'
 import type { MemberTable } from '../../src/core/membership/member-table.ts'
 import { type Proposer, withNewsOfRemoved, withOverdueRemovals } from '../../src/core/membership/proposals.ts'
+import {
+  dueRemovals,
+  isStillForced,
+  membersTakenForDead,
+  withoutLeftoverRemovals,
+  withReturns,
+} from '../../src/core/membership/replacements.ts'
+import { lowerLevelsAfter } from '../../src/core/quorum/level.ts'
 import { membersToSyncWith, passNote, removalsToCheck } from '../../src/dynamo/cluster/removal-check.ts'
+import { SystemClock } from '../../src/server/io/system-clock.ts'
+import { haveAllSynced } from '../../src/server/node/membership/survivor-sync.ts'
+import { type GuardFacts, judge, type Verdict } from '../../src/server/node/membership/verdict.ts'
+import type { AbsenceReply } from '../../src/support/protocol/removal-messages.ts'
 import { BrokenRule, bucketWith, type Node, SIDES, type State } from './state.ts'
 import { dropMovedCopies, ringIn, syncFrom } from './writes.ts'
 
 const ROUNDS_MAX = 50
 
 export function proposerOf(state: State, name: string): Proposer {
-  return { name, reaches: (member) => state.areLinked(name, member) }
+  const { table } = state.node(name)
+  return {
+    name,
+    reaches: (member) => state.areLinked(name, member),
+    membersBelow: (level) => table.names.filter((member) => (state.nodes.get(member)?.level ?? level) < level),
+  }
 }
 
 export function peersOf(state: State, name: string): string[] {
@@ -19,8 +38,29 @@ export function peersOf(state: State, name: string): string[] {
 
 /** The settings that the node and those that it reaches count in a removal. */
 export function bucketsAt(state: State, name: string): ReturnType<typeof bucketWith>[] {
-  const levels = peersOf(state, name).flatMap((peer) => [state.node(peer).w, ...state.node(peer).formerW])
+  const levels = peersOf(state, name).flatMap((peer) => [state.node(peer).w, ...state.node(peer).lowerW])
   return [...new Set(levels)].map(bucketWith)
+}
+
+/** What the guard of this node finds when it asks the others. */
+export function factsAt(state: State, name: string): GuardFacts {
+  const { table } = state.node(name)
+  const up = table.names.filter((member) => state.areLinked(name, member))
+  return {
+    table,
+    by: proposerOf(state, name),
+    conditions: new Map(table.names.map((member) => [member, up.includes(member) ? 'complete' : 'away'])),
+    up,
+    buckets: bucketsAt(state, name),
+    isForced: (removal) => isStillForced(table, removal),
+  }
+}
+
+/** A plan yields only between replication factors, and there is one. */
+const clock = new SystemClock()
+
+export function verdictAt(state: State, name: string, changes: readonly Change[]): Promise<Verdict> {
+  return judge(factsAt(state, name), changes, clock)
 }
 
 /** Gives the node a new table. Returns whether it differs from the one that it had. */
@@ -75,14 +115,24 @@ function tell(state: State, from: string, to: string): boolean {
 }
 
 export function adoptW(state: State, name: string, { w, wVersion }: Pick<Node, 'w' | 'wVersion'>): void {
-  state.update(name, { w, wVersion })
+  const node = state.node(name)
+  state.update(name, { w, wVersion, lowerW: lowerLevelsAfter(node.lowerW, node.w, bucketWith(w)) })
 }
 
 /** Lets the first node that has something to propose do so. Returns whether there was one. */
 async function proposeWhatIsDue(state: State): Promise<boolean> {
   for (const { name, place, table } of state.nodes.values()) {
     if (place === 'dead') continue
-    if (adopt(state, name, withOverdueRemovals(table, proposerOf(state, name)))) return true
+    const by = proposerOf(state, name)
+    const returned = membersTakenForDead(table).filter(by.reaches)
+    // An operator forces a replacement for a member that is gone.
+    for (const member of returned) if (!table.transitions.removed.has(member)) state.forced.delete(member)
+    if (adopt(state, name, withReturns(table, by, returned))) return true
+    if (adopt(state, name, withoutLeftoverRemovals(table, by))) return true
+    if (adopt(state, name, withOverdueRemovals(table, by))) return true
+    if (table.transitions.step === 'committed' || dueRemovals(table).length === 0) continue
+    const { refusal, apply } = await verdictAt(state, name, [])
+    if (refusal === null && adopt(state, name, apply(table))) return true
   }
   return false
 }
@@ -100,7 +150,7 @@ function checkRemovals(state: State): void {
     const awaited = awaitedRemoved(state, name)
     if (awaited.length === 0 || !transitions.participants.every(reaches)) continue
     const buckets = bucketsAt(state, name)
-    const isForced = (removal: { readonly isForced: boolean }): boolean => removal.isForced
+    const isForced = (removal: MemberRemoval): boolean => isStillForced(table, removal)
     const needed = membersToSyncWith({ transitions, ring: ringIn(table), buckets, isForced, reaches })
     for (const member of awaited.filter((one) => !needed.includes(one))) {
       if (reaches(member) && state.removalsBegun.get(member) === 'up' && !state.named.has(member))
@@ -143,4 +193,31 @@ export function runAntiEntropy(state: State): void {
     const sources = peersOf(state, name).filter((peer) => state.node(peer).table.digest === table.digest)
     syncFrom(state, name, sources)
   }
+  for (const { name, table } of state.nodes.values()) {
+    const replies = new Map(peersOf(state, name).map((peer) => [peer, absenceReplyOf(state, peer)]))
+    if (table.transitions.step === 'committed' && haveAllSynced(table.names, replies, 0))
+      state.update(name, { lowerW: [] })
+  }
+}
+
+export function unreachableFrom(state: State, name: string): string[] {
+  return state.node(name).table.names.filter((member) => !state.areLinked(name, member))
+}
+
+/** The node has just synced, has long missed those that it does not reach, and has room for their data. */
+export function absenceReplyOf(state: State, name: string): AbsenceReply {
+  const unreachable = unreachableFrom(state, name)
+  return {
+    type: 'absence',
+    silentMs: Infinity,
+    syncedMs: 0,
+    unreachable,
+    memory: { dataBytes: 0, freeBytes: 1 },
+    disk: null,
+  }
+}
+
+/** Upgrades the nodes that are running. */
+export function upgrade(state: State): void {
+  for (const name of SIDES.flatMap((side) => state.on(side))) state.update(name, { level: FEATURE_LEVEL })
 }

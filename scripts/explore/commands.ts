@@ -6,47 +6,34 @@ import { LEVEL_OF } from '../../src/core/feature-levels.ts'
 import type { Level } from '../../src/core/membership/bucket-settings.ts'
 import { type Change, replacementOf } from '../../src/core/membership/changes.ts'
 import type { MemberTable } from '../../src/core/membership/member-table.ts'
-import { withRequest } from '../../src/core/membership/proposals.ts'
+import { membersGivenUp, withCancellation } from '../../src/core/membership/replacements.ts'
 import { isCoverWithout } from '../../src/core/quorum/cover.ts'
 import { Ring } from '../../src/core/ring/ring.ts'
-import type { MemberCondition } from '../../src/server/node/membership/member-changes.ts'
 import { obstacleAmongMembers, obstacleInPlan } from '../../src/server/node/membership/removal-obstacles.ts'
 import { refusalOfCancel } from '../../src/server/node/membership/replacement-cancel.ts'
-import { type GuardFacts, judge, type Verdict } from '../../src/server/node/membership/verdict.ts'
-import { SystemClock } from '../../src/server/io/system-clock.ts'
-import type { AbsenceReply } from '../../src/support/protocol/removal-messages.ts'
-import { adopt, adoptW, bucketsAt, peersOf, proposerOf } from './background.ts'
+import type { Verdict } from '../../src/server/node/membership/verdict.ts'
+import {
+  absenceReplyOf,
+  adopt,
+  adoptW,
+  factsAt,
+  peersOf,
+  proposerOf,
+  unreachableFrom,
+  verdictAt,
+} from './background.ts'
 import { bucketWith, identityOf, PARTITIONS, type State } from './state.ts'
 import { ringIn } from './writes.ts'
 
-/** A plan yields only between replication factors, and there is one. */
-const clock = new SystemClock()
 const { n: N } = bucketWith('quorum')
-
-function factsAt(state: State, by: string): GuardFacts {
-  const { table } = state.node(by)
-  const conditionOf = (name: string): MemberCondition => (state.areLinked(by, name) ? 'complete' : 'away')
-  return {
-    table,
-    conditions: new Map(table.names.map((name) => [name, conditionOf(name)])),
-    buckets: bucketsAt(state, by),
-    membersBelow: (level) => (state.level < level ? table.names : []),
-    isForced: (removal) => removal.isForced,
-  }
-}
-
-function unreachableFrom(state: State, by: string): string[] {
-  return state.node(by).table.names.filter((name) => !state.areLinked(by, name))
-}
 
 /** `leave`, `remove`, `replace` or `set`. */
 export async function request(state: State, by: string, change: Change): Promise<boolean> {
-  const facts = factsAt(state, by)
-  const verdict = await judge(facts, [change], clock)
+  const verdict = await verdictAt(state, by, [change])
   if (verdict.refusal) return false
   if (change.type === 'remove' && change.replacement === undefined) state.named.add(change.name)
   if (change.type === 'remove' && change.isForced) state.forced.add(change.name)
-  carryOut(state, by, change, verdict, withRequest(facts.table, proposerOf(state, by), [change]))
+  carryOut(state, by, change, verdict, verdict.apply(state.node(by).table))
   return true
 }
 
@@ -66,13 +53,14 @@ export function replace(
 }
 
 export async function join(state: State, by: string, name: string): Promise<boolean> {
-  const facts = factsAt(state, by)
-  const zone = facts.table.members[0]?.zone ?? ''
+  const { table } = state.node(by)
+  const zone = table.members[0]?.zone ?? ''
   const change = { type: 'join', name, weight: 1, zone } as const
-  const verdict = await judge(facts, [change], clock)
+  const verdict = await verdictAt(state, by, [change])
   if (verdict.refusal) return false
-  carryOut(state, by, change, verdict, facts.table.invite(by, identityOf(name, zone), change))
-  state.nodes.set(name, { ...state.node(by), name, formerW: [] })
+  const invite = (before: MemberTable): MemberTable => before.invite(by, identityOf(name, zone), change)
+  carryOut(state, by, change, verdict, verdict.apply(table, invite))
+  state.nodes.set(name, { ...state.node(by), name, lowerW: [] })
   return true
 }
 
@@ -98,18 +86,14 @@ function carryOut(state: State, by: string, change: Change, { plan }: Verdict, t
 }
 
 export function cancel(state: State, by: string, name: string): boolean {
-  const { table, membersBelow } = factsAt(state, by)
+  const { table } = state.node(by)
   const { transitions } = table
   const silent = unreachableFrom(state, by).filter((member) => transitions.mayPropose(member))
-  if (refusalOfCancel(transitions, name, silent, membersBelow)) return false
+  if (refusalOfCancel(table, name, silent, proposerOf(state, by).membersBelow)) return false
   const publisher = [by, ...peersOf(state, by)].find((member) => transitions.mayCancel(member))
   if (publisher === undefined) return false
-  const theirs = state.node(publisher).table
-  return adopt(
-    state,
-    publisher,
-    theirs.moved(theirs.transitions.cancel(publisher, name, transitions.cancellationsOf(name))),
-  )
+  const round = transitions.cancellationsOf(name)
+  return adopt(state, publisher, withCancellation(state.node(publisher).table, publisher, name, round))
 }
 
 /** Any node can raise `w`. Writes under a lower one are strict only once a cover has it, so it is lowered only then. */
@@ -122,32 +106,21 @@ export function changeW(state: State, by: string, w: Level): boolean {
 
 /** The period of `--remove-after` has passed for this member. Checks rule 4. */
 export async function removeAutomatically(state: State, by: string, name: string): Promise<boolean> {
-  const facts = factsAt(state, by)
-  const { table, conditions } = facts
-  if (table.transitions.removed.has(name)) return false
-  const gone = unreachableFrom(state, by)
-  const memory = { dataBytes: 0, freeBytes: 1 }
-  const reply: AbsenceReply = {
-    type: 'absence',
-    silentMs: Infinity,
-    syncedMs: 0,
-    unreachable: gone,
-    memory,
-    disk: null,
-  }
+  const { table, conditions, by: proposer } = factsAt(state, by)
+  if (membersGivenUp(table).has(name)) return false
   const survey = {
     table,
     hosts: new Map(table.names.map((member) => [member, member])),
-    gone,
-    outdated: facts.membersBelow(LEVEL_OF.removals),
-    replies: new Map(peersOf(state, by).map((member) => [member, reply])),
+    gone: unreachableFrom(state, by),
+    outdated: proposer.membersBelow(LEVEL_OF.removals),
+    replies: new Map(peersOf(state, by).map((member) => [member, absenceReplyOf(state, member)])),
     conditions,
     hostsMin: state.hostsMin,
     nMax: N,
   }
   const change = { type: 'remove', name, isForced: false } as const
   if (obstacleAmongMembers(survey, [name]) !== null) return false
-  if (obstacleInPlan(survey, (await judge(facts, [change], clock)).plan, () => 0) !== null) return false
+  if (obstacleInPlan(survey, (await verdictAt(state, by, [change])).plan, () => 0) !== null) return false
   if (!(await request(state, by, change))) return false
   const { transitions } = state.node(by).table
   const left = [...transitions.names].filter((member) => !transitions.leaving.includes(member))

@@ -56,7 +56,10 @@ const options = {
   rules,
   checkTable: rules.includes(6) ? await comparisonWith(releaseOf().commit) : () => {},
 }
-process.exitCode = await explore()
+process.exitCode = await explore().catch((error: unknown) => {
+  if (error instanceof RangeError) refuse(error.message, USAGE)
+  throw error
+})
 
 async function explore(): Promise<number> {
   for (const members of sizes) {

@@ -35,6 +35,7 @@ interface Visit {
   readonly commands: number
 }
 
+/** Throws a `RangeError` if one of the first steps is impossible. */
 export async function search(setup: Setup, options: SearchOptions): Promise<SearchResult> {
   const { first, stepsMax, commandsMax, rules, checkTable } = options
   const initial = State.initial(setup, rules)
@@ -75,6 +76,8 @@ export async function search(setup: Setup, options: SearchOptions): Promise<Sear
         }
       }
     }
+    if (depth <= first.length && seen.size <= depth)
+      throw new RangeError(`"${first[depth - 1]}" is not a step that leads to a new state there`)
     frontier = next
   }
   return { states: seen.size, counterexample: null }

@@ -22,11 +22,12 @@ export interface Node {
   readonly name: string
   readonly place: Side | 'dead'
   readonly table: MemberTable
+  readonly level: number
   /** The `w` of the cluster's one bucket, and the number of the change that set it. */
   readonly w: Level
   readonly wVersion: number
   /** The lower values of `w` that this node still counts. */
-  readonly formerW: readonly Level[]
+  readonly lowerW: readonly Level[]
 }
 
 /** A strict write. `holders` has one bit for each node with a copy (see `bitsOf`). */
@@ -42,8 +43,6 @@ export interface Setup {
 }
 
 export class State {
-  /** The lowest feature level of the members. */
-  level: number
   readonly hostsMin: number
   /** The rules that the search checks. */
   readonly rules: readonly number[]
@@ -61,7 +60,6 @@ export class State {
   readonly touched: Set<string>
 
   private constructor(from: Omit<State, 'copy' | 'key' | 'node' | 'on' | 'update' | 'areLinked' | 'breakRule'>) {
-    this.level = from.level
     this.hostsMin = from.hostsMin
     this.rules = from.rules
     this.nodes = new Map(from.nodes)
@@ -78,9 +76,8 @@ export class State {
     const identities = names.map((name, i) => identityOf(name, members === ZONED_SIZE ? `zone-${i >> 1}` : ''))
     const params = { clusterName: 'explored', partitions: PARTITIONS, defaults: '' }
     const table = MemberTable.formed(uuidOf(0xff), params, identities)
-    const nodes = names.map((name): Node => ({ name, place: 'near', table, w, wVersion: 0, formerW: [] }))
+    const nodes = names.map((name): Node => ({ name, place: 'near', table, level, w, wVersion: 0, lowerW: [] }))
     return new State({
-      level,
       rules,
       hostsMin: Math.max(3, members - 1),
       nodes: new Map(nodes.map((node) => [node.name, node])),
@@ -127,11 +124,11 @@ export class State {
     const newestW = Math.max(...this.nodes.values().map(({ wVersion }) => wVersion))
     const nodes = NAMES.map((name) => {
       const node = this.nodes.get(name)
-      return node && [node.place, node.table.revision, node.w, newestW - node.wVersion, node.formerW]
+      return node && [node.place, node.level, node.table.revision, node.w, newestW - node.wVersion, node.lowerW]
     })
     const writes = this.writes.map(({ partition, holders }) => (partition << NAMES.length) | holders)
     const sets = [this.passed, this.named, this.forced, this.removalsBegun].map((set) => [...set].map(String).sort())
-    return hash('md5', JSON.stringify([this.level, nodes, writes.sort((a, b) => a - b), sets]), 'base64')
+    return hash('md5', JSON.stringify([nodes, writes.sort((a, b) => a - b), sets]), 'base64')
   }
 }
 

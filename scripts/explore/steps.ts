@@ -3,7 +3,7 @@
 
 import { FEATURE_LEVEL } from '../../src/core/feature-levels.ts'
 import { isHeard } from '../../src/core/membership/proposals.ts'
-import { acknowledge, finishTransitions, runAntiEntropy } from './background.ts'
+import { acknowledge, finishTransitions, runAntiEntropy, upgrade } from './background.ts'
 import { cancel, changeW, join, removeAutomatically, replace, request } from './commands.ts'
 import { type Node, type Side, SIDES, SPARE_NAMES, type State } from './state.ts'
 
@@ -57,12 +57,13 @@ function progressOf(state: State, subjects: readonly string[]): Step[] {
     runAntiEntropy(next)
     return true
   }
-  const upgrade = (next: State): boolean => {
-    next.level = FEATURE_LEVEL
+  const upgradeAll = (next: State): boolean => {
+    upgrade(next)
     return true
   }
   steps.push(event('the changes run as far as they can', [], finishTransitions), event('anti-entropy runs', [], sync))
-  if (state.level < FEATURE_LEVEL) steps.push(event('all members are upgraded', [], upgrade))
+  if (state.nodes.values().some(({ level }) => level < FEATURE_LEVEL))
+    steps.push(event('the running nodes are upgraded', [], upgradeAll))
   return steps
 }
 

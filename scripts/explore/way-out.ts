@@ -1,9 +1,8 @@
 // Rule 5: where no data is at risk, unforced commands get rid of the dead members and keep the live ones.
 
-import { FEATURE_LEVEL } from '../../src/core/feature-levels.ts'
 import { isHeard } from '../../src/core/membership/proposals.ts'
 import { isCoverWithout } from '../../src/core/quorum/cover.ts'
-import { bucketsAt, finishTransitions, settle } from './background.ts'
+import { bucketsAt, finishTransitions, settle, upgrade } from './background.ts'
 import { cancel, request } from './commands.ts'
 import { type State } from './state.ts'
 import { ringIn } from './writes.ts'
@@ -13,9 +12,8 @@ const ROUNDS = 3
 
 /** `checked` has the keys of the healed states that are known to pass. */
 export async function checkWayOut(reached: State, checked: Set<string>): Promise<void> {
-  if (reached.on('dead').length === 0) return
   const state = reached.copy()
-  state.level = FEATURE_LEVEL
+  upgrade(state)
   for (const name of state.on('far')) state.update(name, { place: 'near' })
   await settle(state)
   const key = state.key()
@@ -23,7 +21,7 @@ export async function checkWayOut(reached: State, checked: Set<string>): Promise
   checked.add(key)
   await finishTransitions(state)
 
-  const first = takerIn(state)
+  const [first] = takersIn(state)
   if (first === undefined || !isNothingAtRisk(state, first)) return
   const { names, transitions } = state.node(first).table
   const staying = names.filter((name) => state.areLinked(first, name) && !transitions.leaving.includes(name))
@@ -31,26 +29,28 @@ export async function checkWayOut(reached: State, checked: Set<string>): Promise
 
   const dead = deadIn(state)
   if (dead.length > 0) state.breakRule(5, `no data is at risk, but only force removes ${dead.join(' and ')}`)
+  const stuck = state.on('near').flatMap((name) => state.node(name).table.transitions.waitingFor)
+  if (stuck.length > 0) state.breakRule(5, `all members are up, but a change waits for ${stuck[0]} for ever`)
   const lost = staying.filter((name) => !state.nodes.has(name))
   if (lost.length > 0) state.breakRule(5, `removing the dead members also takes ${lost.join(' and ')}`)
 }
 
-function takerIn(state: State): string | undefined {
-  return state.on('near').find((name) => isHeard(state.node(name).table, name))
+function takersIn(state: State): string[] {
+  return state.on('near').filter((name) => isHeard(state.node(name).table, name))
 }
 
 function deadIn(state: State): readonly string[] {
-  const taker = takerIn(state) ?? state.on('near')[0] ?? ''
+  const taker = takersIn(state)[0] ?? state.on('near')[0] ?? ''
   return state.node(taker).table.names.filter((name) => !state.areLinked(taker, name))
 }
 
 /** Whether the live members are a majority, and a cover under every `w` that still counts. */
 function isNothingAtRisk(state: State, taker: string): boolean {
   const { table } = state.node(taker)
-  const { layouts, next, names, removed } = table.transitions
-  // A member that a removal has named hands nothing over, so it counts for no more than a dead one.
+  const { layouts, next, names, removed, leaving } = table.transitions
+  // A removal that has begun cannot be taken back, and its member has no vote, so it counts as dead.
   const absent = [...names].filter(
-    (name) => !state.areLinked(taker, name) || (removed.has(name) && state.named.has(name)),
+    (name) => !state.areLinked(taker, name) || (removed.has(name) && leaving.includes(name)),
   )
   const isMajority = [layouts.at(-1) ?? next, next].every(
     ({ ringMembers }) => 2 * ringMembers.filter(({ name }) => absent.includes(name)).length < ringMembers.length,
@@ -58,15 +58,15 @@ function isNothingAtRisk(state: State, taker: string): boolean {
   return isMajority && bucketsAt(state, taker).every((bucket) => isCoverWithout(ringIn(table), bucket, absent))
 }
 
-/** Cancels the replacements of live members, and removes the dead ones. */
+/** Cancels the replacements of live members, and asks one member after another to remove each dead one. */
 async function tryEverything(state: State): Promise<void> {
   for (const name of state.on('near')) {
-    const by = takerIn(state)
+    const [by] = takersIn(state)
     if (by !== undefined && cancel(state, by, name)) await settle(state)
   }
   for (const name of deadIn(state)) {
-    const by = takerIn(state)
-    if (by !== undefined && (await request(state, by, { type: 'remove', name, isForced: false }))) await settle(state)
+    for (const by of takersIn(state)) if (await request(state, by, { type: 'remove', name, isForced: false })) break
+    await settle(state)
   }
   await finishTransitions(state)
 }

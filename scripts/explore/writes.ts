@@ -26,7 +26,10 @@ function idOf(partition: number): PartitionId {
   return partitionId(partition, N)
 }
 
-/** Adds the writes that the nodes can acknowledge now. A replica serves only requests based on its own table. */
+/**
+ * Adds the writes that the nodes can acknowledge now. A replica serves only requests based on its own table, and
+ * a node whose removal is disputed coordinates none.
+ */
 export function writeEverywhere(state: State): void {
   const live = [...state.nodes.values()].filter(({ place }) => place !== 'dead')
   const groups = Map.groupBy(live, ({ place, table }) => `${place} ${table.digest}`)
@@ -35,6 +38,7 @@ export function writeEverywhere(state: State): void {
 
 function writesAmong(nodes: readonly Node[]): Write[] {
   const { table, w } = nodes[0] as Node
+  if (nodes.every(({ name }) => table.transitions.isRemovalDisputed(name))) return []
   const ring = ringIn(table)
   const present = bitsOf(nodes.map(({ name }) => name))
   const writes: Write[] = []

@@ -1,2 +1,113 @@
-import type { Mutant } from './mutant.ts'
-export const MEMBERSHIP_MUTANTS: readonly Mutant[] = []
+// Deliberate bugs that the explorer of membership must find (`scripts/explore`).
+
+import { type Edit, edit, type Mutant } from './mutant.ts'
+
+export interface MembershipMutant extends Mutant {
+  /** The explorer's rule that it breaks. */
+  readonly rule: number
+  /** The options of a short search that finds it. */
+  readonly search: readonly string[]
+}
+
+const REPLACEMENTS = 'core/membership/replacements.ts'
+const VERDICT = 'server/node/membership/verdict.ts'
+
+const REMOVAL_IS_STORED = [
+  edit(REPLACEMENTS, 'by.membersBelow(LEVEL_OF.writeOffs).every((name) => name === dead)', 'false'),
+  edit(REPLACEMENTS, 'if (mayCancel) after =', 'if (false) after ='),
+]
+const RETURN_IS_IGNORED = edit(VERDICT, '.filter((name) => up.includes(name))', '.filter(() => false)')
+
+export const RAISED_W_IS_FORGOTTEN: Edit = edit('core/quorum/level.ts', '[...new Set([...lower, before])]', '[]')
+
+function first(...steps: readonly string[]): string[] {
+  return steps.flatMap((step) => ['--first', step])
+}
+
+export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
+  {
+    name: 'removal-lies-in-wait',
+    guarantee: 'G24',
+    rule: 2,
+    search: ['--members', '3'],
+    edits: [...REMOVAL_IS_STORED, RETURN_IS_IGNORED],
+  },
+  {
+    name: 'automatic-removal-takes-returned-host',
+    guarantee: 'G24',
+    rule: 4,
+    search: ['--members', '6', '--steps', '5', ...first('a dies', 'replace a --with x, through f')],
+    edits: [...REMOVAL_IS_STORED, RETURN_IS_IGNORED],
+  },
+  {
+    name: 'forgotten-replacement-blocks-removal',
+    guarantee: 'G5',
+    rule: 5,
+    search: ['--members', '3'],
+    edits: REMOVAL_IS_STORED,
+  },
+  {
+    name: 'raised-w-is-forgotten',
+    guarantee: 'G24',
+    rule: 1,
+    search: ['--members', '3', '--w', 'one'],
+    edits: [RAISED_W_IS_FORGOTTEN],
+  },
+  {
+    name: 'force-outlives-return',
+    guarantee: 'G24',
+    rule: 1,
+    search: [
+      '--members',
+      '3',
+      '--w',
+      'one',
+      '--steps',
+      '6',
+      ...first('a dies', 'replace a --with x --force, through c'),
+    ],
+    edits: [edit(REPLACEMENTS, "after = withWriteOff(after, name, 'ended')", '')],
+  },
+  {
+    name: 'late-removal-skips-handover',
+    guarantee: 'G24',
+    rule: 2,
+    search: ['--members', '3', '--levels', '3'],
+    edits: [edit('dynamo/cluster/removal-check.ts', 'reaches(name) || ', '')],
+  },
+  {
+    name: 'node-serves-despite-disputed-removal',
+    guarantee: 'G24',
+    rule: 1,
+    search: [
+      '--members',
+      '3',
+      '--commands',
+      '3',
+      '--steps',
+      '5',
+      ...first('remove a, through c, which dies before it tells the others'),
+    ],
+    edits: [
+      edit(
+        'core/membership/transitions.ts',
+        "if (this.step !== 'streaming' || !this.participants.includes(name)) return false",
+        'return false',
+      ),
+    ],
+  },
+  {
+    name: 'plan-hides-removal',
+    guarantee: 'G24',
+    rule: 3,
+    search: ['--members', '3'],
+    edits: [edit(VERDICT, 'setsOff: setOff.map(', 'setsOff: [].map(')],
+  },
+  {
+    name: 'waiting-removal-is-never-released',
+    guarantee: 'G24',
+    rule: 6,
+    search: ['--members', '3', '--levels', '4'],
+    edits: [edit('core/membership/changes.ts', " || change.type === 'remove') : []", ') : []')],
+  },
+]

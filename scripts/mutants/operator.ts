@@ -1,5 +1,6 @@
 // Deliberate bugs that need a careless operator, supervisor or autoscaler. See `list.ts`.
 
+import { RAISED_W_IS_FORGOTTEN } from './membership.ts'
 import { edit, type Mutant } from './mutant.ts'
 
 const NO_SYNC_WITH_REMOVED = edit('dynamo/repair/rebuild-tracker.ts', ', ...this.#deps.awaitedRemoved()]', ']')
@@ -36,21 +37,14 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'waiting-removal-is-unguarded',
     guarantee: 'G24',
-    edits: [
-      edit('server/node/membership/change-guard.ts', "setOff.filter(({ type }) => type === 'remove')", '[]'),
-      NO_SYNC_WITH_REMOVED,
-    ],
+    edits: [edit('server/node/membership/verdict.ts', '!pending.every(isForced)', 'false'), NO_SYNC_WITH_REMOVED],
   },
   { name: 'late-removal-skips-its-member', guarantee: 'G24', edits: [NO_SYNC_WITH_REMOVED] },
   {
     name: 'removed-host-blocks-removal',
     guarantee: 'G5',
     edits: [
-      edit(
-        'server/node/membership/removal-obstacles.ts',
-        'transitions.removed.has(name) || isJoining(name)',
-        'isJoining(name)',
-      ),
+      edit('server/node/membership/removal-obstacles.ts', 'givenUp.has(name) || isJoining(name)', 'isJoining(name)'),
     ],
   },
   {
@@ -68,6 +62,7 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
     guarantee: 'G24',
     edits: [edit('dynamo/coordinator/answers.ts', 'plan.earlierW === undefined', 'true')],
   },
+  { name: 'raised-w-is-forgotten', guarantee: 'G24', edits: [RAISED_W_IS_FORGOTTEN] },
   {
     name: 'creation-without-promises',
     guarantee: 'G24',

@@ -1,4 +1,5 @@
-// The steps of the release check: the checks, the suites in groups, the mutants in shares, and each torture scenario.
+// The steps of the release check: the checks, the suites in groups, the mutants in shares, the explorer of
+// membership, and each torture scenario.
 //
 // Suites and mutants run one process each, and as many at a time as vitest would have workers, so no core idles while
 // a group's last file finishes. Scenarios follow, because their load would starve the suites. Within a phase the
@@ -15,6 +16,12 @@ import type { Step } from './step.ts'
 const NODE = ['node', '--disable-warning=ExperimentalWarning'] as const
 const MUTANT_SHARES = 6
 const MUTANT_SHARE_MINUTES = 12
+const EXPLORATION_MINUTES = 20
+const EXPLORATIONS = [
+  { name: 'long', options: '--members 3 --steps 6 --commands 2' },
+  { name: 'commands', options: '--members 3 --steps 5 --commands 3' },
+  { name: 'large', options: '--members 4,5,6 --steps 5 --commands 2' },
+]
 
 /** In this file, `minutes` estimates a step's time on two slow cores, beside other steps. It sets order and deadline. */
 interface SuiteGroup {
@@ -89,7 +96,9 @@ export function releaseSteps(seed: number): Step[] {
     phase: 'suites',
     load: 1,
   }
-  const suitesAndMutants = [...suiteSteps(), ...mutantSteps()].sort((a, b) => b.deadlineMs - a.deadlineMs)
+  const suitesAndMutants = [...suiteSteps(), ...mutantSteps(), ...explorerSteps()].sort(
+    (a, b) => b.deadlineMs - a.deadlineMs,
+  )
   return [checks, ...suitesAndMutants, ...tortureSteps(seed)]
 }
 
@@ -128,6 +137,16 @@ function mutantSteps(): Step[] {
       load: 1,
     }
   })
+}
+
+function explorerSteps(): Step[] {
+  return EXPLORATIONS.map(({ name, options }) => ({
+    name: `explore-${name}`,
+    command: [...NODE, '--max-old-space-size=6000', 'scripts/explore/run.ts', ...options.split(' ')],
+    deadlineMs: deadlineMsFor(EXPLORATION_MINUTES),
+    phase: 'suites',
+    load: 1,
+  }))
 }
 
 function tortureSteps(seed: number): Step[] {

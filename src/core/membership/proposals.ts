@@ -8,6 +8,8 @@ export interface Proposer {
   readonly name: string
   /** Whether its link to the member is up. */
   readonly reaches: (member: string) => boolean
+  /** The members whose feature level is lower. */
+  readonly membersBelow: (level: number) => readonly string[]
 }
 
 /** Whether the others would take a proposal of this member. They ignore the table of one that is being removed. */
@@ -22,13 +24,6 @@ export function withProposal(table: MemberTable, by: Proposer, change: Change): 
   const { participants, removed } = transitions
   const others = participants.filter((name) => name !== by.name && name !== change.name && !removed.has(name))
   return table.moved(transitions.propose(by.name, change, others.every(by.reaches)))
-}
-
-/** Proposes the changes that the guard has approved. */
-export function withRequest(table: MemberTable, by: Proposer, changes: readonly Change[]): MemberTable {
-  let after = table
-  for (const change of changes) after = withProposal(after, by, after.transitions.asNewRequest(change))
-  return after
 }
 
 /** Proposes again the removals that were deferred although the current transition waits for their members. */

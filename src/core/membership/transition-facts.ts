@@ -5,6 +5,7 @@ import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { RingLayout } from '../ring/placement.ts'
 import { type Change, changeOf, isRound, textOf } from './changes.ts'
 import { isMemberName, sortedByName } from './identity.ts'
+import { rankOf, writeOffOf, type WriteOff, type WriteOffs } from './write-offs.ts'
 
 export interface ProposedChange {
   /** The number of the transition that it belongs to, starting at 1. */
@@ -33,6 +34,7 @@ export interface Facts {
   readonly acks: ReadonlyMap<string, StepAck>
   /** By member, how many times its replacement was cancelled. The requests of those rounds are void. */
   readonly cancellations: ReadonlyMap<string, number>
+  readonly writeOffs: WriteOffs
 }
 
 /**
@@ -41,7 +43,22 @@ export interface Facts {
  */
 const CANCELLATION = 0
 
-export function encodeFacts({ initialMembers, agreed, committed, proposals, acks, cancellations }: Facts): Buffer {
+/**
+ * Write-offs are encoded among the acknowledgements, under this prefix, which no member's name can have. Older nodes
+ * therefore keep them, merge them in the same order and pass them on, so a write-off never stands in the way of a rollback.
+ */
+const WRITE_OFF = 'write-off '
+
+export function encodeFacts(facts: Facts): Buffer {
+  const { initialMembers, agreed, committed, proposals, cancellations, writeOffs } = facts
+  const acks = new Map(facts.acks)
+  for (const [storage, writeOff] of writeOffs)
+    acks.set(WRITE_OFF + storage, {
+      transition: writeOff.request,
+      step: 'has-all-data',
+      of: '',
+      revision: rankOf(writeOff),
+    })
   const writer = new ByteWriter(1024)
   const writeChange = (change: Change): void => writer.text(textOf(change))
   writer.list(initialMembers.ringMembers, ({ name, weight, zone }) => writeChange({ type: 'set', name, weight, zone }))
@@ -86,18 +103,27 @@ export function readFacts(reader: ByteReader): Facts {
     if (transition === CANCELLATION) cancellations.set(...readCancellation(reader))
     else proposals.push({ transition, change: changeOf(reader.text()) })
   }
-  const acks = reader.list(1, (): readonly [string, StepAck] => [
-    reader.text(),
-    {
-      transition: reader.varint(),
-      step: reader.u8() === 0 ? 'has-all-data' : 'saw-cutover',
-      of: reader.text(),
-      revision: reader.varint(),
-    },
-  ])
+  const acks = new Map<string, StepAck>()
+  const writeOffs = new Map<string, WriteOff>()
+  for (let left = reader.count(1); left > 0; left--) {
+    const name = reader.text()
+    const ack = readAck(reader)
+    if (name.startsWith(WRITE_OFF))
+      writeOffs.set(name.slice(WRITE_OFF.length), writeOffOf(ack.transition, ack.revision))
+    else acks.set(name, ack)
+  }
   if (ringMembers.length === 0 || committed > agreed.length || agreed.length > committed + 1)
     throw new MalformedBytes('invalid membership history')
-  return { initialMembers: { ringMembers }, agreed, committed, proposals, acks: new Map(acks), cancellations }
+  return { initialMembers: { ringMembers }, agreed, committed, proposals, acks, cancellations, writeOffs }
+}
+
+function readAck(reader: ByteReader): StepAck {
+  return {
+    transition: reader.varint(),
+    step: reader.u8() === 0 ? 'has-all-data' : 'saw-cutover',
+    of: reader.text(),
+    revision: reader.varint(),
+  }
 }
 
 function readCancellation(reader: ByteReader): [name: string, count: number] {

@@ -43,6 +43,7 @@ import {
 import { sortedByName } from './identity.ts'
 import { LayoutHistory, type TransitionStep } from './layout-history.ts'
 import { encodeFacts, type Facts, type ProposedChange, readFacts, type StepAck } from './transition-facts.ts'
+import { mergeWriteOffs, type WriteOff, type WriteOffs } from './write-offs.ts'
 
 /** A decoding cache: most table updates concern addresses or epochs and repeat the same transitions. */
 let lastRead: Transitions | null = null
@@ -106,6 +107,7 @@ export class Transitions {
       proposals: [],
       acks: new Map(),
       cancellations: new Map(),
+      writeOffs: new Map(),
     })
   }
 
@@ -159,11 +161,23 @@ export class Transitions {
     return new Set(this.removals.map(({ name }) => name))
   }
 
-  /** The requests for a replacement that are in no transition yet. */
+  /** The current and pending departures that name a replacement. */
+  get replacements(): readonly Departure[] {
+    return this.#upcomingChanges.filter(isDeparture).filter(({ replacement }) => replacement !== undefined)
+  }
+
+  /** Those of them that are in no transition yet. */
   get pendingReplacements(): readonly Departure[] {
     const current = new Set(this.changes.map(textOf))
-    const isPending = (change: Departure): boolean => change.replacement !== undefined && !current.has(textOf(change))
-    return this.#upcomingChanges.filter(isDeparture).filter(isPending)
+    return this.replacements.filter((change) => !current.has(textOf(change)))
+  }
+
+  get writeOffs(): WriteOffs {
+    return this.#facts.writeOffs
+  }
+
+  writeOff(storage: string, writeOff: WriteOff): Transitions {
+    return this.#with({ writeOffs: mergeWriteOffs(this.writeOffs, new Map([[storage, writeOff]])) })
   }
 
   /** Whether any further change would set off a removal, which does not wait for its replacement then. */
@@ -212,6 +226,15 @@ export class Transitions {
     return this.step === 'streaming' && isRemoved && !this.participants.includes(name)
   }
 
+  /**
+   * Whether the set that is streaming names the member in a removal, but keeps it because too few would remain. Members
+   * that lack one of those removals may carry this one out.
+   */
+  isRemovalDisputed(name: string): boolean {
+    if (this.step !== 'streaming' || !this.participants.includes(name)) return false
+    return this.changes.some((change) => change.type === 'remove' && change.name === name)
+  }
+
   /** Retracts the acknowledgement of a member that lost its storage, so that it has to acknowledge again. */
   retract(name: string): Transitions {
     const ack = this.#ackOf(name)
@@ -241,11 +264,21 @@ export class Transitions {
     return [...new Set(going.map(({ name }) => name))]
   }
 
-  /** Maps each member whose departure waits for a replacement to the name of that replacement. */
-  get awaitedReplacements(): ReadonlyMap<string, string> {
-    const ready = new Set(readyChanges(this.#upcomingChanges, this.next))
-    const waiting = this.#upcomingChanges.filter((change) => !ready.has(change))
-    return new Map(waiting.map((change) => [change.name, replacementOf(change) ?? '']))
+  /** The departures that wait for their replacement, except those of members that go in another way. */
+  get awaitedReplacements(): readonly Departure[] {
+    const { leaving } = this
+    const waiting = this.replacements.filter(({ name }) => !leaving.includes(name))
+    return [...new Map(waiting.map((change) => [`${change.name} ${change.replacement}`, change])).values()]
+  }
+
+  /** The former members whose last departure was a removal, the latest one last. */
+  get lastRemoved(): readonly string[] {
+    const removed = new Set<string>()
+    for (const [i, changes] of this.#facts.agreed.entries()) {
+      for (const { name } of changes) removed.delete(name)
+      for (const name of removedBy(changes, this.layouts[i] as RingLayout)) removed.add(name)
+    }
+    return [...removed].filter((name) => !this.names.has(name))
   }
 
   /** Pending weight and zone changes of ring members, in transition order. */
@@ -338,7 +371,8 @@ export class Transitions {
       const known = mine.acks.get(name)
       return known === undefined || compareAcks(ack, known) > 0
     })
-    if (later.length === 0 && this.#hasChangesOf(other)) return this
+    const writeOffs = mergeWriteOffs(mine.writeOffs, theirs.writeOffs)
+    if (later.length === 0 && writeOffs === mine.writeOffs && this.#hasChangesOf(other)) return this
     const acks = new Map([...mine.acks, ...later])
     const agreed = (theirs.agreed.length > mine.agreed.length ? theirs : mine).agreed.map(
       (changes, i) => withMoreRemovals(mine.agreed[i] ?? changes, theirs.agreed[i]) ?? changes,
@@ -352,7 +386,14 @@ export class Transitions {
     const cancellations = new Map(mine.cancellations)
     for (const [name, count] of theirs.cancellations)
       if (count > this.cancellationsOf(name)) cancellations.set(name, count)
-    return this.#with({ agreed, committed, proposals: [...openOf(mine), ...openOf(theirs)], acks, cancellations })
+    return this.#with({
+      agreed,
+      committed,
+      proposals: [...openOf(mine), ...openOf(theirs)],
+      acks,
+      cancellations,
+      writeOffs,
+    })
   }
 
   /** A delta without the acknowledgements that `older` already has. Merging it into `older` yields this value. */

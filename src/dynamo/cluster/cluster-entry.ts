@@ -14,6 +14,7 @@ import { decodeFormationView, encodeFormationView, type FormationView } from '..
 import { ClusterFormation, type FormationStatus, type RefusedCandidate } from '../../core/membership/formation.ts'
 import type { Identity } from '../../core/membership/identity.ts'
 import type { ClusterParams, MemberTable } from '../../core/membership/member-table.ts'
+import { pendingRemovals } from '../../core/membership/replacements.ts'
 import { QuorateError } from '../../errors.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { PeerPresence } from './admission.ts'
@@ -280,7 +281,7 @@ export class ClusterEntry {
 
 function describeJoin(cluster: MemberTable, self: string): string {
   if (cluster.member(self)) return 'the cluster lists this name with another storage; replacing it'
-  if (cluster.transitions.hasWaitingRemoval)
+  if (pendingRemovals(cluster).length > 0)
     return 'asking to join the cluster, which has a pending replacement; if this lasts, "quorate cluster" shows why'
   return 'asking to join the cluster'
 }

@@ -1,13 +1,20 @@
 // The changes that no operator requests: joins, and the weight or zone of a restarted node. Any change sets off the
-// removals that wait for a replacement (core/membership/changes.ts), so while there is one, these changes are held here
-// until the guard has approved them (node/membership/held-change-review.ts).
+// pending removals (core/membership/replacements.ts), so while there is one, these changes are held here until the guard
+// has approved them (node/membership/change-review.ts).
 
 import type { Change } from '../../core/membership/changes.ts'
+import type { MemberTable } from '../../core/membership/member-table.ts'
+
+export interface Approval {
+  /** It holds only while the member table has this digest. */
+  readonly digest: string
+  /** Adds the change, and the removals that the guard has judged with it. */
+  readonly apply: (table: MemberTable, withChange: (table: MemberTable) => MemberTable) => MemberTable
+}
 
 export interface HeldChange {
   readonly change: Change
-  /** Proposes the change, provided that the member table still has the digest for which it was approved. */
-  readonly propose: (approvedDigest: string) => Promise<void>
+  readonly propose: (approval: Approval) => Promise<void>
 }
 
 export class HeldChanges {

@@ -72,5 +72,6 @@ export function attachToLinks(deps: LinkHookDeps): void {
     diskHistory.recordRunIfDue()
     deps.verdictGossip.tell([member])
     deps.removedMembers.update()
+    deps.returns.check()
   })
 }

@@ -18,8 +18,8 @@ import {
   withNewsOfRemoved,
   withOverdueRemovals,
   withProposal,
-  withRequest,
 } from '../../core/membership/proposals.ts'
+import { pendingRemovals, withCancellation, withRequest } from '../../core/membership/replacements.ts'
 import { Ring } from '../../core/ring/ring.ts'
 import { invariant, QuorateError, reportIfBug } from '../../errors.ts'
 import type { PeerAdmission } from '../link/settings.ts'
@@ -29,13 +29,14 @@ import type { Logger } from '../../support/telemetry/log.ts'
 import { admission, type AdmissionFacts, type PeerPresence } from './admission.ts'
 import { Departure } from './departure.ts'
 import { ClusterEntry, type ClusterEntryDeps } from './cluster-entry.ts'
-import { HeldChanges } from './held-changes.ts'
+import { type Approval, HeldChanges } from './held-changes.ts'
 import { isHostZone, zonesToAdd } from './host-zones.ts'
 import { PlacementCache } from './placement-cache.ts'
 import { PersistentRefusal } from './persistent-refusal.ts'
 import { decodeTable, encodeTable, type Table } from './tables.ts'
 
-export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<AdmissionFacts, 'isOutdated'> {
+export interface MembershipDeps
+  extends PeerPresence, ClusterEntryDeps, Pick<AdmissionFacts, 'isOutdated'>, Pick<Proposer, 'membersBelow'> {
   readonly logger: Logger
   /** Whether this node may leave: it has no client request in progress and holds nothing for other members. */
   readonly isFree: () => boolean
@@ -55,9 +56,9 @@ const OWNER = 'owner'
 
 export class Membership {
   readonly held: HeldChanges = new HeldChanges()
+  readonly proposer: Proposer
   readonly #deps: MembershipDeps
   readonly #self: Identity
-  readonly #proposer: Proposer
   #entry: ClusterEntry | null
   #table: MemberTable | null = null
   #ring: Ring | null = null
@@ -80,7 +81,11 @@ export class Membership {
     // Round the weight to the precision that it has on the wire and on disk.
     this.#self = { ...deps.self, weight: Math.round(deps.self.weight * 100) / 100 }
     this.#deps = { ...deps, self: this.#self }
-    this.#proposer = { name: this.#self.name, reaches: (member) => deps.linkedStorageOf(member) !== null }
+    this.proposer = {
+      name: this.#self.name,
+      reaches: (member) => deps.linkedStorageOf(member) !== null,
+      membersBelow: deps.membersBelow,
+    }
     this.#nameTaken = new PersistentRefusal(deps.silenceMs)
     this.#departure = new Departure(this.#self.name, deps.linkedStorageOf)
     this.#placements = new PlacementCache(deps.storage)
@@ -326,12 +331,12 @@ export class Membership {
     withChange: (table: MemberTable) => MemberTable,
     onProposed: () => void = () => {},
   ): Promise<void> {
-    const propose = async (approvedDigest: string | null): Promise<void> => {
+    const propose = async (approval: Approval | null): Promise<void> => {
       let isHeld = false
       await this.#publish((table) => {
+        if (approval?.digest === table.digest) return approval.apply(table, withChange)
         const after = withChange(table)
-        const setsOffRemoval = after !== table && table.transitions.hasWaitingRemoval
-        isHeld = setsOffRemoval && table.digest !== approvedDigest
+        isHeld = after !== table && pendingRemovals(table).length > 0
         if (isHeld) this.held.hold({ change, propose })
         return isHeld ? table : after
       })
@@ -342,17 +347,22 @@ export class Membership {
 
   /** Cancels the member's replacement of this round, if this node may. Resolves once that is durable. */
   cancelReplacement(name: string, round: number): Promise<void> {
-    return this.#publish((table) => table.moved(table.transitions.cancel(this.#self.name, name, round)))
+    return this.#publish((table) => withCancellation(table, this.#self.name, name, round))
   }
 
-  /** Proposes changes of the ring layout. Resolves once they are durable on this node. */
-  propose(...changes: readonly Change[]): Promise<void> {
-    invariant(changes.every(isChange), 'a proposed change is one that peers can decode')
-    return this.#publish((table) => withRequest(table, this.#proposer, changes))
+  /** Proposes a change of the ring layout, without the guard. Resolves once the proposal is durable on this node. */
+  propose(change: Change): Promise<void> {
+    invariant(isChange(change), 'a proposed change is one that peers can decode')
+    return this.update((table, by) => withRequest(table, by, [change]))
+  }
+
+  /** Publishes the table that `next` derives from the current one. Resolves once it is durable on this node. */
+  update(next: (table: MemberTable, by: Proposer) => MemberTable): Promise<void> {
+    return this.#publish((table) => next(table, this.proposer))
   }
 
   #withZones(table: MemberTable, change: Change): MemberTable {
-    return zonesToAdd(table, change).reduce((after, added) => withProposal(after, this.#proposer, added), table)
+    return zonesToAdd(table, change).reduce((after, added) => withProposal(after, this.proposer, added), table)
   }
 
   /**
@@ -488,14 +498,14 @@ export class Membership {
     this.#pendingAttributes = null
     this.#proposeUnlessHeld(
       attributes,
-      (table) => this.#withZones(withProposal(table, this.#proposer, attributes), attributes),
+      (table) => this.#withZones(withProposal(table, this.proposer, attributes), attributes),
       () => this.#deps.storage.setCatalog(ATTRIBUTES, null),
     ).catch(reportIfBug)
   }
 
   #proposeOverdueRemovals(): void {
     if (this.#table?.transitions.overdueRemovals.length)
-      this.#publishInBackground((table) => withOverdueRemovals(table, this.#proposer))
+      this.#publishInBackground((table) => withOverdueRemovals(table, this.proposer))
   }
 
   /** A leaving node acknowledges only once `isFree`. */

@@ -13,8 +13,10 @@ import type { Membership } from './membership.ts'
 import type { PeerClocks } from './peer-clocks.ts'
 import type { MissedRollovers } from './missed-rollovers.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
+import type { RaisedQuorums } from './raised-quorums.ts'
 import type { Reachability } from './reachability.ts'
 import type { RemovedMembers } from './removed-members.ts'
+import type { Returns } from './returns.ts'
 import type { VerdictGossip } from './verdict-gossip.ts'
 
 export interface ClusterParts {
@@ -34,4 +36,6 @@ export interface ClusterParts {
   readonly missedRollovers: MissedRollovers
   readonly gossip: Gossip
   readonly removedMembers: RemovedMembers
+  readonly raisedQuorums: RaisedQuorums
+  readonly returns: Returns
 }

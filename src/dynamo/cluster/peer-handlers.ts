@@ -43,6 +43,7 @@ export function registerClusterHandlers(
     return { type: 'cancel' }
   })
   requests.register('removal-notes', () => ({ type: 'removal-notes', notes: removedMembers.notes }))
+  requests.register('lower-quorums', () => ({ type: 'lower-quorums', quorums: parts.raisedQuorums.lower }))
   requests.register('verdicts', (_from, { verdicts }) => {
     verdictGossip.receive(verdicts)
     return { type: 'verdicts' }

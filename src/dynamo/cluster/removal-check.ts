@@ -24,18 +24,22 @@ export function removalsToCheck(transitions: Transitions): readonly string[] {
 }
 
 /**
+ * These are the removed members that may hold the only copies of a write, and those that can hand over their data
+ * although only a replacement has named them.
+ *
  * An operator who forces a removal accepts the loss of what it shares with the removals that are under way. That does
  * not extend to a pending replacement which it merely sets off.
  */
-export function membersToSyncWith({ transitions, ring, buckets, isForced }: RemovalFacts): readonly string[] {
+export function membersToSyncWith({ transitions, ring, buckets, isForced, reaches }: RemovalFacts): readonly string[] {
   const removalsOf = (name: string): readonly MemberRemoval[] => transitions.removals.filter((one) => one.name === name)
   const removed = removedRingMembers(transitions)
   const unforced = removed.filter((name) => !removalsOf(name).some(isForced))
   const amongUnforced = holdersOfOnlyCopies(ring, buckets, unforced)
   const amongAll = holdersOfOnlyCopies(ring, buckets, removed)
-  return unforced.filter((name) => {
+  return removed.filter((name) => {
     const isReplaced = removalsOf(name).every(({ replacement }) => replacement !== undefined)
-    return (isReplaced ? amongAll : amongUnforced).includes(name)
+    if (!isReplaced) return amongUnforced.includes(name)
+    return reaches(name) || (unforced.includes(name) && amongAll.includes(name))
   })
 }
 

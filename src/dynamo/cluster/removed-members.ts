@@ -1,11 +1,12 @@
 // Keeps an unforced removal from discarding the last copy of a write, however late it takes effect.
 //
-// The guard of a request (node/membership/change-guard.ts) knows only the present. But a removal can wait for its replacement, for
+// The guard of a request (node/membership/change-guard.ts) knows only the present. But a removal can wait for
 // an earlier transition, or on the disk of a node that stopped before it told the others. Meanwhile the member can
 // return and take writes that no other has, in a bucket with n=1 or w=1 that did not exist at the request.
 //
 // So every member checks again when the removal is streaming. If the removed members could hold all copies of a write,
-// it syncs with them before it acknowledges, as with a member that leaves, and waits for them if they are down.
+// it syncs with them before it acknowledges, as with a member that leaves, and waits for them if they are down. It also
+// syncs with a replaced member that is up again (`removal-check.ts`).
 //
 // A member keeps two kinds of notes on disk, and the check begins by collecting those of all others:
 // - A removal has *passed* the check. Buckets that are created later do not matter, because their writes already go to
@@ -15,6 +16,8 @@
 
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type Change, textOf } from '../../core/membership/changes.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
+import { isStillForced } from '../../core/membership/replacements.ts'
 import type { Transitions } from '../../core/membership/transitions.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { Peers } from '../link/peers.ts'
@@ -22,6 +25,7 @@ import { type Storage, tryToStore } from '../storage/storage.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
 import type { Membership } from './membership.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
+import type { RaisedQuorums } from './raised-quorums.ts'
 import { membersToSyncWith, passNote, removalsToCheck } from './removal-check.ts'
 
 /** Followed by a note. */
@@ -33,6 +37,7 @@ export interface RemovedMembersDeps {
   readonly peers: Peers
   readonly membership: Membership
   readonly buckets: BucketRegistry
+  readonly raisedQuorums: RaisedQuorums
   readonly pushPull: PushPullSync
   readonly advertisedLevel: (member: string) => number
   readonly budgetMs: number
@@ -68,7 +73,9 @@ export class RemovedMembers {
 
   /** Whether the change is a removal whose loss of data an operator has accepted, as far as this node knows. */
   isForced(change: Change): boolean {
-    return change.type === 'remove' && change.isForced && !this.#notes.has(returnNote(change))
+    const { table } = this.#deps.membership
+    if (change.type !== 'remove' || table === null) return false
+    return isStillForced(table, change) && !this.#notes.has(returnNote(change))
   }
 
   /** Notes the members that have returned, and drops obsolete notes. Call it when the member table or a link changes. */
@@ -97,20 +104,20 @@ export class RemovedMembers {
 
   /** Call whenever the member table changes, and periodically. */
   async check(): Promise<void> {
-    const { membership, buckets, peers } = this.#deps
+    const { membership, peers } = this.#deps
     const before = membership.table?.transitions
     if (!before || this.awaited.length === 0 || this.#isChecking) return
     this.#isChecking = true
-    const hasHeardAll = await this.#hearParticipants(before).finally(() => {
+    const buckets = await this.#hearParticipants(before).finally(() => {
       this.#isChecking = false
     })
     const { ring, table } = membership
-    if (!hasHeardAll || !ring || table?.transitions.digest !== before.digest) return
+    if (!buckets || !ring || table?.transitions.digest !== before.digest) return
     const { transitions } = table
     this.#needed = membersToSyncWith({
       transitions,
       ring,
-      buckets: buckets.settingsInUse,
+      buckets,
       isForced: (removal) => this.isForced(removal),
       reaches: (member) => peers.reachable(member),
     })
@@ -118,17 +125,20 @@ export class RemovedMembers {
   }
 
   /**
-   * Tells every participant of the removals, and then learns its buckets and notes. Resolves with whether all have
-   * answered.
+   * Tells every participant of the removals, and then learns its buckets and notes. Resolves with the settings that
+   * count, or with null unless all have answered.
    */
-  async #hearParticipants({ participants }: Transitions): Promise<boolean> {
-    const { self, peers, buckets, pushPull } = this.#deps
+  async #hearParticipants({ participants }: Transitions): Promise<readonly BucketSettings[] | null> {
+    const { self, peers, buckets, raisedQuorums, pushPull } = this.#deps
     const others = participants.filter((name) => name !== self)
-    if (!others.every((name) => peers.reachable(name))) return false
+    if (!others.every((name) => peers.reachable(name))) return null
     const asked = [...others, ...this.awaited.filter((name) => peers.reachable(name))]
     await Promise.all(asked.map((member) => pushPull.sync(member, 'members', null)))
     const [silent, hasAllNotes] = await Promise.all([buckets.exchangeTables(asked), this.collectNotes(others)])
-    return hasAllNotes && !others.some((name) => silent.includes(name))
+    // This comes after the exchange, which may itself have raised a member's `w`.
+    const counted = await raisedQuorums.settingsToCount(others)
+    const hasHeardAll = hasAllNotes && counted.hasHeardAll && !others.some((name) => silent.includes(name))
+    return hasHeardAll ? counted.buckets : null
   }
 
   #addNote(note: string): void {

@@ -389,22 +389,33 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
         code: 'bad-body',
         detail: `the change of ${quoted(outcome.name)} is not valid: a member needs a valid name, zone and weight, and cannot replace itself`,
       }
-    case 'quorum-at-risk': {
-      const { partitions, stays, away, pending } = outcome
-      const others = `, because they also lack ${away.join(', ')} (unreachable, rebuilding, resyncing or being removed)`
-      const why =
-        stays === null
-          ? `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes${away.length > 0 ? others : ''}`
-          : `too few members would be left without ${stays}`
-      const detail =
-        pending.length > 0
-          ? `this change would also carry out the pending removal of ${pending.join(', ')}, and ${why}; first cancel the replacement ("quorate cluster cancel ${pending[0]}"), or remove the member by force if it is gone for good`
-          : `${why}; to remove permanently failed members anyway, send "force": true (--force); at least one member must remain`
-      return { code: 'quorum-at-risk', detail, fields: { partitions } }
-    }
+    case 'quorum-at-risk':
+      return { code: outcome.type, detail: riskInWords(outcome), fields: { partitions: outcome.partitions } }
+    case 'replacement-begun':
+      return {
+        code: outcome.type,
+        detail: `another replacement of ${outcome.name} has begun to move data; let it finish, or remove its new node first`,
+      }
+    case 'upgrade-required':
+      return upgradeRequired(outcome)
     case 'not-serving':
       return notReady(outcome.detail)
   }
+}
+
+function riskInWords(outcome: Extract<MembersOutcome, { readonly type: 'quorum-at-risk' }>): string {
+  const { partitions, stays, away, pending, returned, hasLowerW } = outcome
+  if (returned.length > 0)
+    return `this change would carry out the pending removal of ${returned.join(', ')}, which is up; the replacement becomes a handover once all members run 0.5.0 or later, so finish the upgrade, or send the request to another member`
+  const others = `, because they also lack ${away.join(', ')} (unreachable, rebuilding, resyncing or being removed)`
+  const lowerW = "; a bucket's earlier, lower w counts until all members have been up and have synced"
+  const why =
+    stays === null
+      ? `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes${away.length > 0 ? others : ''}${hasLowerW ? lowerW : ''}`
+      : `too few members would be left without ${stays}`
+  return pending.length > 0
+    ? `this change would also carry out the pending removal of ${pending.join(', ')}, and ${why}; first cancel the replacement ("quorate cluster cancel ${pending[0]}"), or remove the member by force if it is gone for good`
+    : `${why}; to remove permanently failed members anyway, send "force": true (--force); at least one member must remain`
 }
 
 export function problemOfCancel(outcome: Exclude<CancelOutcome, { readonly type: 'cancelled' }>): Problem {

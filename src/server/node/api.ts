@@ -54,7 +54,7 @@ export type MembersOutcome =
   /**
    * `stays` names a member that could not be removed even by force. If it is null, `partitions` would lose too many
    * primaries, counting the other members in `away`. `pending` names the members whose waiting removal the change
-   * would set off, if that is the cause.
+   * would set off, if that is the cause. `returned` names those that are up, which is a cause by itself.
    */
   | {
       readonly type: 'quorum-at-risk'
@@ -62,7 +62,12 @@ export type MembersOutcome =
       readonly stays: string | null
       readonly away: readonly string[]
       readonly pending: readonly string[]
+      readonly returned: readonly string[]
+      /** Whether a `w` counted that a bucket no longer has. */
+      readonly hasLowerW?: boolean
     }
+  | { readonly type: 'replacement-begun'; readonly name: string }
+  | UpgradeRequired
   | NotServing
 
 export type { BucketState, ChangesOptions, ChangesOutcome, NoSnapshot, ScriptRequest, WatchListener }

@@ -18,8 +18,10 @@ import { Membership } from '../../dynamo/cluster/membership.ts'
 import { MembershipChanges } from '../../dynamo/cluster/membership-changes.ts'
 import { PeerClocks } from '../../dynamo/cluster/peer-clocks.ts'
 import { registerClusterHandlers } from '../../dynamo/cluster/peer-handlers.ts'
+import { RaisedQuorums } from '../../dynamo/cluster/raised-quorums.ts'
 import { Reachability } from '../../dynamo/cluster/reachability.ts'
 import { RemovedMembers } from '../../dynamo/cluster/removed-members.ts'
+import { Returns } from '../../dynamo/cluster/returns.ts'
 import { newIdentity, rebuildIdOf } from '../../dynamo/cluster/storage-identity.ts'
 import { VerdictGossip } from '../../dynamo/cluster/verdict-gossip.ts'
 import { type BucketSettings, DEFAULT_BUCKET, externalSettings } from '../../core/membership/bucket-settings.ts'
@@ -137,6 +139,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     linkedStorageOf: (member) => (links.reachable(member) ? links.storageOf(member) : null),
     indirectStorageOf: (member) => reachability.storageElsewhere(member),
     isOutdated: (hello) => diskWatermarks.refuses(claimIn(hello)),
+    membersBelow: featureLevels.membersBelow,
     needsRemoved: (member) => removedMembers.needed.includes(member),
     isFree: () => lifecycle.inFlight + writes.count + storage.hints.count === 0,
     onFatal,
@@ -185,12 +188,15 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     debounceMs: heartbeatMs / 50,
     holdMs: heartbeatMs * 10,
   })
+  const raisedQuorums = new RaisedQuorums({ storage, peers: links, buckets, advertisedLevel, budgetMs })
+  const returns = new Returns({ self, peers: links, membership, background, budgetMs: failureTimeoutMs })
   const removedMembers = new RemovedMembers({
     self,
     storage,
     peers: links,
     membership,
     buckets,
+    raisedQuorums,
     pushPull,
     advertisedLevel,
     budgetMs,
@@ -213,11 +219,14 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     missedRollovers,
     gossip,
     removedMembers,
+    raisedQuorums,
+    returns,
   }
 
   const membershipChanges = new MembershipChanges({ ...built, clusterViewCache })
   membershipChanges.subscribe(({ beginsTransition }) => {
     if (beginsTransition) bootstrap.noteTransition()
+    returns.check()
     removedMembers.update()
     background(removedMembers.check())
   })

@@ -20,7 +20,8 @@ import type { Logger } from '../../support/telemetry/log.ts'
 import type { Readiness } from './api.ts'
 import { AutoRemoval } from './membership/auto-removal.ts'
 import { Background } from './background.ts'
-import { reviewHeldChanges } from './membership/held-change-review.ts'
+import { ChangeReview } from './membership/change-review.ts'
+import { QuorumCatchUp } from './membership/quorum-catch-up.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { openComponents, type Components } from './components.ts'
@@ -173,6 +174,7 @@ export class NodeLifecycle implements LifecycleState {
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(components.buckets.replicationFactors)
       membership.tick()
+      components.returns.check()
       this.background.own(components.removedMembers.check())
       components.sharedHosts()
       components.reachability.tick()
@@ -188,7 +190,12 @@ export class NodeLifecycle implements LifecycleState {
       await this.#reserveMode(components)
       await components.atomic.learnMissingFloors(signal)
     })
-    this.background.every('held changes', timings.heartbeatMs, () => reviewHeldChanges(components, this.#options))
+    const review = new ChangeReview(components, this.#options)
+    const catchUp = new QuorumCatchUp(components, this.#options)
+    this.background.every('change review', timings.heartbeatMs, async () => {
+      await review.pass()
+      await catchUp.pass()
+    })
     if (this.#options.autoRemoval) {
       const removal = new AutoRemoval(components, this.#options, this.#options.autoRemoval)
       this.background.every('removal', timings.heartbeatMs, async () => (this.isReady() ? removal.pass() : undefined))
@@ -317,6 +324,13 @@ export class NodeLifecycle implements LifecycleState {
   }
 
   readonly whyNotServing = (): string | null => {
+    // With w=1, this node would acknowledge writes alone that the others drop when they remove it.
+    if (this.#components?.membership.table?.transitions.isRemovalDisputed(this.#options.name))
+      return this.whyNotChangingMembers() ?? 'the members do not agree yet on the removal of this node'
+    return this.whyNotChangingMembers()
+  }
+
+  whyNotChangingMembers(): string | null {
     if (this.#failure) return this.#failure.message
     if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
     if (this.#whyDirectoryIsRefused !== null) return this.#whyDirectoryIsRefused

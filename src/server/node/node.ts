@@ -220,11 +220,11 @@ export class QuorateNode implements NodeApi {
   }
 
   async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {
-    if (isMade && this.lifecycle.whyNotServing() === null) {
+    if (isMade && this.lifecycle.whyNotChangingMembers() === null) {
       const mayPropose = await this.#waitUntilMayPropose()
       if (!mayPropose) return { type: 'not-serving', detail: 'this node holds no data yet: ask a member that does' }
     }
-    const why = this.lifecycle.whyNotServing()
+    const why = this.lifecycle.whyNotChangingMembers()
     const { table } = this.lifecycle.requireComponents().membership
     if (why !== null || !table) return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
     if (isMade && table.transitions.isBeingRemoved(this.name))
@@ -234,21 +234,31 @@ export class QuorateNode implements NodeApi {
   }
 
   async cancelReplacement(member: string): Promise<CancelOutcome> {
-    const why = this.lifecycle.whyNotServing()
+    const why = this.lifecycle.whyNotChangingMembers()
     if (why !== null) return { type: 'not-serving', detail: why }
     return cancelReplacement(this.lifecycle.requireComponents(), this.#options, member)
   }
 
   /**
    * A joining node may propose changes only once it holds data. In a small cluster that takes a moment, so wait
-   * briefly.
+   * briefly. A node that has just returned also waits for the others to withdraw its pending removal, which it cannot do
+   * itself.
    */
   async #waitUntilMayPropose(): Promise<boolean> {
     const { clock, timings } = this.#options
-    const { membership } = this.lifecycle.requireComponents()
+    const { membership, featureLevels } = this.lifecycle.requireComponents()
     const until = clock.monotonic() + PROPOSE_WITHIN_MS
     const mayPropose = (): boolean => membership.table?.transitions.mayPropose(this.name) === true
-    while (!mayPropose() && this.lifecycle.whyNotServing() === null && clock.monotonic() < until)
+    const isAboutToBeSpared = (): boolean => {
+      const pending = membership.table?.transitions.pendingReplacements ?? []
+      const isWaiting = pending.some(({ type, name }) => type === 'remove' && name === this.name)
+      return isWaiting && featureLevels.cluster >= LEVEL_OF.cancellations
+    }
+    while (
+      (!mayPropose() || isAboutToBeSpared()) &&
+      this.lifecycle.whyNotChangingMembers() === null &&
+      clock.monotonic() < until
+    )
       await sleep(clock, timings.heartbeatMs / 10)
     return mayPropose()
   }

@@ -44,6 +44,7 @@ export class CarelessOperator {
       [() => this.#createBucket(), 2],
       [() => this.#createOnBothSides(), 1],
       [() => this.#lowerWAndRemove(), 1],
+      [() => this.#raiseWAndRemove(), 1],
       [() => desk.writeToAllBuckets(), 3],
     ]
     this.#commands = weighted.flatMap(([command, weight]) => Array.from({ length: weight }, () => command))
@@ -227,6 +228,21 @@ export class CarelessOperator {
     await desk.wait(DETECTION_MS)
     await desk.ask(alone, `configure ${bucket}`, (_front, node) => node.putBucket(bucket, { w: 'one', r: 'all' }))
     await desk.write(bucket, alone)
+    await this.#change({ type: 'remove', name: alone.name, isForced: false }, other)
+    await healed
+  }
+
+  /** Writes with `w=one` on a member that is cut off, and raises `w` on the others before it asks them to remove it. */
+  async #raiseWAndRemove(): Promise<void> {
+    const desk = this.#desk
+    const [alone, other] = desk.random.shuffle(desk.world.cluster.serving)
+    if (!alone || !other) return
+    const bucket = desk.newBucketName()
+    await desk.create(alone, bucket, { w: 'one', r: 'all' })
+    const healed = this.#isolate(alone)
+    await desk.wait(DETECTION_MS)
+    await desk.write(bucket, alone)
+    await desk.ask(other, `configure ${bucket}`, (_front, node) => node.putBucket(bucket, { w: 'quorum' }))
     await this.#change({ type: 'remove', name: alone.name, isForced: false }, other)
     await healed
   }

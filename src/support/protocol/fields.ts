@@ -138,7 +138,7 @@ export function hash(fields: Fields, at: number): string {
 }
 
 /** One value of a closed list, sent as its index. */
-export function enumValue<W extends string>(fields: Fields, at: number, allowed: readonly W[]): W {
+export function enumValue<W extends string | number>(fields: Fields, at: number, allowed: readonly W[]): W {
   return allowed[integer(fields, at, allowed.length - 1)] ?? reject(at, 'a known enum value')
 }
 

@@ -65,7 +65,7 @@ export function textOf(bytesMax: number, bytesMin: number = 0): Field<string> {
   return { parse: (fields, at) => text(fields, at, bytesMax, bytesMin) }
 }
 
-export function oneOf<Name extends string>(names: readonly Name[]): Field<Name> {
+export function oneOf<Name extends string | number>(names: readonly Name[]): Field<Name> {
   return { parse: (fields, at) => enumValue(fields, at, names), pack: (name) => integer([names.indexOf(name)], 0) }
 }
 

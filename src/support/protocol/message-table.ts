@@ -43,7 +43,7 @@ import {
 } from './layout.ts'
 import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
-import { ABSENCE, CANCEL, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
+import { ABSENCE, CANCEL, LOWER_QUORUMS, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
 import {
   SNAPSHOT_COVERAGE,
   SNAPSHOT_GET,
@@ -261,6 +261,7 @@ const MESSAGES: Table = {
   'snapshot-scan': { code: 95, ...SNAPSHOT_SCAN },
   'snapshot-get': { code: 96, ...SNAPSHOT_GET },
   'snapshot-take': { code: 97, ...SNAPSHOT_TAKE },
+  'lower-quorums': { code: 98, ...LOWER_QUORUMS },
 }
 
 type KeyRate = ReplyOf['rates']['keys'][number]

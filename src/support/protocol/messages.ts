@@ -35,6 +35,8 @@ import type {
   AbsenceRequest,
   CancelReply,
   CancelRequest,
+  LowerQuorumsReply,
+  LowerQuorumsRequest,
   RemovalNotesReply,
   RemovalNotesRequest,
   RemovalsReply,
@@ -268,6 +270,7 @@ export type Request =
   | RemovalsRequest
   | CancelRequest
   | RemovalNotesRequest
+  | LowerQuorumsRequest
   | VerdictsRequest
   | RepairSwitchesRequest
   | RatesRequest
@@ -480,6 +483,7 @@ export type Reply =
   | RemovalsReply
   | CancelReply
   | RemovalNotesReply
+  | LowerQuorumsReply
   | VerdictsReply
   | RepairSwitchesReply
   | RatesReply

@@ -1,5 +1,7 @@
 // The messages that prepare the removal of members that are gone, or withdraw it. Feature level 3.
 
+import type { Level } from '../../core/membership/bucket-settings.ts'
+import { REPLICAS_MAX } from '../../core/ring/partition.ts'
 import type { Removal } from '../schemas/status.ts'
 import { LABEL_BYTES_MAX, NAME_BYTES_MAX } from './fields.ts'
 import { AMOUNT, BOOLEAN, INTEGER, type Layouts, listOf, nullable, oneOf, textOf, tuple } from './layout.ts'
@@ -63,6 +65,21 @@ export interface RemovalNotesReply {
   readonly notes: readonly string[]
 }
 
+/** Asks for the lower values of `w` that a removal must still count (cluster/raised-quorums.ts). Feature level 5. */
+export interface LowerQuorumsRequest {
+  readonly type: 'lower-quorums'
+}
+
+export interface WriteQuorum {
+  readonly n: number
+  readonly w: Level
+}
+
+export interface LowerQuorumsReply {
+  readonly type: 'lower-quorums'
+  readonly quorums: readonly WriteQuorum[]
+}
+
 const NAME = textOf(NAME_BYTES_MAX, 1)
 const ROOM = tuple<Room>({ dataBytes: AMOUNT, freeBytes: AMOUNT })
 const REMOVAL = tuple<Removal>({
@@ -85,4 +102,13 @@ export const CANCEL: Layouts<CancelRequest, CancelReply> = { request: { member: 
 export const REMOVAL_NOTES: Layouts<RemovalNotesRequest, RemovalNotesReply> = {
   request: {},
   reply: { notes: listOf(textOf(LABEL_BYTES_MAX, 1)) },
+}
+
+const COUNTS = Array.from({ length: REPLICAS_MAX }, (_, i) => i + 1)
+
+export const LOWER_QUORUMS: Layouts<LowerQuorumsRequest, LowerQuorumsReply> = {
+  request: {},
+  reply: {
+    quorums: listOf(tuple<WriteQuorum>({ n: oneOf(COUNTS), w: oneOf<Level>(['one', 'quorum', 'all', ...COUNTS]) })),
+  },
 }

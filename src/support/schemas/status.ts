@@ -111,6 +111,7 @@ export const ProgressJson = Type.Object({
 
 export const TransfersJson = Type.Object({
   ...changeJson,
+  removed: texts('The last 100 former members that were removed instead of handing over their data.'),
   nodes: rows({
     node: text(),
     progress: orNull(ProgressJson, 'Null if the node did not respond.'),
@@ -133,7 +134,7 @@ export const MemberPlanJson = Type.Object({
   ),
   setsOff: rows(
     { member: text(), with: text(), change: oneOf(['leave', 'remove']) },
-    'The pending replacements that the change carries out as well. Any change sets off a pending `remove`, even if its replacement has not joined. All figures include them.',
+    'The pending replacements that the change carries out as well. Any change sets off the `remove` of a member that has been dead since its replacement was requested, even if the new node has not joined. All figures include them.',
   ),
   warnings: optional(texts('Present if the change was accepted, but waits for an unreachable member.')),
   needsForce: flag(

@@ -49,6 +49,10 @@ export class GoalTracker {
     for (const name of departingIn(this.#goal)) {
       if (!listed.includes(name)) this.#gone.add(name)
       else if (this.#goal.type === 'leave') this.#noteHandover(transfers, name)
+      if (this.#goal.type === 'leave' && textsAt(transfers, 'removed').includes(name))
+        throw new CommandError(
+          `${escapeText(name)} was removed before it had handed over its data; keep its data directory until you have checked the keys`,
+        )
       if (this.#gone.has(name) && this.#stranded.has(name))
         throw new CommandError(
           `${escapeText(name)} is no longer a member, but it was out of reach and was not seen to hand over its data; if it was removed, keep its data directory until you have checked the keys`,
@@ -88,12 +92,24 @@ export class GoalTracker {
       if (namesIn(transfers).includes(replacement)) return null
       return `${member} is gone, but ${replacement} is not a member; start it with --join`
     }
-    const isAwaited = objectsAt(transfers, 'replacements').some(
-      (one) => textAt(one, 'member') === member && textAt(one, 'with') === replacement,
-    )
-    if (isAwaited || textsAt(jsonObject(transfers.get('change')), 'leaving').includes(member)) return null
+    const awaited = replacementsOf(transfers, member)
+    if (awaited.includes(replacement) || textsAt(jsonObject(transfers.get('change')), 'leaving').includes(member))
+      return null
+    if (awaited.length > 0)
+      return `${member} is now to be replaced by ${awaited.join(' or ')} instead of ${replacement}`
     return `the replacement of ${member} by ${replacement} was cancelled or lost, and ${member} is still a member`
   }
+}
+
+/** The nodes that the goal needs to be started. A pending replacement of another member holds up no change. */
+export function awaitedNodes(transfers: JsonObject, goal: Goal): string[] {
+  if (goal.type === 'replace') return replacementsOf(transfers, goal.member).filter((name) => name === goal.replacement)
+  return goal.type === 'rest' ? objectsAt(transfers, 'replacements').map((one) => textAt(one, 'with') ?? '?') : []
+}
+
+function replacementsOf(transfers: JsonObject, member: string): string[] {
+  const pending = objectsAt(transfers, 'replacements').filter((one) => textAt(one, 'member') === member)
+  return pending.map((one) => textAt(one, 'with') ?? '?')
 }
 
 function whyNotSet(cluster: JsonObject | null, name: string, { weight, zone }: Attributes): string | null {

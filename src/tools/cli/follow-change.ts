@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { CommandError } from '../command/exit-status.ts'
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../command/json-object.ts'
 import { counted, escapeText } from '../command/text.ts'
-import { departingIn, type Goal, GoalTracker, silentIn } from './change-goal.ts'
+import { awaitedNodes, departingIn, type Goal, GoalTracker, silentIn } from './change-goal.ts'
 import { ChangeObserver, type ObserverOptions } from './change-observer.ts'
 import { printStatus, warn } from './command-io.ts'
 import { formatAge, formatSize } from './display.ts'
@@ -39,7 +39,7 @@ export async function followChange(
       if (observation.type !== 'transfers') continue
 
       const { transfers } = observation
-      const { fraction, text, isOver } = stateOf(transfers)
+      const { fraction, text, isOver } = stateOf(transfers, goal)
       tracker.note(transfers)
       const whyMissed = await tracker.whyMissed(transfers, isOver, () => node.lookUp('/v1/cluster', 'members'))
       if (whyMissed !== null) {
@@ -65,13 +65,16 @@ export async function followChange(
   printStatus(io, 'done: all data has moved')
 }
 
-function stateOf(transfers: JsonObject): {
+function stateOf(
+  transfers: JsonObject,
+  goal: Goal,
+): {
   readonly fraction: number | null
   readonly text: string
   readonly isOver: boolean
 } {
   const change = transfers.get('change')
-  const awaited = objectsAt(transfers, 'replacements').map((one) => textAt(one, 'with'))
+  const awaited = awaitedNodes(transfers, goal)
   let [open, done, leaving] = [0, 0, 0]
   const bootstrapping: string[] = []
   const silent = silentIn(transfers)

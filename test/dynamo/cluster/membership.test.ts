@@ -34,6 +34,7 @@ function membershipOf(self: Identity, storage: Storage, deps: Partial<Membership
     indirectStorageOf: () => null,
     isOutdated: () => false,
     needsRemoved: () => false,
+    membersBelow: () => [],
     isFree: () => true,
     onFirstEntry: () => {},
     onForeignTable: () => {},

@@ -304,6 +304,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('level' as const), storage: label }),
   fc.record({ type: fc.constant('cancel' as const), member: bucket, round: fc.nat() }),
   fc.record({ type: fc.constant('removal-notes' as const) }),
+  fc.record({ type: fc.constant('lower-quorums' as const) }),
   fc.record({
     type: fc.constant('snapshot-hold' as const),
     nonce: label,
@@ -486,6 +487,12 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('verdicts' as const) }),
   fc.record({ type: fc.constant('repair-switches' as const) }),
   fc.record({ type: fc.constant('removal-notes' as const), notes: fc.array(bucket, { maxLength: 3 }) }),
+  fc.record({
+    type: fc.constant('lower-quorums' as const),
+    quorums: fc.array(
+      fc.record({ n: fc.integer({ min: 1, max: 15 }), w: fc.constantFrom(...(['one', 'quorum', 2] as const)) }),
+    ),
+  }),
   fc.record({ type: fc.constant('sentinel' as const) }),
   fc.record({
     type: fc.constant('snapshot-hold' as const),

@@ -3,9 +3,10 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { MUTANTS } from '../../../scripts/mutants/list.ts'
+import { MEMBERSHIP_MUTANTS } from '../../../scripts/mutants/membership.ts'
 import { shareOf } from '../../../scripts/mutants/selection.ts'
 
-test.each(MUTANTS)('$name still fits the sources', ({ edits }) => {
+test.each([...MUTANTS, ...MEMBERSHIP_MUTANTS])('$name still fits the sources', ({ edits }) => {
   for (const { file, find } of edits)
     expect(readFileSync(file, 'utf8').split(find).length - 1, `${file}: ${find}`).toBe(1)
 })

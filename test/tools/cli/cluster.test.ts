@@ -126,6 +126,16 @@ describe('--wait', { timeout: 60_000 }, () => {
     ],
     ['a name joins again', 'remove a -y', 'b', [view('b', { change }), view('a b')], 0, 'done'],
     ['a leaving member dies and is removed', 'leave', 'a', [stranded, view('b')], 1, 'not seen to hand over'],
+    [
+      'a leaving member is removed while it runs',
+      'leave a',
+      'b',
+      [streaming, view('b', { removed: ['a'] })],
+      1,
+      'was removed before',
+    ],
+    ['another member has a pending replacement', 'remove c -y', 'b', [view('a b', pending)], 0, 'done'],
+    ['a replacement is superseded', 'replace a --with e', 'b', [view('a b', pending)], 1, 'by d instead of e'],
     ['a leave is lost', 'leave a', 'b', [view('a b')], 1, 'still has a'],
     ['a removal is lost', 'remove a -y', 'b', [view('a b')], 1, 'still has a'],
     ['a weight is lost', 'set a --weight 2', 'b', [view('a b')], 1, 'has the weight 1, not 2'],
@@ -236,7 +246,20 @@ test.for<[Reply, number, string]>([
     stdout: '',
     stderr: saying(message),
   })
-  expect(node.seen).toMatchObject([{ method: 'DELETE', url: '/v1/cluster/members/a/replace' }])
+  expect(node.seen[0]).toMatchObject({ method: 'DELETE', url: '/v1/cluster/members/a/replace' })
+})
+
+test.for<[object, string]>([
+  [{ members: [{ name: 'a', status: 'alive' }] }, 'cancelled, and it stays a member'],
+  [{ members: [{ name: 'a', status: 'unreachable' }] }, 'although it is unreachable'],
+  [{ members: [{ name: 'a', status: 'leaving' }], change: { leaving: ['a'] } }, 'another command makes it leave'],
+  [{ members: [] }, 'no longer a member'],
+])('cancel says what the cluster shows of the member (%#)', async ([cluster, message]) => {
+  node = await fakeNode(({ method }) => ({ status: 200, body: method === 'GET' ? cluster : plan }))
+  expect(await runCli(['cluster', 'cancel', 'a', '--url', node.url])).toMatchObject({
+    status: 0,
+    stderr: saying(message),
+  })
 })
 
 test('status --wait shows the change in progress and waits for it', async () => {

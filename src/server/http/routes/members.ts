@@ -165,7 +165,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     ...CHANGING,
     operationId: 'replaceMember',
     summary: 'Replaces a member with a new node; the member leaves, or is removed if it is unreachable',
-    problems: ['unknown-member', 'quorum-at-risk', 'member-exists'],
+    problems: ['unknown-member', 'quorum-at-risk', 'member-exists', 'replacement-begun', 'upgrade-required'],
     params: MemberPath,
     body: replaceBody,
     handler: ({ params: { member }, body }, reply) =>

@@ -7,6 +7,7 @@
 import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { Change } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
+import { membersGivenUp } from '../../../core/membership/replacements.ts'
 import { Ring } from '../../../core/ring/ring.ts'
 import type { MemberPlan, Removal } from '../../../support/schemas/status.ts'
 import { guardedChange, pollConditions } from './change-guard.ts'
@@ -57,7 +58,7 @@ export class AutoRemoval {
   }
 
   async #advanceRemovals(table: MemberTable, gone: readonly string[]): Promise<Removal[]> {
-    const { removed } = table.transitions
+    const removed = membersGivenUp(table)
     const removals = this.#announced.filter(({ state, host }) => state === 'removing' && removed.has(host))
     if (gone.every((name) => removed.has(name))) return removals
     const survey = await this.#survey(table, gone)
@@ -88,7 +89,7 @@ export class AutoRemoval {
 
   async #obstacleInPlan(survey: Survey, changes: readonly Change[]): Promise<string | null> {
     const { table, conditions } = survey
-    const settings = this.#parts.buckets.settingsInUse
+    const { buckets: settings } = await this.#parts.raisedQuorums.settingsToCount(this.#parts.links.members)
     const inputs = JSON.stringify([table.revision, changes, settings, [...conditions]])
     if (this.#planned?.inputs !== inputs) {
       const plan = await planOf(table, withSetOff(table, changes), settings, conditions, this.#options.clock)
@@ -109,6 +110,8 @@ export class AutoRemoval {
     const isStillDue = (plan: MemberPlan): boolean =>
       plan.unsynced.length === 0 && this.#parts.absences.silentMs(gone) >= this.#policy.afterMs
     const outcome = await guardedChange(this.#parts, this.#options, table, changes, true, { isStillWanted: isStillDue })
+    if (outcome?.type === 'quorum-at-risk' && outcome.returned.length > 0)
+      return `It would set off the pending removal of ${named(outcome.returned)}, which is up. Upgrade all members.`
     return outcome?.type === 'ok' ? null : 'The members changed during the last check. It is repeated in a moment.'
   }
 }

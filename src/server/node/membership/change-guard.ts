@@ -1,6 +1,7 @@
-// Carries out a request for a membership change, unless it could discard the last copy of a strict write.
+// Carries out a request for a membership change, unless it could discard the last copy of a strict write. This file
+// gathers the facts, and `verdict.ts` decides.
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
-// that other members are making at the same moment, and those that waited for a replacement and that the change sets off.
+// that other members are making at the same moment, and those that the change sets off.
 
 import { type Change, isChange } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
@@ -11,14 +12,15 @@ import { type MemberCondition, setOffBy, unknownIn } from './member-changes.ts'
 import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'
 import { unsyncedWithout } from './survivor-sync.ts'
-import { judge, unforcedRemovals } from './verdict.ts'
+import { exchangeMemberTables } from './table-exchange.ts'
+import { isGuarded, judge, type Verdict } from './verdict.ts'
 import { waitsOf } from '../status/waits.ts'
 
 export interface GuardHooks {
   /** Asked last, just before the change is proposed. */
   readonly isStillWanted?: (plan: MemberPlan) => boolean
   /** Replaces the plain proposal of the changes. */
-  readonly propose?: () => Promise<void>
+  readonly propose?: (verdict: Verdict) => Promise<void>
 }
 
 /** Without `isMade`, it only plans. Resolves with null if the members changed meanwhile, so that the caller tries again. */
@@ -28,49 +30,57 @@ export async function guardedChange(
   table: MemberTable,
   changes: readonly Change[],
   isMade: boolean,
-  { isStillWanted = () => true, propose = () => components.membership.propose(...changes) }: GuardHooks = {},
+  {
+    isStillWanted = () => true,
+    propose = ({ apply }) => components.membership.update((current) => apply(current)),
+  }: GuardHooks = {},
 ): Promise<MembersOutcome | null> {
-  const { membership, intents, buckets, removedMembers, links, featureLevels } = components
+  const { membership, intents, raisedQuorums, removedMembers, links, reachability } = components
   const unknown = unknownIn(table, changes)
   if (unknown !== null) return { type: 'unknown-member', name: unknown }
   const invalid = changes.find((change) => !isChange(change))
   if (invalid) return { type: 'bad-change', name: invalid.name }
 
   const requested = changes.filter((change) => change.type === 'remove')
-  const setOff = setOffBy(table, changes).filter((change) => change.type === 'remove')
-  const gone = [...requested, ...setOff].map(({ name }) => name)
+  const pending = setOffBy(table, changes).filter((change) => change.type === 'remove')
+  const gone = [...requested, ...pending].map(({ name }) => name)
   const isForced = (removal: Change): boolean => removedMembers.isForced(removal)
   // Another member may have seen the return that ends a force.
-  if (requested.length === 0 && setOff.some(isForced)) await removedMembers.collectNotes(links.members)
-  const isGuarded = unforcedRemovals({ table, isForced }, changes).length > 0
+  if (requested.length === 0 && pending.some(isForced)) await removedMembers.collectNotes(links.members)
 
   // A name can join again, so a removal is announced by its storage.
   const subjectOf = (name: string): string => `remove ${table.storageOf(name)}`
-  const subjects = isMade ? requested.map(({ name }) => subjectOf(name)) : []
-  const { others, withdraw } = await intents.announce(subjects)
+  const { others, withdraw } = await intents.announce(isMade ? gone.map(subjectOf) : [])
   const isRepeated = gone.every((name) => table.transitions.removed.has(name)) && !table.transitions.hasWaitingRemoval
-  const waitMs = isMade && isGuarded && !isRepeated ? options.timings.repairBudgetMs : 0
+  const waitsForSync = isMade && !isRepeated && isGuarded(requested, pending, isForced)
+  const waitMs = waitsForSync ? options.timings.repairBudgetMs : 0
   const unsynced = gone.length > 0 ? await unsyncedWithout(components, options, gone, waitMs) : []
-  const conditions = await pollConditions(components, options, table)
+  const [conditions, { buckets, hasLowerW }] = await Promise.all([
+    pollConditions(components, options, table),
+    raisedQuorums.settingsToCount(links.members),
+  ])
+  const up = table.names.filter((name) => conditions.get(name) !== 'away' || reachability.from(name) === 'others')
   for (const name of table.names) if (others.has(subjectOf(name))) conditions.set(name, 'removed')
 
-  const membersBelow = (level: number): readonly string[] => [
-    ...featureLevels.membersBelow(level),
-    ...changes
-      .map(({ name }) => name)
-      .filter((name) => links.reachable(name) && featureLevels.advertisedBy(name) < level),
-  ]
-  const facts = { table, conditions, buckets: buckets.settingsInUse, membersBelow, isForced }
+  const facts = { table, by: membership.proposer, conditions, up, buckets, isForced }
   const verdict = await judge(facts, changes, options.clock)
   const plan: MemberPlan = { ...verdict.plan, unsynced }
   if (!isMade) return { type: 'ok', plan }
 
+  const { refusal } = verdict
   const isOutdated = membership.table?.digest !== table.digest || !isStillWanted(plan)
-  if (isOutdated || verdict.refusal) {
+  if (isOutdated || refusal) {
     await withdraw()
-    return isOutdated ? null : verdict.refusal
+    if (isOutdated) return null
+    return refusal?.type === 'quorum-at-risk' ? { ...refusal, hasLowerW } : refusal
   }
-  await propose()
+  await propose(verdict)
+  // The member of a replacement may return at any moment. Only nodes that know of the request can notice that, and the
+  // announcement must not outlast it.
+  if (pending.length > 0 || requested.some(({ replacement }) => replacement !== undefined)) {
+    await exchangeMemberTables(components, options)
+    await withdraw()
+  }
   const warnings = waitsOf(components)
   return { type: 'ok', plan: warnings.length > 0 ? { ...plan, warnings } : plan }
 }
@@ -84,7 +94,8 @@ export async function pollConditions(
   const conditionOf = async (member: string): Promise<MemberCondition> => {
     if (member !== self && !links.reachable(member)) return 'away'
     const reply = member === self ? own : await poll(links, member, { type: 'probe', member }, timings.failureTimeoutMs)
-    if (reply === null || reply.storage !== table.storageOf(member) || reply.bootstrapping) return 'away'
+    if (reply === null) return 'away'
+    if (reply.storage !== table.storageOf(member) || reply.bootstrapping) return 'rebuilding'
     return reply.resyncing ? 'resyncing' : 'complete'
   }
   return new Map(await Promise.all(table.names.map(async (name) => [name, await conditionOf(name)] as const)))

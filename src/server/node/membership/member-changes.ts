@@ -7,14 +7,15 @@
 import type { BucketSettings, Level } from '../../../core/membership/bucket-settings.ts'
 import { type Change, type Departure, replacementOf, removedBy, layoutAfter } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
+import { dueRemovals, pendingRemovals } from '../../../core/membership/replacements.ts'
 import { effectiveQuorum } from '../../../core/quorum/level.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
 import { Ring } from '../../../core/ring/ring.ts'
 import { type Clock, sleep } from '../../../support/ports/clock.ts'
 import type { MemberPlan } from '../../../support/schemas/status.ts'
 
-/** A member is `away` if it does not answer or is rebuilding a lost storage, but not if it only receives partitions. */
-export type MemberCondition = 'complete' | 'resyncing' | 'away' | 'removed'
+/** A member is `away` if it does not answer. It is `rebuilding` a lost storage, but not if it only receives partitions. */
+export type MemberCondition = 'complete' | 'resyncing' | 'rebuilding' | 'away' | 'removed'
 
 export type Prediction = Omit<MemberPlan, 'unsynced' | 'setsOff'>
 
@@ -123,15 +124,21 @@ function riskThreshold(levels: readonly Level[], primaries: number): number {
 }
 
 /**
- * The pending replacements that the changes carry out although they do not name them: every removal, and each leave whose
- * replacement joins (see `readyChanges`).
+ * The pending replacements that the changes carry out although they do not name them: every pending removal, and each
+ * other leave whose replacement joins. Without changes, these are the removals that the running transition needs.
  */
 export function setOffBy(table: MemberTable, changes: readonly Change[]): readonly Departure[] {
-  if (changes.length === 0) return []
-  const isRequested = ({ name }: Change): boolean => changes.some((one) => one.type === 'remove' && one.name === name)
-  return table.transitions.pendingReplacements.filter((pending) =>
-    pending.type === 'remove' ? !isRequested(pending) : joins(withReplacements(table, changes), pending.replacement),
-  )
+  const { step, pendingReplacements } = table.transitions
+  if (changes.length === 0) return step === 'committed' ? [] : dueRemovals(table)
+  const isNamed = (name: string, type: Change['type']): boolean =>
+    changes.some((one) => one.type === type && one.name === name)
+  const removals = pendingRemovals(table).filter(({ name }) => !isNamed(name, 'remove'))
+  const isSuperseded = (name: string): boolean => isNamed(name, 'leave') || isNamed(name, 'remove')
+  const leaves = pendingReplacements.filter(({ type, name, replacement }) => {
+    if (type !== 'leave' || isSuperseded(name) || removals.some((removal) => removal.name === name)) return false
+    return joins(withReplacements(table, changes), replacement)
+  })
+  return [...removals, ...leaves]
 }
 
 /** Adds the departures that the changes set off. A member whose replacement does not join departs without one. */
@@ -184,7 +191,9 @@ export function memberThatMustStay(table: MemberTable, changes: readonly Change[
   const removed = removedBy(all, now)
   const removedLater = removedBy(changes, next)
   const isStaying = (change: Change): boolean => {
-    if (change.type === 'leave') return ringMembers.some(({ name }) => name === change.name)
+    // Leaves on both sides of a network partition can name every member. The one that then stays blocks no other change.
+    const wasVoid = !changes.includes(change) && next.ringMembers.some(({ name }) => name === change.name)
+    if (change.type === 'leave') return !wasVoid && ringMembers.some(({ name }) => name === change.name)
     if (change.type !== 'remove') return false
     if (!removed.has(change.name)) return true
     return changes.includes(change) && !removedLater.has(change.name)

@@ -2,6 +2,7 @@
 // do about it, or null.
 
 import type { MemberTable } from '../../../core/membership/member-table.ts'
+import { membersGivenUp } from '../../../core/membership/replacements.ts'
 import { nodeNameOf } from '../../../core/ring/hosts.ts'
 import type { AbsenceReply } from '../../../support/protocol/removal-messages.ts'
 import type { MemberCondition, Prediction } from './member-changes.ts'
@@ -48,9 +49,9 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
   const { transitions } = table
   // Nothing waits for an unreachable member that is being removed already, and one that is still joining has no data.
   const isJoining = (name: string): boolean => transitions.step === 'streaming' && !transitions.mayPropose(name)
-  const isWrittenOff = (name: string): boolean =>
-    gone.includes(name) && (transitions.removed.has(name) || isJoining(name))
-  const others = table.names.filter((name) => !members.includes(name) && !isWrittenOff(name))
+  const givenUp = membersGivenUp(table)
+  const isDispensable = (name: string): boolean => gone.includes(name) && (givenUp.has(name) || isJoining(name))
+  const others = table.names.filter((name) => !members.includes(name) && !isDispensable(name))
   const unreachableFrom = (name: string): readonly string[] => replies.get(name)?.unreachable ?? []
   // A new node that has taken over the address of a dead host is not a part of it.
   const sharesHost = (name: string, member: string): boolean =>
@@ -72,7 +73,7 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
       advice: 'Upgrade them.',
     },
     {
-      applies: (name) => !replies.get(name),
+      applies: (name) => !replies.get(name) || conditions.get(name) === 'away',
       what: 'Some members do not answer',
       advice: 'If this lasts, check their logs.',
     },
@@ -87,7 +88,7 @@ export function obstacleAmongMembers(survey: Survey, members: readonly string[])
       advice: 'Repair the network.',
     },
     {
-      applies: (name) => conditions.get(name) === 'away',
+      applies: (name) => conditions.get(name) === 'rebuilding',
       what: 'Some members are rebuilding and need its data',
       advice:
         'Start the dead host again if its disk still exists. Otherwise use "quorate cluster remove", which may need --force.',
@@ -107,7 +108,7 @@ export function obstacleInPlan(survey: Survey, plan: Prediction, ownedBy: (membe
   const resyncing = plan.away.filter((name) => !survey.gone.includes(name))
   if (resyncing.length > 0) return `Some members are resyncing or being removed: ${named(resyncing)}. ${byForce}`
   if (plan.quorumsAtRisk > 0)
-    return `It may hold the only copies of writes, because a bucket has w=1 or several replicas are on it. ${byForce}`
+    return `It may hold the only copies of writes, because a bucket has w=1, or had it since the members last synced, or several replicas are on it. ${byForce}`
   if (plan.needsForce) return `It has half of the members or more. ${byForce}`
   for (const resource of ['disk', 'memory'] as const) {
     const cramped = membersWithoutRoom(survey, plan, ownedBy, resource)

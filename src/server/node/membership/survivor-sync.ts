@@ -29,6 +29,18 @@ export function silenceIn(replies: ReadonlyMap<string, AbsenceReply | null>): nu
   return Math.min(...replies.values().map((reply) => reply?.silentMs ?? Infinity))
 }
 
+/** Whether each of these members has synced with all the others in the last `withinMs` before it was asked. */
+export function haveAllSynced(
+  members: readonly string[],
+  replies: ReadonlyMap<string, AbsenceReply | null>,
+  withinMs: number,
+): boolean {
+  return members.every((member) => {
+    const reply = replies.get(member)
+    return reply?.unreachable.length === 0 && reply.syncedMs <= withinMs
+  })
+}
+
 /**
  * Resolves with the reachable members that are not known to have synced with all others since `gone` were last heard
  * from. For up to `waitMs`, it asks for syncs and waits for them.

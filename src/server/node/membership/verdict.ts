@@ -3,8 +3,16 @@
 
 import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
-import { type Change, type MemberRemoval, replacementOf } from '../../../core/membership/changes.ts'
+import type { Change, MemberRemoval } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
+import type { Proposer } from '../../../core/membership/proposals.ts'
+import {
+  asLeave,
+  supersedes,
+  withDueRemovals,
+  withRequest,
+  withReturns,
+} from '../../../core/membership/replacements.ts'
 import type { Clock } from '../../../support/ports/clock.ts'
 import type { MemberPlan } from '../../../support/schemas/status.ts'
 import type { MembersOutcome } from '../api.ts'
@@ -12,61 +20,92 @@ import { type MemberCondition, memberThatMustStay, planOf, setOffBy, withSetOff 
 
 export interface GuardFacts {
   readonly table: MemberTable
+  /** The node that takes the request. */
+  readonly by: Proposer
   readonly conditions: ReadonlyMap<string, MemberCondition>
+  /** The members that have just answered this node or another. */
+  readonly up: readonly string[]
   readonly buckets: readonly BucketSettings[]
-  /** The members whose feature level is lower, and among the nodes that ask to join. */
-  readonly membersBelow: (level: number) => readonly string[]
   /** Whether an operator's force still counts for this pending removal. */
   readonly isForced: (removal: MemberRemoval) => boolean
 }
 
+type Refusal = Exclude<MembersOutcome, { readonly type: 'ok' }>
+
 export interface Verdict {
   readonly plan: Omit<MemberPlan, 'unsynced'>
   /** Null if the change may go ahead. */
-  readonly refusal: Exclude<MembersOutcome, { readonly type: 'ok' }> | null
+  readonly refusal: Refusal | null
+  /**
+   * Adds the request to a table, which may have gained acknowledgements since, together with the removals that were
+   * judged. `withChanges` replaces the plain proposal of the changes.
+   */
+  readonly apply: (table: MemberTable, withChanges?: (table: MemberTable) => MemberTable) => MemberTable
 }
 
-export async function judge(facts: GuardFacts, changes: readonly Change[], clock: Clock): Promise<Verdict> {
-  const { table, conditions, buckets } = facts
+export async function judge(facts: GuardFacts, request: readonly Change[], clock: Clock): Promise<Verdict> {
+  const { by, conditions, up, buckets, isForced } = facts
+  // A member that is up hands over its data, even if it was not when its replacement was requested.
+  const changes = request.map((change) => (isReplacementOfAny(change, up) ? asLeave(change) : change))
   const requested = changes.filter((change) => change.type === 'remove')
+  const named = requested.filter(({ replacement }) => replacement === undefined).map(({ name }) => name)
+  const table = withReturns(facts.table, by, up, named)
+
   const setOff = setOffBy(table, changes)
-  const gone = [...requested, ...setOff].filter(({ type }) => type === 'remove').map(({ name }) => name)
-  const unforced = unforcedRemovals(facts, changes)
+  const pending = setOff.filter((change) => change.type === 'remove')
+  const removed = [...requested, ...pending].map(({ name }) => name)
   const all = withSetOff(table, changes)
   const prediction = await planOf(table, all, buckets, conditions, clock)
   const stays = memberThatMustStay(table, all)
-  const isAtRisk = prediction.quorumsAtRisk > 0 && unforced.length > 0 && !handsOver(facts, changes, unforced)
+  const isAtRisk = prediction.quorumsAtRisk > 0 && isGuarded(requested, pending, isForced)
+  const returned = pending.map(({ name }) => name).filter((name) => up.includes(name))
   const plan = {
     ...prediction,
-    needsForce: requested.length > 0 ? prediction.needsForce : isAtRisk || stays !== null,
+    needsForce: requested.length > 0 ? prediction.needsForce : isAtRisk || stays !== null || returned.length > 0,
     setsOff: setOff.map((change) => ({ member: change.name, with: change.replacement ?? '', change: change.type })),
   }
-  if (stays === null && !isAtRisk) return { plan, refusal: null }
-  const away = plan.away.filter((member) => !gone.includes(member))
-  const pending = requested.length > 0 ? [] : gone
-  return { plan, refusal: { type: 'quorum-at-risk', partitions: plan.quorumsAtRisk, stays, away, pending } }
+
+  let refusal = refusalToSupersede(table, by, changes)
+  if (returned.length > 0 || stays !== null || isAtRisk) {
+    refusal ??= {
+      type: 'quorum-at-risk',
+      partitions: plan.quorumsAtRisk,
+      stays,
+      away: plan.away.filter((member) => !removed.includes(member)),
+      pending: requested.length > 0 ? [] : removed,
+      returned,
+    }
+  }
+  const apply: Verdict['apply'] = (current, withChanges = (before) => withRequest(before, by, changes)) =>
+    withDueRemovals(withChanges(withReturns(current, by, up, named)), by, removed)
+  return { plan, refusal, apply }
+}
+
+function isReplacementOfAny(change: Change, members: readonly string[]): change is MemberRemoval {
+  return change.type === 'remove' && change.replacement !== undefined && members.includes(change.name)
 }
 
 /**
- * The removals that the guard must judge. If a request removes members itself, its own force decides, because its plan
- * counts the pending removals too.
+ * Whether some removal is unforced. If a request removes members itself, its own force decides, because its plan counts
+ * the pending removals too.
  */
-export function unforcedRemovals(
-  { table, isForced }: Pick<GuardFacts, 'table' | 'isForced'>,
-  changes: readonly Change[],
-): readonly Change[] {
-  const requested = changes.filter((change) => change.type === 'remove')
-  if (requested.length > 0) return requested.filter((change) => !change.isForced)
-  return setOffBy(table, changes).filter((change) => change.type === 'remove' && !isForced(change))
+export function isGuarded(
+  requested: readonly MemberRemoval[],
+  pending: readonly MemberRemoval[],
+  isForced: GuardFacts['isForced'],
+): boolean {
+  return requested.length > 0 ? requested.some((removal) => !removal.isForced) : !pending.every(isForced)
 }
 
-function handsOver(
-  { conditions, membersBelow }: GuardFacts,
-  changes: readonly Change[],
-  removals: readonly Change[],
-): boolean {
-  const isAwaitedJoin = ({ type, name }: Change): boolean =>
-    type === 'join' && removals.some((removal) => replacementOf(removal) === name)
-  const areUpgraded = membersBelow(LEVEL_OF.removalChecks).length === 0
-  return changes.every(isAwaitedJoin) && areUpgraded && conditions.values().every((one) => one === 'complete')
+/** A replacement that names another new node cancels the earlier one, so it has the limits of a cancellation. */
+function refusalToSupersede(table: MemberTable, by: Proposer, changes: readonly Change[]): Refusal | null {
+  const superseding = changes.find((change) => supersedes(table, change))
+  if (superseding === undefined) return null
+  const { transitions } = table
+  if (transitions.isBeingReplaced(superseding.name)) return { type: 'replacement-begun', name: superseding.name }
+  const members = by.membersBelow(LEVEL_OF.cancellations)
+  if (members.length > 0) return { type: 'upgrade-required', feature: 'changing a pending replacement', members }
+  return transitions.mayCancel(by.name)
+    ? null
+    : { type: 'not-serving', detail: 'this node is being removed: ask another member' }
 }

@@ -72,7 +72,10 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
     warnings: components.sharedHosts().warnings,
     removals: components.removalNotices.current.filter(({ host }) => table.member(host)),
     change,
-    replacements: [...transitions.awaitedReplacements].map(([member, replacement]) => ({ member, with: replacement })),
+    replacements: transitions.awaitedReplacements.map(({ name, replacement = '' }) => ({
+      member: name,
+      with: replacement,
+    })),
   }
 }
 

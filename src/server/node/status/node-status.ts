@@ -31,6 +31,8 @@ import { publicStats } from './public-stats.ts'
 import { FirstQuorum, whyIncomplete, whyNoQuorum } from './readiness.ts'
 import { waitsOf } from './waits.ts'
 
+const REMOVED_LISTED_MAX = 100
+
 export class NodeStatus implements StatusApi {
   readonly #options: NodeOptions
   readonly #lifecycle: NodeLifecycle
@@ -106,7 +108,8 @@ export class NodeStatus implements StatusApi {
       names.map(async (node) => ({ node, progress: await progressOf(components, node, repairBudgetMs) })),
     )
     const { change, replacements } = this.cluster()
-    return { change, replacements, nodes, warnings: await stalls }
+    const removed = components.membership.table?.transitions.lastRemoved.slice(-REMOVED_LISTED_MAX) ?? []
+    return { change, replacements, removed, nodes, warnings: await stalls }
   }
 
   overview(): Promise<MembersOverview> {

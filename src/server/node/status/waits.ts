@@ -2,6 +2,7 @@
 // is wrong, and the rest what to do.
 
 import type { Change } from '../../../core/membership/changes.ts'
+import { pendingRemovals } from '../../../core/membership/replacements.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
@@ -11,7 +12,8 @@ export function waitsOf(parts: StorageLayer & ControlPlane): string[] {
   const { clusterViewCache, links, reachability, bootstrap, resync, buckets, membership, removedMembers } = parts
   const self = clusterViewCache.current()?.self
   if (self === undefined || !clusterViewCache.table) return []
-  const { step, participants, waitingFor, pendingReplacements } = clusterViewCache.table.transitions
+  const { step, participants, waitingFor } = clusterViewCache.table.transitions
+  const removals = pendingRemovals(clusterViewCache.table)
   const wait = (work: string, awaited: readonly string[], removal: string): string[] => {
     const away = awaited.filter((name) => name !== self && !links.reachable(name))
     const dead = away.filter((name) => reachability.from(name) !== 'others')
@@ -30,20 +32,22 @@ export function waitsOf(parts: StorageLayer & ControlPlane): string[] {
     // Before it acknowledges, a member syncs with every participant, also with one that has acknowledged.
     ...wait('A membership change', step === 'streaming' && bootstrap.isActive ? participants : waitingFor, ''),
     ...wait('A removal that could lose writes', bootstrap.isActive ? removedMembers.needed : [], ' with --force'),
-    ...membership.held.refused.flatMap((change) => describeHeld(change, pendingReplacements)),
+    ...membership.held.refused.flatMap((change) =>
+      describeHeld(change, removals, (name) => name === self || links.reachable(name)),
+    ),
     ...wait(`The rebuild of ${self}`, bootstrap.isOfStorage ? participants : [], risky),
     ...wait(`The resync of ${self}`, needsResync ? resync.awaited : [], risky),
   ]
 }
 
-function describeHeld({ type, name }: Change, pendingReplacements: readonly Change[]): string[] {
-  const removed = pendingReplacements.find((change) => change.type === 'remove')?.name
+function describeHeld({ type, name }: Change, removals: readonly Change[], isUp: (name: string) => boolean): string[] {
+  const removed = (removals.find((removal) => isUp(removal.name)) ?? removals[0])?.name
   if (removed === undefined) return []
   const what = type === 'join' ? `The join of ${name}` : `The new weight or zone of ${name}`
-  return [
-    `${what} is waiting, because it would carry out the pending removal of ${removed}, which could lose writes. ` +
-      'Start the replacement with all members up, or run "quorate cluster cancel". If the member is gone for good, run "quorate cluster remove --force".',
-  ]
+  const why = isUp(removed)
+    ? 'which is up. Upgrade all members, and the replacement becomes a handover.'
+    : 'which could lose writes. Start that member, or run "quorate cluster cancel". If it is gone for good, run "quorate cluster remove --force".'
+  return [`${what} is waiting, because it would carry out the pending removal of ${removed}, ${why}`]
 }
 
 /** Lists the first few names, so that a text stays within the limit of a peer message. */

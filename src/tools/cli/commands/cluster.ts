@@ -108,7 +108,8 @@ export function register(command: Command, io: CommandIo): void {
       withNode(nodeFlags(cancel), io, async (node) => {
         const plan = await node.askJson('DELETE', `${memberPath(member)}/replace`, 'members')
         if (node.isJson) await printJson(io, Object.fromEntries(plan))
-        printStatus(io, `the replacement of ${member} is cancelled, and it stays a member`)
+        const cluster = await node.lookUp('/v1/cluster', 'members')
+        printStatus(io, `the replacement of ${member} is cancelled${prospectOf(cluster, member)}`)
       }),
     )
   subcommand('set', 'change how much data a member holds, or its zone')
@@ -189,6 +190,16 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
 function replacementInWords(replacement: JsonObject): string {
   const member = textAt(replacement, 'member')
   return `${member} will be replaced once ${textAt(replacement, 'with')} joins: start it with --join, or withdraw the request with "quorate cluster cancel ${member}"`
+}
+
+/** What becomes of a member whose replacement has been cancelled, as far as the node shows it. */
+function prospectOf(cluster: JsonObject | null, name: string): string {
+  if (cluster === null) return ''
+  const member = findMember(cluster, name)
+  if (member === undefined) return ', but it is no longer a member'
+  if (textsAt(jsonObject(cluster.get('change')), 'leaving').includes(name))
+    return ', but another command makes it leave or removes it'
+  return isReachable(member) ? ', and it stays a member' : ', and it stays a member, although it is unreachable'
 }
 
 function removalInWords(removal: JsonObject): string {

@@ -1,9 +1,10 @@
-// A removal can take effect long after it was requested. It must be safe then, and a replacement can be cancelled before.
+// A replacement can take effect long after it was requested. It removes its member only if that has been dead ever since,
+// and it can be cancelled or superseded before.
 
 import { expect, test } from 'vitest'
 import type { Change } from '../../../../src/core/membership/changes.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { configure, nodeOf, Scenario } from './scenario.ts'
+import { configure, hears, nodeOf, Scenario } from './scenario.ts'
 
 const SPARE = 'node-3'
 const KEYS = Array.from({ length: 12 }, (_, i) => `key ${i}`)
@@ -24,13 +25,25 @@ function cancel({ cluster }: Scenario, through: Host, { name }: Pick<Host, 'name
   return cluster.time.runToCompletion(nodeOf(through).cancelReplacement(name))
 }
 
-/** `r2` is down, and its replacement has not been started. */
-async function withPendingReplacement(isForced = false): Promise<Scenario> {
+const transitionsAt = ({ node }: Host) => node!.components!.membership.table!.transitions
+
+async function restartAtLevel(scenario: Scenario, featureLevel: number, ...hosts: Host[]): Promise<void> {
+  for (const host of hosts) {
+    await scenario.kill(host)
+    configure(host, { featureLevel })
+    await scenario.restart(host)
+  }
+}
+
+/** `r2` is down, and its replacement has not been started. Below level 5, the table holds its removal. */
+async function withPendingReplacement(isForced = false, level = 5): Promise<Scenario> {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { r0, r1, r2 } = scenario
+  if (level < 5) await restartAtLevel(scenario, level, r1)
   await scenario.kill(r2)
   expect((await ask(scenario, r0, replacementOf(r2, isForced))).type).toBe('ok')
-  await scenario.until(() => nodeOf(r1).status.cluster().replacements.length === 1)
+  expect(nodeOf(r1).status.cluster().replacements).toEqual([{ member: r2.name, with: SPARE }])
+  expect(transitionsAt(r1).hasWaitingRemoval).toBe(level < 5)
   return scenario
 }
 
@@ -72,17 +85,143 @@ test('the plan of a join shows the leave that waits for it', async () => {
   })
 })
 
-test.each([false, true])('no request sets off a removal that has become unsafe (forced: %s)', async (isForced) => {
-  const scenario = await withPendingReplacement(isForced)
-  const { r0, r1, r2 } = scenario
+test.each([
+  [false, 5],
+  [true, 5],
+  [true, 4],
+])('no change affects the replacement of a member that has returned (forced: %s, level %i)', async (force, level) => {
+  const scenario = await withPendingReplacement(force, level)
+  const { r0, r1, r2, cluster } = scenario
   await returnWithOnlyCopies(scenario)
   await scenario.kill(r2)
+  expect(await ask(scenario, r1, weightOf(r0))).toMatchObject({ plan: { needsForce: false, setsOff: [] } })
+  await cluster.time.runFor(10_000)
+  expect(nodeOf(r0).status.cluster().change?.waitingFor).toContain(r2.name)
+  await scenario.restart(r2)
+  await scenario.until(() => !cluster.isChanging)
+  expect(nodeOf(r2).status.cluster().replacements).toEqual([{ member: r2.name, with: SPARE }])
+  await expectAllKeys(scenario)
+})
+
+test.each([5, 4])('a member that has returned hands over all its writes when it leaves (level %i)', async (level) => {
+  const scenario = await Scenario.begin({ nodes: 4, repairOptions: { handoff: false } })
+  const { r0, r1, r2 } = scenario
+  await restartAtLevel(scenario, level, r1)
+  await scenario.cutOff(r2)
+  await ask(scenario, r0, { ...replacementOf(r2), replacement: 'spare' })
+  await scenario.write(r2, 'kept', { w: 1 })
+  await scenario.reunite()
+  expect(await ask(scenario, r2, { type: 'leave', name: r2.name })).toMatchObject({ plan: { setsOff: [] } })
+  expect(nodeOf(r2).status.cluster().replacements).toEqual([])
+  await scenario.until(() => !namesAt(r0).includes(r2.name))
+  expect(transitionsAt(r0).lastRemoved).toEqual([])
+  expect(await scenario.shows(r0, { r: 'all' })).toEqual(['kept'])
+})
+
+test.each([5, 4, 3])(
+  'a forgotten replacement does not block the removal of a dead member (level %i)',
+  async (level) => {
+    const scenario = await withPendingReplacement(false, level)
+    const { r0, r1, r2 } = scenario
+    await scenario.restart(r2)
+    await scenario.kill(r1)
+    expect(await ask(scenario, r0, { type: 'remove', name: r1.name, isForced: false })).toMatchObject({ type: 'ok' })
+    await scenario.until(() => !namesAt(r0).includes(r1.name))
+    expect(namesAt(r0)).toEqual([r0.name, r2.name].sort())
+    expect(transitionsAt(r0).lastRemoved).toEqual([r1.name])
+  },
+)
+
+test('at level 3, nothing sets off the removal of a member that is up, until the upgrade makes it a handover', async () => {
+  const scenario = await withPendingReplacement(false, 3)
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.restart(r2)
+  for (const [through, change] of [
+    [r0, weightOf(r0)],
+    [r2, { type: 'leave', name: r2.name }],
+  ] as const)
+    expect(await ask(scenario, through, change)).toMatchObject({ type: 'quorum-at-risk', returned: [r2.name] })
+  expect(transitionsAt(r0).hasCancellations).toBe(false)
+  await restartAtLevel(scenario, 5, r1)
+  await scenario.until(() => cluster.hosts.every((host) => !transitionsAt(host).hasWaitingRemoval))
+  expect(transitionsAt(r2).pendingReplacements).toMatchObject([{ type: 'leave', replacement: SPARE }])
+})
+
+test('an upgrade leaves the removal of a member that is still dead as it is, and its replacement takes over', async () => {
+  const scenario = await withPendingReplacement(false, 3)
+  const { r0, r1, r2, cluster } = scenario
+  cluster.destroy(r2)
+  await restartAtLevel(scenario, 5, r1)
+  await cluster.time.runFor(5000)
+  expect([transitionsAt(r0).hasWaitingRemoval, transitionsAt(r0).hasCancellations]).toEqual([true, false])
+  cluster.start(cluster.add())
+  await scenario.until(() => !cluster.isChanging && !namesAt(r0).includes(r2.name))
+})
+
+test('the new node takes the very place of a dead member, also if it was started before the request', async () => {
+  const scenario = await Scenario.begin({ nodes: 4 })
+  const { r0, r2, cluster } = scenario
+  await scenario.kill(r2)
+  cluster.destroy(r2)
+  const spare = cluster.add()
+  cluster.start(spare)
+  await scenario.until(() => namesAt(r0).includes(spare.name))
+  await ask(scenario, r0, { ...replacementOf(r2), replacement: spare.name })
+  await scenario.until(() => !cluster.isChanging && !namesAt(r0).includes(r2.name))
+  expect(transitionsAt(r0).layouts.at(-1)?.successors).toEqual(new Map([[spare.name, r2.name]]))
+})
+
+test('a change whose node did not know of the replacement gets the removal that it needs', async () => {
+  const scenario = await withPendingReplacement()
+  const { r0, r1, r2, cluster } = scenario
+  cluster.destroy(r2)
+  await cluster.time.runToCompletion(r1.node!.components!.membership.propose(weightOf(r1)))
+  await scenario.until(() => !cluster.isChanging && !namesAt(r0).includes(r2.name))
+})
+
+test('a member whose link has not timed out everywhere is not taken to have returned', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2, cluster } = scenario
+  cluster.network.cut(r0.name, r2.name)
+  cluster.network.cut(r2.name, r0.name)
+  await scenario.until(() => !hears(r0, r2))
+  cluster.network.cut(r2.name, r1.name)
+  await cluster.time.runToCompletion(r0.node!.components!.membership.propose(replacementOf(r2)))
+  await scenario.until(() => nodeOf(r1).status.cluster().replacements.length > 0)
+  expect(hears(r1, r2)).toBe(true)
+  await cluster.time.runFor(10_000)
+  expect(await ask(scenario, r1, weightOf(r0), false)).toMatchObject({ plan: { setsOff: [{ change: 'remove' }] } })
+})
+
+test.each([5, 4])('a second replacement supersedes the first (level %i)', async (level) => {
+  const scenario = await withPendingReplacement(false, level)
+  const { r0, r1, r2 } = scenario
+  expect((await ask(scenario, r0, { ...replacementOf(r2), replacement: 'other' })).type).toBe('ok')
+  expect(nodeOf(r1).status.cluster().replacements).toEqual([{ member: r2.name, with: 'other' }])
+  expect(await ask(scenario, r1, weightOf(r0), false)).toMatchObject({
+    plan: { setsOff: [{ with: 'other', change: 'remove' }] },
+  })
+})
+
+test('a second replacement is refused at level 3, and once the first moves data', async () => {
+  const scenario = await withPendingReplacement(false, 3)
+  const { r0, r1, r2, cluster } = scenario
+  const second = { ...replacementOf(r2), replacement: 'other' }
+  expect(await ask(scenario, r0, second)).toMatchObject({ type: 'upgrade-required', members: [r1.name] })
+  await scenario.kill(r1)
+  await cluster.time.runToCompletion(r0.node!.components!.membership.propose(weightOf(r0)))
+  expect(await ask(scenario, r0, second)).toEqual({ type: 'replacement-begun', name: r2.name })
+})
+
+test('no request sets off a removal that has become unsafe while its member was dead', async () => {
+  const scenario = await withPendingReplacement()
+  const { r0, r1, r2, cluster } = scenario
+  await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { conflict: 'lww' }))
+  await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { w: 'one' }))
   for (const change of [weightOf(r0), { type: 'leave', name: r1.name } as const]) {
     expect(await ask(scenario, r1, change, false)).toMatchObject({ plan: { needsForce: true } })
     expect(await ask(scenario, r1, change)).toMatchObject({ type: 'quorum-at-risk', pending: [r2.name] })
   }
-  await scenario.restart(r2)
-  await expectAllKeys(scenario)
 })
 
 test('a forced replacement goes ahead if its member stays away', async () => {
@@ -95,10 +234,12 @@ test('a forced replacement goes ahead if its member stays away', async () => {
   await scenario.until(() => !cluster.isChanging && !namesAt(r0).includes(r2.name))
 })
 
-test('a join and a restart with another weight wait, say why, and go on once the replacement is cancelled', async () => {
+test('a join and a restart with another weight wait, say why, and go on once the member returns', async () => {
   const scenario = await withPendingReplacement()
   const { r0, r1, r2, cluster } = scenario
-  await returnWithOnlyCopies(scenario)
+  await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { conflict: 'lww' }))
+  await cluster.time.runToCompletion(nodeOf(r0).putBucket('kitchen', { w: 'one' }))
+  for (const key of KEYS) await scenario.write(r0, key, { w: 2 }, key)
   await scenario.kill(r1)
   configure(r1, { weight: 3 })
   await scenario.restart(r1)
@@ -113,7 +254,7 @@ test('a join and a restart with another weight wait, say why, and go on once the
     expect.stringContaining(`The new weight or zone of ${r1.name} is waiting`),
   ])
 
-  expect(await cancel(scenario, r0, r2)).toEqual({ type: 'cancelled' })
+  cluster.start(r2)
   const weightOfR1 = () => r0.node?.components?.membership.table?.transitions.next.ringMembers.map((one) => one.weight)
   await scenario.until(() => stranger.serving && !cluster.isChanging && weightOfR1()?.includes(3) === true)
   expect(namesAt(r0)).toContain(r2.name)
@@ -128,7 +269,7 @@ test.each([false, true])('a member that has returned hands its keys to its repla
   const spare = cluster.add()
   cluster.start(spare)
   await cluster.time.runFor(10_000)
-  expect(spare.serving).toBe(false)
+  expect(nodeOf(r0).status.cluster().change?.waitingFor).toContain(r2.name)
   cluster.start(r2)
   await scenario.until(() => !namesAt(r0).includes(r2.name))
   await expectAllKeys(scenario)
@@ -196,12 +337,14 @@ test('the force of a replacement ends on all members, also on those that missed 
 test('a forced removal that sets off an unforced one waits for the member that may have the last copy', async () => {
   const scenario = await Scenario.begin({ repairOptions: { handoff: false } })
   const { r0, r1, r2, f, cluster } = scenario
-  await scenario.kill(r2)
-  await ask(scenario, r0, { ...replacementOf(r2), replacement: 'spare' })
-  await scenario.restart(r2)
   await scenario.kill(r1)
   await scenario.write(r0, 'paid', { sloppy: false })
-  await scenario.kill(r0, r2)
+  await scenario.kill(r2)
+  // As if the guard had approved it while r1 was up.
+  await cluster.time.runToCompletion(
+    f.node!.components!.membership.propose({ ...replacementOf(r2), replacement: 'spare' }),
+  )
+  await scenario.kill(r0)
   cluster.destroy(r0)
   await scenario.restart(r1)
   expect((await ask(scenario, f, { type: 'remove', name: r0.name, isForced: true })).type).toBe('ok')
@@ -209,6 +352,22 @@ test('a forced removal that sets off an unforced one waits for the member that m
   cluster.start(r2)
   await scenario.until(() => namesAt(f).length === 3)
   expect(await scenario.shows(f)).toEqual(['paid'])
+})
+
+test('a node whose removal only it takes to be void serves no client, but takes membership commands', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const [first, , last] = scenario.cluster.hosts as [Host, Host, Host]
+  await scenario.cutOff(last)
+  for (const { name } of [last, first]) {
+    const removal = { type: 'remove', name, isForced: false } as const
+    const { membership } = last.node!.components!
+    membership.receive('gossip', {
+      type: 'formed',
+      table: membership.table!.moved(transitionsAt(last).propose(first.name, removal)),
+    })
+  }
+  expect(await scenario.put(last, 'alone', { w: 1 })).toMatchObject({ type: 'not-serving' })
+  expect(await ask(scenario, last, weightOf(last))).toMatchObject({ type: 'ok' })
 })
 
 test('a cancelled replacement stays cancelled through restarts, and can be requested again', async () => {

@@ -1,0 +1,157 @@
+// The requests to replace a member, from the request until the new node joins.
+//
+// A dead member cannot hand over its data, and no change can finish while it is awaited. So its replacement needs a
+// removal. But the new node may come days later, when the member has long returned, and a stored removal would then be
+// carried out on a live member. So the table stores only the intent: a `leave` that waits for the new node, and a
+// write-off of the member. The node that begins a change adds the removal if the member is still written off, under the
+// guard of that moment. Any member that sees it return ends the write-off, and what remains is a plain handover.
+//
+// A node below feature level 5 would add no removal, so while there is one, the removal itself is stored, and waits. A
+// removal also comes to wait if it was added only to finish a cutover. Such a *waiting removal* is released by any change
+// (`readyChanges`), so it is turned into the intent as soon as that is possible.
+
+import { LEVEL_OF } from '../feature-levels.ts'
+import { type Change, type Departure, isDeparture, type MemberRemoval } from './changes.ts'
+import type { MemberTable } from './member-table.ts'
+import { isHeard, type Proposer, withProposal } from './proposals.ts'
+import type { WriteOff } from './write-offs.ts'
+
+function writeOffOf(table: MemberTable, name: string): WriteOff | undefined {
+  return table.transitions.writeOffs.get(table.storageOf(name) ?? '')
+}
+
+function isWrittenOff(table: MemberTable, name: string): boolean {
+  return (writeOffOf(table, name)?.state ?? 'ended') !== 'ended'
+}
+
+/** An operator forces a replacement for a member that is gone, so the force ends with the write-off. */
+export function isStillForced(table: MemberTable, { name, isForced, replacement }: MemberRemoval): boolean {
+  return isForced && (replacement === undefined || writeOffOf(table, name)?.state !== 'ended')
+}
+
+function withWriteOff(table: MemberTable, name: string, state: WriteOff['state']): MemberTable {
+  const storage = table.storageOf(name)
+  if (storage === undefined || (state === 'ended' && !isWrittenOff(table, name))) return table
+  const last = writeOffOf(table, name)?.request ?? 0
+  const request = state === 'ended' ? last : last + 1
+  return table.moved(table.transitions.writeOff(storage, { request, state }))
+}
+
+/** The removals that a change must bring along, because it would wait for members that are written off. */
+export function dueRemovals(table: MemberTable): readonly MemberRemoval[] {
+  const { replacements, removed } = table.transitions
+  return replacements
+    .filter(({ name }) => isWrittenOff(table, name) && !removed.has(name))
+    .map((leave) => ({ ...leave, type: 'remove', isForced: writeOffOf(table, leave.name)?.state === 'forced' }))
+}
+
+function waitingRemovals({ transitions }: MemberTable): readonly MemberRemoval[] {
+  return transitions.pendingReplacements.filter((change) => change.type === 'remove')
+}
+
+/** The removals that any further change sets off. */
+export function pendingRemovals(table: MemberTable): readonly MemberRemoval[] {
+  return [...waitingRemovals(table), ...dueRemovals(table)]
+}
+
+/** The members whose return changes the table. */
+export function membersTakenForDead(table: MemberTable): readonly string[] {
+  const waiting = waitingRemovals(table).map(({ name }) => name)
+  return table.names.filter((name) => isWrittenOff(table, name) || waiting.includes(name))
+}
+
+/** The members that are being removed or that the next change removes. */
+export function membersGivenUp(table: MemberTable): ReadonlySet<string> {
+  return new Set([...table.transitions.removed, ...dueRemovals(table).map(({ name }) => name)])
+}
+
+/**
+ * Records that these members are up, which makes their replacements handovers. `ignored` are members that need not be
+ * able to read the result, because they are about to be removed.
+ */
+export function withReturns(
+  table: MemberTable,
+  by: Proposer,
+  members: readonly string[],
+  ignored: readonly string[] = [],
+): MemberTable {
+  const mayCancel = by.membersBelow(LEVEL_OF.cancellations).every((name) => ignored.includes(name))
+  let after = table
+  for (const name of membersTakenForDead(table).filter((one) => members.includes(one))) {
+    after = withWriteOff(after, name, 'ended')
+    if (mayCancel) after = withIntentOnly(after, by, name)
+  }
+  return after
+}
+
+/** Withdraws the removals of written-off members that the last transition has left behind. */
+export function withoutLeftoverRemovals(table: MemberTable, by: Proposer): MemberTable {
+  if (table.transitions.step !== 'committed') return table
+  const leftover = waitingRemovals(table).filter(({ name }) => isWrittenOff(table, name) && storesIntents(by, name))
+  return leftover.reduce((after, { name }) => withIntentOnly(after, by, name), table)
+}
+
+/** Cancels the member's waiting removal, if it has one and `by` may, and requests the same replacement as a `leave`. */
+function withIntentOnly(table: MemberTable, by: Proposer, name: string): MemberTable {
+  const { transitions } = table
+  const requests = waitingRemovals(table).filter((removal) => removal.name === name)
+  if (requests.length === 0) return table
+  let after = table.moved(transitions.cancel(by.name, name, transitions.cancellationsOf(name)))
+  if (after === table) return table
+  for (const request of requests) after = withNewRequest(after, by, asLeave(request))
+  return after
+}
+
+/** Cancels the member's replacement of this round, if `by` may. */
+export function withCancellation(table: MemberTable, by: string, name: string, round: number): MemberTable {
+  let transitions = table.transitions.cancel(by, name, round)
+  if (transitions === table.transitions) return table
+  // Another member may be turning a waiting removal into the `leave` of the next round.
+  if (waitingRemovals(table).some((removal) => removal.name === name))
+    transitions = transitions.cancel(by, name, round + 1)
+  return withWriteOff(table.moved(transitions), name, 'ended')
+}
+
+/** Whether the change names another new node than a pending replacement of the same member, and so cancels that. */
+export function supersedes({ transitions }: MemberTable, change: Change): boolean {
+  if (!isDeparture(change) || change.replacement === undefined) return false
+  return transitions.replacements.some(
+    ({ name, replacement }) => name === change.name && replacement !== change.replacement,
+  )
+}
+
+/** Stores an operator's request. */
+export function withRequest(table: MemberTable, by: Proposer, changes: readonly Change[]): MemberTable {
+  if (!isHeard(table, by.name)) return table
+  return changes.reduce((after, change) => withChange(after, by, change), table)
+}
+
+function withChange(given: MemberTable, by: Proposer, change: Change): MemberTable {
+  const { name } = change
+  const round = given.transitions.cancellationsOf(name)
+  const table = supersedes(given, change) ? withCancellation(given, by.name, name, round) : given
+  if (change.type === 'leave') return withNewRequest(withWriteOff(table, name, 'ended'), by, change)
+  if (change.type !== 'remove' || change.replacement === undefined || !storesIntents(by, name))
+    return withNewRequest(table, by, change)
+  return withNewRequest(withWriteOff(table, name, change.isForced ? 'forced' : 'unforced'), by, asLeave(change))
+}
+
+/** Adds the due removals that the guard has approved, provided that a transition is running. */
+export function withDueRemovals(table: MemberTable, by: Proposer, approved: readonly string[]): MemberTable {
+  if (table.transitions.step === 'committed') return table
+  const removals = dueRemovals(table).filter(({ name }) => approved.includes(name))
+  return removals.reduce((after, removal) => withProposal(after, by, removal), table)
+}
+
+/** The level of the dead member does not matter, because it never adds its own removal. */
+function storesIntents(by: Proposer, dead: string): boolean {
+  return by.membersBelow(LEVEL_OF.writeOffs).every((name) => name === dead)
+}
+
+function withNewRequest(table: MemberTable, by: Proposer, change: Change): MemberTable {
+  return withProposal(table, by, table.transitions.asNewRequest(change))
+}
+
+export function asLeave({ isForced: _, ...removal }: MemberRemoval): Departure {
+  return { ...removal, type: 'leave' }
+}

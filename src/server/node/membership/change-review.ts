@@ -1,0 +1,59 @@
+// Passes the changes that no operator requests through the same guard as an operator's: the held joins and attribute
+// changes (cluster/held-changes.ts), and the removals that a running transition needs but did not bring along, because its
+// proposer did not know of the write-off. What is refused is reviewed again after a pause, because each review polls all
+// members.
+
+import { isHeard } from '../../../core/membership/proposals.ts'
+import { dueRemovals, pendingRemovals } from '../../../core/membership/replacements.ts'
+import { guardedChange } from './change-guard.ts'
+import type { Components } from '../components.ts'
+import type { NodeOptions } from '../options.ts'
+import type { Verdict } from './verdict.ts'
+
+export class ChangeReview {
+  readonly #parts: Components
+  readonly #options: NodeOptions
+  #removalsRefusedAt = -Infinity
+
+  constructor(parts: Components, options: NodeOptions) {
+    this.#parts = parts
+    this.#options = options
+  }
+
+  async pass(): Promise<void> {
+    await this.#reviewHeldChanges()
+    await this.#reviewDueRemovals()
+  }
+
+  async #reviewHeldChanges(): Promise<void> {
+    const { membership, links } = this.#parts
+    const { held } = membership
+    for (const { change } of held.all) {
+      const { table } = membership
+      if (!table) return
+      // A node that still wants to join keeps asking.
+      if (change.type === 'join' && (table.member(change.name) || !links.reachable(change.name))) {
+        held.take(change.name)
+        continue
+      }
+      if (this.#isPausingSince(held.refusedAt(change.name)) && pendingRemovals(table).length > 0) continue
+      const propose = async ({ apply }: Verdict): Promise<void> =>
+        held.take(change.name)?.propose({ digest: table.digest, apply })
+      const outcome = await guardedChange(this.#parts, this.#options, table, [change], true, { propose })
+      if (outcome?.type === 'quorum-at-risk') held.noteRefusal(change.name, this.#options.clock.monotonic())
+    }
+  }
+
+  async #reviewDueRemovals(): Promise<void> {
+    const { table } = this.#parts.membership
+    if (!table || table.transitions.step === 'committed' || dueRemovals(table).length === 0) return
+    if (!isHeard(table, this.#options.name) || this.#isPausingSince(this.#removalsRefusedAt)) return
+    const outcome = await guardedChange(this.#parts, this.#options, table, [], true)
+    if (outcome?.type === 'quorum-at-risk') this.#removalsRefusedAt = this.#options.clock.monotonic()
+  }
+
+  #isPausingSince(refusedAt: number): boolean {
+    const { clock, timings } = this.#options
+    return clock.monotonic() - refusedAt < timings.repairBudgetMs
+  }
+}

@@ -1,0 +1,42 @@
+// Ends the time in which a bucket's lower `w` still counts (cluster/raised-quorums.ts). First every member must have the
+// higher one, so that no further write is acknowledged under the lower. Then every member must sync with all others, which
+// gives the earlier writes all their copies.
+
+import type { Components } from '../components.ts'
+import type { NodeOptions } from '../options.ts'
+import { haveAllSynced, pollAbsence } from './survivor-sync.ts'
+
+export class QuorumCatchUp {
+  readonly #parts: Components
+  readonly #options: NodeOptions
+  /** When all members were known to have the settings, and the members and raises that this holds for. */
+  #told: { readonly at: number; readonly subject: string } | null = null
+
+  constructor(parts: Components, options: NodeOptions) {
+    this.#parts = parts
+    this.#options = options
+  }
+
+  async pass(): Promise<void> {
+    const { membership, links, buckets, raisedQuorums } = this.#parts
+    const { name: self, clock } = this.#options
+    const { table } = membership
+    if (raisedQuorums.lower.length === 0 || table?.transitions.step !== 'committed') return
+    const others = table.names.filter((name) => name !== self)
+    if (!others.every((name) => links.reachable(name))) return
+
+    const subject = this.#subject
+    if (this.#told?.subject !== subject) {
+      const silent = await buckets.exchangeTables(others)
+      if (silent.length > 0) return
+      this.#told = { at: clock.monotonic(), subject }
+    }
+    const withinMs = clock.monotonic() - this.#told.at
+    const replies = await pollAbsence(this.#parts, this.#options, [], true)
+    if (this.#subject === subject && haveAllSynced(table.names, replies, withinMs)) raisedQuorums.forgetAll()
+  }
+
+  get #subject(): string {
+    return `${this.#parts.membership.table?.digest} ${this.#parts.raisedQuorums.raises}`
+  }
+}

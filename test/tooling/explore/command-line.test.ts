@@ -1,0 +1,35 @@
+// `npm run explore` finds each of its mutants, and compares the tables with the code of the latest release.
+
+import { spawnSync } from 'node:child_process'
+import { expect, test } from 'vitest'
+import { MEMBERSHIP_MUTANTS } from '../../../scripts/mutants/membership.ts'
+import { whyUnavailable } from '../../../scripts/release/checkout.ts'
+import { releaseOf } from '../../../scripts/release/releases.ts'
+
+const TIMEOUT_MS = 240_000
+const hasRelease = whyUnavailable(releaseOf().commit) === null
+
+function explore(...args: string[]) {
+  const command = ['--disable-warning=ExperimentalWarning', 'scripts/explore/run.ts', ...args]
+  return spawnSync(process.execPath, command, { encoding: 'utf8', timeout: TIMEOUT_MS })
+}
+
+test.for(MEMBERSHIP_MUTANTS)('$name breaks rule $rule', { timeout: TIMEOUT_MS }, ({ name, rule, search }, { skip }) => {
+  skip(rule === 6 && !hasRelease, 'the latest release is not in git')
+  const { status, stdout, stderr } = explore('--mutant', name, '--rules', String(rule), ...search)
+  expect({ status, stderr }).toEqual({ status: 1, stderr: '' })
+  expect(stdout).toMatch(new RegExp(`\n  1\\. [^]*\nrule ${rule} is broken: .+\n$`))
+})
+
+test.skipIf(!hasRelease)('the latest release derives the same ring from every table', { timeout: TIMEOUT_MS }, () => {
+  const { status, stdout } = explore('--members', '3', '--w', 'quorum', '--steps', '3', '--commands', '3')
+  expect({ status, last: stdout.trim().split('\n').at(-1) }).toEqual({ status: 0, last: 'no rule is broken' })
+})
+
+test.for([
+  [['--members', '7'], '--members takes numbers from 3 to 6'],
+  [['--members', '3', '--rules', '1', '--first', 'z dies'], '"z dies" is not a step'],
+] as const)('%s is a usage error', ([args, message]) => {
+  const { status, stderr } = explore(...args)
+  expect({ status, stderr }).toEqual({ status: 2, stderr: expect.stringContaining(message) as unknown })
+})
