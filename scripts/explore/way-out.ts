@@ -4,7 +4,7 @@ import { isHeard } from '../../src/core/membership/proposals.ts'
 import { isCoverWithout } from '../../src/core/quorum/cover.ts'
 import { bucketsAt, finishTransitions, settle, upgrade } from './background.ts'
 import { cancel, request } from './commands.ts'
-import { type State } from './state.ts'
+import type { State } from './state.ts'
 import { ringIn } from './writes.ts'
 
 /** One command can clear the way for another, so the operator goes through all of them this often. */
