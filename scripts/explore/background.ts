@@ -3,6 +3,7 @@
 
 import { FEATURE_LEVEL } from '../../src/core/feature-levels.ts'
 import type { Change, MemberRemoval } from '../../src/core/membership/changes.ts'
+import { namesInRemoval } from '../../src/core/membership/disputed-removal.ts'
 import type { MemberTable } from '../../src/core/membership/member-table.ts'
 import { type Proposer, withNewsOfRemoved, withOverdueRemovals } from '../../src/core/membership/proposals.ts'
 import {
@@ -70,11 +71,18 @@ export function adopt(state: State, name: string, table: MemberTable): boolean {
   const { transitions } = table
   const isFirstToCommit = state.nodes.values().every((node) => layoutsIn(node.table) < layoutsIn(table))
   state.update(name, { table })
+  noteRemovalOfSelf(state, name, table)
   for (const member of transitions.removed)
     if (transitions.isBeingRemoved(member) && !state.removalsBegun.has(member))
       state.removalsBegun.set(member, state.areLinked(name, member) ? 'up' : 'away')
   if (isFirstToCommit) dropMovedCopies(state, table)
   return true
+}
+
+function noteRemovalOfSelf(state: State, name: string, seen: MemberTable): void {
+  const { table } = state.node(name)
+  if (namesInRemoval(seen.transitions, table.transitions, name))
+    state.update(name, { namedInRemovalAt: layoutsIn(table) })
 }
 
 function layoutsIn({ transitions }: MemberTable): number {
@@ -110,6 +118,7 @@ function tell(state: State, from: string, to: string): boolean {
     return receiver.table.member(to) ? state.nodes.delete(from) : false
   if (sender.wVersion > receiver.wVersion) adoptW(state, to, sender)
   if (!receiver.table.transitions.isBeingRemoved(from)) return adopt(state, to, merged)
+  noteRemovalOfSelf(state, to, sender.table)
   const isNeeded = merged !== receiver.table && awaitedRemoved(state, to).includes(from)
   return isNeeded && adopt(state, to, withNewsOfRemoved(receiver.table, to, sender.table))
 }

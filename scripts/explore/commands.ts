@@ -60,7 +60,7 @@ export async function join(state: State, by: string, name: string): Promise<bool
   if (verdict.refusal) return false
   const invite = (before: MemberTable): MemberTable => before.invite(by, identityOf(name, zone), change)
   carryOut(state, by, change, verdict, verdict.apply(table, invite))
-  state.nodes.set(name, { ...state.node(by), name, lowerW: [] })
+  state.nodes.set(name, { ...state.node(by), name, namedInRemovalAt: 0, lowerW: [] })
   return true
 }
 

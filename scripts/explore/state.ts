@@ -23,6 +23,8 @@ export interface Node {
   readonly place: Side | 'dead'
   readonly table: MemberTable
   readonly level: number
+  /** The number of its layouts when it last saw a table that removes it. */
+  readonly namedInRemovalAt: number
   /** The `w` of the cluster's one bucket, and the number of the change that set it. */
   readonly w: Level
   readonly wVersion: number
@@ -76,7 +78,16 @@ export class State {
     const identities = names.map((name, i) => identityOf(name, members === ZONED_SIZE ? `zone-${i >> 1}` : ''))
     const params = { clusterName: 'explored', partitions: PARTITIONS, defaults: '' }
     const table = MemberTable.formed(uuidOf(0xff), params, identities)
-    const nodes = names.map((name): Node => ({ name, place: 'near', table, level, w, wVersion: 0, lowerW: [] }))
+    const nodes = names.map((name): Node => ({
+      name,
+      place: 'near',
+      table,
+      level,
+      namedInRemovalAt: 0,
+      w,
+      wVersion: 0,
+      lowerW: [],
+    }))
     return new State({
       rules,
       hostsMin: Math.max(3, members - 1),
@@ -124,7 +135,17 @@ export class State {
     const newestW = Math.max(...this.nodes.values().map(({ wVersion }) => wVersion))
     const nodes = NAMES.map((name) => {
       const node = this.nodes.get(name)
-      return node && [node.place, node.level, node.table.revision, node.w, newestW - node.wVersion, node.lowerW]
+      return (
+        node && [
+          node.place,
+          node.level,
+          node.namedInRemovalAt,
+          node.table.revision,
+          node.w,
+          newestW - node.wVersion,
+          node.lowerW,
+        ]
+      )
     })
     const writes = this.writes.map(({ partition, holders }) => (partition << NAMES.length) | holders)
     const sets = [this.passed, this.named, this.forced, this.removalsBegun].map((set) => [...set].map(String).sort())

@@ -100,8 +100,7 @@ function commandsThrough(state: State, by: string, subjects: readonly string[]):
     for (const spare of spares.filter((one) => one !== name && !transitions.mayPropose(one))) {
       const text = `replace ${name} --with ${spare}`
       add(text, [name, spare], (next) => replace(next, by, name, spare, false))
-      // Two sides that remove each other by force become two clusters, as the operator is warned.
-      if (state.node(name).place === 'dead' && state.on('far').length === 0)
+      if (state.node(name).place === 'dead' && mayForce(state))
         add(`${text} --force`, [name, spare], (next) => replace(next, by, name, spare, true))
     }
   }
@@ -114,6 +113,12 @@ function commandsThrough(state: State, by: string, subjects: readonly string[]):
   const otherW = w === 'one' ? 'quorum' : 'one'
   add(`bucket w=${otherW}`, [], (next) => changeW(next, by, otherW))
   return steps
+}
+
+/** Two sides that remove each other by force become two clusters. So the operator forces only what no other side opposes. */
+function mayForce(state: State): boolean {
+  const isRemoving = state.nodes.values().some(({ table }) => table.transitions.removed.size > 0)
+  return !isRemoving && state.on('far').length === 0 && state.on('dead').length === 1
 }
 
 /** The command, and the same with a crash of its node between the disk and the network. */

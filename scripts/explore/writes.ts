@@ -1,6 +1,7 @@
 // Tracks the copies of strict writes. After every step, clients make every write that the quorums allow, each on as few
 // replicas as will acknowledge it. So no step is spent on writing, and no unlucky write is missed.
 
+import { isRemovalDisputed } from '../../src/core/membership/disputed-removal.ts'
 import type { MemberTable } from '../../src/core/membership/member-table.ts'
 import { effectiveQuorum } from '../../src/core/quorum/level.ts'
 import { type PartitionId, partitionId } from '../../src/core/ring/partition.ts'
@@ -38,7 +39,8 @@ export function writeEverywhere(state: State): void {
 
 function writesAmong(nodes: readonly Node[]): Write[] {
   const { table, w } = nodes[0] as Node
-  if (nodes.every(({ name }) => table.transitions.isRemovalDisputed(name))) return []
+  if (nodes.every(({ name, namedInRemovalAt }) => isRemovalDisputed(table.transitions, name, namedInRemovalAt)))
+    return []
   const ring = ringIn(table)
   const present = bitsOf(nodes.map(({ name }) => name))
   const writes: Write[] = []

@@ -88,13 +88,7 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
       '5',
       ...first('remove a, through c, which dies before it tells the others'),
     ],
-    edits: [
-      edit(
-        'core/membership/transitions.ts',
-        "if (this.step !== 'streaming' || !this.participants.includes(name)) return false",
-        'return false',
-      ),
-    ],
+    edits: [edit('core/membership/disputed-removal.ts', 'namedAt === own.layouts.length', 'false')],
   },
   {
     name: 'plan-hides-removal',

@@ -226,15 +226,6 @@ export class Transitions {
     return this.step === 'streaming' && isRemoved && !this.participants.includes(name)
   }
 
-  /**
-   * Whether the set that is streaming names the member in a removal, but keeps it because too few would remain. Members
-   * that lack one of those removals may carry this one out.
-   */
-  isRemovalDisputed(name: string): boolean {
-    if (this.step !== 'streaming' || !this.participants.includes(name)) return false
-    return this.changes.some((change) => change.type === 'remove' && change.name === name)
-  }
-
   /** Retracts the acknowledgement of a member that lost its storage, so that it has to acknowledge again. */
   retract(name: string): Transitions {
     const ack = this.#ackOf(name)

@@ -11,6 +11,7 @@ import { MalformedBytes } from '../../core/bytes.ts'
 import type { FormationView } from '../../core/membership/formation-view.ts'
 import type { Identity } from '../../core/membership/identity.ts'
 import { type Change, isChange } from '../../core/membership/changes.ts'
+import { isRemovalDisputed, namesInRemoval } from '../../core/membership/disputed-removal.ts'
 import { type ClusterParams, MemberTable } from '../../core/membership/member-table.ts'
 import {
   isHeard,
@@ -53,6 +54,8 @@ const TABLE = 'members'
 const ATTRIBUTES = 'traits'
 /** The name under which this storage was first started. */
 const OWNER = 'owner'
+/** See `#namedInRemovalAt`. */
+const NAMED_IN_REMOVAL = 'named-in-removal'
 
 export class Membership {
   readonly held: HeldChanges = new HeldChanges()
@@ -75,6 +78,8 @@ export class Membership {
   readonly #nameTaken: PersistentRefusal
   /** A change of this node's weight or zone, to be proposed as soon as it is a ring member. */
   #pendingAttributes: Change | null = null
+  /** The number of ring layouts when this node last saw a table that removes it. */
+  #namedInRemovalAt = 0
   readonly #listeners: ((before: MemberTable | null) => void)[] = []
 
   constructor(deps: MembershipDeps) {
@@ -112,6 +117,7 @@ export class Membership {
     const table = kept ? decodeStoredTable(kept) : null
     this.#requireOwn(table)
     if (!table) return this.#entry?.load()
+    this.#namedInRemovalAt = Number(storage.catalogText(NAMED_IN_REMOVAL) ?? 0)
     this.#placements.load(table.params.partitions)
     const announced = table.announce(this.#self)
     this.#noteAttributes(table.member(this.#self.name))
@@ -185,6 +191,18 @@ export class Membership {
   /** Whether this node is a member. After leaving it is not, and only informs the others before it exits. */
   get belongs(): boolean {
     return this.#table?.member(this.#self.name) !== undefined
+  }
+
+  /** See `core/membership/disputed-removal.ts`. */
+  get isRemovalDisputed(): boolean {
+    return this.#table !== null && isRemovalDisputed(this.#table.transitions, this.#self.name, this.#namedInRemovalAt)
+  }
+
+  #noteRemovalOfSelf(seen: MemberTable, own: MemberTable): void {
+    const at = own.transitions.layouts.length
+    if (at === this.#namedInRemovalAt || !namesInRemoval(seen.transitions, own.transitions, this.#self.name)) return
+    this.#namedInRemovalAt = at
+    tryToStore(() => this.#deps.storage.setCatalog(NAMED_IN_REMOVAL, Buffer.from(String(at))))
   }
 
   /** What this node is waiting for, as text for operators; null once it is a member. */
@@ -279,6 +297,7 @@ export class Membership {
     // Ignore the table of a member that is being removed: it may hold agreements that are obsolete. That member learns
     // of its removal from the others.
     if (this.#table.transitions.isBeingRemoved(from)) {
+      this.#noteRemovalOfSelf(theirs.table, this.#table)
       if (this.#deps.needsRemoved(from))
         this.#publishInBackground((table) => withNewsOfRemoved(table, this.#self.name, theirs.table))
       return
@@ -451,6 +470,7 @@ export class Membership {
     }
     this.#table = table
     this.#entry = null
+    this.#noteRemovalOfSelf(table, table)
     if (before?.transitions.digest !== table.transitions.digest) this.#ring = ringOf(table)
     try {
       storage.setCatalog(TABLE, this.#withUnpublished(table).encode())

@@ -324,8 +324,7 @@ export class NodeLifecycle implements LifecycleState {
   }
 
   readonly whyNotServing = (): string | null => {
-    // With w=1, this node would acknowledge writes alone that the others drop when they remove it.
-    if (this.#components?.membership.table?.transitions.isRemovalDisputed(this.#options.name))
+    if (this.#components?.membership.isRemovalDisputed)
       return this.whyNotChangingMembers() ?? 'the members do not agree yet on the removal of this node'
     return this.whyNotChangingMembers()
   }

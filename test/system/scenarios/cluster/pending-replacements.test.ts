@@ -370,6 +370,24 @@ test('a node whose removal only it takes to be void serves no client, but takes 
   expect(await ask(scenario, last, weightOf(last))).toMatchObject({ type: 'ok' })
 })
 
+test('a node that hears of its removal only from a member that it removes serves no client, also after a restart', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.cutOff(r2)
+  const propose = ({ node }: Host, { name }: Host) =>
+    cluster.time.runToCompletion(node!.components!.membership.propose({ type: 'remove', name, isForced: false }))
+  await propose(r2, r0)
+  await scenario.kill(r1)
+  await propose(r0, r2)
+  cluster.network.healAll()
+  await scenario.until(() => hears(r2, r0))
+  expect(await scenario.put(r2, 'alone', { w: 1 })).toMatchObject({ type: 'not-serving' })
+  await scenario.kill(r0, r2)
+  cluster.start(r2)
+  await cluster.time.runFor(10_000)
+  expect(nodeOf(r2).readiness()).toMatchObject({ reason: expect.stringContaining('removal of this node') as unknown })
+})
+
 test('a cancelled replacement stays cancelled through restarts, and can be requested again', async () => {
   const scenario = await withPendingReplacement()
   const { r0, r1, r2, cluster } = scenario
