@@ -91,7 +91,8 @@ export class AntiEntropy {
     if (shortage !== null) {
       const now = clock.monotonic()
       this.#pauses.set(peer, { shortage, until: now + FULL_PAUSE_RATIO * (now - startedAt) })
-      await rebuildTracker.noteCompared(peer, round.skips.partitions)
+      // Moving partitions takes disk space even on a node that gives them up, so a full disk holds up all of a change.
+      if (shortage === 'memory') await rebuildTracker.noteCompared(peer, round.skips.partitions)
       throw noRoomError(shortage)
     }
 

@@ -42,12 +42,12 @@ export class Skips {
   readonly partitions: Set<PartitionId> = new Set()
   /** The first partition in which a tombstone found no disk space. No other may take space for tombstones. */
   firstShort: PartitionId | null = null
-  /** What the last skipped record lacked. */
+  /** What the skipped records lacked; the disk if they lacked both. */
   shortage: Shortage | null = null
 
   add(partition: PartitionId, shortage: Shortage): void {
     this.partitions.add(partition)
-    this.shortage = shortage
+    if (this.shortage !== 'disk') this.shortage = shortage
   }
 }
 

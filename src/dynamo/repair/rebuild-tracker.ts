@@ -77,7 +77,7 @@ export class RebuildTracker {
 
   /**
    * Records that a round with this peer has finished, and completes the partitions that are ready. `skipped` has the
-   * partitions in which a record found no room. The others complete all the same, so that their tombstones can be purged.
+   * partitions in which a record found no memory. The others complete all the same, so that their tombstones can be purged.
    */
   async noteCompared(peer: string, skipped: Iterable<PartitionId> = []): Promise<void> {
     const { bootstrap, clusterView } = this.#deps

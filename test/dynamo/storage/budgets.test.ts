@@ -46,6 +46,37 @@ describe('memory', () => {
     expect(budget.isFullAt(2000)).toBe(false)
   })
 
+  test('has room for repair a little beyond that, whatever garbage the process holds', () => {
+    const { budget, state } = memory(300 * MIB)
+    budget.isFullAt(0)
+    state.data = 187 * MIB
+    expect([budget.isFullAt(1), budget.hasRoomForRepair(1, 0, 0)]).toEqual([true, true])
+    expect(budget.hasRoomForRepair(1, 2 * MIB, 0)).toBe(false)
+    state.data = 188 * MIB
+    expect(budget.hasRoomForRepair(2, 0, 0)).toBe(false)
+    state.data = 150 * MIB
+    state.garbage = 60 * MIB
+    expect([budget.isFullAt(1000), budget.hasRoomForRepair(1000, 0, 0)]).toEqual([true, true])
+  })
+
+  test('does not count tombstones against repair, up to an eighth of the budget', () => {
+    const { budget, state } = memory(300 * MIB)
+    budget.isFullAt(0)
+    state.data = 220 * MIB
+    expect(budget.hasRoomForRepair(1, 0, 30 * MIB)).toBe(false)
+    expect(budget.hasRoomForRepair(1, 0, 35 * MIB)).toBe(true)
+    state.data = 230 * MIB
+    expect(budget.hasRoomForRepair(1, 0, 200 * MIB)).toBe(false)
+  })
+
+  test('lets repair add 1 MiB to a storage that starts far above its budget', () => {
+    const { budget, state } = memory(300 * MIB)
+    state.data = 400 * MIB
+    expect(budget.hasRoomForRepair(0, 0, 0)).toBe(true)
+    state.data += MIB
+    expect(budget.hasRoomForRepair(1, 0, 0)).toBe(false)
+  })
+
   test('counts released memory as free once it is collected, even if the allocator keeps it', () => {
     const { budget, state } = memory(300 * MIB)
     state.data = 190 * MIB

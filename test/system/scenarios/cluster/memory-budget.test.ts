@@ -87,6 +87,20 @@ describe.each(['membership change', 'rebuild'] as const)('a %s that does not fit
     expect(scenario.records(small)).toBe(KEYS.filter(isHeld).length)
   })
 
+  test('keeps waiting within the budget while clients write to a cache', async () => {
+    const scenario = await begin()
+    const { r1, cluster } = scenario
+    await cluster.time.runToCompletion(nodeOf(r1).putBucket('cache', { conflict: 'lww', eviction: true }))
+    const small = await fill(scenario, work)
+    await untilWarned(scenario, /has no memory/)
+    for (const key of KEYS.slice(0, 30)) {
+      await scenario.write(r1, VALUE, { bucket: 'cache' }, key)
+      await cluster.time.runFor(100)
+      expect(small.node!.components!.repairScheduler.stalls.join()).toContain('has no memory')
+    }
+    expectWithinBudget(small)
+  })
+
   test.each([
     { conflict: 'lww', eviction: true },
     { conflict: 'lww', values: 'auto' },
@@ -101,8 +115,8 @@ describe.each(['membership change', 'rebuild'] as const)('a %s that does not fit
 
 describe('a replica with too little memory', { timeout: 60_000 }, () => {
   /** `r0` is full, and the others hold many values that it lacks. */
-  async function behind(keys: readonly string[] = KEYS, value: string = VALUE): Promise<Scenario> {
-    const scenario = await Scenario.begin({ nodes: 3, partitions: 16, bucket: IN_MEMORY })
+  async function behind(keys: readonly string[] = KEYS, value = VALUE, partitions = 16): Promise<Scenario> {
+    const scenario = await Scenario.begin({ nodes: 3, partitions, bucket: IN_MEMORY })
     const { r0, r1, cluster } = scenario
     await scenario.kill(r0)
     await startWith(scenario, r0, BUDGET)
@@ -145,10 +159,10 @@ describe('a replica with too little memory', { timeout: 60_000 }, () => {
   })
 
   test('purges the tombstones that fill it, although it lacks values in every partition', async () => {
-    const keys = Array.from({ length: 850 }, (_, i) => `k${i}`.padEnd(100, '-'))
-    const scenario = await behind(keys, 'v')
+    const keys = Array.from({ length: 920 }, (_, i) => `k${i}`.padEnd(100, '-'))
+    const scenario = await behind(keys, 'v', 8)
     const { r0, r1 } = scenario
-    const isKept = (_key: string, at: number) => at % 3 === 0
+    const isKept = (_key: string, at: number) => at % 2 === 0
     for (const [at, key] of keys.entries()) if (!isKept(key, at)) await scenario.delete(r1, key)
     await scenario.until(() => scenario.records(r0) === keys.filter(isKept).length, 120_000)
     await untilWarned(scenario, /^$/)
