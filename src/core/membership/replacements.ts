@@ -133,7 +133,9 @@ function withChange(given: MemberTable, by: Proposer, change: Change): MemberTab
   if (change.type === 'leave') return withNewRequest(withWriteOff(table, name, 'ended'), by, change)
   if (change.type !== 'remove' || change.replacement === undefined || !storesIntents(by, name))
     return withNewRequest(table, by, change)
-  return withNewRequest(withWriteOff(table, name, change.isForced ? 'forced' : 'unforced'), by, asLeave(change))
+  const writtenOff = withWriteOff(table, name, change.isForced ? 'forced' : 'unforced')
+  // A removal that is running is never due again, so this request must bring its force to that removal itself.
+  return withNewRequest(writtenOff, by, table.transitions.isBeingRemoved(name) ? change : asLeave(change))
 }
 
 /** Adds the due removals that the guard has approved, provided that a transition is running. */

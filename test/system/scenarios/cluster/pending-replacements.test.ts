@@ -487,3 +487,20 @@ test('a member that is being removed takes no request for a change, which the ot
   await scenario.until(() => nodeOf(r2).status.cluster().change !== null)
   expect(await ask(scenario, r2, weightOf(r0))).toMatchObject({ type: 'not-serving' })
 })
+
+test('a forced replacement ends the wait of a removal for its dead member', async () => {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.kill(r2)
+  await returnWithOnlyCopies(scenario)
+  await scenario.kill(r2)
+  cluster.destroy(r2)
+  // As if the guard had approved it before the bucket existed.
+  await cluster.time.runToCompletion(
+    r1.node!.components!.membership.propose({ type: 'remove', name: r2.name, isForced: false }),
+  )
+  await cluster.time.runFor(10_000)
+  expect(namesAt(r0)).toContain(r2.name)
+  expect((await ask(scenario, r0, replacementOf(r2, true))).type).toBe('ok')
+  await scenario.until(() => !namesAt(r0).includes(r2.name))
+})
