@@ -3,7 +3,7 @@
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
 // that other members are making at the same moment, and those that the change sets off.
 
-import { type Change, isChange } from '../../../core/membership/changes.ts'
+import { type Change, isChange, type MemberRemoval } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import type { MemberPlan } from '../../../support/schemas/status.ts'
 import type { MembersOutcome } from '../api.ts'
@@ -75,14 +75,23 @@ export async function guardedChange(
     return refusal?.type === 'quorum-at-risk' ? { ...refusal, hasLowerW } : refusal
   }
   await propose(verdict)
-  // The member of a replacement may return at any moment. Only nodes that know of the request can notice that, and the
-  // announcement must not outlast it.
+  if (requested.some((removal) => isMissingFrom(membership.table, removal))) {
+    await withdraw()
+    return null
+  }
+  // A replaced member may return at any moment, and only the nodes that know of the request notice that. So tell them now.
+  // Then withdraw the announcement, or other requests would count a member that has returned as being removed.
   if (pending.length > 0 || requested.some(({ replacement }) => replacement !== undefined)) {
     await exchangeMemberTables(components, options)
     await withdraw()
   }
   const warnings = waitsOf(components)
   return { type: 'ok', plan: warnings.length > 0 ? { ...plan, warnings } : plan }
+}
+
+/** Whether a plain removal was not stored, because the table changed while the proposal waited for its turn. */
+function isMissingFrom(table: MemberTable | null, { name, replacement }: MemberRemoval): boolean {
+  return replacement === undefined && table?.member(name) !== undefined && !table.transitions.removed.has(name)
 }
 
 export async function pollConditions(

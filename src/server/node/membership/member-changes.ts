@@ -66,7 +66,10 @@ function planOfFactor(
   // Assume that the change in progress has completed by then.
   const history = step === 'committed' ? layouts : [...layouts, next]
   const before = new Ring(history, params.partitions)
-  const after = new Ring([...history, layoutAfter(next, withReplacements(table, changes))], params.partitions)
+  const historyAfter = removesAllThatStay(table, changes)
+    ? [...layouts, layoutAfter(layouts.at(-1) ?? next, [...transitions.changes, ...changes])]
+    : [...history, layoutAfter(next, withReplacements(table, changes))]
+  const after = new Ring(historyAfter, params.partitions)
   // Include pending removals: two removals in a row are as risky as two at once.
   const gone = new Set([
     ...transitions.removed,
@@ -167,6 +170,16 @@ function withReplacements({ transitions: { next } }: MemberTable, changes: reado
 
 function unforced(change: Change): Change {
   return change.type === 'remove' ? { ...change, isForced: false } : change
+}
+
+/**
+ * Whether the changes remove every member that the streaming transition would keep. That is possible only within that
+ * transition, where it makes one of the leaving members stay.
+ */
+export function removesAllThatStay({ transitions }: MemberTable, changes: readonly Change[]): boolean {
+  if (transitions.step !== 'streaming') return false
+  if (!changes.every((change) => change.type === 'remove' && change.replacement === undefined)) return false
+  return transitions.next.ringMembers.every(({ name }) => changes.some((change) => change.name === name))
 }
 
 /**

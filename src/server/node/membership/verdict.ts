@@ -16,7 +16,14 @@ import {
 import type { Clock } from '../../../support/ports/clock.ts'
 import type { MemberPlan } from '../../../support/schemas/status.ts'
 import type { MembersOutcome } from '../api.ts'
-import { type MemberCondition, memberThatMustStay, planOf, setOffBy, withSetOff } from './member-changes.ts'
+import {
+  type MemberCondition,
+  memberThatMustStay,
+  planOf,
+  removesAllThatStay,
+  setOffBy,
+  withSetOff,
+} from './member-changes.ts'
 
 export interface GuardFacts {
   readonly table: MemberTable
@@ -38,7 +45,8 @@ export interface Verdict {
   readonly refusal: Refusal | null
   /**
    * Adds the request to a table, which may have gained acknowledgements since, together with the removals that were
-   * judged. `withChanges` replaces the plain proposal of the changes.
+   * judged. It adds nothing if those acknowledgements have made the request unsafe. `withChanges` replaces the plain
+   * proposal of the changes.
    */
   readonly apply: (table: MemberTable, withChanges?: (table: MemberTable) => MemberTable) => MemberTable
 }
@@ -56,7 +64,8 @@ export async function judge(facts: GuardFacts, request: readonly Change[], clock
   const removed = [...requested, ...pending].map(({ name }) => name)
   const all = withSetOff(table, changes)
   const prediction = await planOf(table, all, buckets, conditions, clock)
-  const stays = memberThatMustStay(table, all)
+  const keepsLeavingMember = mayKeepLeavingMember(table, by.name, all)
+  const stays = keepsLeavingMember ? null : memberThatMustStay(table, all)
   const isAtRisk = prediction.quorumsAtRisk > 0 && isGuarded(requested, pending, isForced)
   const returned = pending.map(({ name }) => name).filter((name) => up.includes(name))
   const plan = {
@@ -76,9 +85,21 @@ export async function judge(facts: GuardFacts, request: readonly Change[], clock
       returned,
     }
   }
-  const apply: Verdict['apply'] = (current, withChanges = (before) => withRequest(before, by, changes)) =>
-    withDueRemovals(withChanges(withReturns(current, by, up, named)), by, removed)
+  const apply: Verdict['apply'] = (current, withChanges = (before) => withRequest(before, by, changes)) => {
+    if (keepsLeavingMember && !mayKeepLeavingMember(current, by.name, all)) return current
+    return withDueRemovals(withChanges(withReturns(current, by, up, named)), by, removed)
+  }
   return { plan, refusal, apply }
+}
+
+/**
+ * Whether a forced removal of all members that were to stay may make a leaving one stay instead. If the leaves were agreed
+ * without the removal, the live members would drop their data and exit. That cannot happen while it needs the
+ * acknowledgement of the proposer, which from now on acknowledges only sets with the removal.
+ */
+function mayKeepLeavingMember(table: MemberTable, proposer: string, changes: readonly Change[]): boolean {
+  const areForced = changes.every((change) => change.type === 'remove' && change.isForced && change.name !== proposer)
+  return areForced && removesAllThatStay(table, changes) && table.transitions.mayExtend(proposer)
 }
 
 function isReplacementOfAny(change: Change, members: readonly string[]): change is MemberRemoval {

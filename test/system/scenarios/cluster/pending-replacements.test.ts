@@ -504,3 +504,56 @@ test('a forced replacement ends the wait of a removal for its dead member', asyn
   expect((await ask(scenario, r0, replacementOf(r2, true))).type).toBe('ok')
   await scenario.until(() => !namesAt(r0).includes(r2.name))
 })
+
+/** Makes `r0` and `r1` leave while `r2` is dead. */
+async function withOnlyDeadMemberStaying(): Promise<Scenario> {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r1, r2, cluster } = scenario
+  await scenario.write(r0, 'kept', { w: 'all' })
+  await scenario.kill(r2)
+  for (const host of [r0, r1]) await ask(scenario, host, { type: 'leave', name: host.name })
+  await cluster.time.runFor(5000)
+  return scenario
+}
+
+const acknowledge = ({ node, name }: Host) =>
+  node!.components!.membership.update((table) => table.moved(table.transitions.acknowledge(name)))
+
+test('if the only member that was to stay is removed by force, a leaving one stays instead', async () => {
+  const scenario = await withOnlyDeadMemberStaying()
+  const { r0, r2, cluster } = scenario
+  cluster.destroy(r2)
+  const removal = { type: 'remove', name: r2.name, isForced: true } as const
+  expect(await ask(scenario, r0, { ...removal, isForced: false })).toMatchObject({ type: 'quorum-at-risk' })
+  expect(await ask(scenario, r0, removal)).toMatchObject({
+    plan: { members: expect.arrayContaining([{ name: r2.name, before: 8, after: 0 }]) as unknown },
+  })
+  await scenario.until(() => cluster.hosts.length === 1 && !cluster.isChanging)
+  expect(await scenario.shows(cluster.hosts[0]!)).toEqual(['kept'])
+})
+
+test.each([0, 1, 2, 4, 8, 16])(
+  'a node that acknowledges the leaves %i ms into that request stores the removal in their transition or refuses it',
+  async (delayMs) => {
+    const scenario = await withOnlyDeadMemberStaying()
+    const { r0, r2, cluster } = scenario
+    const request = nodeOf(r0).changeMembers([{ type: 'remove', name: r2.name, isForced: true }], true)
+    await cluster.time.runFor(delayMs)
+    await cluster.time.runToCompletion(acknowledge(r0))
+    const { type } = await cluster.time.runToCompletion(request)
+    expect(type).toBe(transitionsAt(r0).removed.has(r2.name) ? 'ok' : 'quorum-at-risk')
+    expect(transitionsAt(r0).next.ringMembers.some(({ name }) => name === r2.name)).toBe(type !== 'ok')
+  },
+)
+
+test('once the leaving members have acknowledged, the one that was to stay must return, if need be with an empty disk', async () => {
+  const scenario = await withOnlyDeadMemberStaying()
+  const { r0, r1, r2, cluster } = scenario
+  for (const host of [r0, r1]) await cluster.time.runToCompletion(acknowledge(host))
+  const removal = { type: 'remove', name: r2.name, isForced: true } as const
+  expect(await ask(scenario, r0, removal)).toMatchObject({ type: 'quorum-at-risk' })
+  r2.disk.wipe()
+  cluster.start(r2)
+  await scenario.until(() => cluster.hosts.length === 1 && !cluster.isChanging)
+  expect(await scenario.shows(r2)).toEqual(['kept'])
+})
