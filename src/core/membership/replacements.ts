@@ -6,9 +6,9 @@
 // write-off of the member. The node that begins a change adds the removal if the member is still written off, under the
 // guard of that moment. Any member that sees it return ends the write-off, and what remains is a plain handover.
 //
-// A node below feature level 5 would add no removal, so while there is one, the removal itself is stored, and waits. A
-// removal also comes to wait if it was added only to finish a cutover. Such a *waiting removal* is released by any change
-// (`readyChanges`), so it is turned into the intent as soon as that is possible.
+// The table holds a *waiting removal* instead in two cases: a member is below feature level 5, and so would not add the
+// removal, or a removal was added too late for the transition that needed it. Any change releases a waiting removal
+// (`readyChanges`), so it is turned into the intent when its member returns, or when that transition has ended.
 
 import { LEVEL_OF } from '../feature-levels.ts'
 import { type Change, type Departure, isDeparture, type MemberRemoval } from './changes.ts'
@@ -84,7 +84,7 @@ export function withReturns(
   return after
 }
 
-/** Withdraws the removals of written-off members that the last transition has left behind. */
+/** Turns the removals that came too late for the last transition back into intents. */
 export function withoutLeftoverRemovals(table: MemberTable, by: Proposer): MemberTable {
   if (table.transitions.step !== 'committed') return table
   const leftover = waitingRemovals(table).filter(({ name }) => isWrittenOff(table, name) && storesIntents(by, name))
@@ -145,7 +145,7 @@ export function withDueRemovals(table: MemberTable, by: Proposer, approved: read
   return removals.reduce((after, removal) => withProposal(after, by, removal), table)
 }
 
-/** The level of the dead member does not matter, because it never adds its own removal. */
+/** Whether every member can add a due removal. The dead member need not, because it never adds its own. */
 function storesIntents(by: Proposer, dead: string): boolean {
   return by.membersBelow(LEVEL_OF.writeOffs).every((name) => name === dead)
 }

@@ -394,7 +394,7 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
     case 'replacement-begun':
       return {
         code: outcome.type,
-        detail: `another replacement of ${outcome.name} has begun to move data; let it finish, or remove its new node first`,
+        detail: `an earlier replacement of ${outcome.name} has begun to move data, so it cannot be changed; let it finish, or remove its new node if that is gone for good; then start another node with --join`,
       }
     case 'upgrade-required':
       return upgradeRequired(outcome)

@@ -9,7 +9,7 @@ import { haveAllSynced, pollAbsence } from './survivor-sync.ts'
 export class QuorumCatchUp {
   readonly #parts: Components
   readonly #options: NodeOptions
-  /** When all members were known to have the settings, and the members and raises that this holds for. */
+  /** When all members were known to have the higher `w`. It holds only while `#subject` stays the same. */
   #told: { readonly at: number; readonly subject: string } | null = null
 
   constructor(parts: Components, options: NodeOptions) {
@@ -36,6 +36,7 @@ export class QuorumCatchUp {
     if (this.#subject === subject && haveAllSynced(table.names, replies, withinMs)) raisedQuorums.forgetAll()
   }
 
+  /** Changes with the members, and with each further change of a `w`. */
   get #subject(): string {
     return `${this.#parts.membership.table?.digest} ${this.#parts.raisedQuorums.raises}`
   }
