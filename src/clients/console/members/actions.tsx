@@ -35,7 +35,6 @@ export function useActions(snapshot: Snapshot): Actions {
   const [change, setChange] = useState<Change | null>(null)
   const isAlone = snapshot.cluster.members.length === 1 && 'A cluster needs at least one member.'
   const buttonsOf = (member: Member): ComponentChildren => {
-    const isReplaced = snapshot.cluster.replacements.some((one) => one.member === member.name)
     const button = (kind: Change['kind'], label: string, whyNot: string | false) => (
       <Button
         class={kind === 'remove' ? 'danger' : ''}
@@ -51,11 +50,7 @@ export function useActions(snapshot: Snapshot): Actions {
       <>
         {button('weight', 'Weight', member.status === 'leaving' && 'It is leaving.')}
         {button('leave', 'Leave', isAlone || whyNotLeave(member))}
-        {button(
-          'replace',
-          'Replace',
-          isReplaced ? 'It has a replacement.' : member.status === 'leaving' && 'It is leaving.',
-        )}
+        {button('replace', 'Replace', member.status === 'leaving' && 'It is leaving.')}
         {button('remove', 'Remove', snapshot.servers.includes(member.name) && 'It serves this page, so let it leave.')}
       </>
     )
@@ -103,7 +98,7 @@ export function Progress({ snapshot, member }: { snapshot: Snapshot; member?: st
   return (
     <Card title="Progress">
       {isDone ? (
-        <Notice tone="ok">{`${started.member.name} ${DONE[started.kind]}, and all data has moved.`}</Notice>
+        <Notice tone="ok">{`${started.member.name} ${DONE[started.kind]}, and the change has finished.`}</Notice>
       ) : (
         <Notice tone="info">The change has been accepted.</Notice>
       )}

@@ -53,8 +53,13 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
   const needsForce = isRemoval && plan.value?.needsForce === true
   const isConfirmed = !isRemoval || (confirmation === name && (isForced || !needsForce))
   const isReady = Boolean(plan.value) && typed === planned && isConfirmed && !action.isBusy
+  const setsOff = plan.value?.setsOff ?? []
+  const removed = [
+    ...(isRemoval ? [name] : []),
+    ...setsOff.filter(({ change }) => change === 'remove').map((one) => one.member),
+  ]
   const blocking = snapshot.cluster.members
-    .filter((one) => one.status === 'unreachable' && (!isRemoval || one.name !== name))
+    .filter((one) => one.status === 'unreachable' && !removed.includes(one.name))
     .map((one) => one.name)
 
   const start = async (): Promise<void> => {
@@ -115,6 +120,11 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
           <Empty title={isValid ? 'Enter another weight to see the plan' : 'A weight is a number from 0.01 to 100'} />
         )}
         {plan.value && <PlanView plan={plan.value} snapshot={snapshot} />}
+        {setsOff.map((one) => (
+          <Notice key={one.member} tone="warn">
+            {`This also carries out the pending replacement of ${one.member}, which ${one.change === 'remove' ? 'is removed without a handover' : 'hands over its data and leaves'}.`}
+          </Notice>
+        ))}
         {plan.value && blocking.length > 0 && (
           <Notice tone="warn">
             {subject(blocking, 'is', 'are')} unreachable. The change cannot finish until every member is back or has
