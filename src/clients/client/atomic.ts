@@ -1,12 +1,12 @@
 // What the client adds in atomic buckets, where a write must take effect at most once: a second attempt of a plain write
 // could undo what another client wrote after the first.
 
-import { randomUUID } from 'node:crypto'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import type { Failure, Operation, Success } from './operations.ts'
 import type { SettingsCache } from './settings-cache.ts'
 import { clock } from './time.ts'
+import type { NumberedWrite, WriteNumbers } from './write-numbers.ts'
 
 export function isLinearizable({ receipt }: Success): boolean {
   return receipt.guarantee === 'linearizable'
@@ -14,13 +14,16 @@ export function isLinearizable({ receipt }: Success): boolean {
 
 export class WriteAttempts {
   readonly #settings: SettingsCache
+  readonly #numbers: WriteNumbers
   readonly #call: Call
   readonly #operation: Operation
+  #numbered: NumberedWrite | null = null
   #firstAt = 0
   #isRemembered = false
 
-  constructor(settings: SettingsCache, call: Call, operation: Operation) {
+  constructor(settings: SettingsCache, numbers: WriteNumbers, call: Call, operation: Operation) {
     this.#settings = settings
+    this.#numbers = numbers
     this.#call = call
     this.#operation = operation
   }
@@ -45,11 +48,22 @@ export class WriteAttempts {
     // A bucket that only its first write makes atomic does not look atomic before that.
     const isAtomic = operation.expectConflict === 'atomic' || this.#settings.known(operation.bucket)?.isAtomic === true
     if (!this.#call.isInDoubt) {
-      if (isAtomic && this.#lacksKey) operation.idempotencyKey = randomUUID()
+      if ((isAtomic || operation.needsIdempotencyKey === true) && this.#lacksKey) {
+        this.#numbered = this.#numbers.begin(operation.bucket, [operation.key])
+        operation.idempotencyKey = this.#numbered.idempotencyKey
+      }
       this.#isRemembered = isAtomic && operation.idempotencyKey !== undefined
       this.#firstAt = clock.now()
     } else if (isAtomic && this.#lacksKey) throw this.#call.refused(NOT_REPEATABLE)
     else if (operation.idempotencyKey !== undefined) operation.retryAgeMs = Math.ceil(clock.now() - this.#firstAt)
+  }
+
+  /** Call it after the last attempt. The key that this write was given is void from then on. */
+  end(): void {
+    if (this.#numbered === null) return
+    this.#numbered.end()
+    this.#operation.idempotencyKey = undefined
+    this.#operation.retryAgeMs = undefined
   }
 
   /** Returns whether the failure ends the write. */

@@ -1,7 +1,6 @@
 // A typed handle on one bucket. It checks arguments, turns each call into an operation in the key's queue, and decodes
 // the result.
 
-import { randomUUID } from 'node:crypto'
 import type { Bucket, Lock, Transaction } from './bucket-api.ts'
 import {
   beforeWrite,
@@ -66,6 +65,7 @@ import type {
 } from './types.ts'
 import { update } from './update.ts'
 import { expiryOf, Values } from './values.ts'
+import { usersKeyOf } from './write-numbers.ts'
 
 const WAIT = ['timeout', 'signal']
 const CALL = ['r', 'w', 'sloppy', ...WAIT]
@@ -470,7 +470,8 @@ export class BucketHandle<T> implements Bucket<T> {
       ...this.#valueOperation(op, key, options, known),
       ...operand(),
       context: options.context === undefined ? undefined : tokenOf('context', options.context),
-      idempotencyKey: tokenOf('idempotencyKey', options.idempotencyKey ?? randomUUID()),
+      idempotencyKey: usersKeyOf(options.idempotencyKey ?? undefined),
+      needsIdempotencyKey: true,
     }))
     return this.#enqueue(op, operation, options, null, async (call) => {
       if (op === 'increment' && this.#values.mayStoreFalseDigits) await this.#checkIncrement(call, key)
@@ -521,7 +522,7 @@ export class BucketHandle<T> implements Bucket<T> {
       ...expiryOf(options, this.#defaults.ttl),
       content: this.#values.encode(key, value, options),
       context: context === undefined || context === null ? undefined : tokenOf('context', context),
-      idempotencyKey: idempotencyKey === undefined ? undefined : tokenOf('idempotencyKey', idempotencyKey),
+      idempotencyKey: usersKeyOf(idempotencyKey),
       ifMatch: etagOf(ifMatch),
       ifNoneMatch,
     }

@@ -35,6 +35,8 @@ export interface Operation {
   readonly isExpiryKept?: boolean | undefined
   /** In an atomic bucket, a write without one gets its own before its first attempt. */
   idempotencyKey?: string | undefined
+  /** It gets its own idempotency key in a bucket of any mode. */
+  needsIdempotencyKey?: boolean | undefined
   /** On a retry under an idempotency key: the time since the first attempt. */
   retryAgeMs?: number | undefined
   /** A write that may take effect twice, and so needs no idempotency key. */

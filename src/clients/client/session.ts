@@ -18,6 +18,7 @@ import { parseReceipt } from './single-request.ts'
 import { Topology } from './topology.ts'
 import type { ClientOptions, Receipt, WaitOptions } from './types.ts'
 import { Warnings } from './warnings.ts'
+import { WriteNumbers } from './write-numbers.ts'
 
 const TIMEOUT_MS_DEFAULT = 10_000
 const CONTEXT_BYTES_DEFAULT = 16 << 20
@@ -32,6 +33,7 @@ export class Session {
   readonly settings: SettingsCache
   readonly warnings: Warnings
   readonly queues: KeyQueues = new KeyQueues()
+  readonly writeNumbers: WriteNumbers = new WriteNumbers()
   /** Aborts when `close` is called, which does not wait for long polls. */
   readonly closing: AbortController = new AbortController()
   readonly timeoutMs: number
@@ -121,7 +123,7 @@ export class Session {
   async execute(call: Call, operation: Operation, onFailure?: Attempts<Success>['onFailure']): Promise<Success> {
     const { op, bucket, key } = operation
     const isHot = op === 'get' && this.#hotReads.note(bucket, key)
-    const write = op === 'get' ? null : new WriteAttempts(this.settings, call, operation)
+    const write = op === 'get' ? null : new WriteAttempts(this.settings, this.writeNumbers, call, operation)
     // Other operations need a certain mode, so a deleted bucket refuses them anyway.
     const followsMode = (op === 'put' || op === 'delete') && operation.expectConflict === undefined
     const send: Attempts<Success>['send'] = (endpoint, timeoutMs) => {
@@ -130,7 +132,7 @@ export class Session {
       return this.#sender.send(endpoint, call, expectConflict ? { ...operation, expectConflict } : operation, timeoutMs)
     }
     const settings = this.settings.known(bucket)
-    const result = await withRetries<Success>(this.topology, call, {
+    const attempts: Attempts<Success> = {
       route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings) },
       isWrite: op !== 'get',
       send: (endpoint, timeoutMs) =>
@@ -146,7 +148,13 @@ export class Session {
         // An attempt in doubt was meant for the bucket that is gone.
         return followsMode && !call.isInDoubt ? 'later' : 'fail'
       },
-    })
+    }
+    let result: Success
+    try {
+      result = await withRetries(this.topology, call, attempts)
+    } finally {
+      write?.end()
+    }
     if ((operation.ifMatch ?? operation.ifNoneMatch) !== undefined) this.#noteCondition(bucket, result.receipt)
     const isAtomic = isLinearizable(result)
     if (isAtomic) this.warnings.checkAtomicWrite(operation)

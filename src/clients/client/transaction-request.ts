@@ -1,7 +1,6 @@
 // Carries out one `POST /v1/transactions/{bucket}` in MessagePack. After an unknown outcome it repeats the request under
 // the same idempotency key until a node tells what became of it.
 
-import { randomUUID } from 'node:crypto'
 import { shown } from './arguments.ts'
 import { fieldsOf, packedRequest, resultsIn } from './batch-request.ts'
 import type { Call } from './call.ts'
@@ -30,10 +29,11 @@ export async function sendTransaction(
 ): Promise<Map<string, Success>> {
   const all = [...checks, ...operations]
   const isWrite = operations.some(({ op }) => op !== 'get')
-  const idempotencyKey = randomUUID()
+  const keys = all.map((operation) => operation.key)
+  const numbered = isWrite ? session.writeNumbers.begin(bucket, keys) : null
   const path = `/v1/transactions/${encodeURIComponent(bucket)}`
   // The smallest key takes the most steps, and they are cheapest on its first primary replica.
-  const [key = ''] = all.map((operation) => operation.key).sort()
+  const [key = ''] = keys.toSorted()
   let firstAt = 0
   const { found } = await withRetries<{ readonly ok: true; readonly found: Map<string, Success> }>(
     session.topology,
@@ -49,7 +49,7 @@ export async function sendTransaction(
         const request = packedRequest(endpoint, path, ops, timeoutMs, timeoutMs)
         // A write that expects the mode does not create again a bucket that was deleted.
         const headers: Record<string, string> = { ...request.headers, 'quorate-expect-conflict': 'atomic' }
-        if (isWrite) headers['idempotency-key'] = idempotencyKey
+        if (numbered) headers['idempotency-key'] = numbered.idempotencyKey
         if (call.isInDoubt) headers['quorate-retry-age'] = String(Math.ceil(clock.now() - firstAt))
         else firstAt = clock.now()
         call.isWriting = isWrite
@@ -70,7 +70,7 @@ export async function sendTransaction(
         return code === 'retry-too-old' ? 'fail' : undefined
       },
     },
-  )
+  ).finally(numbered?.end)
   return found
 }
 

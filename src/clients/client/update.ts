@@ -4,7 +4,6 @@
 // A bucket without keys can become atomic between the read and the write, as `--new-buckets atomic` makes it. So the write
 // of a new key expects the mode under which it was computed.
 
-import { randomUUID } from 'node:crypto'
 import { shownKey } from './arguments.ts'
 import { isLinearizable } from './atomic.ts'
 import type { Call } from './call.ts'
@@ -44,7 +43,7 @@ export async function update(
         if (mode !== 'atomic') return
         isAtomic = true
         // The cached settings do not say yet that this write needs one.
-        next.idempotencyKey = randomUUID()
+        next.needsIdempotencyKey = true
       }
       await write(session, call, { ...next, ...conditionOn(found) })
       return

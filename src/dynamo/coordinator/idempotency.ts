@@ -3,8 +3,10 @@
 //
 // A PUT with an idempotency key takes write path 4 (`key-coordinator.ts`), whose read looks for this token.
 
+import { crc32 } from 'node:zlib'
 import { hashOfFields, hashOfLongBytes, hexOf } from '../../core/hash64.ts'
 import type { Content, IdempotencyToken } from '../../core/causality/version.ts'
+import type { WriteNumber } from '../../core/write-number.ts'
 
 export function idempotencyTokenOf(
   bucket: string,
@@ -19,4 +21,25 @@ export function idempotencyTokenOf(
     id: hexOf(hashOfFields(['tag', bucket, key, idempotencyKey])),
     fingerprint: hexOf(hashOfFields(['body', content.contentType, ...meta, bytes])).slice(0, 8),
   }
+}
+
+/** Nine digits in base 36 stay below `WRITE_NUMBER_MAX`. */
+const NUMBERED_KEY = /^(~quorate\.([0-9a-f]{16})\.([0-9a-z]{1,9})\.([0-9a-z]{1,9})\.)([0-9a-z]{1,7})$/
+
+/**
+ * The number in an idempotency key that `quorate/client` has made (`client/write-numbers.ts`), or undefined for any other
+ * key. The checksum keeps a user's own key from being taken for one.
+ */
+export function writeNumberIn(idempotencyKey: string): WriteNumber | undefined {
+  const [, text, client = '', digits = '', floorDigits = '', checksum] = NUMBERED_KEY.exec(idempotencyKey) ?? []
+  if (text === undefined || checksum !== crc32(text).toString(36)) return undefined
+  const number = Number.parseInt(digits, 36)
+  const floor = Number.parseInt(floorDigits, 36)
+  return floor <= number ? { client, number, floor } : undefined
+}
+
+/** The inverse of `writeNumberIn`. */
+export function numberedKeyOf({ client, number, floor }: WriteNumber): string {
+  const text = `~quorate.${client}.${number.toString(36)}.${floor.toString(36)}.`
+  return text + crc32(text).toString(36)
 }
