@@ -1,6 +1,10 @@
 // The deliberate bugs of atomic buckets. Only `simulate --atomic` can catch them.
 
-import { edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
+import { type Edit, edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
+
+const WINDOW = 'core/atomic/result-window.ts'
+
+export const FLOOR_IS_IGNORED: Edit = edit(WINDOW, 'write.number < this.#floorOf(write.client)', 'false')
 
 export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
@@ -132,6 +136,17 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
         "if (earlier === 'mismatch') return earlier",
       ),
     ],
+  },
+  { name: 'late-copy-passes-floor', guarantee: 'G19', edits: [FLOOR_IS_IGNORED] },
+  {
+    name: 'floor-is-not-stored',
+    guarantee: 'G19',
+    edits: [edit(WINDOW, 'numberingEntry({ ...write, floor }', 'numberingEntry({ ...write, floor: 0 }')],
+  },
+  {
+    name: 'floor-is-not-forwarded',
+    guarantee: 'G19',
+    edits: [edit('extensions/atomic/router.ts', 'level < LEVEL_OF.writeNumbers', 'level > 0')],
   },
   {
     name: 'atomic-expiry-outside-round',

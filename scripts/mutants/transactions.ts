@@ -1,5 +1,6 @@
 // The deliberate bugs of transactions. Only `simulate --transactions` can catch them.
 
+import { FLOOR_IS_IGNORED } from './atomic.ts'
 import { type Edit, edit, fault, type Mutant } from './mutant.ts'
 
 const TRANSACTION = 'extensions/atomic/transaction.ts'
@@ -9,6 +10,7 @@ const PROPOSAL = 'core/atomic/proposal.ts'
 const SWEEPER = 'extensions/atomic/sweeper.ts'
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
+  { name: 'late-transaction-passes-floor', guarantee: 'G25', edits: [FLOOR_IS_IGNORED] },
   mutant('anchor-locked-in-parallel', [
     edit(TRANSACTION, 'at === 0 || locksInTurn || this.#contended.has(key))', 'isRetry && at >= 0)'),
     edit(TRANSACTION, 'invariant(isAnchor || attempt.cells.has(lock.anchor),', 'invariant(true,'),

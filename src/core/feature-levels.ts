@@ -132,4 +132,6 @@ export const LEVEL_OF = {
   lowerQuorums: 5,
   /** An older node keeps the write-off of a dead member, but adds no removal when it begins a change. */
   writeOffs: 5,
+  /** A command's token may have its client's number and floor. An older node would apply a late copy below the floor. */
+  writeNumbers: 5,
 } as const

@@ -6,7 +6,7 @@
 
 import { invariant } from '../../errors.ts'
 import { isSmallerCollection } from './collections.ts'
-import { type IdempotencyToken, NO_META } from '../causality/version.ts'
+import { NO_META } from '../causality/version.ts'
 import {
   applyLocking,
   hidesValue,
@@ -19,7 +19,8 @@ import {
 } from './lock.ts'
 import type { Ballot } from './paxos.ts'
 import { encodeLock, type Register } from './register.ts'
-import { OpenWindow, type Remembered } from './result-window.ts'
+import type { Remembered } from './result-entries.ts'
+import { type CommandToken, OpenWindow } from './result-window.ts'
 import { afterExpiry, afterGuard, applyStep, type Cell, type Step, type StepResult } from './steps.ts'
 
 export const STEPS_MAX = 1024
@@ -27,7 +28,7 @@ export const STEPS_MAX = 1024
 export interface Command {
   readonly steps: readonly Step[]
   /** Only a command of one step can have a token. */
-  readonly token: IdempotencyToken | null
+  readonly token: CommandToken | null
   /** How long ago the first attempt with this token began; 0 if this is that attempt. */
   readonly ageMs: number
   /** Makes it a command on the key's lock. Its one step reads the key afterwards. */
@@ -71,6 +72,8 @@ export interface Proposing extends LockContext {
   readonly run: number
   readonly ballot: Ballot
   readonly monotonicMs: number
+  /** Whether all members refuse the late copies of numbered writes, so that answered results may be dropped. */
+  readonly mayForgetResults?: (() => boolean) | undefined
 }
 
 const WRITERS_MAX = 4
@@ -94,6 +97,8 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     cell = applied.cell
     return applied.result
   }
+  const remember = (token: CommandToken, result: Remembered): void =>
+    window.add(token, result, token.write !== undefined && by.mayForgetResults?.() === true)
   // A transaction looks its token up when it locks the anchor, and adds it with the decision.
   const applyToLock = ({ token, ageMs }: Command, locking: Locking, read: Step): CommandResult => {
     const isLookup = token !== null && takesLock(locking)
@@ -102,7 +107,7 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     if (earlier !== null) return [{ ...replayed(earlier, read, cell), version: 0, sum: earlier.number }]
     const next = applyLocking(cell, { lock, decisions }, locking, by)
     if (next === null) return 'locked'
-    if (isLookup && !window.covers(ageMs)) {
+    if (isLookup && !window.covers(token, ageMs)) {
       isRemembering = true
       return 'too-old'
     }
@@ -116,7 +121,7 @@ export function propose(base: Register | null, commands: readonly Command[], by:
       cell = hidesValue(lock) ? next.cell : afterExpiry(next.cell, nowMs)
       const number = BigInt(locking.verdict)
       if (token && !isLookup)
-        window.add(token, { status: 'decided', existed: false, revision: tagOf(locking.lock), number })
+        remember(token, { status: 'decided', existed: false, revision: tagOf(locking.lock), number })
     }
     const result = { ...apply(read), status: next.status }
     // Whoever resolves a committed attempt gets its writes, in order to complete it.
@@ -141,10 +146,10 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     // Even a refusal writes the register. That makes this node the last writer, for which alone the window's clock
     // advances.
     isRemembering = true
-    if (!window.covers(ageMs)) return 'too-old'
+    if (!window.covers(token, ageMs)) return 'too-old'
     // A failed condition is remembered too. Otherwise a delayed attempt could succeed after its retry reported failure.
     const result = apply(step)
-    window.add(token, { ...result, number: result.sum ?? BigInt(result.version) })
+    remember(token, { ...result, number: result.sum ?? BigInt(result.version) })
     return [result]
   })
   const { revision, value } = cell

@@ -15,7 +15,8 @@ import { codeOfContentType, contentTypeOf } from '../causality/version-encoding.
 import { NO_META, type Version } from '../causality/version.ts'
 import { isDecided, type Lock, LOCK_ID_BYTES, type LockState, NO_DECISIONS, NO_WRITES, type Write } from './lock.ts'
 import type { Ballot } from './paxos.ts'
-import { RESULT_BYTES, type ResultWindow } from './result-window.ts'
+import { ENTRY_BYTES } from './result-entries.ts'
+import type { ResultWindow } from './result-window.ts'
 import type { Value } from './steps.ts'
 
 /** The last proposal of one proposer that is part of the register's history. */
@@ -137,7 +138,7 @@ export function decodeRegister(bytes: Uint8Array): Register {
     writers.push({ run: reader.fixed(RUN_BYTES), ballot: reader.varint() })
   const results =
     flags & HAS_RESULTS ? { clockMs: reader.varint(), monotonicMs: reader.varint(), entries: reader.bytes() } : null
-  if (results && results.entries.length % RESULT_BYTES !== 0) throw new MalformedBytes('truncated result')
+  if (results && results.entries.length % ENTRY_BYTES !== 0) throw new MalformedBytes('truncated result')
   const lock = flags & HAS_LOCK ? readLock(reader) : null
   const decisions = flags & HAS_DECISIONS ? readDecisions(reader) : NO_DECISIONS
   const value = readValue(reader, flags, revision, true)

@@ -1,108 +1,126 @@
 // The results of a key's latest idempotent writes. They are part of the register, so a retry through any node finds the
 // result of its first attempt if and only if that attempt took effect.
 //
+// Every write sends and logs the whole window, so it keeps only what a client can still ask for. A numbered write
+// (`core/write-number.ts`) stores its client's floor beside its result, and drops that client's results below the floor.
+// A late copy of such a write no longer finds its result, and is refused because of the floor. The floor is newer than
+// the results that it replaces, so it stays at least as long as they would have.
+//
 // Wall clocks may step, so the window has a clock of its own. It advances only between two consecutive writes of one
-// proposer, by that proposer's monotonic time. Invariant: a result is at least as old as this clock says.
+// proposer, by that proposer's monotonic time.
+//
+// Invariants:
+// - A result is at least as old as this clock says.
+// - A window that has pushed out a result before its time has at least `RESULTS_MAX` entries, which is how nodes of every
+//   feature level tell. One that has as many only because of its numberings begins with an `unabridged` entry, which is
+//   the first that any node pushes out.
 
 import type { IdempotencyToken } from '../causality/version.ts'
-import { STATUSES, type StepResult } from './steps.ts'
+import type { WriteNumber } from '../write-number.ts'
+import {
+  ENTRY_BYTES,
+  floorAt,
+  kindAt,
+  numberAt,
+  numberingEntry,
+  offsetsOf,
+  type Remembered,
+  resultEntry,
+  resultIn,
+  tickAt,
+  unabridgedEntry,
+} from './result-entries.ts'
 
 /** A result is remembered for this long, unless `RESULTS_MAX` later ones push it out. */
 export const RESULT_WINDOW_MS: number = 5 * 60_000
 export const RESULTS_MAX = 4096
+const FULL_BYTES = RESULTS_MAX * ENTRY_BYTES
 
 export interface ResultWindow {
   /** The window's own clock. */
   readonly clockMs: number
   /** The last writer's monotonic time at `clockMs`. */
   readonly monotonicMs: number
-  /** Entries of `RESULT_BYTES`, oldest first. They stay encoded, because a round copies thousands and reads few. */
+  /** See `result-entries.ts`. */
   readonly entries: Buffer
 }
 
-// An entry: id 8 B | fingerprint 3 B | 2 × status + existed | tick 2 B | revision mod 2^32 | integer or version 8 B
-const ID_BYTES = 8
-const FINGERPRINT_BYTES = 3
-const STATUS_AT = 11
-const TICK_AT = 12
-const REVISION_AT = 14
-const NUMBER_AT = 18
-export const RESULT_BYTES = 26
+export interface CommandToken extends IdempotencyToken {
+  /** Present if the client numbers its writes. */
+  readonly write?: WriteNumber | undefined
+}
 
 /** An entry's 16-bit tick wraps around after 17 minutes. That is unambiguous, because no entry gets older than two windows. */
 const TICK_MS = 16
 const TICKS = 2 ** 16
-const REVISIONS = 2 ** 32
-
-/** A remembered result. `number` is an increment's sum, and otherwise the version. */
-export interface Remembered extends Pick<StepResult, 'status' | 'existed' | 'revision'> {
-  readonly number: bigint
-}
+const NO_ENTRIES: Buffer = Buffer.alloc(0)
 
 /** A result window that is being read and extended while one proposal is computed. */
 export class OpenWindow {
   readonly #clockMs: number
   readonly #monotonicMs: number
   readonly #kept: Buffer
+  /** Whether no result has been pushed out that would still be young enough. */
+  readonly #isUnabridged: boolean
   readonly #added: Buffer[] = []
+  /** The added results, by id. */
+  readonly #addedResults = new Map<string, Buffer>()
+  /** The floors of the clients that have added a result. */
+  readonly #floors = new Map<string, number>()
 
   constructor(window: ResultWindow | null, isSameWriter: boolean, monotonicMs: number) {
     this.#monotonicMs = Math.floor(monotonicMs)
     const elapsedMs = window && isSameWriter ? Math.max(0, this.#monotonicMs - window.monotonicMs) : 0
     this.#clockMs = (window?.clockMs ?? 0) + Math.min(elapsedMs, RESULT_WINDOW_MS + 2 * TICK_MS)
     const entries = window?.entries ?? NO_ENTRIES
-    let from = 0
-    while (from < entries.length && this.#ageMsAt(entries, from) >= RESULT_WINDOW_MS) from += RESULT_BYTES
+    let from = kindAt(entries, 0) === 'unabridged' ? ENTRY_BYTES : 0
+    while (from < entries.length && this.#ageMsAt(entries, from) >= RESULT_WINDOW_MS) from += ENTRY_BYTES
     this.#kept = from === 0 ? entries : entries.subarray(from)
+    // Whatever was pushed out is older than an entry that has aged out.
+    this.#isUnabridged = from > 0 || entries.length < FULL_BYTES
   }
 
   #ageMsAt(entries: Buffer, at: number): number {
-    return (((this.#tick - entries.readUInt16LE(at + TICK_AT) + TICKS) % TICKS) - 1) * TICK_MS
+    return (((this.#tick - tickAt(entries, at) + TICKS) % TICKS) - 1) * TICK_MS
   }
 
   get #tick(): number {
     return Math.floor(this.#clockMs / TICK_MS) % TICKS
   }
 
-  /** Whether a write whose first attempt began `ageMs` ago is certain to be in the window if it took effect. */
-  covers(ageMs: number): boolean {
+  /** Whether this write, whose first attempt began `ageMs` ago, is certain to be in the window if it took effect. */
+  covers({ write }: CommandToken, ageMs: number): boolean {
+    if (write !== undefined && write.number < this.#floorOf(write.client)) return false
     if (ageMs === 0) return true
     if (ageMs >= RESULT_WINDOW_MS) return false
-    return this.#kept.length < RESULTS_MAX * RESULT_BYTES || this.#ageMsAt(this.#kept, 0) > ageMs
+    return this.#isUnabridged || this.#ageMsAt(this.#kept, 0) > ageMs
+  }
+
+  /** A client's newest numbering has its highest floor. */
+  #floorOf(client: string): number {
+    const raised = this.#floors.get(client)
+    if (raised !== undefined) return raised
+    const at = offsetsOf(this.#kept, 'numbering', client).at(-1)
+    return at === undefined ? 0 : floorAt(this.#kept, at)
   }
 
   /** `revision` is the register's. Returns `mismatch` if the id was used for a different write. */
   find(token: IdempotencyToken, revision: number): Remembered | 'mismatch' | null {
-    const head = headOf(token)
-    const entry = this.#entryOf(head.subarray(0, ID_BYTES))
-    if (entry === undefined) return null
-    const code = entry[STATUS_AT] as number
-    const status = STATUSES[code >> 1]
-    if (status === undefined || head.compare(entry, 0, head.length) !== 0) return 'mismatch'
-    return {
-      status,
-      existed: (code & 1) === 1,
-      revision: revision - ((revision - entry.readUInt32LE(REVISION_AT)) % REVISIONS),
-      number: entry.readBigInt64LE(NUMBER_AT),
-    }
+    const [at] = offsetsOf(this.#kept, 'result', token.id)
+    const entry = at === undefined ? this.#addedResults.get(token.id) : this.#kept.subarray(at, at + ENTRY_BYTES)
+    return entry === undefined ? null : resultIn(entry, token, revision)
   }
 
-  #entryOf(id: Buffer): Buffer | undefined {
-    const kept = this.#kept
-    for (let at = kept.indexOf(id); at >= 0; at = kept.indexOf(id, at + 1))
-      if (at % RESULT_BYTES === 0) return kept.subarray(at, at + RESULT_BYTES)
-    const low = id.readInt32LE(0)
-    return this.#added.find((entry) => entry.readInt32LE(0) === low && id.compare(entry, 0, ID_BYTES) === 0)
-  }
-
-  add(token: IdempotencyToken, { status, existed, revision, number }: Remembered): void {
-    const entry = Buffer.allocUnsafe(RESULT_BYTES)
-    headOf(token).copy(entry)
-    entry[STATUS_AT] = 2 * STATUSES.indexOf(status) + Number(existed)
-    entry.writeUInt16LE(this.#tick, TICK_AT)
-    entry.writeUInt32LE(revision % REVISIONS, REVISION_AT)
-    entry.writeBigInt64LE(number, NUMBER_AT)
+  /** Without `mayForget`, some member would not refuse a late copy, so a numbered write is remembered like any other. */
+  add(token: CommandToken, result: Remembered, mayForget: boolean): void {
+    const entry = resultEntry(token, this.#tick, result)
     this.#added.push(entry)
+    this.#addedResults.set(token.id, entry)
+    const { write } = token
+    if (write === undefined || !mayForget) return
+    const floor = Math.max(write.floor, this.#floorOf(write.client))
+    this.#floors.set(write.client, floor)
+    this.#added.push(numberingEntry({ ...write, floor }, this.#tick))
   }
 
   get hasAdded(): boolean {
@@ -113,15 +131,37 @@ export class OpenWindow {
   close(): ResultWindow | null {
     const all = this.#added.length === 0 ? this.#kept : Buffer.concat([this.#kept, ...this.#added])
     if (all.length === 0) return null
-    const entries = all.subarray(Math.max(0, all.length - RESULTS_MAX * RESULT_BYTES))
+    const entries = this.#withinLimit(this.#withoutAnswered(all))
     return { clockMs: this.#clockMs, monotonicMs: this.#monotonicMs, entries }
   }
-}
 
-const NO_ENTRIES: Buffer = Buffer.alloc(0)
+  #withoutAnswered(entries: Buffer): Buffer {
+    const answered: number[] = []
+    for (const [client, floor] of this.#floors) {
+      // The newest numbering stays, because it holds the floor.
+      const earlier = offsetsOf(entries, 'numbering', client).slice(0, -1)
+      for (const at of earlier) if (numberAt(entries, at) < floor) answered.push(at)
+    }
+    // A window that has pushed out a result must stay full. It then keeps its oldest entries, so that they age out.
+    const droppedMax = this.#isUnabridged ? Infinity : Math.floor((entries.length - FULL_BYTES) / (2 * ENTRY_BYTES))
+    const dropped = answered.sort((a, b) => a - b).slice(Math.max(0, answered.length - droppedMax))
+    if (dropped.length === 0) return entries
+    const parts: Buffer[] = []
+    let from = 0
+    for (const at of dropped) {
+      // An older node may have pushed out the result of the very first numbering.
+      parts.push(entries.subarray(from, Math.max(0, at - ENTRY_BYTES)))
+      from = at + ENTRY_BYTES
+    }
+    return Buffer.concat([...parts, entries.subarray(from)])
+  }
 
-function headOf({ id, fingerprint }: IdempotencyToken): Buffer {
-  const head = Buffer.allocUnsafe(ID_BYTES + FINGERPRINT_BYTES).fill(0)
-  head.write(id + fingerprint, 'hex')
-  return head
+  /** Numberings do not count towards the limit, so they push out no result. */
+  #withinLimit(entries: Buffer): Buffer {
+    if (entries.length < FULL_BYTES) return entries
+    let results = 0
+    for (let at = entries.length - ENTRY_BYTES; at >= 0; at -= ENTRY_BYTES)
+      if (kindAt(entries, at) === 'result' && ++results === RESULTS_MAX) return entries.subarray(at)
+    return this.#isUnabridged ? Buffer.concat([unabridgedEntry(tickAt(entries, 0)), entries]) : entries
+  }
 }

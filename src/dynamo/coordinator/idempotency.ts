@@ -4,6 +4,7 @@
 // A PUT with an idempotency key takes write path 4 (`key-coordinator.ts`), whose read looks for this token.
 
 import { crc32 } from 'node:zlib'
+import type { CommandToken } from '../../core/atomic/result-window.ts'
 import { hashOfFields, hashOfLongBytes, hexOf } from '../../core/hash64.ts'
 import type { Content, IdempotencyToken } from '../../core/causality/version.ts'
 import type { WriteNumber } from '../../core/write-number.ts'
@@ -21,6 +22,12 @@ export function idempotencyTokenOf(
     id: hexOf(hashOfFields(['tag', bucket, key, idempotencyKey])),
     fingerprint: hexOf(hashOfFields(['body', content.contentType, ...meta, bytes])).slice(0, 8),
   }
+}
+
+/** The token of a write in an atomic bucket. */
+export function commandTokenOf(bucket: string, key: string, idempotencyKey: string, content: Content): CommandToken {
+  const { id, fingerprint } = idempotencyTokenOf(bucket, key, idempotencyKey, content)
+  return { id, fingerprint, write: writeNumberIn(idempotencyKey) }
 }
 
 /** Nine digits in base 36 stay below `WRITE_NUMBER_MAX`. */

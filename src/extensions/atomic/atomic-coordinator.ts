@@ -31,14 +31,15 @@ import type {
 } from '../../dynamo/coordinator/operations.ts'
 import { heldSince, heldUpRefusal } from '../../dynamo/coordinator/held-up.ts'
 import type { Pauses } from '../../dynamo/coordinator/pauses.ts'
-import { idempotencyTokenOf } from '../../dynamo/coordinator/idempotency.ts'
+import { commandTokenOf } from '../../dynamo/coordinator/idempotency.ts'
 import { type KeyPlan, receiptOf, startPlan } from '../../dynamo/coordinator/plan.ts'
 import { majorityOf, newestOf } from '../../core/atomic/paxos.ts'
 import { isReadOnly } from '../../core/atomic/proposal.ts'
 import type { Step, StepResult } from '../../core/atomic/steps.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import { type Content, type IdempotencyToken, NO_META } from '../../core/causality/version.ts'
+import { type Content, NO_META } from '../../core/causality/version.ts'
+import type { CommandToken } from '../../core/atomic/result-window.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
@@ -285,11 +286,11 @@ function needsProgramLevel({ op, condition }: Step): boolean {
 const NO_CONTENT: Content = { contentType: '', meta: NO_META, bytes: Buffer.alloc(0) }
 
 /** The fingerprint covers the operation and its operand. As in other buckets, it leaves out the TTL and the condition. */
-function tokenOf({ bucket, key }: KeyName, { idempotencyKey }: RetryOptions, step: Step): IdempotencyToken | null {
+function tokenOf({ bucket, key }: KeyName, { idempotencyKey }: RetryOptions, step: Step): CommandToken | null {
   if (idempotencyKey === undefined) return null
   const content = step.content ?? NO_CONTENT
   const contentType = `${step.op} ${step.by ?? ''} ${content.contentType}`
-  return idempotencyTokenOf(bucket, key, idempotencyKey, { ...content, contentType })
+  return commandTokenOf(bucket, key, idempotencyKey, { ...content, contentType })
 }
 
 function diagnosticsOf(plan: KeyPlan, { verdict, granted, durable, answers }: CommandReply): Diagnostics {

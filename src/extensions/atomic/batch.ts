@@ -40,6 +40,8 @@ export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly run: () => number
   /** See `LockContext`. */
   readonly mayKeepDecisions: () => boolean
+  /** See `Proposing`. */
+  readonly mayForgetResults: () => boolean
   /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
   /** Keeps the node from stopping until the work has ended, and reports its error. */
@@ -211,11 +213,18 @@ export class ProposalBatch {
   }
 
   #propose(base: Register | null, ballot: Ballot): Proposal {
-    const { clock, run, nowMs, takeover, mayKeepDecisions } = this.#deps
+    const { clock, run, nowMs, takeover, mayKeepDecisions, mayForgetResults } = this.#deps
     const monotonicMs = clock.monotonic()
     if (base?.results && base.writers.at(-1)?.run !== run()) takeover.at = monotonicMs
     const commands = this.#jobs.map((job) => (job.command.token === null ? job.command : this.#aged(job, monotonicMs)))
-    return propose(base, commands, { run: run(), ballot, nowMs: nowMs(), monotonicMs, mayKeepDecisions })
+    return propose(base, commands, {
+      run: run(),
+      ballot,
+      nowMs: nowMs(),
+      monotonicMs,
+      mayKeepDecisions,
+      mayForgetResults,
+    })
   }
 
   /**

@@ -321,7 +321,9 @@ function requestOf(
   level: number,
 ): CommandRequest {
   const { bucket, key, partition, membersDigest, settingsVersion } = address
-  const { token, ageMs } = command
+  const { ageMs } = command
+  const token =
+    command.token?.write && level < LEVEL_OF.writeNumbers ? { ...command.token, write: undefined } : command.token
   // A proposer below `LEVEL_OF.programs` cannot decode `needsString`. It treats a hash as a string.
   const steps =
     level >= LEVEL_OF.programs ? command.steps : command.steps.map((step) => ({ ...step, needsString: undefined }))

@@ -1,6 +1,6 @@
 // What a transaction computes once it has its keys: the client's operations, in order, or a front end's program.
 
-import { idempotencyTokenOf } from '../../dynamo/coordinator/idempotency.ts'
+import { commandTokenOf, idempotencyTokenOf } from '../../dynamo/coordinator/idempotency.ts'
 import type {
   KeyOperation,
   OperationOutcome,
@@ -18,7 +18,7 @@ import {
   type Step,
   type StepResult,
 } from '../../core/atomic/steps.ts'
-import type { IdempotencyToken } from '../../core/causality/version.ts'
+import type { CommandToken } from '../../core/atomic/result-window.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { Random } from '../../support/ports/random.ts'
 import { type Diagnostics, outcomeOf, stepOf } from './key-operations.ts'
@@ -97,12 +97,12 @@ function hasFailed(operation: KeyOperation, { status }: StepResult): boolean {
 }
 
 /** The fingerprint covers every operation with its key, operand and condition. As for one write, it leaves out TTLs. */
-function tokenOf({ bucket, key: anchor, idempotencyKey, ops }: TransactOptions): IdempotencyToken | null {
+function tokenOf({ bucket, key: anchor, idempotencyKey, ops }: TransactOptions): CommandToken | null {
   if (idempotencyKey === undefined) return null
   const parts = ops.map(({ op, key, by, precondition, content }) => {
     const operand = content ? idempotencyTokenOf('', '', '', content).fingerprint : String(by)
     return [op, key, operand, precondition]
   })
   const bytes = Buffer.from(JSON.stringify(parts))
-  return idempotencyTokenOf(bucket, anchor, idempotencyKey, { ...EMPTY, contentType: 'transaction', bytes })
+  return commandTokenOf(bucket, anchor, idempotencyKey, { ...EMPTY, contentType: 'transaction', bytes })
 }

@@ -79,6 +79,7 @@ export function buildAtomicPlane(
     canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= LEVEL_OF.atomicBuckets,
     run,
     mayKeepDecisions: () => featureLevels.cluster >= LEVEL_OF.contention,
+    mayForgetResults: () => featureLevels.cluster >= LEVEL_OF.writeNumbers,
     nowMs,
     cacheBatchOf: cacheBatchOf.bind(null, { clock, random, nowMs, keys: shared.keys, programs: shared.programs }),
     background: lifecycle.background.own,

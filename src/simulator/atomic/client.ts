@@ -1,6 +1,8 @@
 // A client of the atomic workload. It sends operations through random nodes, retries those that have an idempotency key,
 // and records each with its answer for the linearizability checker.
 
+import { hash64, hexOf } from '../../core/hash64.ts'
+import { numberedKeyOf } from '../../dynamo/coordinator/idempotency.ts'
 import type {
   Checked,
   Operations,
@@ -49,7 +51,7 @@ export interface Request<Sent, Found extends object = Answer> {
   readonly isIdempotent: boolean
   /** A transaction may fail because of any of its keys, or of an ambush, so its availability is not judged. */
   readonly isTransaction?: true
-  /** Whether a delayed attempt may still reach a node after the answer. It must then change nothing. */
+  /** Whether a copy of an idempotent request may reach a node after the answer, as by default. It must change nothing. */
   readonly isDuplicated?: boolean
   send(coordinator: Operations, options: Options): Promise<Sent>
   answerOf(outcome: Sent): Found | 'unknown' | 'not-applied'
@@ -82,6 +84,8 @@ const ATTEMPTS_MAX = 4
 /** How much later than its timeout a node may answer before the client gives up on it. */
 const LATE_MS = 50
 const DUPLICATE_MS = 60
+const DUPLICATE_RATE = 0.3
+const USERS_KEY_RATE = 0.25
 
 export class AtomicClient {
   readonly #world: World
@@ -89,6 +93,8 @@ export class AtomicClient {
   readonly #random: SeededRandom
   readonly #pipeline: Pipeline
   readonly #mayRetry: (start: number) => boolean
+  /** By key, the numbers of the numbered writes that this client may still retry. */
+  readonly #open = new Map<string, Set<number>>()
   #count = 0
 
   /** `mayRetry` says whether the keys still remember a request that began at `start`. */
@@ -201,7 +207,8 @@ export class AtomicClient {
     const { cluster, operations, trace } = this.#world
     const random = this.#random
     const { kind, detail } = request
-    const idempotencyKey = request.isIdempotent ? `${this.#name}-${this.#count++}` : null
+    const number = ++this.#count
+    const idempotencyKey = request.isIdempotent ? this.#begin(key, number) : null
     const [start, stampedStart] = [cluster.time.now, cluster.time.stamp()]
     let answer: Found | 'unknown' | 'not-applied' = 'not-applied'
     for (let left = idempotencyKey === null ? 1 : ATTEMPTS_MAX; left > 0 && typeof answer === 'string'; left--) {
@@ -225,16 +232,28 @@ export class AtomicClient {
       )
       if (found !== 'not-applied') answer = found
       if (!this.#mayRetry(start)) break
-      if (request.isDuplicated && typeof found !== 'string' && random.chance(0.3))
-        cluster.time.after(random.exponential(DUPLICATE_MS), () => {
-          const late = { ...options, retryAgeMs: Math.ceil(cluster.time.now - start) }
-          if (this.#mayRetry(start))
-            void ask(this.#world, host, timeoutMs + LATE_MS, (front) => request.send(front.operations, late))
-        })
+      if (idempotencyKey === null || !(request.isDuplicated ?? true) || !random.chance(DUPLICATE_RATE)) continue
+      // A proxy repeats the request. The copy may arrive after the client has had its answer, or given up, and gone on.
+      cluster.time.after(random.exponential(DUPLICATE_MS), () => {
+        const late = { ...options, retryAgeMs: Math.ceil(cluster.time.now - start) }
+        const through = random.shuffle(hosts())[0]
+        // The client has recorded a write that it was told was not applied as one that never will be.
+        if (through && answer !== 'not-applied' && this.#mayRetry(start))
+          void ask(this.#world, through, timeoutMs + LATE_MS, (front) => request.send(front.operations, late))
+      })
     }
+    this.#open.get(key.name)?.delete(number)
     const end = answer === 'unknown' ? Infinity : cluster.time.stamp()
     const expiryOf: ExpiryOf = (ttlMs) => (ttlMs === null ? null : this.#expiryOf(start + ttlMs, end + ttlMs))
     return { start: stampedStart, end, answer, expiryOf }
+  }
+
+  /** The idempotency key of a write. Most are numbered, as those of `quorate/client` are, and the others are a user's own. */
+  #begin(key: AtomicKey, number: number): string {
+    if (this.#random.chance(USERS_KEY_RATE)) return `${this.#name}-${number}`
+    const open = this.#open.get(key.name) ?? new Set()
+    this.#open.set(key.name, open.add(number))
+    return numberedKeyOf({ client: hexOf(hash64(this.#name)), number, floor: Math.min(...open) })
   }
 
   /** Sends GETs and PUTs of several keys through one node at once, as a Redis client does. */

@@ -3,9 +3,11 @@
 import { type Lock, LOCK_ACTIONS, type Locking } from '../../core/atomic/lock.ts'
 import { BALLOT_MAX } from '../../core/atomic/paxos.ts'
 import { decodeLock, encodeLock } from '../../core/atomic/register.ts'
+import type { CommandToken } from '../../core/atomic/result-window.ts'
 import { CONDITIONS, OPS, parseInt64, STATUSES, type Step, type StepResult } from '../../core/atomic/steps.ts'
 import { inPlace } from '../../core/bytes.ts'
-import type { Content, IdempotencyToken } from '../../core/causality/version.ts'
+import type { Content } from '../../core/causality/version.ts'
+import { WRITE_NUMBER_MAX } from '../../core/write-number.ts'
 import type {
   AcceptReply,
   AcceptRequest,
@@ -149,7 +151,7 @@ export const COMMAND: Formats<CommandRequest, CommandReply> = {
     pack(command, to) {
       const { steps, token, ageMs, locking } = command
       packAddress(command, to)
-      to.push(steps.map(packStep), token && [token.id, token.fingerprint])
+      to.push(steps.map(packStep), token && packToken(token))
       milliseconds(to, to.push(ageMs) - 1)
       if (locking) to.push(packLocking(locking))
     },
@@ -285,10 +287,19 @@ function pair(list: Fields, at: number): readonly [string, string] {
   return [text(fields, 0, TEXT_BYTES_MAX), text(fields, 1, TEXT_BYTES_MAX)]
 }
 
-function tokenOrNull(parent: Fields, at: number): IdempotencyToken | null {
+function packToken({ id, fingerprint, write }: CommandToken): Fields {
+  return write ? [id, fingerprint, write.client, write.number, write.floor] : [id, fingerprint]
+}
+
+function tokenOrNull(parent: Fields, at: number): CommandToken | null {
   if (parent[at] === null) return null
-  const fields = tupleAt(parent, at, 2)
-  return { id: hash(fields, 0), fingerprint: label(fields, 1) }
+  const fields = arrayOf(parent, at)
+  const isNumbered = fields.length > 2
+  exactly(fields, isNumbered ? 5 : 2)
+  const token = { id: hash(fields, 0), fingerprint: label(fields, 1) }
+  if (!isNumbered) return token
+  const number = integer(fields, 3, WRITE_NUMBER_MAX)
+  return { ...token, write: { client: hash(fields, 2), number, floor: integer(fields, 4, number) } }
 }
 
 function acceptorAnswer(list: Fields, at: number): CommandReply['answers'][number] {

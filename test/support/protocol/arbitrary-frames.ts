@@ -77,7 +77,16 @@ const atomicRequest: Arbitrary<AtomicRequest> = fc.oneof(
       ),
       { maxLength: 3 },
     ),
-    token: orNull(fc.record({ id: hash, fingerprint: label })),
+    token: orNull(
+      fc.record(
+        {
+          id: hash,
+          fingerprint: label,
+          write: fc.record({ client: hash, number: fc.integer({ min: 9, max: 2 ** 31 - 1 }), floor: fc.nat(9) }),
+        },
+        { requiredKeys: ['id', 'fingerprint'] },
+      ),
+    ),
     ageMs: whole,
   }),
 )
