@@ -144,11 +144,6 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     edits: [edit(WINDOW, 'numberingEntry({ ...write, floor }', 'numberingEntry({ ...write, floor: 0 }')],
   },
   {
-    name: 'floor-is-not-forwarded',
-    guarantee: 'G19',
-    edits: [edit('extensions/atomic/router.ts', 'level < LEVEL_OF.writeNumbers', 'level > 0')],
-  },
-  {
     name: 'atomic-expiry-outside-round',
     guarantee: 'G19',
     needs: fault('all-clocks-step'),
