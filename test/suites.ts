@@ -55,7 +55,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/dynamo/link/request-reordering.test.ts',
   'test/dynamo/storage/{arena,exhaustion,limits,ranges}.test.ts',
   'test/server/http/{fuzz,hostile-bytes,pipelining,watch}.test.ts',
-  'test/clients/client/{dispatcher-retries,handles,slow-nodes}.test.ts',
+  'test/clients/client/{dispatcher-retries,handles,slow-nodes,transaction-groups}.test.ts',
   'test/tools/cli/cluster.test.ts',
   'test/tools/transfer/{earlier-file,files,input,redis-source,snapshots}.test.ts',
   'test/tooling/ci/{fresh-seed,release-check}.test.ts',

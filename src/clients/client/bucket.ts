@@ -34,7 +34,8 @@ import { isRecord, type Operation, type Success } from './operations.ts'
 import type { Session } from './session.ts'
 import { unquoted } from './single-request.ts'
 import { recordKeyOf } from './transaction-record.ts'
-import { transact, type TransactionBucket } from './transaction.ts'
+import type { TransactionBucket } from './transaction-run.ts'
+import { transact } from './transaction.ts'
 import type {
   BucketOptions,
   CallOptions,
@@ -257,11 +258,11 @@ export class BucketHandle<T> implements Bucket<T> {
     const { timeout = this.#defaults.timeout, signal } = options
     const describe = (): string => `transaction in bucket ${shown(this.name)}`
     return this.#session.call(describe, true, { timeout, signal }, (call) =>
-      transact(this.#session, call, this.#inTransaction(call), body, recordKey),
+      transact(this.#session, call, this.#inTransaction(), body, recordKey),
     )
   }
 
-  #inTransaction(call: Call): TransactionBucket<T> {
+  #inTransaction(): TransactionBucket<T> {
     const session = this.#session
     const bucket = this.name
     const expiring = (key: string, options: ValueOptions, known: readonly string[]) => {
@@ -271,7 +272,7 @@ export class BucketHandle<T> implements Bucket<T> {
     return {
       name: bucket,
       keysOf: (keys) => keysOf('getMany', keys),
-      read: (key) => {
+      read: (call, key) => {
         const get: Operation = { op: 'get', bucket, key }
         const job = { call, isWrite: false, shares: () => sharing(get), run: () => read(session, call, get) }
         return session.queues.run(keyId(bucket, key), job)

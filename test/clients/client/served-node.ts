@@ -23,6 +23,8 @@ export interface Served {
   bucketPuts(): string[]
   /** How many pages of listings were requested so far. */
   listings(): number
+  /** How many transactions were sent so far. */
+  transactions(): number
 }
 
 /** Serves `node`, or else a new cluster of one node. Each token is the name of its scope. */
@@ -44,5 +46,6 @@ export async function serve(newBuckets: NewBucketPolicy = 'siblings', node?: Tes
   }
   const bucketPuts = (): string[] => proxy.recording().match(/(?<=PUT \/v1\/buckets\/)\S+/g) ?? []
   const listings = (): number => proxy.recording().match(/GET \/v1\/kv\/[^/\s]+\?/g)?.length ?? 0
-  return { admin: client(), app: client({ token: 'write:*' }), client, bucketPuts, listings }
+  const transactions = (): number => proxy.recording().match(/POST \/v1\/transactions\//g)?.length ?? 0
+  return { admin: client(), app: client({ token: 'write:*' }), client, bucketPuts, listings, transactions }
 }

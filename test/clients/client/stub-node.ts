@@ -29,7 +29,7 @@ export interface StubNode {
   delayMs: number
 }
 
-const RECEIPT = 'n=1, required=1, replied=1, hinted=0, durable=0, guarantee="strict", node="stub", ring=1'
+export const RECEIPT = 'n=1, required=1, replied=1, hinted=0, durable=0, guarantee="strict", node="stub", ring=1'
 
 export function success(status: number, context: string, body?: unknown, guarantee = 'strict'): Answer {
   const receipt = RECEIPT.replace('strict', guarantee)

@@ -1,0 +1,65 @@
+// Remembers which keys are busy, and in which line a client's transactions on them wait for their group.
+//
+// A key becomes busy only through a conflict, and stays so only while transactions really share it. Otherwise a few
+// conflicts would draw all transactions of a bucket into one line.
+
+import { keyId } from './context-memory.ts'
+import { clock } from './time.ts'
+
+const BUSY_MS = 2000
+const BUSY_KEYS_MAX = 10_000
+
+/** A line commits one group at a time. All its members use one bucket. */
+export interface Line<M> {
+  /** An older line has a lower number. */
+  readonly number: number
+  /** In order of arrival. */
+  readonly waiting: Set<M>
+  isMoving: boolean
+  /** Ends the reads that the line is making for those who wait. */
+  reading?: AbortController
+}
+
+export class Lines<M> {
+  /** In the order of `until`. */
+  readonly #busy = new Map<string, { line: Line<M>; readonly until: number }>()
+  #lines = 0
+
+  isBusy(bucket: string, keys: readonly string[]): boolean {
+    this.#prune()
+    return this.#busy.size > 0 && keys.some((key) => this.#busy.has(keyId(bucket, key)))
+  }
+
+  /** Moves the busy ones among `keys` to the oldest of their lines, so that lines that share keys become one. */
+  lineFor(bucket: string, keys: readonly string[]): Line<M> {
+    this.#prune()
+    const entries = keys.flatMap((key) => this.#busy.get(keyId(bucket, key)) ?? [])
+    const [oldest] = entries.map(({ line }) => line).sort((a, b) => a.number - b.number)
+    const line = oldest ?? { number: this.#lines++, waiting: new Set(), isMoving: false }
+    for (const entry of entries) entry.line = line
+    return line
+  }
+
+  /** A key that is already busy keeps its line. */
+  markBusy(bucket: string, keys: readonly string[], line: Line<M>): void {
+    const until = clock.now() + BUSY_MS
+    for (const key of keys) {
+      const id = keyId(bucket, key)
+      const entry = { line: this.#busy.get(id)?.line ?? line, until }
+      this.#busy.delete(id)
+      this.#busy.set(id, entry)
+    }
+  }
+
+  markQuiet(bucket: string, keys: readonly string[]): void {
+    for (const key of keys) this.#busy.delete(keyId(bucket, key))
+  }
+
+  #prune(): void {
+    const now = clock.now()
+    for (const [id, { until }] of this.#busy) {
+      if (until > now && this.#busy.size <= BUSY_KEYS_MAX) return
+      this.#busy.delete(id)
+    }
+  }
+}
