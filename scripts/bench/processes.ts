@@ -9,6 +9,7 @@ import { median } from '../harness/statistics.ts'
 import { until } from '../harness/waiting.ts'
 import { PROJECT_ROOT } from '../release/checkout.ts'
 import { startCluster } from './parts/cluster.ts'
+import { connectClient } from './parts/client.ts'
 import { machineLine, markdown, whole } from './parts/report.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { measure } from './requests/measure.ts'
@@ -42,7 +43,10 @@ async function startHost(session: Session, count: number, scenario: Scenario): P
     scenario.via === 'resp'
       ? socketCallers([node.respPort], new RedisDialect(1), pace)
       : scenario.via === 'client'
-        ? await clientCallers(session, [node.url], BUCKET, scenario, PROJECT_ROOT)
+        ? clientCallers(
+            (await connectClient(session, PROJECT_ROOT, [node])).bucket(BUCKET, { codec: 'bytes' }),
+            scenario,
+          )
         : socketCallers([node.plan.clientPort], new HttpDialect({ context: 'none' }), pace)
   return loadedStore(`${count} processes`, count === 1 ? cluster.pids : pids, callers, scenario)
 }

@@ -6,10 +6,12 @@ import { resolve } from 'node:path'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { checkOut, PROJECT_ROOT, whyUnavailable } from '../release/checkout.ts'
 import { releaseOf } from '../release/releases.ts'
+import { EARLIER_WRITES } from './parts/busy-keys.ts'
+import { etcdVersion } from './parts/etcd.ts'
 import { machineLine, printStatus } from './parts/report.ts'
 import { redisName } from './parts/servers.ts'
 import { inSession, type Session } from './parts/session.ts'
-import { etcdVersion, startEtcd } from './requests/etcd.ts'
+import { startEtcd } from './requests/etcd.ts'
 import { BUILD_PATHS, footprintsOf } from './requests/footprint.ts'
 import { type Contest, measure, profile, type Result } from './requests/measure.ts'
 import { publishBlock, publishFootprints, publishPlans, publishTable } from './requests/publish.ts'
@@ -24,7 +26,7 @@ const NAMES = [...Map.groupBy(ROWS, ({ scenario }) => scenario).values()].map(
   (rows) => `  ${rows.map(({ name }) => name).join(' ')}`,
 )
 const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 9] [--warm-up 20000] [--keys COUNT]
-  [--profile DIRECTORY] [--write]
+  [--earlier-writes 5000] [--profile DIRECTORY] [--write]
 
 A name is "all", "footprint", a row, or the first words of a row. The default is "resp http client". The rows are:
 ${NAMES.join('\n')}`
@@ -37,6 +39,7 @@ const { values: flags, positionals } = readArguments(
       'warm-up': { type: 'string', default: '20000' },
       /** An upper limit on each scenario's number of keys, which shortens their loading. */
       keys: { type: 'string', default: '1000000' },
+      'earlier-writes': EARLIER_WRITES,
       profile: { type: 'string' },
       write: { type: 'boolean', default: false },
     },
@@ -54,6 +57,7 @@ const RIVALS = {
 const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
 const warmUp = { operations: wholeNumber('warm-up', flags['warm-up'], 0, USAGE), seconds: WARM_UP_SECONDS_MAX }
 const keysMax = wholeNumber('keys', flags.keys, KEYS_MIN, USAGE)
+const earlierWrites = wholeNumber('earlier-writes', flags['earlier-writes'], 0, USAGE)
 const names = positionals.length === 0 ? ['resp', 'http', 'client'] : positionals
 for (const name of names)
   if (name !== 'footprint' && STAGES.every((stage) => selected(stage, [name]).length === 0))
@@ -102,7 +106,7 @@ await inSession(async (session) => {
 async function resultsOf(session: Session, stage: Stage, rows: readonly Row[], trees: Tree[]): Promise<Result[]> {
   const endAt = performance.now() + stage.secondsMax * 1000
   const measured = stage.hasBaseline ? trees : trees.slice(0, 1)
-  const clusters = await Promise.all(measured.map((tree) => startQuorate(session, tree, stage.nodes)))
+  const clusters = await Promise.all(measured.map((tree) => startQuorate(session, tree, stage.nodes, earlierWrites)))
   const contests: Contest[] = []
   for (const [scenario, own] of Map.groupBy(rows, (row) => row.scenario)) {
     printStatus(`Loading the keys of ${scenario.name}.`)

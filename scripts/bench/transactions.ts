@@ -1,5 +1,6 @@
-// Compares an uncontended transaction that writes two keys with one atomic write, over HTTP on three durable nodes. The
-// kinds take turns, so that a disturbance of the machine affects all of them.
+// Compares an uncontended transaction that writes two keys with one atomic write on three durable nodes: over HTTP on
+// many keys, and through the client on keys that have been busy. The kinds take turns, so that a disturbance of the machine
+// affects all of them.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { readArguments, wholeNumber } from '../command-line.ts'
@@ -8,17 +9,26 @@ import { BUCKET } from '../harness/load/dialects.ts'
 import { repeat } from '../harness/load/loop.ts'
 import { cpuSeconds } from '../harness/proc.ts'
 import { median } from '../harness/statistics.ts'
+import { PROJECT_ROOT } from '../release/checkout.ts'
+import { EARLIER_WRITES, makeBusy } from './parts/busy-keys.ts'
+import { connectClient } from './parts/client.ts'
 import { startCluster } from './parts/cluster.ts'
 import { machineLine, markdown, whole } from './parts/report.ts'
 import { inSession } from './parts/session.ts'
 
-const USAGE = 'npm run bench -- transactions [--rounds 7] [--requests 1000]'
-const options = { rounds: { type: 'string', default: '7' }, requests: { type: 'string', default: '1000' } } as const
+const USAGE = 'npm run bench -- transactions [--rounds 7] [--requests 1000] [--earlier-writes 5000]'
+const options = {
+  rounds: { type: 'string', default: '7' },
+  requests: { type: 'string', default: '1000' },
+  'earlier-writes': EARLIER_WRITES,
+} as const
 const { values: flags } = readArguments({ options }, USAGE)
 const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
 const requests = wholeNumber('requests', flags.requests, 1, USAGE)
+const earlierWrites = wholeNumber('earlier-writes', flags['earlier-writes'], 0, USAGE)
 const WARM_UP_ROUNDS = 3
 const KEYS = 1000
+const BUSY_KEYS = ['busy-first', 'busy-second'] as const
 const VALUE = 'x'.repeat(100)
 /** A transaction releases its keys after its answer, and that work belongs to its turn. */
 const SETTLE_MS = 50
@@ -32,6 +42,18 @@ await inSession(async (session) => {
     const ops = ['first', 'second'].map((name) => ({ op: 'put', key: `${name}-${at % KEYS}`, text: VALUE }))
     return cluster.call(nodeOf(at), 'POST', `/v1/transactions/${BUCKET}`, jsonBody({ ops }))
   }
+  const bucket = (await connectClient(session, PROJECT_ROOT, cluster.nodes)).bucket(BUCKET, { codec: 'text' })
+  await makeBusy(BUSY_KEYS, earlierWrites, (key) => bucket.set(key, VALUE))
+  const loads = [
+    { title: '16 in flight', callers: 16, write, transact },
+    { title: '1 in flight', callers: 1, write, transact },
+    {
+      title: '1 in flight, busy keys through the client',
+      callers: 1,
+      write: () => bucket.set(BUSY_KEYS[0], VALUE),
+      transact: () => bucket.transaction((tx) => BUSY_KEYS.forEach((key) => tx.set(key, VALUE))),
+    },
+  ]
   const turn = async (
     send: (at: number) => Promise<unknown>,
     callers: number,
@@ -46,10 +68,10 @@ await inSession(async (session) => {
     return { ms: median(times), cpu: (1e6 * (cpuSeconds(cluster.pids) - before)) / requests }
   }
   const rows: string[][] = []
-  for (const callers of [16, 1]) {
+  for (const load of loads) {
     const pairs = []
     for (let round = -WARM_UP_ROUNDS; round < rounds; round++) {
-      const pair = { write: await turn(write, callers), transaction: await turn(transact, callers) }
+      const pair = { write: await turn(load.write, load.callers), transaction: await turn(load.transact, load.callers) }
       if (round >= 0) pairs.push(pair)
     }
     for (const [figure, name, format] of [
@@ -58,7 +80,7 @@ await inSession(async (session) => {
     ] as const) {
       const one = median(pairs.map((pair) => pair.write[figure]))
       const two = median(pairs.map((pair) => pair.transaction[figure]))
-      rows.push([`${name}, ${callers} in flight`, format(one), format(two), (two / one).toFixed(1)])
+      rows.push([`${name}, ${load.title}`, format(one), format(two), (two / one).toFixed(1)])
     }
   }
   const head = ['', 'Atomic write', 'Transaction on two keys', 'Ratio']

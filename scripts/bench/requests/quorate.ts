@@ -9,12 +9,13 @@ import { HttpDialect, RedisDialect, type Task } from '../../harness/load/dialect
 import type { Caller } from '../../harness/load/driver.ts'
 import { keyOf, VALUE_BYTES, valueOf } from '../../harness/load/key-space.ts'
 import { socketCallers } from '../../harness/load/socket-caller.ts'
+import { makeBusy } from '../parts/busy-keys.ts'
+import { connectClient } from '../parts/client.ts'
 import { startCluster } from '../parts/cluster.ts'
 import type { Session } from '../parts/session.ts'
-import { sourceOfEntryPoint } from '../../release/checkout.ts'
 import type { Scenario } from './rows.ts'
 import { loadedStore, type Store, type Traffic } from './store.ts'
-import type * as Client from '../../../src/clients/client/index.ts'
+import type { Bucket } from '../../../src/clients/client/index.ts'
 
 const PROBE = `--import=${pathToFileURL(join(import.meta.dirname, 'probe.ts')).href}`
 /** An import cannot be stopped after a given time, so every run has this many records. */
@@ -34,23 +35,31 @@ export async function startQuorate(
   session: Session,
   { name, root, isProfiled }: Tree,
   nodes: number,
+  earlierWrites: number,
 ): Promise<(scenario: Scenario) => Promise<Store>> {
   // The probe needs an IPC channel, and a node that has one gets the V8 flags of the working tree.
   const runtime = isProfiled ? { runtimeFlags: () => [PROBE] } : { isStandalone: true }
   const options = { ...runtime, nodes, main: join(root, 'src/main.ts'), args: DATABASES }
   const cluster = await startCluster(session, options, true)
-  const urls = cluster.nodes.map(({ url }) => url)
   // Database 0 is not used, because nodes reserve a mode for it.
   let database = 0
   return async (scenario) => {
     const bucket = BUCKETS[++database] as string
     await cluster.configure(bucket, scenario.bucket)
+    const open = async () => (await connectClient(session, root, cluster.nodes)).bucket(bucket, { codec: 'bytes' })
     const callers =
-      scenario.via === 'client'
-        ? await clientCallers(session, urls, bucket, scenario, root)
-        : callersOf(cluster, bucket, scenario)
+      scenario.via === 'client' ? clientCallers(await open(), scenario) : callersOf(cluster, bucket, scenario)
+    const store = await loadedStore(name, cluster.pids, callers, scenario)
+    if (scenario.isBusy) {
+      const handle = await open()
+      const isCounter = scenario.operations.includes('increment')
+      // Reads expect the version that was loaded.
+      await makeBusy([keyOf(0)], earlierWrites, (key) =>
+        isCounter ? handle.increment(key) : handle.set(key, valueOf(0, 1)),
+      )
+    }
     return {
-      ...(await loadedStore(name, cluster.pids, callers, scenario)),
+      ...store,
       ...(scenario.operations.includes('import') && { run: importer(cluster, bucket) }),
       nodes: cluster.nodes,
       traffic: () => trafficOf(cluster, callers),
@@ -72,19 +81,10 @@ function callersOf({ nodes }: Cluster, bucket: string, scenario: Scenario): Call
 }
 
 /** All callers share one client, which batches their calls. */
-export async function clientCallers(
-  session: Session,
-  urls: string[],
-  name: string,
-  scenario: Scenario,
-  root: string,
-): Promise<Caller[]> {
-  const { connect } = (await import(pathToFileURL(sourceOfEntryPoint(root, './client')).href)) as typeof Client
-  const db = await connect(urls, { timeout: '30s' })
-  session.onEnd(() => db.close())
-  const bucket = db.bucket(name, { codec: 'bytes' })
+export function clientCallers(bucket: Bucket<Uint8Array>, scenario: Scenario): Caller[] {
   const failureOf = async ({ kind, index, version }: Task): Promise<string | null> => {
     const [key, value] = [keyOf(index), valueOf(index, version)]
+    if (kind === 'increment') return (await bucket.increment(key)) > 0 ? null : 'the sum is wrong'
     if (kind === 'put') return (await bucket.set(key, value)).siblings === 1 ? null : 'the key has siblings'
     return value.equals((await bucket.get(key)) ?? Buffer.alloc(0)) ? null : 'the value is wrong'
   }

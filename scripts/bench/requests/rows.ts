@@ -22,6 +22,8 @@ export interface Scenario {
   /** The rates of an open loop, in operations per second. By default the loop is closed. */
   readonly rates?: Readonly<Partial<Record<Operation, readonly number[]>>>
   readonly valueBytes?: number
+  /** Whether its one key gets thousands of writes through `quorate/client` before it is measured. */
+  readonly isBusy?: boolean
   /** Another store that gets the same load. */
   readonly rival?: Rival
 }
@@ -49,7 +51,7 @@ const RESP: Scenario = { ...SINGLE, name: 'resp', table: 'atomic', via: 'resp', 
 const HTTP: Scenario = { ...SINGLE, name: 'http', table: 'siblings', via: 'http', bucket: SIBLINGS }
 const EVERYDAY: readonly Scenario[] = [RESP, HTTP, { ...HTTP, name: 'client', via: 'client' }]
 const OTHER = { ...HTTP, table: 'other', callers: [64] }
-const HOT = { ...OTHER, table: 'hot', operations: ['get'], keys: 1 } as const
+const HOT = { ...OTHER, table: 'hot', operations: ['get'], keys: 1, isBusy: true } as const
 const PIPELINED = { ...OTHER, table: 'pipelined', via: 'resp', keys: 50_000, depth: 16, turnSeconds: 0.5 } as const
 const RATES = { get: [500, 1000, 2000, 4000, 8000], put: [250, 500, 1000, 2000, 4000] }
 
@@ -67,6 +69,7 @@ export const STAGES: readonly Stage[] = [
       { ...HOT, name: 'hot' },
       { ...HOT, name: 'hot-cached', bucket: { ...LWW, r: 1, localCacheMs: 100 } },
       { ...HOT, name: 'hot-atomic', operations: ['increment'], bucket: ATOMIC },
+      { ...HOT, name: 'hot-client', operations: ['increment'], bucket: ATOMIC, via: 'client' },
       { ...OTHER, name: 'command', operations: ['import'], keys: 0 },
     ],
   },
