@@ -209,7 +209,8 @@ describe('in a group', () => {
       for (let at = 0; at < keys; at++) tx.set(`${prefix}${at}`, at)
       return add(tx)
     }
-    const [tooWide, ...others] = inLine(bucket, wide('x', 256), ...[...'abcde'].map((prefix) => wide(prefix, 60)))
+    const narrower = ['a', 'b', 'c', 'd', 'e'].map((prefix) => wide(prefix, 60))
+    const [tooWide, ...others] = inLine(bucket, wide('x', 256), ...narrower)
     await expect(tooWide).rejects.toMatchObject({ code: 'transaction-too-large', outcome: 'not-applied' })
     expect(new Set(await Promise.all(others))).toEqual(new Set([1, 2, 3, 4, 5]))
   })
