@@ -72,9 +72,19 @@ export class Member<R> {
     linesBySession.set(session, this.#lines)
   }
 
-  /** Whether the call should join a line without trying to commit `draft`, because it has read a busy key. */
+  /** Whether the call should join a line without trying to commit `draft`, because that would probably conflict. */
   shouldJoinAtOnce(draft: Draft): boolean {
-    return this.#state === 'new' && this.#lines.isBusy(this.#bucket.name, readKeysOf(draft)) && this.mayJoin(draft)
+    const { name } = this.#bucket
+    const keys = readKeysOf(draft)
+    const isContended = this.#lines.isBusy(name, keys) || this.#lines.isBeingWritten(name, keys)
+    return this.#state === 'new' && isContended && this.mayJoin(draft)
+  }
+
+  /** Returns false after a conflict. */
+  commitAlone({ reads, writes }: Draft): Promise<boolean> {
+    const { name } = this.#bucket
+    const keys = writes.map(({ key }) => key)
+    return this.#lines.whileWriting(name, keys, () => commit(this.#session, this.#call, name, reads, writes))
   }
 
   /** `draft` is from the function's last run alone. */
@@ -88,8 +98,10 @@ export class Member<R> {
     const call = this.#call
     this.#state = 'joined'
     const waitMs = Math.max(1, Math.min(WAIT_MS_MAX, (call.deadline - clock.now()) / 2))
-    const line = this.#lines.lineFor(this.#bucket.name, readKeysOf(expected))
-    if (hasMetConflict) this.#lines.markBusy(this.#bucket.name, readKeysOf(expected), line)
+    const { name } = this.#bucket
+    const keys = readKeysOf(expected)
+    const line = this.#lines.lineFor(name, keys)
+    if (hasMetConflict || this.#lines.isBeingWritten(name, keys)) this.#lines.markBusy(name, keys, line)
     // The function must see its own caller's `AsyncLocalStorage`, not that of the call that started the group.
     const run = AsyncResource.bind(this.#run)
     return new Promise((resolve, fail) => {

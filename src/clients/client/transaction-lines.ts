@@ -2,6 +2,9 @@
 //
 // A key becomes busy only through a conflict, and stays so only while transactions really share it. Otherwise a few
 // conflicts would draw all transactions of a bucket into one line.
+//
+// The client sees some conflicts before a node does: a transaction has read a key that another is committing. Hundreds of
+// callers that start at once would otherwise all send a commit that can only fail.
 
 import { keyId } from './context-memory.ts'
 import { clock } from './time.ts'
@@ -23,7 +26,23 @@ export interface Line<M> {
 export class Lines<M> {
   /** In the order of `until`. */
   readonly #busy = new Map<string, { line: Line<M>; readonly until: number }>()
+  /** For each key, how many writes of it are in the commits in flight outside groups. */
+  readonly #writing = new Map<string, number>()
   #lines = 0
+
+  isBeingWritten(bucket: string, keys: readonly string[]): boolean {
+    return this.#writing.size > 0 && keys.some((key) => this.#writing.has(keyId(bucket, key)))
+  }
+
+  async whileWriting<T>(bucket: string, keys: readonly string[], commit: () => Promise<T>): Promise<T> {
+    const ids = keys.map((key) => keyId(bucket, key))
+    for (const id of ids) this.#countWrite(id, 1)
+    try {
+      return await commit()
+    } finally {
+      for (const id of ids) this.#countWrite(id, -1)
+    }
+  }
 
   isBusy(bucket: string, keys: readonly string[]): boolean {
     this.#prune()
@@ -53,6 +72,12 @@ export class Lines<M> {
 
   markQuiet(bucket: string, keys: readonly string[]): void {
     for (const key of keys) this.#busy.delete(keyId(bucket, key))
+  }
+
+  #countWrite(id: string, change: 1 | -1): void {
+    const count = (this.#writing.get(id) ?? 0) + change
+    if (count === 0) this.#writing.delete(id)
+    else this.#writing.set(id, count)
   }
 
   #prune(): void {

@@ -16,7 +16,7 @@ import type { Operation } from './operations.ts'
 import type { Session } from './session.ts'
 import { clock } from './time.ts'
 import { Member } from './transaction-group.ts'
-import { commit, type Reads, sendTransaction } from './transaction-request.ts'
+import { type Reads, sendTransaction } from './transaction-request.ts'
 import { type Draft, runFunction, type Start, type TransactionBucket } from './transaction-run.ts'
 import { afterConflict } from './update.ts'
 
@@ -52,7 +52,7 @@ export async function transact<T, R>(
     if (draft.isRecorded || (writes.length === 0 && sawOneInstant)) return resultOf(draft)
     snapshotKeys = writes.length === 0 ? [...reads.keys()] : []
     if (!member.shouldJoinAtOnce(draft)) {
-      if (await commit(session, call, name, reads, writes)) return resultOf(draft)
+      if (await member.commitAlone(draft)) return resultOf(draft)
       if (writes.length > 0 || snapshot.size > 0) await backOff(startedAt)
     }
     for (let tries = 0; tries < GROUP_TRIES_MAX && member.mayJoin(draft); tries++) {

@@ -117,6 +117,13 @@ describe('under real contention', () => {
     expect(model.get('n')).toBe(load.callers * load.each)
   })
 
+  test('callers that start at once do not all send a commit', async () => {
+    const { bucket, transactions } = await start()
+    const sums = await Promise.all(Array.from({ length: 100 }, () => bucket.transaction(add)))
+    expect([new Set(sums).size, await bucket.get('n')]).toEqual([100, 100])
+    expect(transactions()).toBeLessThan(100)
+  })
+
   test('a lone caller runs its function once, also after a conflict of its previous call', async () => {
     const { bucket, other, transactions } = await start()
     await bucket.transaction(firstAndThen((tx) => add(tx).then(() => other.set('n', 10)), add))
