@@ -38,7 +38,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/dynamo/storage/{crash,crash-in-corruption,crash-in-start,every-disk-fault,failed-sync,leftovers}.test.ts',
   'test/dynamo/{replica,storage}/corruption.test.ts',
   'test/dynamo/storage/ranges-corruption.test.ts',
-  'test/system/scenarios/cluster/{atomic-faults,data-types,held-up-writes,wide-siblings}.test.ts',
+  'test/system/scenarios/cluster/{atomic-faults,counter-floors,data-types,held-up-writes,wide-siblings}.test.ts',
   // Sweeps over the moments of a bucket's deletion and a member's removal.
   'test/system/scenarios/cluster/{absent-members,bucket-deletion,removals}.test.ts',
   // Scenarios that simulate minutes or move megabytes.

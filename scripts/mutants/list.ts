@@ -684,6 +684,16 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [edit('core/data-types/tally.ts', 'first?.amount === attempt.amount &&', 'first?.amount === 0n &&')],
   },
   {
+    name: 'counter-drops-attempts-early',
+    guarantee: 'G20',
+    edits: [edit('core/data-types/floors.ts', 'write === null || !isFloorSettled', 'write === null')],
+  },
+  {
+    name: 'counter-forgets-floor',
+    guarantee: 'G20',
+    edits: [edit('extensions/data-types/edits.ts', "if (isLateCopy) return { type: 'retry-too-old' }", '')],
+  },
+  {
     name: 'increment-goes-to-second-primary',
     guarantee: 'G20',
     needs: heldUpWrite,

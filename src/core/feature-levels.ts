@@ -128,6 +128,8 @@ export const LEVEL_OF = {
   // Release 0.6.0.
   /** One member takes the snapshots that the others are asked for. An older one charges for each hold of a round. */
   snapshotRounds: 5,
+  /** The survey that lets a counter drop attempts. An older node keeps no floors, so it would apply a late copy. */
+  counterSurveys: 5,
   /** The request for the lower values of `w` that a removal must still count. */
   lowerQuorums: 5,
   /** An older node keeps the write-off of a dead member, but adds no removal when it begins a change. */

@@ -153,6 +153,8 @@ class SeedRun {
         partBytes: plan.partBytes,
         ...(plan.pipelined && { batchKeysMin: 1 }),
         endedActorsMax: plan.endedActorsMax,
+        // A key of the ledger takes too few increments for the usual threshold.
+        surveyAttemptsPerMember: 0,
         ...plan.files,
         ...plan.valueLimits,
       },

@@ -6,7 +6,8 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import { NONE_RETIRED } from '../causality/actor.ts'
 import { type Dot, sameDot } from '../causality/dot.ts'
 import type { DataType } from './data-type.ts'
-import { EMPTY_TALLY, type IncrementAttempt, joinTallies, type Share, sumOf, type Tally } from './tally.ts'
+import type { IncrementAttempt } from './increment-attempt.ts'
+import { EMPTY_TALLY, joinTallies, type Share, sumOf, type Tally } from './tally.ts'
 
 export interface Counter {
   readonly added: Tally
@@ -61,8 +62,68 @@ export const COUNTER: DataType<Counter> = {
 const IS_DUPLICATE = 1
 const STARTS_SHARE = 2
 const IS_RETRY = 4
+const IS_FLOOR_SETTLED = 8
+const NOTES_NUMBER = 16
+const NOTES_FORGOTTEN = 32
 
-function writeTally(writer: ByteWriter, { base, shares, attempts }: Tally): void {
+/**
+ * What a node below feature level 5 does not know follows the attempts as *notes*, which have the layout of an attempt.
+ * Such a node reads them as duplicates in a share that does not exist, so they add nothing to its sum and take no place
+ * in its window. Its next write leaves them out, or stores them without the flags that make them notes.
+ */
+const SHARE_OF_NOTES: Dot = { actor: 'ffffffffffffffff', counter: 1 }
+const NO_TOKEN = '0000000000000000'
+
+/** An attempt or a note, as it is stored. */
+interface Entry extends Pick<IncrementAttempt, 'token' | 'share' | 'revision' | 'amount' | 'atMs'> {
+  readonly flags: number
+}
+
+function entriesOf({ attempts, forgottenUpToMs }: Tally): Entry[] {
+  const entries: Entry[] = []
+  const notes: Entry[] = []
+  const share = SHARE_OF_NOTES
+  for (const [index, attempt] of attempts.entries()) {
+    const { token, revision, amount, atMs, isDuplicate, isRetry, write, isFloorSettled } = attempt
+    const flags = (isDuplicate ? IS_DUPLICATE : 0) | (isRetry ? IS_RETRY : 0)
+    entries.push({ flags, token, share: attempt.share, revision, amount, atMs })
+    if (write === null) continue
+    notes.push({
+      flags: IS_DUPLICATE | NOTES_NUMBER | (isFloorSettled ? IS_FLOOR_SETTLED : 0),
+      token: write.client,
+      share,
+      revision: index,
+      amount: BigInt(write.number - write.floor),
+      atMs: write.number,
+    })
+  }
+  if (forgottenUpToMs > 0) {
+    const flags = IS_DUPLICATE | NOTES_FORGOTTEN
+    notes.push({ flags, token: NO_TOKEN, share, revision: attempts.length, amount: 0n, atMs: forgottenUpToMs })
+  }
+  return entries.concat(notes)
+}
+
+function memoryIn(entries: readonly Entry[]): Pick<Tally, 'attempts' | 'forgottenUpToMs'> {
+  const attempts: IncrementAttempt[] = []
+  let forgottenUpToMs = 0
+  for (const { flags, token, share, revision, amount, atMs } of entries) {
+    if (!sameDot(share, SHARE_OF_NOTES)) {
+      const isRetry = (flags & IS_RETRY) !== 0
+      const isDuplicate = (flags & IS_DUPLICATE) !== 0
+      attempts.push({ token, share, revision, amount, atMs, isRetry, isDuplicate, write: null, isFloorSettled: false })
+    } else if (flags & NOTES_NUMBER) {
+      const attempt = attempts[revision]
+      if (attempt === undefined) throw new MalformedBytes('a write number without an increment')
+      const write = { client: token, number: atMs, floor: atMs - Number(amount) }
+      attempts[revision] = { ...attempt, write, isFloorSettled: (flags & IS_FLOOR_SETTLED) !== 0 }
+    } else if (flags & NOTES_FORGOTTEN) forgottenUpToMs = atMs
+  }
+  return { attempts, forgottenUpToMs }
+}
+
+function writeTally(writer: ByteWriter, tally: Tally): void {
+  const { base, shares } = tally
   writer.u8(Number(base.upTo !== NONE_RETIRED))
   if (base.upTo !== NONE_RETIRED) writer.actor(base.upTo)
   writeAmount(writer, base.sum)
@@ -72,11 +133,12 @@ function writeTally(writer: ByteWriter, { base, shares, attempts }: Tally): void
     writeAmount(writer, total)
     writer.varint(subtractedUpTo)
   })
-  writer.varint(attempts.length)
+  const entries = entriesOf(tally)
+  writer.varint(entries.length)
   let previous: Dot | undefined
-  for (const { token, share, revision, amount, atMs, isRetry, isDuplicate } of attempts) {
+  for (const { flags, token, share, revision, amount, atMs } of entries) {
     const startsShare = previous === undefined || !sameDot(previous, share)
-    writer.u8((isDuplicate ? IS_DUPLICATE : 0) | (startsShare ? STARTS_SHARE : 0) | (isRetry ? IS_RETRY : 0))
+    writer.u8(flags | (startsShare ? STARTS_SHARE : 0))
     if (startsShare) writeDot(writer, (previous = share))
     writer.hex(token, 8)
     writer.varint(revision)
@@ -96,7 +158,7 @@ function readTally(reader: ByteReader): Tally {
     }
   })
   let share: Dot | undefined
-  const attempts = reader.list(12, (): IncrementAttempt => {
+  const entries = reader.list(12, (): Entry => {
     const flags = reader.u8()
     if (flags & STARTS_SHARE) share = readDot(reader)
     if (share === undefined) throw new MalformedBytes('an increment without a share')
@@ -104,11 +166,9 @@ function readTally(reader: ByteReader): Tally {
     const revision = reader.varint()
     const amount = readAmount(reader)
     const atMs = reader.varint()
-    const isRetry = (flags & IS_RETRY) !== 0
-    const isDuplicate = (flags & IS_DUPLICATE) !== 0
-    return { token, share, revision, amount, atMs, isRetry, isDuplicate }
+    return { flags, token, share, revision, amount, atMs }
   })
-  return { base, shares, attempts }
+  return { base, shares, ...memoryIn(entries) }
 }
 
 function writeDot(writer: ByteWriter, { actor, counter }: Dot): void {

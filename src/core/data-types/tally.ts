@@ -3,7 +3,8 @@
 //
 // Two things keep the sum exact and the state small:
 // - A retry may reach another primary replica, which adds it to its own share. The tally therefore lists recent idempotent
-//   increments, and of several attempts only the first in dot order counts.
+//   increments, and of several attempts only the first in dot order counts. It drops those that their client no longer
+//   asks about as soon as that is safe (`floors.ts`).
 // - The shares of retired actors are final, and are folded into a base. A join takes the newer base and never adds two.
 //
 // Invariant: only a share's actor changes it, and only starting from the share's newest state.
@@ -11,6 +12,9 @@
 import { IDEMPOTENCY_WINDOW_MS } from '../causality/attempts.ts'
 import { NONE_RETIRED } from '../causality/actor.ts'
 import { type Actor, compareDots, type Dot } from '../causality/dot.ts'
+import type { WriteNumber } from '../write-number.ts'
+import { withFloorsSettled, withoutSettled } from './floors.ts'
+import type { IncrementAttempt } from './increment-attempt.ts'
 
 /** How many idempotent increments a counter remembers. */
 export const INCREMENTS_REMEMBERED = 2048
@@ -30,20 +34,6 @@ export interface Share {
   readonly subtractedUpTo: number
 }
 
-/** One attempt of an idempotent increment. */
-export interface IncrementAttempt {
-  /** The hash of the idempotency key: 16 hex digits. */
-  readonly token: string
-  readonly share: Dot
-  readonly revision: number
-  readonly amount: bigint
-  readonly atMs: number
-  /** Whether its sender said that an earlier attempt is in doubt. */
-  readonly isRetry: boolean
-  /** Set once an earlier attempt has been seen. It keeps this attempt from counting after the earlier one is forgotten. */
-  readonly isDuplicate: boolean
-}
-
 export interface Tally {
   /** The sum of all shares of the actors up to `upTo`. */
   readonly base: { readonly upTo: Actor; readonly sum: bigint }
@@ -51,17 +41,43 @@ export interface Tally {
   readonly shares: readonly Share[]
   /** Sorted by share, revision and token. */
   readonly attempts: readonly IncrementAttempt[]
+  /**
+   * Attempts up to this time may have been pushed out of a full list, which has since become shorter. It is 0 if none
+   * were. A list that is still full shows that by itself.
+   */
+  readonly forgottenUpToMs: number
 }
 
-export const EMPTY_TALLY: Tally = { base: { upTo: NONE_RETIRED, sum: 0n }, shares: [], attempts: [] }
+/** No attempt below these floors can still be made, and this base and these shares include all that were. */
+export interface Settlement extends Pick<Tally, 'base' | 'shares'> {
+  readonly floors: ReadonlyMap<string, number>
+}
+
+export const EMPTY_TALLY: Tally = {
+  base: { upTo: NONE_RETIRED, sum: 0n },
+  shares: [],
+  attempts: [],
+  forgottenUpToMs: 0,
+}
 
 export function joinTallies(a: Tally, b: Tally): Tally {
   // Two bases with the same `upTo` can differ only by writes that were never acknowledged, so either may win.
   const isLater = a.base.upTo === b.base.upTo ? b.base.sum > a.base.sum : b.base.upTo > a.base.upTo
   const base = isLater ? b.base : a.base
   const shares = unite(a.shares, b.shares, compareShares, (x, y) => (y.revision > x.revision ? y : x))
-  const attempts = unite(notSubtracted(a, b), notSubtracted(b, a), compareAttempts, (x, y) => (y.isDuplicate ? y : x))
-  return { base, shares: shares.filter(({ id }) => id.actor > base.upTo), attempts }
+  const attempts = unite(notSubtracted(a, b), notSubtracted(b, a), compareAttempts, joinAttempts)
+  const forgottenUpToMs = Math.max(a.forgottenUpToMs, b.forgottenUpToMs)
+  return { base, shares: shares.filter(({ id }) => id.actor > base.upTo), attempts, forgottenUpToMs }
+}
+
+/** Joins two copies of one attempt. A copy that an older node has stored has lost its number. */
+function joinAttempts(a: IncrementAttempt, b: IncrementAttempt): IncrementAttempt {
+  return {
+    ...a,
+    isDuplicate: a.isDuplicate || b.isDuplicate,
+    write: a.write ?? b.write,
+    isFloorSettled: a.isFloorSettled || b.isFloorSettled,
+  }
 }
 
 /** The attempts of `mine`, without those that `theirs` has since subtracted from their share. */
@@ -92,6 +108,7 @@ export function add(
   token: string | null,
   atMs: number,
   isRetry = false,
+  write: WriteNumber | null = null,
 ): Tally {
   const own = tally.shares.findLast(({ id }) => id.actor === dot.actor) ?? { id: dot, total: 0n, subtractedUpTo: 0 }
   const share: Share = { ...own, revision: dot.counter, total: own.total + amount }
@@ -105,6 +122,8 @@ export function add(
     atMs,
     isRetry,
     isDuplicate: false,
+    write,
+    isFloorSettled: false,
   }
   const at = tally.attempts.findLastIndex((other) => compareAttempts(other, attempt) < 0) + 1
   return { ...tally, shares, attempts: tally.attempts.toSpliced(at, 0, attempt) }
@@ -115,9 +134,19 @@ export function attemptsWith({ attempts }: Tally, token: string, nowMs: number):
 }
 
 /** Whether an increment that was made at `sinceMs` or later may have been forgotten. */
-export function mayHaveForgotten({ attempts }: Tally, sinceMs: number, nowMs: number): boolean {
+export function mayHaveForgotten({ attempts, forgottenUpToMs }: Tally, sinceMs: number, nowMs: number): boolean {
+  if (forgottenUpToMs > 0 && sinceMs <= forgottenUpToMs) return true
   const later = attempts.filter(({ atMs, isDuplicate }) => !isDuplicate && atMs >= sinceMs)
   return later.length >= INCREMENTS_REMEMBERED || nowMs - sinceMs >= IDEMPOTENCY_WINDOW_MS
+}
+
+/** Drops the attempts below the settled floors, unless the tally lacks a write that may hold one of their duplicates. */
+export function settle(tally: Tally, { floors, base, shares }: Settlement, nowMs: number): Tally {
+  const isIncluded = (share: Share): boolean =>
+    share.id.actor <= tally.base.upTo ||
+    tally.shares.some((own) => compareShares(own, share) === 0 && own.revision >= share.revision)
+  if (base.upTo > tally.base.upTo || !shares.every(isIncluded)) return tally
+  return compact({ ...tally, attempts: withFloorsSettled(tally.attempts, floors) }, NONE_RETIRED, nowMs, null)
 }
 
 /**
@@ -139,10 +168,19 @@ export function compact(tally: Tally, retired: Actor, nowMs: number, writer: Dot
   })
   const recent = marked.filter((attempt) => !attempt.isDuplicate && isRecent(attempt, nowMs))
   if (recent.length > INCREMENTS_REMEMBERED) recent.sort((a, b) => a.atMs - b.atMs || a.revision - b.revision)
-  const retries = recent.filter(({ isRetry }) => isRetry).slice(-RETRIES_REMEMBERED)
-  const kept = new Set([...recent.slice(-INCREMENTS_REMEMBERED), ...retries])
+  const needed = withoutSettled(recent)
+  const retries = needed.filter(({ isRetry }) => isRetry).slice(-RETRIES_REMEMBERED)
+  const kept = new Set([...needed.slice(-INCREMENTS_REMEMBERED), ...retries])
   const attempts = marked.filter((attempt) => kept.has(attempt) || pending.has(attempt))
-  return { base: folded.length > 0 ? { upTo: retired, sum } : tally.base, shares, attempts }
+  const forgottenUpToMs = Math.max(tally.forgottenUpToMs, needed.length < recent.length ? startIfFull(recent) : 0)
+  return { base: folded.length > 0 ? { upTo: retired, sum } : tally.base, shares, attempts, forgottenUpToMs }
+}
+
+/** The time of the oldest attempt that fits into the list, or 0 if the list is not full. */
+function startIfFull(attempts: readonly IncrementAttempt[]): number {
+  if (attempts.length < INCREMENTS_REMEMBERED) return 0
+  const timesMs = attempts.map(({ atMs }) => atMs).sort((a, b) => a - b)
+  return timesMs.at(-INCREMENTS_REMEMBERED) ?? 0
 }
 
 function isRecent({ atMs }: IncrementAttempt, nowMs: number): boolean {

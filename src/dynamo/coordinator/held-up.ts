@@ -44,6 +44,8 @@ export interface Window {
   /** In Unix milliseconds. */
   readonly timesMs: readonly number[]
   readonly lengthMax: number
+  /** Writes up to this time may have been forgotten, even if fewer than `lengthMax` are left. */
+  readonly forgottenUpToMs?: number
   /** Whether the key forgets all of these writes when its value expires. */
   readonly endsWithValue: boolean
 }
@@ -105,9 +107,10 @@ export function mayRepeat(
   if (isReadOutdated || ageMs >= IDEMPOTENCY_WINDOW_MS) return true
   const sentMs = clock.now() - ageMs
   const { keyState, evictedUpTo } = fresh.found
-  const { timesMs, lengthMax, endsWithValue } = windowOf()
+  const { timesMs, lengthMax, forgottenUpToMs = 0, endsWithValue } = windowOf()
   const later = timesMs.filter((atMs) => atMs >= sentMs).length
   if (later >= lengthMax || msFromHybrid(evictedUpTo) >= sentMs) return true
+  if (forgottenUpToMs > 0 && forgottenUpToMs >= sentMs) return true
   // An entry from before the write was sent proves that the value has not expired since.
   if (!endsWithValue || later < timesMs.length) return false
   const hasTtl = (write.expiresAtMs ?? write.ttlMs ?? settings.ttlSeconds) !== null

@@ -1,7 +1,7 @@
 // The operations on counters, sets and maps, as pure steps from one state to the next. `key-writer.ts` runs them.
 
 import type { Window } from '../../dynamo/coordinator/held-up.ts'
-import { idempotencyTokenOf } from '../../dynamo/coordinator/idempotency.ts'
+import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/idempotency.ts'
 import type { DeleteOptions, IncrementOptions, UpdateOptions } from '../../dynamo/coordinator/operations.ts'
 import { isInt64 } from '../../core/atomic/steps.ts'
 import type { Actor } from '../../core/causality/dot.ts'
@@ -23,7 +23,16 @@ import {
 } from '../../core/data-types/collection.ts'
 import { COUNTER, type Counter, valueOf, wasDeleted } from '../../core/data-types/counter.ts'
 import type { DataType } from '../../core/data-types/data-type.ts'
-import { add, attemptsWith, compact, INCREMENTS_REMEMBERED, mayHaveForgotten } from '../../core/data-types/tally.ts'
+import { floorsIn } from '../../core/data-types/floors.ts'
+import {
+  add,
+  attemptsWith,
+  compact,
+  INCREMENTS_REMEMBERED,
+  mayHaveForgotten,
+  settle,
+  type Settlement,
+} from '../../core/data-types/tally.ts'
 import { NONE_RETIRED } from '../../core/causality/actor.ts'
 import { GROWTH_MAX } from '../../support/protocol/bounds.ts'
 
@@ -51,8 +60,13 @@ export interface Edit<State> {
    * different operation.
    */
   readonly recall: (state: State, write: Carrier) => 'same' | 'other' | null
-  /** `exists` says whether the key has a value, before the edit and after it. */
-  readonly apply: (state: State, write: Carrier, exists: boolean) => { state: State; exists: boolean } | EditRefusal
+  /** `exists` says whether the key has a value, before the edit and after it. `expires` says whether that value will. */
+  readonly apply: (
+    state: State,
+    write: Carrier,
+    exists: boolean,
+    expires: boolean,
+  ) => { state: State; exists: boolean } | EditRefusal
   /** Whether the edit may remove or replace a part of this state. */
   readonly removesFrom: (state: State) => boolean
   /** The idempotent operations of this kind that the state remembers. Absent if it takes no idempotency key. */
@@ -64,6 +78,8 @@ export interface Edit<State> {
   readonly needsRead: boolean
   /** Whether the edit adds to this node's share of a counter. */
   readonly ownsShare: boolean
+  /** Whether the edit needs the record of a primary replica that is not bootstrapping, to see its client's floor. */
+  readonly needsFloors: boolean
   /** Whether a TTL in the request also applies to a key that exists. */
   readonly renewsExpiry: boolean
 }
@@ -86,25 +102,36 @@ const COLLECTIONS = { editsPerWrite: 32, prepare: widen, hasRemovals: (_: Collec
 export const SETS: Kind<Collection> = { ...SET, ...COLLECTIONS, name: 'set' }
 export const MAPS: Kind<Collection> = { ...MAP, ...COLLECTIONS, name: 'map' }
 
-/** `firstSentMs` is set for a retry: the earliest time at which a node may have applied its first attempt. */
-export function incrementing(options: IncrementOptions, firstSentMs: number | null): Edit<Counter> {
-  const { by } = options
+/**
+ * `firstSentMs` is set for a retry: the earliest time at which a node may have applied its first attempt. `settlement` is
+ * the result of a survey, which the increment's write takes along.
+ */
+export function incrementing(
+  options: IncrementOptions,
+  firstSentMs: number | null,
+  settlement: Settlement | null,
+): Edit<Counter> {
+  const { by, idempotencyKey } = options
+  const numbered = idempotencyKey === undefined ? undefined : writeNumberIn(idempotencyKey)
   const token = tokenOf(options, '')?.id ?? null
   return {
     needsRead: false,
     ownsShare: true,
+    needsFloors: numbered !== undefined,
     renewsExpiry: false,
     removesFrom: () => false,
     windowOf: ({ added }) => {
       const timesMs = added.attempts.filter(({ isDuplicate }) => !isDuplicate).map(({ atMs }) => atMs)
-      return { timesMs, lengthMax: INCREMENTS_REMEMBERED, endsWithValue: true }
+      return { timesMs, lengthMax: INCREMENTS_REMEMBERED, forgottenUpToMs: added.forgottenUpToMs, endsWithValue: true }
     },
     recall: ({ added }, write) => {
       const attempts = token === null ? [] : attemptsWith(added, token, msOf(write))
       if (attempts.length === 0) return null
       return attempts.some(({ amount }) => amount === by) ? 'same' : 'other'
     },
-    apply: (counter, write) => {
+    apply: (counter, write, _exists, expires) => {
+      const isLateCopy = numbered && numbered.number < (floorsIn(counter.added.attempts).get(numbered.client) ?? 0)
+      if (isLateCopy) return { type: 'retry-too-old' }
       const isRetry = token !== null && firstSentMs !== null
       if (isRetry && mayHaveForgotten(counter.added, firstSentMs, msOf(write))) return { type: 'retry-too-old' }
       const sum = valueOf(counter) + by
@@ -112,7 +139,10 @@ export function incrementing(options: IncrementOptions, firstSentMs: number | nu
       const isInRange = isInt64(options.relaxesLimits ? sum / BigInt(GROWTH_MAX) : sum)
       const movesAwayFromZero = sum > 0n ? by > 0n : by < 0n
       if (!isInRange && movesAwayFromZero) return { type: 'integer-overflow' }
-      const added = add(counter.added, write.dot, by, token, msOf(write), isRetry)
+      const settled = settlement ? settle(counter.added, settlement, msOf(write)) : counter.added
+      // A counter that expires drops nothing, and a client's first write is often its only one.
+      const isWorthKeeping = numbered !== undefined && numbered.number > 1 && !expires
+      const added = add(settled, write.dot, by, token, msOf(write), isRetry, isWorthKeeping ? numbered : null)
       return { state: { ...counter, added }, exists: true }
     },
   }
@@ -128,6 +158,7 @@ export function updating(options: UpdateOptions): Edit<Collection> {
   return {
     needsRead: remove.length > 0 || onlyRemoves,
     ownsShare: false,
+    needsFloors: false,
     renewsExpiry: true,
     removesFrom: ({ elements: held }) =>
       remove.some((name) => held.has(name)) ||
@@ -157,6 +188,7 @@ export function deleting<State>(kind: Kind<State>, { context, precondition }: De
   return {
     needsRead: true,
     ownsShare: false,
+    needsFloors: false,
     renewsExpiry: false,
     removesFrom: () => true,
     recall: () => null,

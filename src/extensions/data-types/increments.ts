@@ -11,24 +11,22 @@ import type { IncrementOptions, IncrementOutcome } from '../../dynamo/coordinato
 import { type KeyPlan, planAgain, startPlan } from '../../dynamo/coordinator/plan.ts'
 import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
 import { slowLast } from '../../dynamo/coordinator/read-targets.ts'
-import type { Actor } from '../../core/causality/dot.ts'
 import { type Counter, valueOf } from '../../core/data-types/counter.ts'
 import { isMarker } from '../../core/data-types/data-type.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type IncrementReply, type IncrementRequest, VERDICTS } from '../../support/protocol/increment-messages.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import { actorToRetire, incrementing } from './edits.ts'
-import { type KeyWriter, type KeyWriterDeps, unanswered } from './key-writer.ts'
+import { type KeyWriter, unanswered } from './key-writer.ts'
+import { type SurveyDeps, Surveys } from './surveys.ts'
 
-export interface IncrementDeps extends KeyWriterDeps {
-  /** Asks for actor epochs to end until this actor is retired. */
-  readonly wantRetired: (actor: Actor) => void
-}
+export type IncrementDeps = SurveyDeps
 
 /** An actor is retired after four epochs, so this many shares per primary replica cannot be avoided. */
 const SHARES_PER_PRIMARY = 4
 
 export class Increments {
+  readonly surveys: Surveys
   readonly #deps: IncrementDeps
   readonly #writer: KeyWriter<Counter>
   readonly #forwarder: Forwarder
@@ -36,6 +34,7 @@ export class Increments {
   constructor(deps: IncrementDeps, writer: KeyWriter<Counter>) {
     this.#deps = deps
     this.#writer = writer
+    this.surveys = new Surveys(deps, writer)
     this.#forwarder = new Forwarder(deps.clock)
   }
 
@@ -96,12 +95,14 @@ export class Increments {
   async #here(plan: KeyPlan, options: IncrementOptions): Promise<IncrementOutcome> {
     const { clock, clockBoundMs } = this.#deps
     const firstSentMs = options.retryAgeMs === undefined ? null : clock.now() - options.retryAgeMs - clockBoundMs
-    const edited = await this.#writer.submit(plan, options, incrementing(options, firstSentMs))
+    const edit = incrementing(options, firstSentMs, this.surveys.take(plan.name))
+    const edited = await this.#writer.submit(plan, options, edit)
     if (edited.type !== 'edited') return edited
     const { state, version, etag, receipt, explain } = edited
     const old = actorToRetire(state, SHARES_PER_PRIMARY * plan.n)
     if (old !== null) this.#deps.wantRetired(old)
     const expiresAtMs = version === null || isMarker(version) ? null : version.expiresAtMs
+    if (expiresAtMs === null) this.surveys.consider(plan, state)
     return { type: 'incremented', value: valueOf(state), etag, expiresAtMs, receipt, ...(explain && { explain }) }
   }
 

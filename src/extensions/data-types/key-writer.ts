@@ -28,7 +28,9 @@ import {
   write,
   type QuorumWriteResult,
 } from '../../dynamo/coordinator/writing.ts'
+import { NONE_RETIRED } from '../../core/causality/actor.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
+import type { Actor } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates, writeKeyState } from '../../core/causality/key-state.ts'
@@ -36,7 +38,7 @@ import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { compareByTimestamp, isLive, type Version } from '../../core/causality/version.ts'
 import type { Carrier } from '../../core/data-types/collection.ts'
 import { contentOf, DELETED_AT_MS, removedAtMsOf, stateOf } from '../../core/data-types/data-type.ts'
-import type { PartitionId } from '../../core/ring/partition.ts'
+import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import type { Replica } from '../../dynamo/replica/replica.ts'
 import type { Edit, Kind } from './edits.ts'
 import { withinReach } from './quorums.ts'
@@ -97,6 +99,10 @@ export class KeyWriter<State> {
   readonly #queues = new Map<string, Job<State>[]>()
   /** The ring version under which this node last added to a share in each partition. */
   readonly #ringVersions = new Map<PartitionId, number>()
+  /** The write that is under way for each key, from its read to its verdict. */
+  readonly #writes = new Map<string, Promise<void>>()
+  /** For each partition, the latest actor with a write that this node's own replica did not store. */
+  readonly #missedActors = new Map<PartitionId, Actor>()
 
   constructor(kind: Kind<State>, deps: KeyWriterDeps, reach: QuorumReachability) {
     this.kind = kind
@@ -123,11 +129,23 @@ export class KeyWriter<State> {
         resolve(outcome)
       },
     }
-    const id = `${options.bucket.length}:${options.bucket}${options.key}`
+    const id = keyIdOf(options)
     const queue = this.#queues.get(id)
     if (queue) queue.push(job)
     else background(this.#drain(id, [job]))
     return promise
+  }
+
+  /** Resolves once the key's write that is under way has ended, if there is one. */
+  async currentWrite(name: KeyName): Promise<void> {
+    await this.#writes.get(keyIdOf(name))
+  }
+
+  /** The actor of an increment that may still be on its way to others, without being in this node's own record. */
+  missedActor(partition: PartitionId): Actor | null {
+    const actor = this.#missedActors.get(partition)
+    const retired = this.#deps.clusterView()?.epochBounds.retired ?? NONE_RETIRED
+    return actor !== undefined && actor > retired ? actor : null
   }
 
   async #drain(id: string, queue: Job<State>[]): Promise<void> {
@@ -135,10 +153,14 @@ export class KeyWriter<State> {
     try {
       while (queue.length > 0) {
         const jobs = queue.splice(0, this.#countSharing(queue)).filter(({ isOver }) => !isOver)
-        if (jobs.length > 0) await this.#run(jobs)
+        if (jobs.length === 0) continue
+        const written = this.#run(jobs)
+        this.#writes.set(id, written)
+        await written
       }
     } finally {
       this.#queues.delete(id)
+      this.#writes.delete(id)
     }
   }
 
@@ -169,8 +191,10 @@ export class KeyWriter<State> {
     if (ownsShare) {
       if (this.#refuseShare(jobs, plan)) return
       this.#followRing(plan)
-      const { keyState: own } = await replica.localRead(plan.name, false)
+      const { keyState: own, bootstrapping } = await replica.localRead(plan.name, false)
       if (own) known = mergeKeyStates(known, own, 'siblings')
+      const hasReadPrimary = found.type === 'read' && found.replied > found.hinted
+      if (bootstrapping && !hasReadPrimary) refuseWithoutFloors(jobs)
     }
 
     // There must be no `await` between this `peek` and the allocation of the dot, or another write could take it.
@@ -238,7 +262,9 @@ export class KeyWriter<State> {
   #renewActorIfMissedHere({ name }: KeyPlan, { dot }: Version, { tally }: QuorumWriteResult['result']): void {
     const { replica, dotAllocator } = this.#deps
     const wasSent = tally.replicas.some((entry) => entry.state !== 'unreachable')
-    if (wasSent && !replica.missing(name, DotSet.of(dot)).isEmpty) dotAllocator.renew(name.partition)
+    if (!wasSent || replica.missing(name, DotSet.of(dot)).isEmpty) return
+    dotAllocator.renew(name.partition)
+    this.#missedActors.set(name.partition, dot.actor)
   }
 
   #planOf({ plan }: Job<State>): KeyPlan {
@@ -298,13 +324,15 @@ export class KeyWriter<State> {
 
   #apply(job: Job<State>, draft: Draft<State>, carrier: Carrier, diagnostics: Pick<Failure, 'receipt'>): void {
     const { state, exists: existed } = draft
-    const next = job.edit.apply(state, carrier, existed)
+    const namesExpiry = job.options.expiresAtMs !== undefined || job.options.ttlMs !== undefined
+    const setsExpiry = !existed || (job.edit.renewsExpiry && namesExpiry)
+    const expiresAtMs = setsExpiry ? this.#expiryOf(job, carrier) : draft.expiresAtMs
+    const next = job.edit.apply(state, carrier, existed, expiresAtMs !== null)
     if ('type' in next) return job.end({ ...next, ...diagnostics })
     // An edit that finds no value and leaves none has nothing to write, unless an earlier edit has just deleted the value.
     if (!existed && !next.exists && draft.applied.size === 0)
       return job.end({ type: 'edited', state, existed, version: null, context: null, etag: null, ...diagnostics })
-    const namesExpiry = job.options.expiresAtMs !== undefined || job.options.ttlMs !== undefined
-    if (!existed || (job.edit.renewsExpiry && namesExpiry)) draft.expiresAtMs = this.#expiryOf(job, carrier)
+    draft.expiresAtMs = expiresAtMs
     if (job.edit.removesFrom(state)) draft.removedAtMs = Math.max(draft.removedAtMs, msFromHybrid(carrier.timestamp))
     draft.state = next.state
     draft.exists = next.exists
@@ -339,6 +367,15 @@ export class KeyWriter<State> {
     if (lastVersion !== undefined && lastVersion !== version) this.#deps.dotAllocator.renew(partition)
     this.#ringVersions.set(partition, version)
   }
+}
+
+export function keyIdOf({ bucket, key }: Pick<KeyName, 'bucket' | 'key'>): string {
+  return `${bucket.length}:${bucket}${key}`
+}
+
+/** Nothing is applied, so another primary replica may take these increments. */
+function refuseWithoutFloors<State>(jobs: readonly Job<State>[]): void {
+  for (const job of jobs) if (job.edit.needsFloors) job.end(failureOf(job, 'filling'))
 }
 
 function attributesOf<State>(options: EditOptions, edit: Edit<State>): string | null {

@@ -132,6 +132,8 @@ export function buildDataPlane(
       replica,
       isFull: () => storage.space.isFull,
       background: lifecycle.background.own,
+      holdsHint: (name) => storage.hints.get(name).length > 0,
+      attemptsPerMember: options.limits.surveyAttemptsPerMember,
       wantRetired: (actor) => {
         if (actor > wantedRetired) wantedRetired = actor
       },
@@ -142,6 +144,9 @@ export function buildDataPlane(
     const served = dataTypes.increments.serve(request, budgetMs, msFromHybrid(sentAt))
     return typeof served === 'string' ? below.requests.refuse(served) : served
   })
+  below.requests.registerGuarded('counter-survey', (_from, request, budgetMs) =>
+    dataTypes.increments.surveys.serve(request, budgetMs),
+  )
   const engines = { versions: keys, registers: atomic.coordinator, 'data-types': dataTypes }
   const hotKeys = new HotKeys({
     clock,

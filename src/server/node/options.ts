@@ -107,6 +107,8 @@ export const DEFAULT_LIMITS = {
   partBytes: DEFAULT_LINK_SETTINGS.partBytes,
   /** The fewest reads or writes that are sent to a peer as a batch. */
   batchKeysMin: 2,
+  /** A counter is surveyed once that can free this many attempts for each member, and at least one. */
+  surveyAttemptsPerMember: 3,
   /** The most hint bytes granted to a peer per handoff request. */
   handoffBytesMax: 1 << 20,
   /** The size limit for the records in one page of an anti-entropy sync. */

@@ -1,5 +1,6 @@
 // A client of the workload of counters, sets and maps. It sends operations through random nodes, retries those that have
-// an idempotency key through others, and records each in the key's ledger.
+// an idempotency key through others, and records each in the key's ledger. Most of those keys are numbered, as the Node
+// client's are. Some writes get a copy that arrives at once, as from a proxy, or after the client has gone on.
 
 import type {
   Operations,
@@ -9,6 +10,8 @@ import type {
   PutOptions,
   Receipt,
 } from '../../dynamo/coordinator/operations.ts'
+import { numberedKeyOf } from '../../dynamo/coordinator/idempotency.ts'
+import { hashOfFields, hexOf } from '../../core/hash64.ts'
 import { ask } from '../ask.ts'
 import { expirySlackMs } from '../checkers/expiry.ts'
 import { checkForwardedAvailability } from '../checkers/forwarded-availability.ts'
@@ -16,6 +19,7 @@ import { type Addition, incrementsIn, type Ledger, type Removal, type Shown, why
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { WALL_EPOCH_MS } from '../simulated-process.ts'
+import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import type { DATA_TYPES } from './plan.ts'
 
@@ -41,15 +45,23 @@ const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
 const TIMEOUTS_MS = [15, 100, 400, 400]
 /** How much later than its timeout a node may answer before the client gives up on it. */
 const LATE_MS = 50
+/** The mean delays of the copy of a write. */
+const COPY_DELAYS_MS = [1, 50, 300, 1000]
 /** Values expire only at multiples of this time, so that a client can tell that nothing expired during its removal. */
 export const EXPIRY_STEP_MS = 1200
 
 export class DataTypeClient {
   readonly random: SeededRandom
   readonly #world: World
+  readonly #id: string
+  #lastNumber = 0
+  /** The key of each numbered write that has not ended, by ascending number. */
+  readonly #open = new Map<number, TypedKey>()
+  readonly #copies: Promise<void>[] = []
 
   constructor(world: World, name: string) {
     this.#world = world
+    this.#id = hexOf(hashOfFields([name]))
     this.random = world.cluster.random.fork(`data type client ${name}`)
   }
 
@@ -60,6 +72,11 @@ export class DataTypeClient {
     else if (choice < 0.3 && key.bucket !== 'counter') await this.#remove(key, this.random.pick(NAMES))
     else if (choice < 0.4) await this.read(key, null, false)
     else await this.#add(key)
+  }
+
+  /** Resolves once all copies of this client's writes have been delivered. */
+  async finish(): Promise<void> {
+    await Promise.all(this.#copies)
   }
 
   /** Reads through `host`, or a random one, and judges the value. Returns null if the read failed. */
@@ -100,10 +117,11 @@ export class DataTypeClient {
     const name = bucket === 'counter' ? '' : random.pick(NAMES) + (key.expires && bucket === 'set' ? id : '')
     const addition: Addition = { name, id, start: this.#world.cluster.time.now, fate: 'unknown' }
     additions.push(addition)
-    const retry = random.chance(0.7) ? { idempotencyKey: `${id}` } : null
-    let mayApply = false
-    for (let attempt = 1; attempt <= (retry ? 3 : 1); attempt++) {
-      const outcome = await this.#send<Written>({ ...key, ...retry }, null, (coordinator, options) =>
+    const number = ++this.#lastNumber
+    this.#open.set(number, key)
+    const retry = random.chance(0.8) ? { idempotencyKey: this.#idempotencyKeyOf(key, id, number) } : null
+    const send = (): Promise<Written | null> =>
+      this.#send<Written>({ ...key, ...retry }, null, (coordinator, options) =>
         bucket === 'counter'
           ? coordinator.increment({ ...options, ...retry, ...expiry, by: 4n ** BigInt(id) })
           : coordinator.update({
@@ -114,17 +132,42 @@ export class DataTypeClient {
               ...(bucket === 'set' ? { add: [name] } : { set: [[name, `${id}`]] }),
             }),
       )
+    const hasCopy = retry !== null && random.chance(bucket === 'counter' ? 0.5 : 0.15)
+    if (hasCopy) this.#copies.push(this.#deliverCopy(key, addition, send))
+    // Only a counter that never expires is sure to recognize a copy that reaches another side of a partition.
+    const mayReappear = hasCopy && (bucket !== 'counter' || key.expires === true)
+    let mayApply = hasCopy
+    for (let attempt = 1; attempt <= (retry ? 3 : 1); attempt++) {
+      const outcome = await send()
       this.#note(key, `add ${name} ${id}`, outcome)
       mayApply ||= fateOf(outcome) !== 'not-applied'
+      if (outcome?.type === 'retry-too-old')
+        this.#world.violations.add('G20', `${bucket} ${key.key} refuses addition ${id}, which its client still awaits`)
       if (outcome === null || fateOf(outcome) !== 'acknowledged') continue
       if (this.#isSafe(outcome.receipt)) addition.fate = 'safe'
       if (outcome.receipt.guarantee === 'strict') key.strict.add(addition)
       // The reply may have been lost, in which case the client retries although the write succeeded.
       if (retry && random.chance(0.3)) continue
-      if (attempt === 1) key.completed.add(addition)
-      return
+      if (attempt === 1 && !mayReappear) key.completed.add(addition)
+      break
     }
+    this.#open.delete(number)
     if (!mayApply) addition.fate = 'not-applied'
+  }
+
+  /** A user's own key, or more often a numbered one. */
+  #idempotencyKeyOf(key: TypedKey, id: number, number: number): string {
+    if (this.random.chance(0.2)) return `${id}`
+    const [floor = number] = this.#open.keys().filter((other) => this.#open.get(other) === key)
+    return numberedKeyOf({ client: this.#id, number, floor })
+  }
+
+  /** Nobody waits for the answer to a copy. */
+  async #deliverCopy(key: TypedKey, { name, id }: Addition, send: () => Promise<Written | null>): Promise<void> {
+    await wait(this.#world.cluster.time, this.random.exponential(this.random.pick(COPY_DELAYS_MS)))
+    if (key.isClosed) return
+    const outcome = await send()
+    this.#note(key, `${outcome?.type === 'retry-too-old' ? 'late-copy' : 'copy'} ${name} ${id}`, outcome)
   }
 
   /**

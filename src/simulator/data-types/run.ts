@@ -50,6 +50,7 @@ export async function runDataTypeSeed(seed: number, options: RunOptions = {}): P
         const revisits = open.length > 0 && client.random.chance(number === 1 ? 0.05 : 0.6)
         await client.operate(revisits ? client.random.pick(open) : keyOf(client.random.pick(DATA_TYPES)))
       }
+      await client.finish()
     })
     await time.runToCompletion(Promise.all([...clients, faults.run(isOver)]), ACTIVE_MS + FAULTS_END_MS)
   }

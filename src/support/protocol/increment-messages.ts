@@ -1,14 +1,16 @@
-// The message with which a node forwards an increment of a counter to one of its primary replicas, and its wire layout.
-// It needs feature level 1, which every member has once a counter bucket exists.
+// The messages of counters, and their wire layouts. A node forwards an increment to one of the counter's primary replicas,
+// which needs feature level 1, as every member has once a counter bucket exists. A survey needs feature level 5.
 
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import { integer, KEY_BYTES_MAX, LABEL_BYTES_MAX, reject, STORED_NAME_BYTES_MAX, text } from './fields.ts'
 import {
   AMOUNT,
+  BINARY,
   BOOLEAN,
   type Field,
   INTEGER,
   type Layout,
+  type Layouts,
   listOf,
   nullable,
   oneOf,
@@ -90,6 +92,21 @@ export interface IncrementReply {
   readonly explain: readonly Explained[] | null
 }
 
+/** Asks a member what it holds of a counter; see `data-types/surveys.ts`. */
+export interface SurveyRequest {
+  readonly type: 'counter-survey'
+  readonly bucket: string
+  readonly key: string
+  readonly membersDigest: string
+  readonly ringVersion: number
+}
+
+export interface SurveyReply {
+  readonly type: 'counter-survey'
+  /** The encoded counter in the member's own record. Null if the member may know of an attempt that this lacks. */
+  readonly state: Uint8Array | null
+}
+
 const LABEL = textOf(LABEL_BYTES_MAX)
 /** The service has stricter limits. */
 const CLIENT_TEXT = textOf(2 ** 24)
@@ -104,6 +121,16 @@ const BIG_INTEGER: Field<bigint> = {
 
 const LEVEL: Field<Level> = {
   parse: (fields, at) => (['one', 'quorum', 'all'] as const).find((name) => name === fields[at]) ?? integer(fields, at),
+}
+
+export const SURVEY: Layouts<SurveyRequest, SurveyReply> = {
+  request: {
+    bucket: textOf(STORED_NAME_BYTES_MAX, 1),
+    key: textOf(KEY_BYTES_MAX, 1),
+    membersDigest: LABEL,
+    ringVersion: INTEGER,
+  },
+  reply: { state: nullable(BINARY) },
 }
 
 export const INCREMENT: { readonly request: Layout<IncrementRequest>; readonly reply: Layout<IncrementReply> } = {

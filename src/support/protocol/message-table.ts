@@ -6,7 +6,7 @@ import { ACCEPT, COMMAND, FLOOR, OPTIONAL_BALLOT, PREPARE } from './atomic-forma
 import type { AtomicBatchReply, AtomicBatchRequest } from './batch-messages.ts'
 import { REPAIR_SWITCHES } from './dev-messages.ts'
 import { VERDICTS } from './history-messages.ts'
-import { INCREMENT } from './increment-messages.ts'
+import { INCREMENT, SURVEY } from './increment-messages.ts'
 import {
   arrayOf,
   bucket,
@@ -262,6 +262,7 @@ const MESSAGES: Table = {
   'snapshot-get': { code: 96, ...SNAPSHOT_GET },
   'snapshot-take': { code: 97, ...SNAPSHOT_TAKE },
   'lower-quorums': { code: 98, ...LOWER_QUORUMS },
+  'counter-survey': { code: 99, ...SURVEY },
 }
 
 type KeyRate = ReplyOf['rates']['keys'][number]

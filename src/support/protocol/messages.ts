@@ -27,7 +27,7 @@ import type {
 } from './batch-messages.ts'
 import type { RepairSwitchesReply, RepairSwitchesRequest } from './dev-messages.ts'
 import type { RunPosition, VerdictsReply, VerdictsRequest } from './history-messages.ts'
-import type { IncrementReply, IncrementRequest } from './increment-messages.ts'
+import type { IncrementReply, IncrementRequest, SurveyReply, SurveyRequest } from './increment-messages.ts'
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './key-messages.ts'
 import type { ListReply, ListRequest, ScanReply, ScanRequest } from './listing-messages.ts'
 import type {
@@ -285,6 +285,7 @@ export type Request =
   | FloorRequest
   | AttemptRequest
   | IncrementRequest
+  | SurveyRequest
   | WatchRequest
   | CursorRequest
   | NudgeRequest
@@ -498,6 +499,7 @@ export type Reply =
   | FloorReply
   | AttemptReply
   | IncrementReply
+  | SurveyReply
   | WatchReply
   | CursorReply
   | NudgeReply

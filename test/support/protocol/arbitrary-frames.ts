@@ -290,6 +290,13 @@ export const request: Arbitrary<Request> = fc.oneof(
   }),
   fc.record({ type: fc.constant('buckets' as const) }),
   fc.record({
+    type: fc.constant('counter-survey' as const),
+    bucket,
+    key: bucket,
+    membersDigest: hash,
+    ringVersion: fc.nat(),
+  }),
+  fc.record({
     type: fc.constant('increment' as const),
     bucket,
     key: bucket,
@@ -503,6 +510,7 @@ export const reply: Arbitrary<Reply> = fc.oneof(
     ),
   }),
   fc.record({ type: fc.constant('sentinel' as const) }),
+  fc.record({ type: fc.constant('counter-survey' as const), state: orNull(binary) }),
   fc.record({
     type: fc.constant('snapshot-hold' as const),
     refusal: orNull(fc.constantFrom('membership-change' as const, 'too-frequent' as const)),

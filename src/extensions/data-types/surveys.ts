@@ -1,0 +1,183 @@
+// Finds out which floors of a counter are settled, so that the counter can drop the attempts below them.
+//
+// A counter exposes a duplicate only if both attempts are listed when they meet. So it may drop an attempt only if no
+// other attempt of that increment can still be made, and it has merged all that were. A read of all primary replicas does
+// not show that: an attempt may be in a write that is under way, or only in a hint because its primary has crashed.
+//
+// A *survey* therefore asks all members, in three rounds. It runs in the background, and the next increment applies its
+// result. If it fails, the counter drops nothing. The README has the argument.
+
+import { type KeyPlan, startPlan } from '../../dynamo/coordinator/plan.ts'
+import { MalformedBytes } from '../../core/bytes.ts'
+import type { Actor } from '../../core/causality/dot.ts'
+import { COUNTER, type Counter } from '../../core/data-types/counter.ts'
+import { isMarker, stateOf } from '../../core/data-types/data-type.ts'
+import { countBelowFloors, floorsIn } from '../../core/data-types/floors.ts'
+import { joinTallies, type Settlement, type Tally } from '../../core/data-types/tally.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
+import { QuorateError } from '../../errors.ts'
+import type { SurveyReply, SurveyRequest } from '../../support/protocol/increment-messages.ts'
+import { keyIdOf, type KeyWriter, type KeyWriterDeps } from './key-writer.ts'
+
+export interface SurveyDeps extends KeyWriterDeps {
+  /** Asks for actor epochs to end until this actor is retired. */
+  readonly wantRetired: (actor: Actor) => void
+  readonly holdsHint: (name: KeyName) => boolean
+  /** A survey begins once it can free this many attempts for each member that it has to ask. */
+  readonly attemptsPerMember: number
+}
+
+const ROUND_MS_MAX = 1000
+/** After a failed survey of a counter, its next one waits this long. */
+const RETRY_MS = 500
+/** Beyond this many counters, the oldest entry is forgotten, which costs at most another survey. */
+const COUNTERS_MAX = 1024
+
+type Survey =
+  | { readonly state: 'running' }
+  | { readonly state: 'failed'; readonly retryAt: number }
+  | { readonly state: 'done'; readonly settlement: Settlement }
+
+export class Surveys {
+  readonly #deps: SurveyDeps
+  readonly #writer: KeyWriter<Counter>
+  readonly #latest = new Map<string, Survey>()
+
+  constructor(deps: SurveyDeps, writer: KeyWriter<Counter>) {
+    this.#deps = deps
+    this.#writer = writer
+  }
+
+  /** Hands out the result of the counter's latest survey, once. */
+  take(name: KeyName): Settlement | null {
+    const id = keyIdOf(name)
+    const latest = this.#latest.get(id)
+    if (latest?.state !== 'done') return null
+    this.#latest.delete(id)
+    return latest.settlement
+  }
+
+  /** Begins a survey if it could free enough of the counter's attempts. */
+  consider({ name }: KeyPlan, { added }: Counter): void {
+    const { attemptsPerMember, background, clock, clusterView, membersBelow } = this.#deps
+    const view = clusterView()
+    const id = keyIdOf(name)
+    const latest = this.#latest.get(id)
+    const isDue = latest === undefined || (latest.state === 'failed' && clock.monotonic() >= latest.retryAt)
+    if (view === null || !isDue) return
+    const members = view.participants
+    if (countBelowFloors(added.attempts) < Math.max(1, attemptsPerMember * members.length)) return
+    if (membersBelow(LEVEL_OF.counterSurveys).length > 0) return
+    const { bucket, key } = name
+    const { membersDigest, ring } = view
+    const request: SurveyRequest = { type: 'counter-survey', bucket, key, membersDigest, ringVersion: ring.version }
+    const plan = this.#planIfStable(request)
+    if (plan === null) return
+    this.#note(id, { state: 'running' })
+    background(this.#run(id, request, members, plan.primaries))
+  }
+
+  /** Answers with what this node's own record holds, unless it cannot vouch for that. */
+  async serve(request: SurveyRequest, budgetMs: number): Promise<SurveyReply> {
+    const { clock, holdsHint, replica, wantRetired } = this.#deps
+    const declined: SurveyReply = { type: 'counter-survey', state: null }
+    const plan = this.#planIfStable(request)
+    if (plan === null || holdsHint(plan.name)) return declined
+    const { keyState, bootstrapping } = await replica.localRead(plan.name, true, budgetMs)
+    // The write under way may have missed the floors in that record. All later ones see them.
+    await this.#writer.currentWrite(plan.name)
+    const missed = this.#writer.missedActor(plan.name.partition)
+    if (missed !== null) wantRetired(missed)
+    if (bootstrapping || missed !== null) return declined
+    const versions = keyState?.versions ?? []
+    // A floor must not expire here while the attempts below it live on in a concurrent version.
+    if (versions.some((version) => version.expiresAtMs !== null && !isMarker(version))) return declined
+    return { type: 'counter-survey', state: COUNTER.encode(stateOf(COUNTER, versions, clock.now())) }
+  }
+
+  /**
+   * Null unless this node has the request's members and ring, no change is under way, and it has a link to every member.
+   * Those links have replaced the ones of this node's earlier runs, so nothing that these sent can still arrive.
+   */
+  #planIfStable({ bucket, key, membersDigest, ringVersion }: SurveyRequest): KeyPlan | null {
+    const { clusterView, replicas } = this.#deps
+    const view = clusterView()
+    if (view?.membersDigest !== membersDigest || view.ring.version !== ringVersion || view.ring.pending !== null)
+      return null
+    // A member that is being removed is not asked, although it may hold hints.
+    if (!view.ring.members.every((member) => view.participants.includes(member))) return null
+    if (!view.participants.every((member) => replicas.reachable(member))) return null
+    const plan = startPlan(this.#deps, { bucket, key, timeoutMs: ROUND_MS_MAX })
+    return 'type' in plan || plan.settings.conflict !== 'counter' ? null : plan
+  }
+
+  async #run(
+    id: string,
+    request: SurveyRequest,
+    members: readonly string[],
+    primaries: readonly string[],
+  ): Promise<void> {
+    const settlement = await this.#survey(request, members, primaries)
+    if (settlement === null) this.#note(id, { state: 'failed', retryAt: this.#deps.clock.monotonic() + RETRY_MS })
+    else this.#note(id, { state: 'done', settlement })
+  }
+
+  async #survey(
+    request: SurveyRequest,
+    members: readonly string[],
+    primaries: readonly string[],
+  ): Promise<Settlement | null> {
+    // 1. After this round, no member makes an attempt below a floor that every primary has shown.
+    const first = await this.#round(request, members)
+    if (first === null) return null
+    // 2. No attempt waits in a hint. One that did has reached a primary by now.
+    const others = members.filter((member) => !primaries.includes(member))
+    if ((await this.#round(request, others)) === null) return null
+    // 3. So the primaries hold every attempt below those floors.
+    const last = await this.#round(request, primaries)
+    if (last === null) return null
+    const shown = primaries.map((primary) => floorsIn(first.get(primary)?.attempts ?? []))
+    const { base, shares } = [...last.values()].reduce(joinTallies)
+    return { floors: shown.reduce(commonFloors), base, shares }
+  }
+
+  /** The tally of each member's additions, or null unless all have answered with one. */
+  async #round(request: SurveyRequest, members: readonly string[]): Promise<Map<string, Tally> | null> {
+    const answers = await Promise.all(members.map((member) => this.#ask(member, request)))
+    const tallies = new Map<string, Tally>()
+    for (const [at, member] of members.entries()) {
+      const tally = answers[at]
+      if (!tally) return null
+      tallies.set(member, tally)
+    }
+    return tallies
+  }
+
+  async #ask(member: string, request: SurveyRequest): Promise<Tally | null> {
+    const { clusterView, replicas } = this.#deps
+    try {
+      const answer = await (member === clusterView()?.self
+        ? this.serve(request, ROUND_MS_MAX)
+        : replicas.request(member, request, { budgetMs: ROUND_MS_MAX, trace: null }))
+      return answer.type === 'counter-survey' && answer.state !== null ? COUNTER.decode(answer.state).added : null
+    } catch (error) {
+      // This node's disk was too slow or has failed, or a member sent something that is no counter.
+      if (error instanceof QuorateError || error instanceof MalformedBytes) return null
+      throw error
+    }
+  }
+
+  #note(id: string, survey: Survey): void {
+    this.#latest.delete(id)
+    this.#latest.set(id, survey)
+    const [oldest] = this.#latest.keys()
+    if (oldest !== undefined && this.#latest.size > COUNTERS_MAX) this.#latest.delete(oldest)
+  }
+}
+
+function commonFloors(a: Map<string, number>, b: Map<string, number>): Map<string, number> {
+  const common = new Map<string, number>()
+  for (const [client, floor] of a) common.set(client, Math.min(floor, b.get(client) ?? 0))
+  return common
+}
