@@ -97,3 +97,14 @@ export class Drafts {
     return this.#cells.get(key) ?? ABSENT
   }
 }
+
+/**
+ * The size of the values that differ from those in `before`. Asking for it encodes the collections that were changed,
+ * whose members would otherwise stay in the heap.
+ */
+export function newBytesOf(cells: Cells, before: Cells): number {
+  let bytes = 0
+  for (const [key, { value }] of cells)
+    if (value !== null && value.content !== before.get(key)?.value?.content) bytes += value.content.bytes.length
+  return bytes
+}

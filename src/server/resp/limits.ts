@@ -21,6 +21,17 @@ export const UNAUTHENTICATED_BULK_BYTES_MAX: number = 16 * KIB
 export const TRANSACTION_COMMANDS_MAX = 10_000
 /** How often a transaction runs its scripts to find their keys. Each run finds at least one. */
 export const TRANSACTION_RUNS_MAX = 300
+/** A run that starts just before the time is up gets this long to commit, so that its outcome is known. */
+export const COMMIT_MS = 1000
+/** The transactions that commit as one (`commit-group.ts`), their keys together, and the commands of each. */
+export const COMMIT_GROUP_MEMBERS_MAX = 64
+export const COMMIT_GROUP_KEYS_MAX = 32
+export const COMMIT_GROUP_COMMANDS_MAX = 64
+/**
+ * A transaction waits for at most `turn` ms for the commit ahead of it, and `linger` ms for that commit's clients. It joins
+ * a group only if it has `left` ms to go. All programs of a group together may take `runs` ms.
+ */
+export const COMMIT_GROUP_MS = { turn: 1000, linger: 50, left: 3000, runs: 250 } as const
 export const PATTERN_BYTES_MAX: number = 4 * KIB
 /**
  * The comparisons that a pattern may need for one collection or one page of keys: `base`, and `perByte` more for each

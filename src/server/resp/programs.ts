@@ -11,7 +11,7 @@ import { wordOf } from './commands/arguments.ts'
 import type { Run, Sequence } from './commands/command.ts'
 import { type MembersBelow, runOnDrafts } from './commands/plans.ts'
 import { COMMANDS } from './commands/table.ts'
-import { Drafts } from './draft.ts'
+import { Drafts, newBytesOf } from './draft.ts'
 import { DRAFT_BYTES_MAX, LARGE_VALUE_BYTES_MIN, REPLY_BYTES_MAX, SCRIPT_REPLY_BYTES_MAX } from './limits.ts'
 import { ScriptRunner } from './lua/script-runner.ts'
 import { decodeProgram, packReply, type Program } from './program-codec.ts'
@@ -177,17 +177,6 @@ export class RedisPrograms implements Programs {
     this.#drafts = null
     return { drafts, reply }
   }
-}
-
-/**
- * The size of the values that differ from those in `before`. Asking for it encodes the collections that were changed,
- * whose members would otherwise stay in the heap.
- */
-function newBytesOf(cells: Cells, before: Cells): number {
-  let bytes = 0
-  for (const [key, { value }] of cells)
-    if (value !== null && value.content !== before.get(key)?.value?.content) bytes += value.content.bytes.length
-  return bytes
 }
 
 /** Returns the same numbers for the same seed, which is from 0 to 1. */

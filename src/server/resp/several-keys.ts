@@ -7,12 +7,14 @@
 import { type Cell, type Cells, GET } from '../../core/atomic/steps.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { OPERATION_TIMEOUT_MS, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
-import type { GetResult, TransactRequest } from '../service/requests.ts'
+import type { GetResult } from '../service/requests.ts'
 import type { Execution, Run, Sequence, Shared } from './commands/command.ts'
+import { commitAlone, requestOf } from './commit-group.ts'
+import { CommitLanes } from './commit-lanes.ts'
 import { groupSizeOf } from './execution.ts'
 import { errorOf, REPLY_TOO_LARGE, TOO_MANY_KEYS, tryAgain } from './failures.ts'
 import { cellOf, type Result, runSteps } from './key-operation.ts'
-import { DRAFT_BYTES_MAX, TRANSACTION_RUNS_MAX } from './limits.ts'
+import { COMMIT_GROUP_COMMANDS_MAX, DRAFT_BYTES_MAX, TRANSACTION_RUNS_MAX } from './limits.ts'
 import type { Words } from './parser.ts'
 import { PartialReply, TOO_MANY_REPLIES } from './partial-reply.ts'
 import { type Reply, ReplyError } from './reply.ts'
@@ -28,8 +30,6 @@ export interface Work {
   readonly seed?: number
 }
 
-/** A run that starts just before the time is up gets this long to commit, so that its outcome is known. */
-const COMMIT_MS = 1000
 /**
  * A key's name may follow from the time. So while runs lack a key without revealing more keys, one in this many repeats
  * the time of the run before it.
@@ -37,6 +37,7 @@ const COMMIT_MS = 1000
 const MISSES_PER_REPEATED_TIME = 3
 /** For each node of this process. */
 const turns = new WeakMap<Shared, Map<string, Promise<void>>>()
+const commitLanes = new WeakMap<Shared, CommitLanes>()
 const NO_CELLS: Cells = new Map()
 const READS_TOO_LARGE = new ReplyError(
   "TOOLARGE the values of the transaction's keys are too large; nothing was written",
@@ -87,10 +88,14 @@ export async function runTransaction(
     if (explores || keys.length === 0) {
       ran = await runner.run(await read(keys, runner.cells, execution))
     } else if (isWrite) {
-      await commit(keys, execution, endsAt, async (locked, clockMs) => {
+      const program = async (locked: Cells, clockMs: number): Promise<Cells> => {
         ran = await runner.run(locked, clockMs)
         return ran?.type === 'done' ? ran.changes : NO_CELLS
-      })
+      }
+      const commit = { target, keys, endsAt, program }
+      // A script that has had to find its keys has taken its turn already.
+      const mayShare = used.length === 0 && commands.length <= COMMIT_GROUP_COMMANDS_MAX
+      await (mayShare ? lanesOf(shared).commit(commit) : commitAlone(commit, shared))
     } else {
       ran = await runner.run(await snapshot(keys, execution, endsAt))
     }
@@ -189,25 +194,19 @@ async function takeTurn(name: string, shared: Shared): Promise<() => void> {
   }
 }
 
-function requestOf({ target }: Execution, endsAt: number): TransactRequest {
-  const timeoutMs = Math.max(0, Math.ceil(endsAt - performance.now())) + COMMIT_MS
-  return { ...target, timeoutMs, commitMs: COMMIT_MS, arrivedBeforeDrain: true }
+function lanesOf(shared: Shared): CommitLanes {
+  let lanes = commitLanes.get(shared)
+  if (lanes === undefined) {
+    lanes = new CommitLanes(shared)
+    commitLanes.set(shared, lanes)
+  }
+  return lanes
 }
 
-async function commit(
-  keys: readonly string[],
-  execution: Execution,
-  endsAt: number,
-  program: (cells: Cells, nowMs: number) => Promise<Cells>,
-): Promise<void> {
-  const outcome = await execution.shared.service.call('transact', { ...requestOf(execution, endsAt), keys, program })
-  if (outcome.type !== 'committed') throw errorOf(outcome)
-}
-
-/** Reads the keys at one instant. Unlike `commit`, it needs no permission to write. */
+/** Reads the keys at one instant. Unlike a commit, it needs no permission to write. */
 async function snapshot(keys: readonly string[], execution: Execution, endsAt: number): Promise<Cells> {
   const ops = keys.map((key) => ({ op: 'get', key }) as const)
-  const outcome = await execution.shared.service.call('transact', { ...requestOf(execution, endsAt), ops })
+  const outcome = await execution.shared.service.call('transact', { ...requestOf(execution.target, endsAt), ops })
   if (outcome.type !== 'committed') throw errorOf(outcome)
   return new Map((outcome.results as GetResult[]).map((result, at) => [keys[at] as string, cellIn(result)]))
 }

@@ -48,6 +48,24 @@ it('shows no reader half of a transfer, whichever way it is made or read', async
   expect(await (await clientOf(1)).send('MGET', 'from', 'to')).toEqual(['*2', '$52', '$48'])
 })
 
+it('gives each of the scripts and transactions that crowd on two keys its own reply', async () => {
+  const count = "redis.call('incr', KEYS[1]) return redis.call('incr', KEYS[2])"
+  const failing = "return redis.call('hget', KEYS[1], KEYS[2])"
+  const keys = ['crowded:a', 'crowded:b']
+  const clients = await Promise.all(range(12).map(() => clientOf(0)))
+  await clients[0]?.send('MSET', ...keys.flatMap((key) => [key, 0]))
+  const work = async (client: RawClient, at: number): Promise<unknown[]> => {
+    const script = await client.send('EVAL', count, 2, ...keys)
+    if (at % 3 === 0) expect(await client.send('EVAL', failing, 2, ...keys)).toMatch(/WRONGTYPE/)
+    const [, first, second] = (await exec(client, ...keys.map((key) => `INCR ${key}`))) as string[]
+    expect(first).toBe(second)
+    return [script, second]
+  }
+  const replies = (await Promise.all(clients.map(work))).flat()
+  expect(new Set(replies)).toEqual(new Set(range(24).map((at) => `:${at + 1}`)))
+  expect(await (await clientOf(1)).send('MGET', ...keys)).toEqual(['*2', '$24', '$24'])
+})
+
 it('lets one of the clients succeed that race with WATCH, MSETNX or RENAME', async () => {
   const clients = await Promise.all(range(6).map((node) => clientOf(node)))
   const countOf = async (wanted: string, race: (client: RawClient, at: number) => Promise<unknown>): Promise<number> =>

@@ -1,0 +1,120 @@
+// Commits several transactions of Redis clients as one. The service locks all their keys, their programs run one after
+// another on the copies, and one decision stores what the last has left. All callers are waiting at that decision, so the
+// order is strictly serializable. The Redis protocol has no idempotency keys, so there are none to keep.
+//
+// A member must not suffer for another's keys, size or time. So whatever goes wrong, short of an unknown outcome, makes
+// the members that it concerns commit alone, in the time that is left.
+//
+// Invariants: a run in a group counts only if the group has committed with it. After an unknown outcome, no member whose
+// run may have committed runs again.
+
+import type { Cell, Cells } from '../../core/atomic/steps.ts'
+import type { TransactionProgram } from '../../dynamo/coordinator/operations.ts'
+import { reportIfBug } from '../../errors.ts'
+import type { TransactRequest } from '../service/requests.ts'
+import type { Shared } from './commands/command.ts'
+import { newBytesOf } from './draft.ts'
+import { errorOf, UnknownOutcome } from './failures.ts'
+import type { Target } from './key-operation.ts'
+import { COMMIT_GROUP_MS, COMMIT_MS } from './limits.ts'
+
+export interface Commit {
+  readonly target: Target
+  readonly keys: readonly string[]
+  /** No run starts after this time, which is on the clock of `performance.now`. */
+  readonly endsAt: number
+  /** May be called several times, but not concurrently. Only the last call counts. */
+  readonly program: TransactionProgram
+}
+
+export type CommitDeps = Pick<Shared, 'service' | 'limits'>
+
+export function requestOf(target: Target, endsAt: number): TransactRequest & { readonly timeoutMs: number } {
+  const timeoutMs = Math.max(0, Math.ceil(endsAt - performance.now())) + COMMIT_MS
+  return { ...target, timeoutMs, commitMs: COMMIT_MS, arrivedBeforeDrain: true }
+}
+
+export async function commitAlone({ target, keys, endsAt, program }: Commit, { service }: CommitDeps): Promise<void> {
+  const outcome = await service.call('transact', { ...requestOf(target, endsAt), keys, program })
+  if (outcome.type !== 'committed') throw errorOf(outcome)
+}
+
+export class CommitGroup {
+  readonly #deps: CommitDeps
+  /** The members whose runs the decision includes, in the order in which they run. */
+  readonly #included: Set<Commit>
+  /** The run of each member that was left out while it was running. */
+  readonly #unfinished = new Map<Commit, Promise<unknown>>()
+  /** Resolves with whether the group has committed, and rejects if that is unknown. */
+  readonly decided: Promise<boolean>
+
+  /** Starts the commit. The members must have the same principal and bucket. `anchor` is locked too. */
+  constructor(members: readonly Commit[], anchor: string, deps: CommitDeps) {
+    this.#deps = deps
+    this.#included = new Set(members)
+    this.decided = this.#decide(members, anchor)
+  }
+
+  /** Ends as `commitAlone` does. Call it once for each member. */
+  async outcomeOf(member: Commit): Promise<void> {
+    const [decision] = await Promise.allSettled([this.decided])
+    if (this.#included.has(member)) {
+      if (decision.status === 'rejected') throw decision.reason
+      if (decision.value) return
+    }
+    await this.#unfinished.get(member)
+    return commitAlone(member, this.#deps)
+  }
+
+  async #decide(members: readonly Commit[], anchor: string): Promise<boolean> {
+    const { target } = members[0] as Commit
+    const request = requestOf(target, Math.min(...members.map(({ endsAt }) => endsAt)))
+    const outcome = await this.#deps.service.call('transact', {
+      ...request,
+      // The group goes on if one of its connections closes.
+      caller: undefined,
+      // It waits for locks for half of the time, and leaves the rest to members that must then commit alone.
+      commitMs: COMMIT_MS + Math.ceil((request.timeoutMs - COMMIT_MS) / 2),
+      keys: [anchor, ...members.flatMap(({ keys }) => keys)],
+      program: (cells, nowMs) => this.#runAll(cells, nowMs),
+    })
+    if (outcome.type === 'committed') return true
+    const error = errorOf(outcome)
+    if (error instanceof UnknownOutcome) throw error
+    return false
+  }
+
+  async #runAll(locked: Cells, nowMs: number): Promise<Cells> {
+    const cells = new Map(locked)
+    const timeUp = Promise.withResolvers<null>()
+    let isTimeUp = false
+    const timer = setTimeout(() => {
+      isTimeUp = true
+      timeUp.resolve(null)
+    }, COMMIT_GROUP_MS.runs)
+    using _timer = { [Symbol.dispose]: () => clearTimeout(timer) }
+    let bytesLeft = this.#deps.limits.valueBytesMax
+    for (const member of this.#included) {
+      const before = new Map(member.keys.map((key) => [key, cells.get(key) as Cell]))
+      const changes = isTimeUp ? null : await Promise.race([this.#run(member, before, nowMs), timeUp.promise])
+      const bytes = changes === null ? 0 : newBytesOf(changes, before)
+      if (changes === null || bytes > bytesLeft) {
+        this.#included.delete(member)
+        continue
+      }
+      bytesLeft -= bytes
+      for (const [key, cell] of changes) cells.set(key, cell)
+    }
+    return cells
+  }
+
+  /** Resolves with null if the program throws. The error may follow from another member's write, so it does not count. */
+  #run(member: Commit, cells: Cells, nowMs: number): Promise<Cells | null> {
+    const run = member.program(cells, nowMs).catch((error: unknown) => {
+      reportIfBug(error)
+      return null
+    })
+    this.#unfinished.set(member, run)
+    return run
+  }
+}

@@ -1,0 +1,229 @@
+// Transactions that commit together, with a service and timers that the test controls.
+
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { applyStep, type Cell, type Cells, EMPTY, GET } from '../../../src/core/atomic/steps.ts'
+import { QuorateError } from '../../../src/errors.ts'
+import type { Commit, CommitDeps } from '../../../src/server/resp/commit-group.ts'
+import { CommitLanes } from '../../../src/server/resp/commit-lanes.ts'
+import { COMMIT_GROUP_KEYS_MAX, COMMIT_GROUP_MS, COMMIT_MS } from '../../../src/server/resp/limits.ts'
+import type { TransactRequest } from '../../../src/server/service/requests.ts'
+
+const VALUE_BYTES_MAX = 100
+const TIMEOUT_MS = 5000
+const COMMITTED = { type: 'committed' }
+const NO_QUORUM = { type: 'quorum-not-met', operation: 'write', required: 2, acknowledged: 0, replicas: [] }
+const NOT_APPLIED = { ...NO_QUORUM, outcome: 'not-applied' }
+const UNKNOWN = { ...NO_QUORUM, outcome: 'unknown' }
+
+interface Pending {
+  readonly request: TransactRequest
+  readonly resolve: (outcome: object) => void
+}
+
+let stored: Map<string, Cell>
+let pending: Pending[]
+let lanes: CommitLanes
+
+beforeEach(() => {
+  vi.useFakeTimers()
+  stored = new Map()
+  pending = []
+  const call = (_method: string, request: TransactRequest) =>
+    new Promise((resolve) => pending.push({ request, resolve }))
+  lanes = new CommitLanes({ service: { call }, limits: { valueBytesMax: VALUE_BYTES_MAX } } as unknown as CommitDeps)
+})
+afterEach(() => void vi.useRealTimers())
+
+const pass = (ms: number): Promise<unknown> => vi.advanceTimersByTimeAsync(ms)
+const keysOf = ({ request }: Pending): string[] => [...new Set(request.keys)].sort()
+const numberIn = (cell: Cell | undefined): number => Number(String(cell?.value?.content.bytes ?? 0))
+const storedAt = (...keys: string[]): number[] => keys.map((key) => numberIn(stored.get(key)))
+
+function targetOf(credential = 'none', bucket = 'redis-0', presence = 'connected'): Commit['target'] {
+  return { principal: { name: null, credential }, bucket, caller: { presence } } as Commit['target']
+}
+
+function incremented(cells: Cells): Cells {
+  return new Map([...cells].map(([key, cell]) => [key, applyStep(cell, { ...GET, op: 'increment', by: 1n }, 0).cell]))
+}
+
+/** Increments the keys. Resolves with the new value of the first, or with the code of the error. */
+function send(keys: string[], change = async (cells: Cells) => incremented(cells), more: Partial<Commit> = {}) {
+  let reply = NaN
+  const program = async (cells: Cells): Promise<Cells> => {
+    const changes = await change(cells)
+    reply = numberIn(changes.get(keys[0] as string))
+    return changes
+  }
+  return lanes.commit({ target: targetOf(), keys, endsAt: performance.now() + TIMEOUT_MS, program, ...more }).then(
+    () => reply,
+    (error: Error) => error.message.split(' ')[0],
+  )
+}
+
+/** Runs the program of the oldest request, and answers it. */
+async function answer(outcome: object = COMMITTED): Promise<void> {
+  const { request, resolve } = pending.shift() as Pending
+  const cells = new Map(request.keys?.map((key) => [key, stored.get(key) ?? { revision: 0, value: null }]))
+  const changes = await request.program?.(cells, 0)
+  if (outcome === COMMITTED) for (const [key, cell] of changes ?? []) stored.set(key, cell)
+  resolve(outcome)
+  await pass(0)
+}
+
+async function answerAll(): Promise<void> {
+  while (pending.length > 0) await answer()
+}
+
+/** Makes the keys `a` and `k` busy with commits that change nothing, so that later ones wait. */
+function occupy(): void {
+  for (let count = 0; count < 3; count++) void send(['a', 'k'], async () => new Map())
+  expect(pending).toHaveLength(3)
+}
+
+/** Ends the commits of `occupy`, and lets the waiters start. */
+async function vacate(): Promise<void> {
+  for (let count = 0; count < 3; count++) await answer()
+  await pass(COMMIT_GROUP_MS.linger)
+}
+
+it('starts a commit at once, without a timer, unless its keys are busy', async () => {
+  for (let count = 1; count <= 5; count++) {
+    const reply = send(['a', 'k'])
+    expect([pending.length, vi.getTimerCount()]).toEqual([1, 0])
+    await answer()
+    expect(await reply).toBe(count)
+  }
+  occupy()
+  void send(['x', 'y'])
+  expect(pending).toHaveLength(4)
+})
+
+it('commits those that have waited as one, each after the one before it, at the anchor of the lane', async () => {
+  occupy()
+  const replies = Promise.all([send(['k', 'x']), send(['k', 'y']), send(['x', 'y'])])
+  await vacate()
+  expect(pending.map(keysOf)).toEqual([['a', 'k', 'x', 'y']])
+  await answer()
+  expect([await replies, storedAt('a', 'k', 'x', 'y')]).toEqual([
+    [1, 2, 2],
+    [0, 2, 2, 2],
+  ])
+})
+
+it('starts the next turn as soon as the clients that it has answered are back', async () => {
+  occupy()
+  const clients = ['x', 'y', 'z'].map(async (own) => [await send(['k', own]), await send(['k', own])])
+  await vacate()
+  await pass(100)
+  await answer()
+  expect(pending.map(keysOf)).toEqual([['a', 'k', 'x', 'y', 'z']])
+  await answer()
+  expect((await Promise.all(clients)).flat()).toEqual([1, 4, 2, 5, 3, 6])
+})
+
+it('reports an unknown outcome to every member, and runs none of them again', async () => {
+  occupy()
+  const replies = Promise.all(['x', 'y', 'z'].map((own) => send(['k', own])))
+  await vacate()
+  await answer(UNKNOWN)
+  expect(pending).toEqual([])
+  expect(await replies).toEqual(['UNKNOWN', 'UNKNOWN', 'UNKNOWN'])
+})
+
+it('commits each member alone after a refusal, for which it leaves half of the time', async () => {
+  occupy()
+  const replies = Promise.all(['x', 'y', 'z'].map((own) => send(['k', own])))
+  await vacate()
+  const { timeoutMs = 0, commitMs = 0 } = (pending[0] as Pending).request
+  expect(timeoutMs - commitMs).toBe((timeoutMs - COMMIT_MS) / 2)
+  await answer(NOT_APPLIED)
+  expect(pending.map(keysOf).map(String)).toEqual(['k,x', 'k,y', 'k,z'])
+  await answer(NOT_APPLIED)
+  await answerAll()
+  expect([await replies, storedAt('k', 'x')]).toEqual([
+    ['TRYAGAIN', 1, 2],
+    [2, 0],
+  ])
+})
+
+it('leaves out a member that throws, whose error may follow from a write that does not commit', async () => {
+  occupy()
+  const fussy = async (cells: Cells): Promise<Cells> => {
+    if (numberIn(cells.get('k')) > 0) throw new QuorateError('refused', 'the key is taken')
+    return incremented(cells)
+  }
+  const replies = Promise.all([send(['k', 'x']), send(['k', 'y'], fussy), send(['k', 'z'])])
+  await vacate()
+  await answer(UNKNOWN)
+  await answerAll()
+  expect(await replies).toEqual(['UNKNOWN', 1, 'UNKNOWN'])
+})
+
+it('leaves out a member that writes too much, even if a later one would overwrite it', async () => {
+  occupy()
+  const content = { ...EMPTY, bytes: Buffer.alloc(VALUE_BYTES_MAX + 1, '0') }
+  const large = async (cells: Cells): Promise<Cells> =>
+    new Map([['y', applyStep(cells.get('y') as Cell, { ...GET, op: 'put', content }, 0).cell]])
+  const replies = Promise.all([send(['k', 'x']), send(['k', 'y'], large), send(['k', 'y'])])
+  await vacate()
+  await answer()
+  await answer({ type: 'transaction-too-large', detail: 'too much' })
+  expect([await replies, storedAt('y')]).toEqual([[1, 'TOOLARGE', 2], [1]])
+})
+
+it('commits without a slow member, which runs again only after its run has ended', async () => {
+  occupy()
+  const gate = Promise.withResolvers<void>()
+  const slow = (cells: Cells): Promise<Cells> => gate.promise.then(() => incremented(cells))
+  const replies = [send(['k', 'x']), send(['k', 'y'], slow), send(['k', 'z'])]
+  await vacate()
+  await Promise.all([answer(), pass(COMMIT_GROUP_MS.runs)])
+  expect(pending.map(keysOf)).toEqual([['k', 'z']])
+  await answer()
+  gate.resolve()
+  await pass(0)
+  await answer()
+  expect([await Promise.all(replies), storedAt('k', 'y')]).toEqual([
+    [1, 3, 2],
+    [3, 1],
+  ])
+})
+
+it('does not wait for long behind a commit that is stuck', async () => {
+  occupy()
+  void send(['k', 'x'])
+  expect(pending).toHaveLength(3)
+  await pass(COMMIT_GROUP_MS.turn)
+  expect(pending).toHaveLength(4)
+})
+
+it('keeps principals and buckets apart', () => {
+  occupy()
+  void send(['a', 'k'], undefined, { target: targetOf('another token') })
+  void send(['a', 'k'], undefined, { target: targetOf('none', 'redis-1') })
+  expect(pending).toHaveLength(5)
+})
+
+it('joins two lanes when a commit needs keys of both', async () => {
+  occupy()
+  for (let count = 0; count < 3; count++) void send(['x', 'y'], async () => new Map())
+  await pass(1)
+  const replies = Promise.all([send(['y']), send(['k']), send(['k', 'y'])])
+  await vacate()
+  expect(pending.map(keysOf).slice(3)).toEqual([['a', 'k', 'y']])
+  await answerAll()
+  expect(await replies).toEqual([1, 1, 2])
+})
+
+it('limits the keys of a group, keeps out a member with little time, and drops one whose client has gone', async () => {
+  occupy()
+  const gone = send(['k', 'gone'], undefined, { target: targetOf('none', 'redis-0', 'gone') })
+  const hurried = send(['k', 'hurried'], undefined, { endsAt: performance.now() + COMMIT_GROUP_MS.left - 1 })
+  const others = Array.from({ length: COMMIT_GROUP_KEYS_MAX + 1 }, (_, at) => send(['a', `own${at}`]))
+  await vacate()
+  expect(pending.map((one) => keysOf(one).length)).toEqual([2, COMMIT_GROUP_KEYS_MAX, 3])
+  await answerAll()
+  await Promise.all(others)
+  expect([await gone, await hurried, storedAt('a', 'gone')]).toEqual(['TRYAGAIN', 1, [others.length, 0]])
+})
