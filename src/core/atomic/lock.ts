@@ -6,7 +6,7 @@
 // Invariant: an attempt locks a key at most once. So if the anchor has neither the attempt's lock nor its decision, the
 // attempt has either stored all its writes or can never commit, and its other locks may be removed.
 
-import type { Cell } from './steps.ts'
+import type { Cell, Step } from './steps.ts'
 
 /** The state in which a transaction leaves a key. */
 export interface Write extends Cell {
@@ -44,7 +44,7 @@ export interface LockState {
 }
 
 /**
- * - `lock` waits for another attempt's lock, and `try-lock` does not.
+ * - `lock` waits for another attempt's lock, and `try-lock` only for one with the same anchor.
  * - `decide` commits at the anchor, and stores the anchor's own write.
  * - `release` stores the key's write and removes the lock.
  * - `resolve` aborts an undecided attempt at the anchor, and reports a decided one.
@@ -90,11 +90,28 @@ export interface LockContext {
   readonly mayKeepDecisions?: (() => boolean) | undefined
 }
 
-/** Returns null if the command takes a lock and must wait for another. */
-export function applyLocking(cell: Cell, state: LockState, locking: Locking, context: LockContext): Locked | null {
+/** Whether the step requires a version that a later one has replaced. Versions only rise, so it can never apply again. */
+export function isStale({ condition, versions }: Step, { value }: Cell): boolean {
+  return condition === 'version' && value !== null && versions.every((version) => version < value.version)
+}
+
+/**
+ * Returns null if the command takes a lock and must wait for another. `read` is the command's step. If it is stale, the
+ * command takes no lock.
+ */
+export function applyLocking(
+  cell: Cell,
+  state: LockState,
+  locking: Locking,
+  read: Step,
+  context: LockContext,
+): Locked | null {
   const { action, key, lock } = locking
-  if (takesLock(locking)) return takeLock(cell, state, lock, context)
   const { decisions } = state
+  if (takesLock(locking)) {
+    const needsNoLock = isStale(read, cell) && !hidesValue(state.lock)
+    return needsNoLock ? { cell, lock: state.lock, decisions, status: 'unmet' } : takeLock(cell, state, lock, context)
+  }
   const own = lockOfAttempt(state, lock.attempt)
   if (own === null) return { cell, lock: state.lock, decisions, status: 'unmet' }
   if (action !== 'release' && isDecided(own)) return { cell, lock: state.lock, decisions, status: 'decided' }

@@ -105,7 +105,7 @@ export function propose(base: Register | null, commands: readonly Command[], by:
     const earlier = isLookup ? window.find(token, cell.revision) : null
     if (earlier === 'mismatch') return earlier
     if (earlier !== null) return [{ ...replayed(earlier, read, cell), version: 0, sum: earlier.number }]
-    const next = applyLocking(cell, { lock, decisions }, locking, by)
+    const next = applyLocking(cell, { lock, decisions }, locking, read, by)
     if (next === null) return 'locked'
     if (isLookup && !window.covers(token, ageMs)) {
       isRemembering = true

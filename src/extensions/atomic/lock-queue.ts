@@ -7,9 +7,11 @@
 // would give every turn to one that has no time left to use it. So the queue measures how long a turn takes, refuses a
 // transaction whose turn would come too late, and skips one that can no longer finish or whose coordinator is gone.
 //
+// Two kinds of lockers skip the queue: those whose check a commit makes stale, and a `try-lock` that only waits for a release.
+//
 // Invariant: a command in the queue is in no proposal that may be chosen, so it can be refused as not applied.
 
-import { ageOf, hidesValue, type Lock, takesLock } from '../../core/atomic/lock.ts'
+import { ageOf, hidesValue, isStale, type Lock, takesLock } from '../../core/atomic/lock.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Timer } from '../../support/ports/clock.ts'
 import type { Job } from '../key-commands/job.ts'
@@ -74,10 +76,11 @@ export class LockQueue {
 
   /** Returns false if the job must be answered instead. `lock` is null if the job's own batch has removed it. */
   add(job: Waiter, lock: Lock | null): boolean {
-    if (!mayWait(job)) return false
+    const isNext = followsAtAnchor(job, lock)
+    if (!isNext && !mayWait(job)) return false
     if (job.command.locking === undefined) this.#ride(job)
     else {
-      const place = this.#placeOf(job)
+      const place = isNext ? 0 : this.#placeOf(job)
       if (!job.isBlocked && this.#isHopeless(job, place)) return false
       this.#lockers.splice(place, 0, job)
       job.isBlocked = true
@@ -111,7 +114,7 @@ export class LockQueue {
     else if (this.#isStalled(lock)) this.#refuseLockers((job) => holdsOtherKeys(job) && this.#pausesIfRefused(job))
     if (this.isEmpty) this.#cancelTimer()
     if (this.#due === 'nobody') return others
-    this.#passed = [...ending, ...this.#takeDue(), ...others]
+    this.#passed = [...ending, ...this.#takeStale(ending), ...this.#takeDue(), ...others]
     return [...this.#passed]
   }
 
@@ -143,7 +146,7 @@ export class LockQueue {
   /** A job that has been tried returns to its place, ahead of those that arrived in the same instant. */
   #placeOf({ arrivedAt, isBlocked }: Waiter): number {
     const isAhead = (other: Waiter): boolean => (isBlocked ? other.arrivedAt < arrivedAt : other.arrivedAt <= arrivedAt)
-    return this.#lockers.findLastIndex(isAhead) + 1
+    return this.#lockers.findLastIndex((other) => isAhead(other) || other.command.locking?.action === 'try-lock') + 1
   }
 
   #makeDue(): void {
@@ -163,6 +166,16 @@ export class LockQueue {
   #cancelTimer(): void {
     this.#timer?.cancel()
     this.#timer = null
+  }
+
+  /** Takes the lockers whose check fails after one of these writes. They will take no lock, and so need no turn. */
+  #takeStale(ending: readonly Waiter[]): readonly Waiter[] {
+    const writes = ending.flatMap(({ command: { locking } }) => locking?.lock.writes.get(locking.key) ?? [])
+    const willFail = ({ isOver, command: { steps } }: Waiter): boolean =>
+      !isOver && steps.some((step) => writes.some((write) => isStale(step, write)))
+    const stale = this.#lockers.filter(willFail)
+    if (stale.length > 0) this.#lockers = this.#lockers.filter((job) => !willFail(job))
+    return stale
   }
 
   #takeDue(): readonly Waiter[] {
@@ -208,6 +221,14 @@ export class LockQueue {
 /** An optimistic job is forwarded instead, so that all commands wait in the first primary's queue. */
 function mayWait({ command: { locking, sharesReply }, isOptimistic }: Job): boolean {
   return !isOptimistic && !sharesReply && (locking === undefined || locking.action === 'lock')
+}
+
+/**
+ * A `try-lock` comes from an attempt that holds its anchor. So a holder with the same anchor has ended, and only its
+ * release is missing. Waiting for that cannot deadlock, provided that no other transaction gets the key in between.
+ */
+function followsAtAnchor({ command: { locking, sharesReply } }: Job, lock: Lock | null): boolean {
+  return locking?.action === 'try-lock' && !sharesReply && (lock === null || lock.anchor === locking.lock.anchor)
 }
 
 /** A retry runs once before it waits, because the key may remember its result. */

@@ -61,6 +61,11 @@ export function bodyOf(options: TransactOptions, settings: BucketSettings, rando
       }
       return false
     },
+    checkOf(key, cells) {
+      const at = ops.findIndex((operation) => operation.op !== 'check' || !cells.has(operation.key))
+      const isNext = ops[at]?.op === 'check' && ops[at].key === key
+      return isNext && steps[at]?.condition === 'version' ? steps[at] : null
+    },
     async compute(before, nowMs) {
       if (program) return { cells: await program(before, nowMs), verdict: COMMITTED }
       const cells = new Map(before)

@@ -13,7 +13,16 @@ import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import { isSmallerCollection } from '../../core/atomic/collections.ts'
 import { hasTagOf, type Lock, LOCK_ID_BYTES, NO_WRITES, type Write } from '../../core/atomic/lock.ts'
 import { aged, asRetry, type Command } from '../../core/atomic/proposal.ts'
-import { afterExpiry, type Cell, type Cells, EMPTY, GET, STAT, type StepResult } from '../../core/atomic/steps.ts'
+import {
+  afterExpiry,
+  type Cell,
+  type Cells,
+  EMPTY,
+  GET,
+  STAT,
+  type Step,
+  type StepResult,
+} from '../../core/atomic/steps.ts'
 import type { Eventually } from '../../core/receiver.ts'
 import { invariant } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
@@ -44,6 +53,8 @@ export interface TransactionBody extends Pick<Command, 'token' | 'ageMs'> {
   readonly commitMs: number
   /** Whether `compute` fails whatever the keys that are missing from `cells` hold. It then needs none of them. */
   failsOn(cells: Cells): boolean
+  /** The first check that needs more than `cells`, if it is a leading one and requires a version of this key. */
+  checkOf(key: string, cells: Cells): Step | null
   /** Runs once for each attempt. `cells` are the keys' next states, and `verdict` is what a retry will get. */
   compute(
     cells: Cells,
@@ -323,7 +334,10 @@ export class Transaction {
     invariant(isAnchor || attempt.cells.has(lock.anchor), 'an attempt locks its anchor first')
     invariant(!attempt.cells.has(key), 'an attempt locks a key at most once')
     const locking = { action, key, lock, needsSpace: mayAddData && this.#full === null, verdict: 0 }
-    const command = { steps: [isAnchor || reads.has(key) ? GET : STAT], token: isAnchor ? token : null, ageMs, locking }
+    const read = isAnchor || reads.has(key) ? GET : STAT
+    const check = action === 'lock' ? this.#checkBeforeLock(attempt, key) : null
+    const step = check === null ? read : { ...check, op: read.op }
+    const command = { steps: [step], token: isAnchor ? token : null, ageMs, locking }
     const waitedMs = clock.monotonic() - this.#startedAt
     const sent = this.#attempts > 1 ? asRetry(command, waitedMs) : aged(command, waitedMs)
     const reply = await locks.send(this.#waitingPlan, this.#plan.name.bucket, sent)
@@ -337,6 +351,7 @@ export class Transaction {
     const { status, sum, existed, revision, content, version, writtenAtMs, expiresAtMs } = result
     if (status === 'decided') return { type: this.#settleDoubt(revision), verdict: Number(sum), reply }
     this.#doubt = null
+    if (status === 'unmet') return this.#failStale(attempt, key, reply)
     attempt.held.push(key)
     // The copy of `EMPTY` tells the key's own content from an empty one that is written.
     const value = existed ? { content: content ?? { ...EMPTY }, version, writtenAtMs, expiresAtMs } : null
@@ -346,6 +361,30 @@ export class Transaction {
     this.#groups.noteSize(bytes)
     if (reads.has(key) || checks.has(key)) attempt.readBytes += bytes
     return attempt.readBytes > READ_BYTES_MAX ? READS_TOO_LARGE : null
+  }
+
+  /**
+   * A failure at the anchor is not remembered. A copy of the request fails in the same way, but the reuse of its token for
+   * another request would go unnoticed. Only a client that numbers its writes never does that.
+   */
+  #checkBeforeLock({ lock, cells }: TransactionAttempt, key: string): Step | null {
+    const { token } = this.#body
+    const mustRemember = key === lock.anchor && token !== null && token.write === undefined
+    return mustRemember ? null : this.#body.checkOf(key, cells)
+  }
+
+  /**
+   * The key was not locked, because its check is stale. At the anchor, that ends the transaction without any write. At
+   * another key it returns null, since only a decision proves that the attempt held the earlier keys at that instant.
+   */
+  async #failStale(attempt: TransactionAttempt, key: string, reply: CommandReply): Promise<TransactionEnd | null> {
+    const { revision, version, writtenAtMs } = reply.results[0] as StepResult
+    // The attempt must not write this key, so it must not find the value expired either.
+    attempt.cells.set(key, { revision, value: { content: EMPTY, version, writtenAtMs, expiresAtMs: null } })
+    invariant(this.#body.failsOn(attempt.cells), 'an attempt that has not locked a key does not commit')
+    if (key !== attempt.lock.anchor) return null
+    const computed = await this.#body.compute(attempt.cells, this.#deps.nowMs())
+    return 'type' in computed ? computed : { type: 'decided', verdict: computed.verdict, reply }
   }
 
   /** The anchor remembers the token. If this request's own decision stored it, the last computation has the results. */

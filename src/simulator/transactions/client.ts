@@ -73,9 +73,10 @@ export class TransactionClient {
         ...(hasCondition && this.#client.conditionOn(key)),
       }
     })
+    const checked = random.chance(0.25) ? group.keys.filter((key) => keys.includes(key)) : []
     await this.#run(
       group,
-      planned,
+      [...checked.flatMap((key) => this.#checkOfSeen(key)), ...planned],
       random.pick(['program', 'operations', 'operations', 'idempotent', 'idempotent'] as const),
     )
     return group.keys.findLast((key) => keys.includes(key)) as AtomicKey
@@ -116,6 +117,13 @@ export class TransactionClient {
       const parts = [{ key, call: { op: 'get' }, answer: { isMet: true, existed: page.keys.includes(key) } }] as const
       transactions.push(asSent({ parts, start, end: cluster.time.stamp(), outcome: 'observed' }))
     }
+  }
+
+  /** Quorate's client begins a transaction with such checks, in the order of the keys. */
+  #checkOfSeen(key: AtomicKey): Planned[] {
+    if (key.seen === null) return []
+    const { value, etag } = key.seen
+    return [{ ...this.#plain(key, 'check'), condition: { value }, precondition: { type: 'match', etags: [etag] } }]
   }
 
   #plain(key: AtomicKey, op: Op): Planned {
