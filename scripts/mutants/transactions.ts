@@ -152,17 +152,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   mutant('unlocked-read-ignores-lock', [
     edit('extensions/atomic/optimistic-read.ts', ' || hidesValue(seen.register?.lock ?? null))', ')'),
   ]),
-  mutant('stale-check-hides-token', [
-    edit(
-      PROPOSAL,
-      'token !== null && takesLock(locking)',
-      'token !== null && takesLock(locking) && !isStale(read, cell)',
-    ),
-    edit(PROPOSAL, '  hidesValue,\n', '  hidesValue,\n  isStale,\n'),
-    edit(TRANSACTION, 'return mustRemember ? null :', 'return false ? null :'),
-  ]),
   mutant('current-check-takes-no-lock', [
-    edit(LOCK, 'version < value.version', 'version <= value.version'),
+    edit(LOCK, '= isStale(read, cell) &&', "= read.condition === 'version' && key !== lock.anchor && cell.value &&"),
     edit(TRANSACTION, 'invariant(this.#body.failsOn(attempt.cells),', 'invariant(true,'),
   ]),
   // These two are safe, so only the checks of progress catch them.
