@@ -49,13 +49,13 @@ export class GoalTracker {
     for (const name of departingIn(this.#goal)) {
       if (!listed.includes(name)) this.#gone.add(name)
       else if (this.#goal.type === 'leave') this.#noteHandover(transfers, name)
-      if (this.#goal.type === 'leave' && textsAt(transfers, 'removed').includes(name))
-        throw new CommandError(
-          `${escapeText(name)} was removed before it had handed over its data; keep its data directory until you have checked the keys`,
-        )
       if (this.#gone.has(name) && this.#stranded.has(name))
         throw new CommandError(
           `${escapeText(name)} is no longer a member, but it was out of reach and was not seen to hand over its data; if it was removed, keep its data directory until you have checked the keys`,
+        )
+      if (this.#goal.type === 'leave' && textsAt(transfers, 'removed').includes(name))
+        throw new CommandError(
+          `${escapeText(name)} was removed before it had handed over its data; keep its data directory until you have checked the keys`,
         )
     }
   }
