@@ -1,6 +1,9 @@
 // Checks G11 for atomic keys, counters, sets and maps. Their writes may be forwarded to one primary replica and queue
 // behind the key's other writes, so a fault of any primary can fail them. They must succeed while there is none.
 
+import { storedNameOf } from '../../core/bucket-generation.ts'
+import { hasMajorities } from '../../core/quorum/cover.ts'
+import type { Ring } from '../../core/ring/ring.ts'
 import type { Failure, KeyOptions } from '../../dynamo/coordinator/operations.ts'
 import { latestRing } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
@@ -49,6 +52,9 @@ export function checkForwardedAvailability(
     primaries.some((name) => !stability.isClearSince(spaceOf(name), since - SPACE_NOTICED_MS)) &&
       'a forwarded write may have met a full disk',
     !stability.isClearSince(CLEARING, startedAt) && 'the bucket was being cleared',
+    settings.conflict === 'atomic' &&
+      awaitsFloor(world, host, bucket, ring, settings.n) &&
+      'members were down when the bucket was cleared',
     'isLocked' in outcome && 'a transaction held the key',
     timeoutMs < QUEUE_MS && 'a short timeout on a contended key',
     !stability.isClearSince(LONG_HOLD, startedAt) && 'a slow snapshot held the bucket',
@@ -58,4 +64,17 @@ export function checkForwardedAvailability(
       'G11',
       `an operation on ${bucket}/${key} through ${host.name} since ${startedAt.toFixed(1)} failed without a fault: ${JSON.stringify(outcome)}`,
     )
+}
+
+/** After a clear, revisions keep rising only once a majority of every partition has reported its highest one. */
+function awaitsFloor({ cluster }: World, host: Host, bucket: string, ring: Ring, n: number): boolean {
+  const components = host.node?.components
+  if (!components || components.atomic.floors.isKnown(storedNameOf(bucket, components.buckets.generationOf(bucket))))
+    return false
+  const serving = cluster.serving.map(({ name }) => name)
+  return !hasMajorities(
+    ring,
+    n,
+    ring.members.filter((name) => !serving.includes(name)),
+  )
 }
