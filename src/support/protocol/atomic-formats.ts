@@ -7,7 +7,7 @@ import type { CommandToken } from '../../core/atomic/result-window.ts'
 import { CONDITIONS, OPS, parseInt64, STATUSES, type Step, type StepResult } from '../../core/atomic/steps.ts'
 import { inPlace } from '../../core/bytes.ts'
 import type { Content } from '../../core/causality/version.ts'
-import { WRITE_NUMBER_MAX } from '../../core/write-number.ts'
+import { WRITE_NUMBER_MAX, type WriteNumber } from '../../core/write-number.ts'
 import type {
   AcceptReply,
   AcceptRequest,
@@ -288,7 +288,15 @@ function pair(list: Fields, at: number): readonly [string, string] {
 }
 
 function packToken({ id, fingerprint, write }: CommandToken): Fields {
-  return write ? [id, fingerprint, write.client, write.number, write.floor] : [id, fingerprint]
+  if (write === undefined) return [id, fingerprint]
+  const fields = [id, fingerprint, write.client, write.number, write.floor]
+  writeNumberAt(fields, 2)
+  return fields
+}
+
+function writeNumberAt(fields: Fields, at: number): WriteNumber {
+  const number = integer(fields, at + 1, WRITE_NUMBER_MAX)
+  return { client: hash(fields, at), number, floor: integer(fields, at + 2, number) }
 }
 
 function tokenOrNull(parent: Fields, at: number): CommandToken | null {
@@ -297,9 +305,7 @@ function tokenOrNull(parent: Fields, at: number): CommandToken | null {
   const isNumbered = fields.length > 2
   exactly(fields, isNumbered ? 5 : 2)
   const token = { id: hash(fields, 0), fingerprint: label(fields, 1) }
-  if (!isNumbered) return token
-  const number = integer(fields, 3, WRITE_NUMBER_MAX)
-  return { ...token, write: { client: hash(fields, 2), number, floor: integer(fields, 4, number) } }
+  return isNumbered ? { ...token, write: writeNumberAt(fields, 2) } : token
 }
 
 function acceptorAnswer(list: Fields, at: number): CommandReply['answers'][number] {
