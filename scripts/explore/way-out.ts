@@ -24,7 +24,9 @@ export async function checkWayOut(reached: State, checked: Set<string>): Promise
   const [first] = takersIn(state)
   if (first === undefined || !isNothingAtRisk(state, first)) return
   const { names, transitions } = state.node(first).table
-  const staying = names.filter((name) => state.areLinked(first, name) && !transitions.leaving.includes(name))
+  const staying = names.filter(
+    (name) => state.areLinked(first, name) && !transitions.leaving.includes(name) && !state.named.has(name),
+  )
   for (let round = 0; round < ROUNDS && deadIn(state).length > 0; round++) await tryEverything(state)
 
   const dead = deadIn(state)
