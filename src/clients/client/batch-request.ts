@@ -143,7 +143,8 @@ function resultOf(fields: Fields, operation: Operation | undefined): Result | Al
   if (receipt === null) return malformed('a result has no receipt')
   const values =
     operation?.op === 'get' && (status === 200 || status === 300) ? siblingsIn(fields, operation.isCopy) : NO_VALUES
-  if (values === null) return 'alone'
+  // msgpackr decodes the key `__proto__` as `__proto_`, and both are valid metadata names.
+  if (values === null || values.some(({ meta }) => Object.hasOwn(meta, '__proto_'))) return 'alone'
   return {
     ok: true,
     status,

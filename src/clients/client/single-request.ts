@@ -221,8 +221,7 @@ export function siblingsIn(item: Fields, isCopy = false): StoredSibling[] | null
 function siblingIn(item: Fields, isCopy: boolean): StoredSibling | null {
   const bytes = bytesOf(item)
   const meta = isRecord(item['meta']) ? (item['meta'] as Meta) : NO_META
-  // msgpackr renames the key `__proto__`, which is a valid metadata name.
-  if (bytes === null || Object.hasOwn(meta, '__proto_')) return null
+  if (bytes === null) return null
   if (!isCopy) return siblingOf(item, bytes, meta)
   // A node shows both the UTF-8 and the Latin-1 bytes of "é" as "é".
   const isAmbiguous = Object.values(meta).some((text) => /[\x80-\xff]/.test(text) && !/[\u0100-\uffff]/.test(text))

@@ -29,7 +29,13 @@ import { problemOfError, refusalOfRejected } from './failures.ts'
 import { callerOf, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
 import { takeJsonBody } from './json-body.ts'
 import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget, pathOf, WATCH_ROUTE } from './key-target.ts'
-import { CHANGES_BODY_BYTES_MAX, HTTP_LIMITS, type HttpLimits, WATCHERS_SHARE } from './limits.ts'
+import {
+  CHANGES_BODY_BYTES_MAX,
+  SNAPSHOT_BODY_BYTES_MAX,
+  HTTP_LIMITS,
+  type HttpLimits,
+  WATCHERS_SHARE,
+} from './limits.ts'
 import { MemberPorts } from './member-ports.ts'
 import { answerHalfClosed } from './node-internals.ts'
 import { openApiDocument } from './openapi.ts'
@@ -349,13 +355,17 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   await app.register((scope, _options, done) => {
+    takeJson(scope, SNAPSHOT_BODY_BYTES_MAX)
+    snapshotRoutes(scope, service)
+    done()
+  })
+  await app.register((scope, _options, done) => {
     takeJson(scope, limits.valueBytesMax)
     if (access.isEnabled)
       scope.addHook('preHandler', (request, _reply, next) => next(refusalAfterBody(access, request) ?? undefined))
     listingRoute(scope, { service, responses, scheduler })
     bucketRoutes(scope, node, service)
     revisionFloorRoutes(scope, node)
-    snapshotRoutes(scope, service)
     clusterRoutes(scope, node, access, watch.metrics)
     memberRoutes(scope, node)
     const redis = { databases: [], cache: false, ...options.redis, valueBytesMax: limits.valueBytesMax }

@@ -1,6 +1,6 @@
 // The limits of the HTTP front end and their defaults. Those that apply to every protocol are in service/limits.ts.
 
-import { CHANGES_CURSOR_CHARS_MAX, SERVICE_LIMITS } from '../service/limits.ts'
+import { BUCKET_BYTES_MAX, CHANGES_CURSOR_CHARS_MAX, SERVICE_LIMITS, SNAPSHOT_BUCKETS_MAX } from '../service/limits.ts'
 import { HEAP_SHARE_BYTES } from '../../support/telemetry/heap-share.ts'
 
 /** `valueBytesMax` also limits JSON bodies. */
@@ -62,6 +62,8 @@ export const WAIT_MS_MAX = 600_000
 export const STREAM_SLICE_BYTES: number = 64 * 1024
 /** Besides its cursor, the body of a request for changes has a prefix, which JSON may escape. */
 export const CHANGES_BODY_BYTES_MAX: number = CHANGES_CURSOR_CHARS_MAX + 16 * 1024
+/** JSON may escape each byte of a bucket's name as six, and a few more surround the name. */
+export const SNAPSHOT_BODY_BYTES_MAX: number = SNAPSHOT_BUCKETS_MAX * (6 * BUCKET_BYTES_MAX + 16)
 
 export const SMALL_BODY_BYTES: number = 64 * 1024
 

@@ -15,12 +15,13 @@ import { closeAfter, Connections } from './connections.ts'
 import { tlsRequired, tooManyConnections } from './failures.ts'
 import { IncomingRequest } from './incoming-request.ts'
 import { isKeyTarget, normalTarget } from './key-target.ts'
-import { CHANGES_BODY_BYTES_MAX, HTTP_LIMITS, type HttpLimits } from './limits.ts'
+import { CHANGES_BODY_BYTES_MAX, SNAPSHOT_BODY_BYTES_MAX, HTTP_LIMITS, type HttpLimits } from './limits.ts'
 import { listen, listenShared, resolveListenAddresses } from './listeners.ts'
 import { NODE_EVENT_LOOP } from './overload.ts'
 import { Refusal } from './problems.ts'
 import { BATCH_ROUTE } from './routes/batch.ts'
 import { CHANGES_PATH } from './routes/changes.ts'
+import { SNAPSHOTS_PATH } from './routes/snapshots.ts'
 import { terminateTls, type TlsOptions } from './tls-termination.ts'
 import { quoted } from './wording.ts'
 
@@ -112,8 +113,7 @@ export async function createHttpServer(options: HttpServerOptions): Promise<Http
     const target = normalTarget(request.url ?? '/')
     const isBatch = target.split('?', 1)[0] === BATCH_ROUTE
     const exceedsBudget = !bodies.fits(length) && (isBatch || isKeyTarget(target))
-    const isFeed = target.startsWith(CHANGES_PATH)
-    const bytesMax = isBatch ? BATCH_BYTES_MAX : isFeed ? CHANGES_BODY_BYTES_MAX : limits.valueBytesMax
+    const bytesMax = isBatch ? BATCH_BYTES_MAX : (ownBodyLimitOf(target) ?? limits.valueBytesMax)
     if (length > bytesMax || exceedsBudget || refusalOf(request) !== null) closeAfter(response)
     else request.awaitsContinue = true
     route(request, response)
@@ -176,4 +176,10 @@ function rateLimitedWarning(logger: FastifyBaseLogger | null, message: string): 
     nextAtMs = performance.now() + WARNING_INTERVAL_MS
     logger?.warn({ ...fields, total }, message)
   }
+}
+
+/** The limit of a JSON body that does not depend on the size of values. */
+function ownBodyLimitOf(target: string): number | null {
+  if (target.startsWith(CHANGES_PATH)) return CHANGES_BODY_BYTES_MAX
+  return target.startsWith(SNAPSHOTS_PATH) ? SNAPSHOT_BODY_BYTES_MAX : null
 }

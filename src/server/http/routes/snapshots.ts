@@ -11,6 +11,8 @@ import { jsonRoutes } from '../json-routes.ts'
 import { sendProblem } from '../problems.ts'
 import { problemOfNoSnapshot, problemOfOtherMode, problemOfSnapshot } from '../snapshot-failures.ts'
 
+export const SNAPSHOTS_PATH = '/v1/snapshots'
+
 const TakeJson = only(
   {
     buckets: Type.Array(text(), {
@@ -29,7 +31,7 @@ const SnapshotPath = Type.Object({ id: text('The id of the snapshot.') })
 
 export function snapshotRoutes(app: FastifyInstance, service: KvService): void {
   const route = jsonRoutes(app, 'buckets')
-  route<{ Body: Shape<typeof TakeJson> }>('POST', '/v1/snapshots', {
+  route<{ Body: Shape<typeof TakeJson> }>('POST', SNAPSHOTS_PATH, {
     permission: 'authenticated',
     summary: 'Takes a snapshot of atomic buckets',
     operationId: 'takeSnapshot',
@@ -46,7 +48,7 @@ export function snapshotRoutes(app: FastifyInstance, service: KvService): void {
       return { id: result.id, takenAt: new Date(result.takenAtMs).toISOString() }
     },
   })
-  route<{ Params: Shape<typeof SnapshotPath> }>('DELETE', '/v1/snapshots/:id', {
+  route<{ Params: Shape<typeof SnapshotPath> }>('DELETE', `${SNAPSHOTS_PATH}/:id`, {
     permission: 'authenticated',
     summary: 'Ends a snapshot',
     operationId: 'endSnapshot',
