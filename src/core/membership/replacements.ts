@@ -67,7 +67,7 @@ export function membersGivenUp(table: MemberTable): ReadonlySet<string> {
 
 /**
  * Records that these members are up, which makes their replacements handovers. `ignored` are members that need not be
- * able to read the result, because they are about to be removed.
+ * able to read the result, because they are dead or about to be removed.
  */
 export function withReturns(
   table: MemberTable,

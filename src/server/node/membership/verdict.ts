@@ -57,7 +57,10 @@ export async function judge(facts: GuardFacts, request: readonly Change[], clock
   const changes = request.map((change) => (isReplacementOfAny(change, up) ? asLeave(change) : change))
   const requested = changes.filter((change) => change.type === 'remove')
   const named = requested.filter(({ replacement }) => replacement === undefined).map(({ name }) => name)
-  const table = withReturns(facts.table, by, up, named)
+  // A dead member cannot be upgraded. If it kept a waiting removal from being withdrawn, no dead member could be removed.
+  const ignored =
+    named.length === 0 ? [] : facts.table.names.filter((name) => named.includes(name) || !up.includes(name))
+  const table = withReturns(facts.table, by, up, ignored)
 
   const setOff = setOffBy(table, changes)
   const pending = setOff.filter((change) => change.type === 'remove')
@@ -87,7 +90,7 @@ export async function judge(facts: GuardFacts, request: readonly Change[], clock
   }
   const apply: Verdict['apply'] = (current, withChanges = (before) => withRequest(before, by, changes)) => {
     if (keepsLeavingMember && !mayKeepLeavingMember(current, by.name, all)) return current
-    return withDueRemovals(withChanges(withReturns(current, by, up, named)), by, removed)
+    return withDueRemovals(withChanges(withReturns(current, by, up, ignored)), by, removed)
   }
   return { plan, refusal, apply }
 }
