@@ -409,10 +409,10 @@ function riskInWords(outcome: Extract<MembersOutcome, { readonly type: 'quorum-a
     return `this change would carry out the pending removal of ${returned.join(', ')}, which is up; the replacement becomes a handover once all members run 0.5.0 or later, so finish the upgrade, or send the request to another member`
   const others = `, because they also lack ${away.join(', ')} (unreachable, rebuilding, resyncing or being removed)`
   const lowerW = "; a bucket's earlier, lower w counts until all members have been up and have synced"
-  const why =
-    stays === null
-      ? `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes${away.length > 0 ? others : ''}${hasLowerW ? lowerW : ''}`
-      : `too few members would be left without ${stays}`
+  let risk = `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes`
+  if (away.length > 0) risk += others
+  if (hasLowerW === true) risk += lowerW
+  const why = stays === null ? risk : `too few members would be left without ${stays}`
   return pending.length > 0
     ? `this change would also carry out the pending removal of ${pending.join(', ')}, and ${why}; first cancel the replacement ("quorate cluster cancel ${pending[0]}"), or remove the member by force if it is gone for good`
     : `${why}; to remove permanently failed members anyway, send "force": true (--force); at least one member must remain`

@@ -19,7 +19,7 @@ const DESCRIPTOR = /^\/(?:dev|proc\/(\d+|self)(?:\/task\/\d+)?)\/fd\/(\d{1,9})$/
 export async function followLinks(name: string): Promise<LinkTarget> {
   let path = name
   for (let links = 0; links <= LINKS_MAX; links++) {
-    // Whoever opens the path reports why its folder cannot be reached.
+    // The caller that opens the path reports why its folder cannot be reached.
     const folder = await realpath(dirname(path)).catch(() => dirname(path))
     const [, owner, fd] = DESCRIPTOR.exec(`${folder}/${basename(path)}`) ?? []
     if (fd !== undefined)

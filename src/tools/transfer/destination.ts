@@ -1,5 +1,5 @@
 // Finds out where the name of an export or a backup leads: to a file that can be replaced as a whole, or to a stream
-// that can only be written from start to end. A descriptor is a stream even if a file is behind it, because whoever
+// that can only be written from start to end. A descriptor is a stream even if a file is behind it, because the process that
 // opened it has chosen the position, and may write there before and after the command.
 
 import { constants, fstatSync, lstatSync, readdirSync, readlinkSync, type Stats, write } from 'node:fs'

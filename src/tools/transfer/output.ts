@@ -56,7 +56,8 @@ export async function openOutput(
 function failureOf(error: unknown, path: string, status: number): CommandError {
   if (error instanceof CommandError) return error
   if (!(error instanceof Error)) return unwritableFile(path, error, status)
-  const named = 'dest' in error ? error.dest : 'path' in error ? error.path : path
+  const source = 'path' in error ? error.path : path
+  const named = 'dest' in error ? error.dest : source
   return unwritableFile(String(named), error, status)
 }
 
