@@ -12,21 +12,21 @@ import type { ListRequest } from '../../service/requests.ts'
 import { keyOfName, prefixesOfNames } from '../binary-keys.ts'
 import { holdsOtherKeys } from '../databases.ts'
 import { runOperations } from '../execution.ts'
-import { errorOf, errorOfRejected, PartlyApplied, REPLY_TOO_LARGE } from '../failures.ts'
+import { errorOf, REPLY_TOO_LARGE } from '../failures.ts'
 import { binaryOf, Glob } from '../glob.ts'
 import { DONE } from '../key-operation.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from '../limits.ts'
 import { PagePool } from '../page-pool.ts'
 import type { Words } from '../parser.ts'
 import { PartialReply } from '../partial-reply.ts'
-import { asReply, encodedArrayOf, encodeElements, OK, type Reply, ReplyError } from '../reply.ts'
+import { encodedArrayOf, encodeElements, type Reply, ReplyError } from '../reply.ts'
 import { slices } from '../time-slices.ts'
 import { cursorOf, integerOf, SYNTAX, wordOf } from './arguments.ts'
 import type { Execution, ScanCommand } from './command.ts'
 import { typeOf } from './keys.ts'
-import { DELETE, STRLEN } from './plans.ts'
+import { STRLEN } from './plans.ts'
 
-const EVERY_KEY = new Glob(Buffer.from('*'))
+export const EVERY_KEY = new Glob(Buffer.from('*'))
 const COUNT_DEFAULT = 10
 const pagePool = new PagePool()
 
@@ -55,7 +55,7 @@ async function matching(names: readonly string[], glob: Glob): Promise<readonly 
   return new Promise((resolve) => slices.run(() => resolve(Promise.try(filter))))
 }
 
-async function forEachPage(
+export async function forEachPage(
   execution: Execution,
   glob: Glob,
   use: (names: readonly string[]) => Promise<void> | void,
@@ -150,49 +150,8 @@ async function dbsize(_words: Words, execution: Execution): Promise<Reply> {
   return count
 }
 
-/** Deletes the keys one by one. Given several buckets, it skips those that are not in use as databases. */
-async function flush(words: Words, execution: Execution, buckets: readonly string[]): Promise<Reply> {
-  if (words.length > 2 || (words.length === 2 && !['sync', 'async'].includes(wordOf(words[1])))) throw SYNTAX
-  const { shared, target } = execution
-  const { service, databases } = shared
-  const isOne = buckets.length === 1
-  const used = buckets.filter((bucket) => isOne || ['atomic', 'lww'].includes(databases.conflictOf(bucket) ?? ''))
-  let rejection = service.checkReady()
-  for (const bucket of used.length > 0 ? used : [target.bucket])
-    rejection ??= service.access.authorize(target.principal, 'write', { operation: 'flush', bucket })
-  if (rejection !== null) throw errorOfRejected(rejection)
-  let hasDeleted = false
-  try {
-    for (const bucket of used) {
-      const there = { ...execution, target: { ...target, bucket } }
-      await forEachPage(there, EVERY_KEY, async (page) => {
-        await runOperations(
-          page.map((key) => ({ key, steps: [DELETE] })),
-          there,
-        )
-        hasDeleted ||= page.length > 0
-      })
-    }
-  } catch (error) {
-    throw hasDeleted && !(error instanceof PartlyApplied) ? new PartlyApplied(asReply(error)) : error
-  }
-  return OK
-}
-
 export const SCAN_COMMANDS: Readonly<Record<string, ScanCommand>> = {
   scan: { kind: 'scan', access: 'readonly', arity: -2, run: scan },
   keys: { kind: 'scan', access: 'readonly', arity: 2, run: keys },
   dbsize: { kind: 'scan', access: 'readonly', arity: 1, run: dbsize },
-  flushdb: {
-    kind: 'scan',
-    access: 'write',
-    arity: -1,
-    run: (words, execution) => flush(words, execution, [execution.target.bucket]),
-  },
-  flushall: {
-    kind: 'scan',
-    access: 'write',
-    arity: -1,
-    run: (words, execution) => flush(words, execution, [...execution.shared.databases.buckets.values()]),
-  },
 }

@@ -5,6 +5,7 @@ import { CONNECTION_COMMANDS } from './connection.ts'
 import { HASH_COMMANDS } from './hashes.ts'
 import { INFO_COMMANDS } from './info.ts'
 import { JOINT_COMMANDS } from './joint.ts'
+import { FLUSH_COMMANDS } from './flush.ts'
 import { KEY_COMMANDS } from './keys.ts'
 import { SCAN_COMMANDS } from './scans.ts'
 import { SCRIPT_COMMANDS } from './scripts.ts'
@@ -23,6 +24,7 @@ const table = new Map<string, Command>(
     ...JOINT_COMMANDS,
     ...SCRIPT_COMMANDS,
     ...SCAN_COMMANDS,
+    ...FLUSH_COMMANDS,
     ...CONNECTION_COMMANDS,
     ...INFO_COMMANDS,
     multi: { kind: 'control', arity: 1 },
