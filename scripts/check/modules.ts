@@ -12,7 +12,7 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
   server: ['http', 'resp', 'service', 'node', 'io'],
   extensions: ['snapshots', 'atomic', 'data-types', 'cache', 'watch', 'key-commands'],
   dynamo: ['coordinator', 'repair', 'cluster', 'replica', 'storage', 'link'],
-  support: ['protocol', 'ports', 'schemas', 'config', 'telemetry', 'message-pack', 'key-record'],
+  support: ['protocol', 'ports', 'schemas', 'config', 'telemetry', 'message-pack', 'key-record', 'duration'],
   core: null,
   errors: null,
 }
@@ -56,13 +56,14 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   errors: { values: [], packages: [], nodeModules: false },
   'message-pack': { values: [], packages: ['msgpackr'], nodeModules: false },
   'key-record': { values: [], packages: [] },
+  duration: { values: [], packages: [], nodeModules: false },
   main: { values: ['cli'], packages: [], nodeModules: false },
   core: { values: [], packages: ['xxhash-wasm'], nodeModules: false },
   capacity: { values: ['core'], packages: [], nodeModules: false },
   ports: { values: [], packages: [], nodeModules: false },
   schemas: { values: [], packages: ['typebox'], nodeModules: false },
   protocol: { values: ['core', 'message-pack'], types: ['schemas'] },
-  config: { values: [] },
+  config: { values: ['duration'] },
   telemetry: { values: [], types: ['schemas'] },
   link: { values: LOWER, types: ['telemetry'] },
   storage: { values: ['ports', 'core'], types: ['telemetry'] },
@@ -84,7 +85,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
     nodeModules: false,
   },
   http: {
-    values: ['service', 'node', 'config', 'telemetry', 'schemas', 'protocol', 'core', 'message-pack'],
+    values: ['service', 'node', 'config', 'telemetry', 'schemas', 'protocol', 'core', 'message-pack', 'duration'],
     types: ['coordinator'],
   },
   resp: {
@@ -95,7 +96,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   io: { values: ['ports'] },
   adapters: { values: ['client'], packages: ['express-session'] },
   testing: { values: ['cli', 'client'], packages: [] },
-  client: { values: ['message-pack'], packages: ['msgpackr', 'xxhash-wasm'] },
+  client: { values: ['message-pack', 'duration'], packages: ['msgpackr', 'xxhash-wasm'] },
   console: { values: [], types: ['schemas', 'client'], packages: ['preact', 'uplot'], nodeModules: false },
   simulator: {
     values: ['service', 'node', 'coordinator', 'replica', 'storage', 'link', 'telemetry', ...LOWER],
@@ -121,6 +122,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
       'capacity',
       'simulator',
       'core',
+      'duration',
     ],
   },
 }

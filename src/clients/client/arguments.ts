@@ -1,6 +1,7 @@
 // Checks the arguments that a request could not carry faithfully, or that only the client uses. Nodes check the rest.
 
 import { inspect } from 'node:util'
+import { durationMsOf } from '../../support/duration.ts'
 import type { KnownErrorCode } from './error-codes.ts'
 import { InvalidRequestError } from './errors.ts'
 import { prefixOf } from './http.ts'
@@ -89,20 +90,11 @@ function checkLevel(name: string, level: unknown): void {
   throw invalid(`${name} must be a number of replicas or one of: one, quorum, all (got ${shown(level)})`, 'bad-quorum')
 }
 
-const UNITS: readonly (readonly [ms: number, names: RegExp])[] = [
-  [1, /^(?:ms|msec|milliseconds?)$/],
-  [1000, /^(?:s|secs?|seconds?)$/],
-  [60_000, /^(?:m|mins?|minutes?)$/],
-  [3_600_000, /^(?:h|hrs?|hours?)$/],
-  [86_400_000, /^(?:d|days?)$/],
-]
-
 /** Returns NaN for anything that is not a duration. */
 export function millisecondsOf(duration: unknown, bareUnitMs: number): number {
   if (typeof duration === 'number') return duration * bareUnitMs
   if (typeof duration !== 'string') return Number.NaN
-  const [, amount, unit = ''] = /^(\d{1,15}(?:\.\d{1,20})?) ?([a-z]{0,12})$/.exec(duration.toLowerCase()) ?? []
-  return Number(amount) * (unit === '' ? bareUnitMs : (UNITS.find(([, names]) => names.test(unit))?.[0] ?? Number.NaN))
+  return durationMsOf(duration, bareUnitMs) ?? Number.NaN
 }
 
 export function timeoutMsOf(timeout: Duration): number {

@@ -3,7 +3,7 @@
 /** A number of replicas. */
 export type Level = number | 'one' | 'quorum' | 'all'
 
-/** A number in the option's own unit, or text with a unit: `500ms`, `60s`, `5m`, `1h`, `7d`. */
+/** A number in the option's own unit, or text with units: `500ms`, `60s`, `5m`, `1h30m`, `7d`, `2w`. */
 export type Duration = number | string
 
 export interface ClientOptions {

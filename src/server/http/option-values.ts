@@ -2,7 +2,7 @@
 // accept. A type's parser, error message and schema all come from the same limits.
 
 import { type TSchema, Type } from 'typebox'
-import { DURATION_UNITS } from '../../support/config/units.ts'
+import { durationMsOf } from '../../support/duration.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 
 export interface OptionType<T> {
@@ -127,8 +127,6 @@ function parseBoolean(text: string): boolean | undefined {
  * Returns whole milliseconds. A number without a unit counts in `bareUnitMs`, and is not accepted if that is absent.
  */
 export function parseDurationMs(text: string, bareUnitMs?: number): number | undefined {
-  const [, amount, unit] = /^([0-9]{1,15}(?:\.[0-9]{1,20})?) ?([a-z]{0,12})$/.exec(text.toLowerCase()) ?? []
-  if (amount === undefined || unit === undefined) return undefined
-  const unitMs = unit === '' ? bareUnitMs : DURATION_UNITS.get(unit)
-  return unitMs === undefined ? undefined : Math.round(Number(amount) * unitMs)
+  const ms = durationMsOf(text, bareUnitMs)
+  return ms === null ? undefined : Math.round(ms)
 }

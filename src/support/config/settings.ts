@@ -43,7 +43,7 @@ function bytes(description: string, value: number, minimum: number, maximum: num
 }
 
 function duration(description: string, value: number, minimum: number, maximum: number): Type.TInteger {
-  const expected = `a duration from ${minimum} ms to ${maximum} ms, in milliseconds or with ms, s, m, h or d`
+  const expected = `a duration from ${minimum} ms to ${maximum} ms, in milliseconds or with ms, s, m, h, d or w`
   return Type.Integer({ kind: 'duration', minimum, maximum, default: value, description, expected })
 }
 

@@ -1,6 +1,8 @@
 // Parses sizes, durations and booleans. Settings and command-line options share these spellings.
 // Every parser returns null for text that it does not understand; range checks belong to the caller.
 
+import { durationMsOf } from '../duration.ts'
+
 export type Units = ReadonlyMap<string, number>
 
 /** Bytes per unit, by lower-case name. `4G`, `4Gi` and `4GiB` are binary; `4GB` is decimal. */
@@ -15,15 +17,6 @@ export const SIZE_UNITS: Units = new Map([
 /** Largest first. */
 export const SHOWN_SIZE_UNITS: Readonly<Record<string, number>> = { GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10 }
 
-/** Milliseconds per unit, by lower-case name. */
-export const DURATION_UNITS: Units = new Map([
-  ...spellings(1, 'ms', 'msec', 'millisecond', 'milliseconds'),
-  ...spellings(1000, 's', 'sec', 'secs', 'second', 'seconds'),
-  ...spellings(60_000, 'm', 'min', 'mins', 'minute', 'minutes'),
-  ...spellings(3_600_000, 'h', 'hr', 'hrs', 'hour', 'hours'),
-  ...spellings(86_400_000, 'd', 'day', 'days'),
-])
-
 const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
   ...spellings(true, 'true', '1', '?1', 'yes', 'on'),
   ...spellings(false, 'false', '0', '?0', 'no', 'off'),
@@ -31,7 +24,10 @@ const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
 
 /** Returns bytes. A value with a unit is rounded to whole bytes. */
 export function parseSize(text: string): number | null {
-  return parseQuantity(text, (unit) => SIZE_UNITS.get(unit))
+  const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/.exec(unquote(text).toLowerCase())
+  const factor = SIZE_UNITS.get(match?.[2] ?? '')
+  if (match === null || factor === undefined) return null
+  return factor === 1 ? Number(match[1]) : Math.round(Number(match[1]) * factor)
 }
 
 /**
@@ -39,7 +35,11 @@ export function parseSize(text: string): number | null {
  * A value in any unit but milliseconds is rounded to whole milliseconds.
  */
 export function parseDuration(text: string, bareUnitMs = 1): number | null {
-  return parseQuantity(text, (unit) => (unit === '' ? bareUnitMs : DURATION_UNITS.get(unit)))
+  const plain = unquote(text)
+  const ms = durationMsOf(plain, bareUnitMs)
+  if (ms === null) return null
+  const isInMilliseconds = ms === Number.parseFloat(plain)
+  return isInMilliseconds ? ms : Math.round(ms)
 }
 
 export function parseBoolean(text: string): boolean | null {
@@ -59,13 +59,6 @@ export function formatBytes(count: number): string {
     if (count >= size && (count * 2) % size === 0) return `${count / size} ${unit}`
   }
   return `${count} bytes`
-}
-
-function parseQuantity(text: string, factorOf: (unit: string) => number | undefined): number | null {
-  const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/.exec(unquote(text).toLowerCase())
-  const factor = factorOf(match?.[2] ?? '')
-  if (match === null || factor === undefined) return null
-  return factor === 1 ? Number(match[1]) : Math.round(Number(match[1]) * factor)
 }
 
 function spellings<T>(value: T, ...names: readonly string[]): [string, T][] {

@@ -2,7 +2,7 @@
 
 import type { FastifyInstance, InjectOptions } from 'fastify'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { DURATION_UNITS, parseDuration } from '../../../src/support/config/units.ts'
+import { parseDuration } from '../../../src/support/config/units.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { parseDurationMs } from '../../../src/server/http/option-values.ts'
 import { createHttpServer } from '../../../src/server/http/server.ts'
@@ -83,7 +83,8 @@ test('a parameter must agree with its header in meaning, not in spelling', async
 })
 
 test('durations have the units of the settings', () => {
-  for (const unit of DURATION_UNITS.keys()) expect(parseDurationMs(`2${unit}`), unit).toBe(parseDuration(`2${unit}`))
+  for (const unit of ['ms', 'sec', 'm', 'hours', 'd', 'w'])
+    expect(parseDurationMs(`2${unit}`), unit).toBe(parseDuration(`2${unit}`))
 })
 
 describe('misspelled names', () => {

@@ -337,7 +337,12 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     const entryPoints = ['client', 'session', 'keyv', 'unstorage'].map((name) => `quorate/${name}`)
     const files = await run(project, process.execPath, 'loaded.mjs', ...entryPoints)
     const folders = [...new Set(files.match(/(?<=quorate\/dist\/)[^/\n]+(\/[^/\n]+)?/g))]
-    expect(folders.sort()).toEqual(['clients/adapters', 'clients/client', 'support/message-pack.js'])
+    expect(folders.sort()).toEqual([
+      'clients/adapters',
+      'clients/client',
+      'support/duration.js',
+      'support/message-pack.js',
+    ])
     expect(files).not.toMatch(/node_modules\/(undici|fastify|pino|commander|@prometheus-io|typebox)\//)
   })
 
