@@ -41,7 +41,7 @@ export async function commitAlone({ target, keys, endsAt, program }: Commit, { s
 
 export class CommitGroup {
   readonly #deps: CommitDeps
-  /** The members whose runs the decision includes, in the order in which they run. */
+  /** The members whose runs the decision includes. */
   readonly #included: Set<Commit>
   /** The run of each member that was left out while it was running. */
   readonly #unfinished = new Map<Commit, Promise<unknown>>()
@@ -94,17 +94,18 @@ export class CommitGroup {
     }, COMMIT_GROUP_MS.runs)
     using _timer = { [Symbol.dispose]: () => clearTimeout(timer) }
     let bytesLeft = this.#deps.limits.valueBytesMax
-    for (const member of this.#included) {
+    const runOne = async (member: Commit): Promise<void> => {
       const before = new Map(member.keys.map((key) => [key, cells.get(key) as Cell]))
       const changes = isTimeUp ? null : await Promise.race([this.#run(member, before, nowMs), timeUp.promise])
       const bytes = changes === null ? 0 : newBytesOf(changes, before)
       if (changes === null || bytes > bytesLeft) {
         this.#included.delete(member)
-        continue
+        return
       }
       bytesLeft -= bytes
       for (const [key, cell] of changes) cells.set(key, cell)
     }
+    for (const members of disjointSetsOf(this.#included)) await Promise.all(members.map(runOne))
     return cells
   }
 
@@ -117,4 +118,22 @@ export class CommitGroup {
     this.#unfinished.set(member, run)
     return run
   }
+}
+
+/**
+ * Divides the members into sets within which they share no key. The scripts of a set can then share a slice of the program
+ * queue, whose watchdog costs more than a short script.
+ */
+function disjointSetsOf(members: Iterable<Commit>): Commit[][] {
+  const sets: { readonly members: Commit[]; readonly keys: Set<string> }[] = []
+  for (const member of members) {
+    let set = sets.find(({ keys }) => !member.keys.some((key) => keys.has(key)))
+    if (set === undefined) {
+      set = { members: [], keys: new Set() }
+      sets.push(set)
+    }
+    set.members.push(member)
+    for (const key of member.keys) set.keys.add(key)
+  }
+  return sets.map((set) => set.members)
 }

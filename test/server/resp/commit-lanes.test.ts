@@ -75,44 +75,55 @@ async function answerAll(): Promise<void> {
   while (pending.length > 0) await answer()
 }
 
-/** Makes the keys `a` and `k` busy with commits that change nothing, so that later ones wait. */
-function occupy(): void {
-  for (let count = 0; count < 3; count++) void send(['a', 'k'], async () => new Map())
-  expect(pending).toHaveLength(3)
+const unchanged = async (): Promise<Cells> => new Map()
+
+/** Commits one transaction after another, which change nothing. */
+async function use(keys: string[], times: number): Promise<void> {
+  for (let count = 0; count < times; count++) {
+    void send(keys, unchanged)
+    await answer()
+  }
+}
+
+/** Makes the keys `a` and `k` busy, and starts two commits on them, so that later ones wait. */
+async function occupy(): Promise<void> {
+  await use(['a', 'k'], 6)
+  for (let count = 0; count < 2; count++) void send(['a', 'k'], unchanged)
+  expect(pending).toHaveLength(2)
 }
 
 /** Ends the commits of `occupy`, and lets the waiters start. */
 async function vacate(): Promise<void> {
-  for (let count = 0; count < 3; count++) await answer()
+  for (let count = 0; count < 2; count++) await answer()
   await pass(COMMIT_GROUP_MS.linger)
 }
 
-it('starts a commit at once, without a timer, unless its keys are busy', async () => {
-  for (let count = 1; count <= 5; count++) {
+it('starts a commit at once, without a timer, unless others are using its busy keys', async () => {
+  for (let count = 1; count <= 50; count++) {
     const reply = send(['a', 'k'])
     expect([pending.length, vi.getTimerCount()]).toEqual([1, 0])
     await answer()
     expect(await reply).toBe(count)
   }
-  occupy()
+  await occupy()
   void send(['x', 'y'])
-  expect(pending).toHaveLength(4)
+  expect(pending).toHaveLength(3)
 })
 
 it('commits those that have waited as one, each after the one before it, at the anchor of the lane', async () => {
-  occupy()
-  const replies = Promise.all([send(['k', 'x']), send(['k', 'y']), send(['x', 'y'])])
+  await occupy()
+  const replies = Promise.all([send(['k', 'x']), send(['k', 'y']), send(['x', 'y', 'k'])])
   await vacate()
   expect(pending.map(keysOf)).toEqual([['a', 'k', 'x', 'y']])
   await answer()
   expect([await replies, storedAt('a', 'k', 'x', 'y')]).toEqual([
     [1, 2, 2],
-    [0, 2, 2, 2],
+    [0, 3, 2, 2],
   ])
 })
 
 it('starts the next turn as soon as the clients that it has answered are back', async () => {
-  occupy()
+  await occupy()
   const clients = ['x', 'y', 'z'].map(async (own) => [await send(['k', own]), await send(['k', own])])
   await vacate()
   await pass(100)
@@ -123,7 +134,7 @@ it('starts the next turn as soon as the clients that it has answered are back', 
 })
 
 it('reports an unknown outcome to every member, and runs none of them again', async () => {
-  occupy()
+  await occupy()
   const replies = Promise.all(['x', 'y', 'z'].map((own) => send(['k', own])))
   await vacate()
   await answer(UNKNOWN)
@@ -132,7 +143,7 @@ it('reports an unknown outcome to every member, and runs none of them again', as
 })
 
 it('commits each member alone after a refusal, for which it leaves half of the time', async () => {
-  occupy()
+  await occupy()
   const replies = Promise.all(['x', 'y', 'z'].map((own) => send(['k', own])))
   await vacate()
   const { timeoutMs = 0, commitMs = 0 } = (pending[0] as Pending).request
@@ -148,7 +159,7 @@ it('commits each member alone after a refusal, for which it leaves half of the t
 })
 
 it('leaves out a member that throws, whose error may follow from a write that does not commit', async () => {
-  occupy()
+  await occupy()
   const fussy = async (cells: Cells): Promise<Cells> => {
     if (numberIn(cells.get('k')) > 0) throw new QuorateError('refused', 'the key is taken')
     return incremented(cells)
@@ -161,7 +172,7 @@ it('leaves out a member that throws, whose error may follow from a write that do
 })
 
 it('leaves out a member that writes too much, even if a later one would overwrite it', async () => {
-  occupy()
+  await occupy()
   const content = { ...EMPTY, bytes: Buffer.alloc(VALUE_BYTES_MAX + 1, '0') }
   const large = async (cells: Cells): Promise<Cells> =>
     new Map([['y', applyStep(cells.get('y') as Cell, { ...GET, op: 'put', content }, 0).cell]])
@@ -173,7 +184,7 @@ it('leaves out a member that writes too much, even if a later one would overwrit
 })
 
 it('commits without a slow member, which runs again only after its run has ended', async () => {
-  occupy()
+  await occupy()
   const gate = Promise.withResolvers<void>()
   const slow = (cells: Cells): Promise<Cells> => gate.promise.then(() => incremented(cells))
   const replies = [send(['k', 'x']), send(['k', 'y'], slow), send(['k', 'z'])]
@@ -191,33 +202,71 @@ it('commits without a slow member, which runs again only after its run has ended
 })
 
 it('does not wait for long behind a commit that is stuck', async () => {
-  occupy()
+  await occupy()
   void send(['k', 'x'])
-  expect(pending).toHaveLength(3)
+  expect(pending).toHaveLength(2)
   await pass(COMMIT_GROUP_MS.turn)
+  expect(pending).toHaveLength(3)
+})
+
+it('keeps principals and buckets apart', async () => {
+  await occupy()
+  void send(['a', 'k'], undefined, { target: targetOf('another token') })
+  void send(['a', 'k'], undefined, { target: targetOf('none', 'redis-1') })
   expect(pending).toHaveLength(4)
 })
 
-it('keeps principals and buckets apart', () => {
-  occupy()
-  void send(['a', 'k'], undefined, { target: targetOf('another token') })
-  void send(['a', 'k'], undefined, { target: targetOf('none', 'redis-1') })
+it('moves busy keys that are used together into one lane', async () => {
+  await use(['y'], 6)
+  await occupy()
+  const replies = Promise.all([send(['k', 'y']), send(['y']), send(['k'])])
+  await vacate()
+  expect(pending.map(keysOf)).toEqual([['a', 'k', 'y']])
+  await answerAll()
+  expect(await replies).toEqual([1, 2, 2])
+})
+
+it('lets callers that each have their own busy keys commit side by side', async () => {
+  const keys = ['w', 'x', 'y', 'z']
+  for (const key of keys) await use([key], 7)
+  for (const key of keys) void send([key])
+  expect(pending.flatMap(keysOf)).toEqual(keys)
+})
+
+it('finds a key busy when many callers begin at once, and quiet again after other commits', async () => {
+  for (let count = 0; count < 20; count++) void send(['k'])
+  expect(pending).toHaveLength(7)
+  await pass(COMMIT_GROUP_MS.turn)
+  await answerAll()
+  expect(storedAt('k')).toEqual([20])
+  await use(['other'], 32)
+  for (let count = 0; count < 5; count++) void send(['k'])
   expect(pending).toHaveLength(5)
 })
 
-it('joins two lanes when a commit needs keys of both', async () => {
-  occupy()
-  for (let count = 0; count < 3; count++) void send(['x', 'y'], async () => new Map())
-  await pass(1)
-  const replies = Promise.all([send(['y']), send(['k']), send(['k', 'y'])])
+it('starts the members that share no key together, and the others after them', async () => {
+  await occupy()
+  const gate = Promise.withResolvers<void>()
+  const started: string[] = []
+  const held = (cells: Cells): Promise<Cells> => {
+    started.push([...cells.keys()].join())
+    return gate.promise.then(() => incremented(cells))
+  }
+  const replies = Promise.all([send(['k', 'x'], held), send(['k', 'y'], held), send(['y', 'a'], held)])
   await vacate()
-  expect(pending.map(keysOf).slice(3)).toEqual([['a', 'k', 'y']])
-  await answerAll()
-  expect(await replies).toEqual([1, 1, 2])
+  const answered = answer()
+  await pass(0)
+  expect(started).toEqual(['k,x', 'y,a'])
+  gate.resolve()
+  await answered
+  expect([await replies, storedAt('a', 'k', 'x', 'y')]).toEqual([
+    [1, 2, 1],
+    [1, 2, 1, 2],
+  ])
 })
 
 it('limits the keys of a group, keeps out a member with little time, and drops one whose client has gone', async () => {
-  occupy()
+  await occupy()
   const gone = send(['k', 'gone'], undefined, { target: targetOf('none', 'redis-0', 'gone') })
   const hurried = send(['k', 'hurried'], undefined, { endsAt: performance.now() + COMMIT_GROUP_MS.left - 1 })
   const others = Array.from({ length: COMMIT_GROUP_KEYS_MAX + 1 }, (_, at) => send(['a', `own${at}`]))
