@@ -74,10 +74,14 @@ export class Member<R> {
 
   /** Whether the call should join a line without trying to commit `draft`, because that would probably conflict. */
   shouldJoinAtOnce(draft: Draft): boolean {
+    return this.#state === 'new' && this.hasCompany(draft) && this.mayJoin(draft)
+  }
+
+  /** Whether other transactions of this client are using keys that `draft` has read. */
+  hasCompany(draft: Draft): boolean {
     const { name } = this.#bucket
     const keys = readKeysOf(draft)
-    const isContended = this.#lines.isBusy(name, keys) || this.#lines.isBeingWritten(name, keys)
-    return this.#state === 'new' && isContended && this.mayJoin(draft)
+    return this.#lines.isBusy(name, keys) || this.#lines.isBeingWritten(name, keys)
   }
 
   /** Returns false after a conflict. */
@@ -137,12 +141,18 @@ export class Member<R> {
     line.isMoving = true
     while (line.waiting.size > 0) {
       const turns = await takeTurns(this.#session, this.#bucket, line)
-      const keys = await commitTurns(this.#session, name, turns)
-      const shared = keys.filter((key, at) => keys.indexOf(key) < at)
-      if (shared.length === 0 && line.waiting.size === 0) this.#lines.markQuiet(name, keys)
-      else this.#lines.markBusy(name, shared, line)
+      await commitTurns(this.#session, name, turns, (sent) => this.#noteSharing(line, sent))
     }
     line.isMoving = false
+  }
+
+  /** Keys stay busy only while members share them or others wait. */
+  #noteSharing(line: Line<Place>, sent: readonly Turn[]): void {
+    const { name } = this.#bucket
+    const keys = sent.flatMap(({ draft }) => readKeysOf(draft))
+    const shared = keys.filter((key, at) => keys.indexOf(key) < at)
+    if (shared.length === 0 && line.waiting.size === 0) this.#lines.markQuiet(name, keys)
+    else this.#lines.markBusy(name, shared, line)
   }
 }
 
@@ -226,17 +236,22 @@ async function readAhead(
   for (const [key, one] of found) reads.set(key, one)
 }
 
-/** Gives each member its verdict. Returns the keys that were sent as read, once for each member that read them. */
-async function commitTurns(session: Session, bucket: string, turns: readonly Turn[]): Promise<string[]> {
+/** Gives each member its verdict. `onAnswer` is called before those that were sent get theirs. */
+async function commitTurns(
+  session: Session,
+  bucket: string,
+  turns: readonly Turn[],
+  onAnswer: (sent: readonly Turn[]) => void,
+): Promise<void> {
   // Nothing is awaited between this check and the send.
   const stoppedAt = turns.findIndex(({ call }) => call.stopped !== null)
   const sent = stoppedAt < 0 ? turns : turns.slice(0, stoppedAt)
   for (const turn of turns.slice(sent.length)) turn.runAgain('not-sent')
-  if (sent.length === 0) return []
+  if (sent.length === 0) return
   const writers = sent.filter(({ draft }) => draft.writes.length > 0)
   for (const { call } of writers) call.isInDoubt = true
   try {
-    const hasCommitted = await send(session, bucket, sent)
+    const hasCommitted = await send(session, bucket, sent).finally(() => onAnswer(sent))
     for (const turn of sent) {
       turn.call.isInDoubt &&= hasCommitted
       if (hasCommitted) turn.committed()
@@ -250,7 +265,6 @@ async function commitTurns(session: Session, bucket: string, turns: readonly Tur
       else turn.goAlone()
     }
   }
-  return sent.flatMap(({ draft }) => readKeysOf(draft))
 }
 
 /** The commit has a call of its own, which lasts as long as that of any member. */

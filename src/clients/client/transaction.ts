@@ -10,6 +10,7 @@
 import type { Transaction } from './bucket-api.ts'
 import { shown } from './arguments.ts'
 import type { Call } from './call.ts'
+import { afterConflict, LONG_BACKOFF, SHORT_BACKOFF } from './conflict-backoff.ts'
 import { QuorateError } from './errors.ts'
 import { requireAtomic } from './key-operations.ts'
 import type { Operation } from './operations.ts'
@@ -18,7 +19,6 @@ import { clock } from './time.ts'
 import { Member } from './transaction-group.ts'
 import { type Reads, sendTransaction } from './transaction-request.ts'
 import { type Draft, runFunction, type Start, type TransactionBucket } from './transaction-run.ts'
-import { afterConflict } from './update.ts'
 
 /** After this many, a call tries once alone, because a group of many keys may keep losing to other clients' small commits. */
 const GROUP_TRIES_MAX = 4
@@ -40,8 +40,13 @@ export async function transact<T, R>(
   }
   const member = new Member(session, call, bucket, run)
   let conflicts = 0
-  const backOff = (startedAt: number): Promise<void> =>
-    afterConflict(call, `transaction in bucket ${shown(name)}`, conflicts++, clock.now() - startedAt)
+  const backOff = (draft: Draft<R>, startedAt: number): Promise<void> => {
+    const tryMs = clock.now() - startedAt
+    // A function that spends most of a try on its own work already spaces its commits out.
+    const burdensNodes = draft.writes.length > 0 && draft.ownMs < tryMs / 2 && !member.hasCompany(draft)
+    const backoff = burdensNodes ? LONG_BACKOFF : SHORT_BACKOFF
+    return afterConflict(call, `transaction in bucket ${shown(name)}`, conflicts++, tryMs, backoff)
+  }
   let snapshotKeys: readonly string[] = []
   for (;;) {
     const startedAt = clock.now()
@@ -53,12 +58,12 @@ export async function transact<T, R>(
     snapshotKeys = writes.length === 0 ? [...reads.keys()] : []
     if (!member.shouldJoinAtOnce(draft)) {
       if (await member.commitAlone(draft)) return resultOf(draft)
-      if (writes.length > 0 || snapshot.size > 0) await backOff(startedAt)
+      if (writes.length > 0 || snapshot.size > 0) await backOff(draft, startedAt)
     }
     for (let tries = 0; tries < GROUP_TRIES_MAX && member.mayJoin(draft); tries++) {
       const joinedAt = clock.now()
       const verdict = await member.join(draft, conflicts > 0)
-      if (verdict === 'conflict') await backOff(joinedAt)
+      if (verdict === 'conflict') await backOff(draft, joinedAt)
       else if (verdict !== 'not-sent') return resultOf(verdict)
     }
   }

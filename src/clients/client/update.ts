@@ -7,20 +7,14 @@
 import { shownKey } from './arguments.ts'
 import { isLinearizable } from './atomic.ts'
 import type { Call } from './call.ts'
-import { isConflict, TimeoutError } from './errors.ts'
+import { afterConflict } from './conflict-backoff.ts'
+import { isConflict } from './errors.ts'
 import { type Expiry, hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
 import type { Mode, Operation, Success } from './operations.ts'
 import { backOff } from './retry.ts'
 import type { Session } from './session.ts'
 import { clock } from './time.ts'
-
-/**
- * After a conflict, a caller waits for a random time of up to this multiple of one try's duration. The bound is low, because a
- * caller that waits much longer than the others would starve.
- */
-const BACKOFF_TRIES_MAX = 8
-const BACKOFF_MS_MAX = 200
 
 export async function update(
   session: Session,
@@ -79,13 +73,4 @@ async function writeUnlessAtomic(session: Session, call: Call, put: Operation, f
 
 export function conditionOn({ values, etag }: Success): Partial<Operation> {
   return values.length === 0 || etag === null ? { ifNoneMatch: '*' } : { ifMatch: etag }
-}
-
-/** Gives up while no write is in flight if the time is too short for another try, so that the outcome is known. */
-export async function afterConflict(call: Call, described: string, round: number, tryMs: number): Promise<void> {
-  const waitMs = Math.random() * Math.min(BACKOFF_MS_MAX, tryMs * Math.min(2 ** round, BACKOFF_TRIES_MAX))
-  if (clock.now() + waitMs + tryMs < call.deadline) return call.pause(waitMs)
-  const what = `${described} timed out after ${call.timeoutMs} ms`
-  const why = `another write came first in each of ${round + 1} tries; nothing was written`
-  throw new TimeoutError('contended', `${what}: ${why}`, { outcome: 'not-applied' })
 }

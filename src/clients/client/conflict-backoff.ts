@@ -1,0 +1,41 @@
+// How long a call waits after another write has come first. The wait is random, and its bound is a multiple of the time that
+// the failed try took, so that it suits fast and slow clusters alike.
+
+import type { Call } from './call.ts'
+import { TimeoutError } from './errors.ts'
+import { clock } from './time.ts'
+
+export interface Backoff {
+  /** The bound after the first conflict, in tries. It doubles with each further one, up to `triesMax`. */
+  readonly triesMin: number
+  readonly triesMax: number
+  readonly msMax: number
+}
+
+/** For a try that costs the nodes little, or whose cost a group shares. */
+export const SHORT_BACKOFF: Backoff = { triesMin: 1, triesMax: 8, msMax: 200 }
+/**
+ * For a transaction that competes with other clients. A failed try costs about half as much as a commit, and holds locks
+ * meanwhile. The bound hardly grows, because a caller that waits much longer than the others would starve.
+ */
+export const LONG_BACKOFF: Backoff = { triesMin: 8, triesMax: 16, msMax: 2000 }
+/** A call tries more often as its deadline comes closer. */
+const TIME_LEFT_SHARE = 1 / 5
+
+/** Gives up while no write is in flight if the time is too short for another try, so that the outcome is known. */
+export async function afterConflict(
+  call: Call,
+  described: string,
+  round: number,
+  tryMs: number,
+  { triesMin, triesMax, msMax }: Backoff = SHORT_BACKOFF,
+): Promise<void> {
+  const spareMs = call.deadline - clock.now() - tryMs
+  if (spareMs > 0) {
+    const tries = Math.min(triesMin * 2 ** round, triesMax)
+    return call.pause(Math.random() * Math.min(tries * tryMs, msMax, spareMs * TIME_LEFT_SHARE))
+  }
+  const what = `${described} timed out after ${call.timeoutMs} ms`
+  const why = `another write came first in each of ${round + 1} tries; nothing was written`
+  throw new TimeoutError('contended', `${what}: ${why}`, { outcome: 'not-applied' })
+}
