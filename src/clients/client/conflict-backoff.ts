@@ -16,9 +16,14 @@ export interface Backoff {
 export const SHORT_BACKOFF: Backoff = { triesMin: 1, triesMax: 8, msMax: 200 }
 /**
  * For a transaction that competes with other clients. A failed try costs about half as much as a commit, and holds locks
- * meanwhile. The bound hardly grows, because a caller that waits much longer than the others would starve.
+ * meanwhile.
  */
 export const LONG_BACKOFF: Backoff = { triesMin: 8, triesMax: 16, msMax: 2000 }
+/** A call of this age waits for fewer tries than the younger ones, so that it does not starve. */
+const OLD_MS = 3000
+const OLD_TRIES_MAX = 2
+/** No try is planned for this last share of the timeout, because it may take longer than the one before it. */
+const RESERVE_SHARE = 1 / 10
 /** A call tries more often as its deadline comes closer. */
 const TIME_LEFT_SHARE = 1 / 5
 
@@ -30,9 +35,11 @@ export async function afterConflict(
   tryMs: number,
   { triesMin, triesMax, msMax }: Backoff = SHORT_BACKOFF,
 ): Promise<void> {
-  const spareMs = call.deadline - clock.now() - tryMs
+  const leftMs = call.deadline - clock.now()
+  const spareMs = leftMs - tryMs - call.timeoutMs * RESERVE_SHARE
   if (spareMs > 0) {
-    const tries = Math.min(triesMin * 2 ** round, triesMax)
+    const isOld = call.timeoutMs - leftMs >= OLD_MS
+    const tries = Math.min(triesMin * 2 ** round, isOld ? OLD_TRIES_MAX : triesMax)
     return call.pause(Math.random() * Math.min(tries * tryMs, msMax, spareMs * TIME_LEFT_SHARE))
   }
   const what = `${described} timed out after ${call.timeoutMs} ms`

@@ -6,9 +6,9 @@ import { clock } from '../../../src/clients/client/time.ts'
 beforeEach(() => void vi.spyOn(Math, 'random').mockReturnValue(1))
 afterEach(() => void vi.restoreAllMocks())
 
-async function longestWait(backoff: typeof LONG_BACKOFF, round: number, tryMs: number, leftMs = 3_600_000) {
+async function longestWait(backoff: typeof LONG_BACKOFF, round: number, tryMs: number, leftMs = 3_600_000, ageMs = 0) {
   const pause = vi.fn(async (_ms: number) => {})
-  const call = { deadline: clock.now() + leftMs, timeoutMs: leftMs, pause } as unknown as Call
+  const call = { deadline: clock.now() + leftMs, timeoutMs: ageMs + leftMs, pause } as unknown as Call
   await afterConflict(call, 'transaction', round, tryMs, backoff)
   return pause.mock.lastCall?.[0]
 }
@@ -21,12 +21,16 @@ test.for([
   expect(await longestWait(backoff, 0, 5000)).toBe(longest)
 })
 
+test('a call that has been losing for seconds waits less than a new one', async () => {
+  expect(await longestWait(LONG_BACKOFF, 5, 10, 60_000, 4000)).toBe(20)
+})
+
 test('a wait leaves most of the time for further tries', async () => {
   expect(await longestWait(LONG_BACKOFF, 5, 1000, 6000)).toBeLessThanOrEqual(1000)
 })
 
 test('a call without time for another try fails with a known outcome', async () => {
-  await expect(longestWait(LONG_BACKOFF, 0, 100, 100)).rejects.toMatchObject({
+  await expect(longestWait(LONG_BACKOFF, 0, 100, 1000, 9000)).rejects.toMatchObject({
     code: 'contended',
     outcome: 'not-applied',
   })
