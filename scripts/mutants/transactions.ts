@@ -125,7 +125,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ),
   ]),
   mutant('sweeper-ignores-lock', [
-    edit(SWEEPER, 'if (held.length > 0) {', 'if (held.length > 0 && !this.#isEmpty(name)) {'),
+    edit(SWEEPER, 'if (isHeld) return', 'if (isHeld && !this.#isEmpty(name)) return'),
     edit(SWEEPER, ' || locksIn(register).length > 0)', ')'),
     edit(
       SWEEPER,

@@ -126,6 +126,10 @@ export const LEVEL_OF = {
   snapshots: 4,
 
   // Release 0.6.0.
+  /** A sweeper's prepare requests share a batch. An older member would not limit the size of the reply. */
+  batchedSweeps: 5,
+  /** Members exchange only the entries of the bucket table that have changed. */
+  bucketTableChanges: 5,
   /** One member takes the snapshots that the others are asked for. An older one charges for each hold of a round. */
   snapshotRounds: 5,
   /** The survey that lets a counter drop attempts. An older node keeps no floors, so it would apply a late copy. */

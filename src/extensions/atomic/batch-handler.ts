@@ -48,11 +48,12 @@ function resultsOf(requests: readonly AtomicRequest[], replies: readonly Reply[]
   let bytes = 0
   return replies.map((reply, at) => {
     const request = requests[at]
-    const isRead = request?.type === 'prepare' && isReadOnlyPrepare(request)
-    if (isRead && reply.type === 'prepare' && reply.register) {
+    if (request?.type === 'prepare' && reply.type === 'prepare' && reply.register) {
       bytes += reply.register.length
-      // A read that does not fit into the shared reply gets no result, as if it had been refused.
-      if (bytes > BATCH_REPLY_BYTES_MAX) return null
+      // A read that does not fit into the shared reply gets no result, as if it had been refused. A promise has been
+      // made by now, but it is always safe to deny one.
+      if (bytes > BATCH_REPLY_BYTES_MAX)
+        return isReadOnlyPrepare(request) ? null : { ...reply, isGranted: false, register: null }
     }
     return reply.type === 'refused' ? null : (reply as AtomicReply)
   })

@@ -20,6 +20,7 @@ import {
   NOTHING_HELD,
 } from '../../core/atomic/paxos.ts'
 import type { Dot } from '../../core/causality/dot.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { Eventually } from '../../core/receiver.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
@@ -55,6 +56,7 @@ export interface PaxosRoundDeps {
   readonly replicas: Replicas
   /** Whether the member is reachable and knows atomic buckets. */
   readonly canAsk: (member: string) => boolean
+  readonly levelOf: (member: string) => number
   readonly dotAllocator: DotAllocator
   /** Counts a write as in progress until the returned function is called. */
   readonly inProgress: (dot: Dot) => () => void
@@ -405,7 +407,7 @@ export class PaxosRound implements AcceptingRound {
     const { request } = queued.question
     const register = request.type === 'accept' ? request.register : null
     const bytes = request.key.length + (register?.length ?? 0)
-    this.#deps.replicas.queueAtomic(member, batchGroupOf(request), bytes, queued)
+    this.#deps.replicas.queueAtomic(member, batchGroupOf(request, member, this.#deps), bytes, queued)
   }
 
   observe(member: string, request: PrepareRequest | AcceptRequest, answer: Answer): void {
@@ -431,10 +433,15 @@ export class PaxosRound implements AcceptingRound {
 }
 
 /**
- * A batch is answered only when all its requests are. So reads and accepts are batched separately, and a prepare is sent
- * alone, since it may wait for an fsync that the other keys do not need.
+ * A batch is answered only when all its requests are. So each kind has batches of its own, and the prepare of a client's
+ * command is sent alone, since it may wait for an fsync that the other keys do not need.
  */
-function batchGroupOf(request: PrepareRequest | AcceptRequest): 'accept' | 'read' | null {
+function batchGroupOf(
+  request: PrepareRequest | AcceptRequest,
+  member: string,
+  { levelOf }: PaxosRoundDeps,
+): 'accept' | 'read' | 'sweep' | null {
   if (request.type === 'accept') return 'accept'
+  if (request.purpose === 'sweep' && levelOf(member) >= LEVEL_OF.batchedSweeps) return 'sweep'
   return isReadOnlyPrepare(request) ? 'read' : null
 }

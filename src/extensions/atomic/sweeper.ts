@@ -9,6 +9,8 @@
 //
 // A step that fails is repeated when the key is offered again. No timer removes anything.
 //
+// The keys of a batch take these steps together, so they share their messages and their waits for the disk.
+//
 // Tombstone GC also offers every locked key. The sweeper never removes one, but resolves a lock that is abandoned.
 
 import { type Lock, locksIn } from '../../core/atomic/lock.ts'
@@ -17,9 +19,11 @@ import type { Command } from '../../core/atomic/proposal.ts'
 import { decodeRegister, isLocked } from '../../core/atomic/register.ts'
 import { OpenWindow } from '../../core/atomic/result-window.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
+import { BATCH_KEYS_MAX } from '../../support/protocol/batch-messages.ts'
 import type { Locks } from './locks.ts'
 import type { Proposer, ProposerDeps } from './proposer.ts'
 import { PaxosRound } from './round.ts'
+import { SweepQueue } from './sweep-queue.ts'
 
 export interface SweeperDeps extends ProposerDeps {
   readonly isServing: () => boolean
@@ -28,22 +32,24 @@ export interface SweeperDeps extends ProposerDeps {
 
 const REWRITE: Command = { steps: [], token: null, ageMs: 0 }
 const BUDGET_MS = 2000
-const WORKERS_MAX = 16
-/** Further keys wait for the next pass of tombstone GC. */
-const OFFERED_MAX = 65_536
+const REMOVALS = { workersMax: 1, keysMax: BATCH_KEYS_MAX }
+/** A lock may wait for its coordinator, which must not hold up other keys. */
+const RESOLUTIONS = { workersMax: 16, keysMax: 1 }
 const LOCKS_PER_RECOUNT = 1024
 
 export class Sweeper {
   readonly #deps: SweeperDeps
   readonly #proposer: Proposer
-  readonly #offered = new Map<string, KeyName>()
+  readonly #removals: SweepQueue
+  readonly #resolutions: SweepQueue
   /** The keys that were locked when they were offered. */
   readonly #locked = new Map<string, KeyName>()
-  #workers = 0
 
   constructor(deps: SweeperDeps, proposer: Proposer) {
     this.#deps = deps
     this.#proposer = proposer
+    this.#removals = new SweepQueue(deps, REMOVALS, (names) => this.#removeAll(names))
+    this.#resolutions = new SweepQueue(deps, RESOLUTIONS, (names) => this.#resolveAll(names))
   }
 
   /** The number of keys whose record on this node has a lock or a decision, among those that tombstone GC has come across. */
@@ -66,44 +72,36 @@ export class Sweeper {
   }
 
   offer(name: KeyName): void {
-    const { clusterView, background, canAsk } = this.#deps
+    const { clusterView, canAsk } = this.#deps
     const isHeld = this.note(name)
     const { ring, self } = clusterView()
     const primaries = ring.primaries(name.partition)
-    if (primaries.find(canAsk) !== self || this.#offered.size >= OFFERED_MAX) return
+    if (primaries.find(canAsk) !== self) return
+    if (isHeld) return this.#resolutions.add(name)
     // Registers that only wait for a replica must not crowd out those that still hold a value.
-    if (!isHeld && !primaries.every(canAsk) && !this.#needsRewrite(name)) return
-    this.#offered.set(idOf(name), name)
-    if (this.#workers < WORKERS_MAX) background(this.#work())
+    if (primaries.every(canAsk) || this.#needsRewrite(name)) this.#removals.add(name)
   }
 
-  async #work(): Promise<void> {
-    this.#workers++
-    try {
-      // Yield first, because the caller is in the middle of a memtable scan.
-      await Promise.resolve()
-      for (const [id, name] of this.#offered) {
-        this.#offered.delete(id)
-        if (this.#deps.isServing()) await this.#sweep(name)
-      }
-    } finally {
-      this.#workers--
-    }
+  async #resolveAll(names: readonly KeyName[]): Promise<void> {
+    const { locks } = this.#deps
+    await Promise.all(names.flatMap((name) => this.#locksOf(name).map((lock) => locks.resolveIfAbandoned(name, lock))))
   }
 
-  async #sweep(name: KeyName): Promise<void> {
-    const { acceptor, ballots, clock, clusterView, canAsk, locks } = this.#deps
-    const held = this.#locksOf(name)
-    if (held.length > 0) {
-      await Promise.all(held.map((lock) => locks.resolveIfAbandoned(name, lock)))
-      return
-    }
-    if (this.#needsRewrite(name)) await this.#proposer.propose(name, REWRITE, BUDGET_MS, null)
+  async #removeAll(names: readonly KeyName[]): Promise<void> {
+    const unfinished = names.filter((name) => this.#needsRewrite(name) && this.#locksOf(name).length === 0)
+    await Promise.all(unfinished.map((name) => this.#proposer.propose(name, REWRITE, BUDGET_MS, null)))
+    const deadlineAt = this.#deps.clock.monotonic() + BUDGET_MS
+    await Promise.all(names.map((name) => this.#remove(name, deadlineAt)))
+  }
+
+  /** Steps 2 and 3. */
+  async #remove(name: KeyName, deadlineAt: number): Promise<void> {
+    const { acceptor, ballots, clock, clusterView, canAsk } = this.#deps
     const own = acceptor.held(name)
     const register = own.register && decodeRegister(own.register)
     if (register === null || register.value !== null || register.results !== null || locksIn(register).length > 0)
       return
-    const round = new PaxosRound(this.#deps, clusterView(), name, clock.monotonic() + BUDGET_MS, null)
+    const round = new PaxosRound(this.#deps, clusterView(), name, deadlineAt, null)
     const isMembershipChanging = round.primaries.others !== null
     if (isMembershipChanging || acceptor.whyNot(round.address) !== null || !round.acceptors.every(canAsk)) return
     const ballot = ballots.next(Math.max(own.ballot, register.revision), clock.now())

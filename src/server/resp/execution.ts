@@ -34,8 +34,8 @@ export function exclusiveJob(task: Task): Job {
   return { operations: 1, reservedBytes: 0, isExclusive: true, run }
 }
 
-export function groupSizeOf({ node }: Shared): number {
-  return Math.min(GROUP_KEYS_MAX, Math.ceil(WINDOW_BYTES / node.largestValueBytes))
+export function groupSizeOf({ node }: Shared, keysMax: number = GROUP_KEYS_MAX): number {
+  return Math.min(keysMax, Math.ceil(WINDOW_BYTES / node.largestValueBytes))
 }
 
 /** A task that uses only these keys, which are distinct, and does not submit operations to their queues. */
@@ -148,6 +148,7 @@ export async function runOperations(
   operations: readonly KeyOperation[],
   execution: Execution,
   ifLost?: readonly Result[],
+  groupKeysMax: number = GROUP_KEYS_MAX,
 ): Promise<readonly Result[]> {
   const { queues, target, shared } = execution
   const submit = (operation: KeyOperation): Promise<readonly Result[]> =>
@@ -160,7 +161,7 @@ export async function runOperations(
       queues.submit(target, operation, { resolve, reject })
     })
   const results: Result[] = []
-  const size = groupSizeOf(shared)
+  const size = groupSizeOf(shared, groupKeysMax)
   for (let start = 0; start < operations.length; start += size) {
     const group = operations.slice(start, start + size)
     const outcomes = await Promise.allSettled(group.map(submit))

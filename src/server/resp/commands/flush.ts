@@ -1,7 +1,11 @@
-// FLUSHDB and FLUSHALL.
+// FLUSHDB and FLUSHALL. They delete the keys in batches, each of which shares its messages and its waits for the disk.
+//
+// Clearing the bucket would be cheaper, but it needs more members, expires the cursors of feeds, drops the results that
+// retries depend on, ends snapshots, and aborts a WATCH of an absent key.
 
 import { runOperations } from '../execution.ts'
 import { errorOfRejected, PartlyApplied } from '../failures.ts'
+import { GROUP_KEYS_MAX, WINDOW_OPERATIONS } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply } from '../reply.ts'
 import { SYNTAX, wordOf } from './arguments.ts'
@@ -9,7 +13,17 @@ import type { Execution, ScanCommand } from './command.ts'
 import { DELETE } from './plans.ts'
 import { EVERY_KEY, forEachPage } from './scans.ts'
 
-/** Deletes the keys one by one. Given several buckets, it skips those that are not in use as databases. */
+const BATCH_MS_MAX = 200
+
+/**
+ * A flush has the connection to itself, so a batch may grow to the whole window. But its deletes share one timeout,
+ * which would fail the flush, so a batch shrinks while the cluster is slow.
+ */
+function nextBatchKeys(keys: number, elapsedMs: number): number {
+  return elapsedMs > BATCH_MS_MAX ? Math.max(keys / 2, GROUP_KEYS_MAX) : Math.min(keys * 2, WINDOW_OPERATIONS)
+}
+
+/** Given several buckets, a flush skips those that are not in use as databases. */
 async function flush(words: Words, execution: Execution, buckets: readonly string[]): Promise<Reply> {
   if (words.length > 2 || (words.length === 2 && !['sync', 'async'].includes(wordOf(words[1])))) throw SYNTAX
   const { shared, target } = execution
@@ -21,15 +35,18 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
     rejection ??= service.access.authorize(target.principal, 'write', { operation: 'flush', bucket })
   if (rejection !== null) throw errorOfRejected(rejection)
   let hasDeleted = false
+  let batchKeys = GROUP_KEYS_MAX
   try {
     for (const bucket of used) {
       const there = { ...execution, target: { ...target, bucket } }
       await forEachPage(there, EVERY_KEY, async (page) => {
-        await runOperations(
-          page.map((key) => ({ key, steps: [DELETE] })),
-          there,
-        )
-        hasDeleted ||= page.length > 0
+        const deletes = page.map((key) => ({ key, steps: [DELETE] }))
+        while (deletes.length > 0) {
+          const startedAt = performance.now()
+          await runOperations(deletes.splice(0, batchKeys), there, undefined, batchKeys)
+          hasDeleted = true
+          batchKeys = nextBatchKeys(batchKeys, performance.now() - startedAt)
+        }
       })
     }
   } catch (error) {
