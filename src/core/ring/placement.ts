@@ -27,6 +27,18 @@ export interface RingLayout {
  * results are therefore cached, so a new change costs one step however long the history is.
  */
 export function placementOf(history: readonly RingLayout[], partitions: number, n: number): Primaries {
+  const steps = placementSteps(history, partitions, n)
+  let step = steps.next()
+  while (!step.done) step = steps.next()
+  return step.value
+}
+
+/** Computes and caches the placement, and yields after each layout so that the caller can pause. */
+export function* placementSteps(
+  history: readonly RingLayout[],
+  partitions: number,
+  n: number,
+): Generator<void, Primaries> {
   const names = namesOf(history, partitions, n)
   let change = names.findLastIndex((name, at) => fits(remembered.get(name), history[at] as RingLayout, n))
   let primaries = remembered.get(names[change] ?? '') ?? Array.from({ length: partitions }, () => [])
@@ -39,6 +51,7 @@ export function placementOf(history: readonly RingLayout[], partitions: number, 
       n,
     )
     if (history.length - change <= LAST_REMEMBERED) remember(names[change] as string, primaries)
+    yield
   }
   return primaries
 }

@@ -8,7 +8,7 @@ import { nodeNameOf } from './hosts.ts'
 import { isPartitionCount, keyHash, partitionOfHash } from './key-hash.ts'
 import { partitionId, partitionOf, replicationOf, REPLICAS_MAX } from './partition.ts'
 import type { PartitionId } from './partition.ts'
-import { placementBytes, placementOf, type RingLayout } from './placement.ts'
+import { placementBytes, placementOf, placementSteps, type RingLayout } from './placement.ts'
 import type { RingMember } from './shares.ts'
 
 /** The layout that the ring is changing to. */
@@ -71,6 +71,11 @@ export class Ring {
   /** The encoded placement of the current layout for replication factor n; see `placementBytes`. */
   placement(n: number): Buffer {
     return placementBytes(this.#history, this.partitions, n)
+  }
+
+  /** Computes that placement one layout at a time. Afterwards the first lookup with this n replays no history. */
+  placementSteps(n: number): Iterator<void> {
+    return placementSteps(this.#history, this.partitions, n)
   }
 
   /** The smaller of n and the number of members that serve reads. */

@@ -41,6 +41,8 @@ const CATALOG = 'buckets'
 const LEFT_BEHIND = 'left-behind/'
 /** Clients can name any bucket, so the cache of resolved names is bounded. */
 const RESOLVED_MAX = 10_000
+/** A member that is further behind gets the whole table. */
+const RECENT_CHANGES_MAX = 256
 
 export class BucketCatalog {
   readonly #storage: Storage
@@ -48,6 +50,8 @@ export class BucketCatalog {
   readonly #resolved = new Map<string, Resolved>()
   readonly #listeners: ChangeListener[] = []
   readonly #leftBehind = new Set<string>()
+  /** The latest changes of entries, oldest first. Each has the digest of the table before it. */
+  #recent: readonly { readonly before: string; readonly bucket: string }[] = []
   #table: BucketTable = new Map()
   #configured: BucketTable = new Map()
   #reserved: BucketTable = new Map()
@@ -76,6 +80,20 @@ export class BucketCatalog {
   /** The table as a peer message. */
   get message(): Buffer {
     return this.#message
+  }
+
+  /** Whether this is the digest of the present table, or of one whose later changes are all remembered. */
+  remembers(digest: string): boolean {
+    return digest === this.#digest || this.#recent.some(({ before }) => before === digest)
+  }
+
+  /** The entries that a table with this digest may lack; null if that table is not remembered. */
+  changesSince(digest: string): BucketTable | null {
+    if (!this.remembers(digest)) return null
+    const first = this.#recent.findIndex(({ before }) => before === digest)
+    const changed = new Set(first < 0 ? [] : this.#recent.slice(first).map(({ bucket }) => bucket))
+    // Tables with one digest may differ in their withdrawn reservations (`digestOf`).
+    return new Map(this.#table.entries().filter(([bucket, { reservation }]) => changed.has(bucket) || reservation))
   }
 
   /** The entries of the configured buckets, by name. */
@@ -192,10 +210,18 @@ export class BucketCatalog {
     if (changed.length === 0) return
     // These marks reach the WAL before the table, which would let the keys be removed.
     for (const [bucket, entry] of changed) this.#markLeftBehind(bucket, entry)
+    this.#noteChanged(changed.map(([bucket]) => bucket))
     this.#adopt(merged)
     this.#storage.setCatalog(CATALOG, this.#message.subarray(1))
     for (const [bucket, entry] of changed)
       for (const listener of this.#listeners) listener(bucket, before.get(bucket), entry)
+  }
+
+  #noteChanged(buckets: readonly string[]): void {
+    const all = [...this.#recent, ...buckets.map((bucket) => ({ before: this.#digest, bucket }))]
+    // The changes of one merge are forgotten together.
+    const forgotten = all.at(-RECENT_CHANGES_MAX - 1)?.before
+    this.#recent = all.slice(all.findLastIndex(({ before }) => before === forgotten) + 1)
   }
 
   #markLeftBehind(bucket: string, after: BucketEntry): void {

@@ -3,7 +3,12 @@
 // Invariant: every message begins with its type, so a table cannot be mistaken for another message.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'
-import { type BucketEntry, decodeBucketTable, encodeBucketTable } from '../../core/membership/bucket-entries.ts'
+import {
+  type BucketEntry,
+  type BucketTable,
+  decodeBucketTable,
+  encodeBucketTable,
+} from '../../core/membership/bucket-entries.ts'
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 
 export const TABLE = 0
@@ -24,7 +29,7 @@ export const BEING_FINALIZED = 6
  * committed.
  */
 export const QUESTION = 7
-/** Enough members have promised, so the receiver is to commit the proposal. The reply is the table or `CONFLICT`. */
+/** Enough members have promised, so the receiver is to commit the proposal. The reply is a `TABLE` or `CONFLICT`. */
 export const DECISION = 8
 /**
  * Like `QUESTION`, but sent to the other members when the proposer is gone. The receiver rejects all later messages of
@@ -38,6 +43,39 @@ export const GRANTED_WHILE_REBUILDING = 10
  * needs `LEVEL_OF.settledTables`.
  */
 export const SETTLED_TABLE_QUERY = 11
+/**
+ * The entries that have changed since a table that both members have held. The reply has the receiver's own changes, or
+ * is `CONFLICT` if it does not remember that table. It needs `LEVEL_OF.bucketTableChanges`.
+ */
+export const CHANGES = 12
+
+export function encodeTableMessage(table: BucketTable): Buffer {
+  return Buffer.concat([Buffer.of(TABLE), encodeBucketTable(table)])
+}
+
+export interface TableChanges {
+  /** In a request, the digest of the table that both have held. In a reply, that of the member's present table. */
+  readonly digest: string
+  /** A `TABLE` message with only the changed entries. */
+  readonly entries: Uint8Array
+}
+
+export function encodeChanges(digest: string, entries: BucketTable): Buffer {
+  const writer = new ByteWriter()
+  writer.u8(CHANGES)
+  writer.text(digest)
+  writer.bytes(encodeTableMessage(entries))
+  return writer.finish()
+}
+
+/** Throws `MalformedBytes`. */
+export function decodeChanges(message: Uint8Array): TableChanges {
+  const reader = new ByteReader(message.subarray(1))
+  const changes = { digest: reader.text(), entries: reader.bytes() }
+  reader.end()
+  if (changes.entries[0] !== TABLE) throw new MalformedBytes('changes without a bucket table')
+  return changes
+}
 
 /** What a proposal carries if it ends a generation and begins the next. Feature level 3. */
 export interface Rollover {

@@ -24,7 +24,7 @@ import type { Storage } from '../storage/storage.ts'
 import { BucketCatalog, type BucketPrecondition, type BucketState } from './bucket-catalog.ts'
 import { type BucketDeletion, deleteBucket, type DeletionOptions } from './bucket-deletion.ts'
 import { BucketFinalizer, type FinalizationRefusal } from './bucket-finalizer.ts'
-import { type Asker, TABLE } from './bucket-messages.ts'
+import { type Asker, CHANGES, TABLE } from './bucket-messages.ts'
 import { BucketPeers, type BucketPeersDeps } from './bucket-peers.ts'
 import { BucketPromises } from './bucket-promises.ts'
 import { BucketReservation, type BucketReservationDeps } from './bucket-reservation.ts'
@@ -43,7 +43,7 @@ export type BucketChange =
 export interface BucketRegistryDeps
   extends
     BucketPeersDeps,
-    Pick<BucketReservationDeps, 'reservedMode' | 'advertisedLevel'>,
+    Pick<BucketReservationDeps, 'reservedMode'>,
     Pick<BucketVoterDeps, 'identity' | 'isRebuilding'> {
   readonly storage: Storage
   readonly clock: Clock
@@ -130,12 +130,21 @@ export class BucketRegistry extends BucketCatalog {
 
   /** Handles a peer's table or protocol message and returns the reply. Throws `MalformedBytes`. */
   async answer(from: { readonly name: string } & Asker, bytes: Uint8Array): Promise<Buffer> {
-    if (bytes[0] !== TABLE) return this.#voter.answer(from, bytes)
-    this.mergeMessage(bytes)
-    const table = this.message
+    if (bytes[0] !== TABLE && bytes[0] !== CHANGES) return this.#voter.answer(from, bytes)
+    const reply = await this.#peers.answerExchange(from.name, bytes)
     // The peer acts on the reply, so the table must be durable first.
     await this.synced()
-    return table
+    return reply
+  }
+
+  /** See `BucketPeers.mergeFrom`. */
+  mergeFrom(member: string, message: Uint8Array): Promise<void> {
+    return this.#peers.mergeFrom(member, message)
+  }
+
+  /** See `BucketPeers.noteDigest`. */
+  noteDigest(member: string, digest: string): void {
+    this.#peers.noteDigest(member, digest)
   }
 
   /** Learns the changes that these members know, and returns those that did not answer. */
@@ -167,7 +176,7 @@ export class BucketRegistry extends BucketCatalog {
   }
 
   change(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketChange> {
-    return this.#whileContended(async (isRetry) => {
+    const attempt = async (isRetry: boolean): Promise<BucketChange> => {
       // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
       const current = this.stateOf(bucket)
       if (precondition?.(current) === false) return { type: 'precondition-failed', current }
@@ -175,7 +184,9 @@ export class BucketRegistry extends BucketCatalog {
       const wouldMerge = isFree && !changesNothing(current, changes)
       if (precondition && wouldMerge) return this.#changeAlone(bucket, changes, precondition)
       return this.#change(bucket, changes, { mayBeOutdated: isRetry })
-    })
+    }
+    const factors = changes.n === undefined ? [] : [changes.n]
+    return this.#deps.placements.whenReady(factors, null, () => this.#whileContended(attempt))
   }
 
   /**

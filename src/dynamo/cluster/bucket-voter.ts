@@ -15,6 +15,7 @@ import {
   DECISION,
   decodeProposal,
   encodeProposal,
+  encodeTableMessage,
   GRANTED,
   GRANTED_WHILE_REBUILDING,
   HOLDS_KEYS,
@@ -31,11 +32,13 @@ import {
 } from './bucket-messages.ts'
 import type { BucketPeers } from './bucket-peers.ts'
 import type { BucketPromises } from './bucket-promises.ts'
+import type { Placements } from './placements.ts'
 
 export interface BucketVoterDeps {
   readonly catalog: BucketCatalog
   readonly peers: BucketPeers
   readonly promises: BucketPromises
+  readonly placements: Pick<Placements, 'whenReady'>
   readonly self: string
   /** This node's storage identity. */
   readonly identity: string
@@ -51,7 +54,7 @@ export class BucketVoter {
 
   /** Handles a peer's protocol message and returns the reply. Throws `MalformedBytes`. */
   async answer(from: { readonly name: string } & Asker, bytes: Uint8Array): Promise<Buffer> {
-    const { catalog, peers, promises, self } = this.#deps
+    const { catalog, peers, promises, placements, self } = this.#deps
     // The peer acts on the reply, so the state behind it must be durable first.
     const onceDurable = async (answer: Buffer): Promise<Buffer> => {
       await catalog.synced()
@@ -62,7 +65,10 @@ export class BucketVoter {
     const promise = promises.to(from.name, bucket)
     switch (bytes[0]) {
       case PROPOSAL: {
-        const vote = this.consider(bucket, entry, { by: from.name, ...proposer, isDecided: false, rollover })
+        const asked = { by: from.name, ...proposer, isDecided: false, rollover }
+        const vote = await placements.whenReady([entry.settings.n], from.name, () =>
+          this.consider(bucket, entry, asked),
+        )
         return onceDurable(Buffer.of(vote))
       }
       case DECISION:
@@ -74,7 +80,7 @@ export class BucketVoter {
         }
         catalog.mergeEntry(bucket, entry)
         promises.release(bucket, promise)
-        return onceDurable(catalog.message)
+        return onceDurable(encodeTableMessage(new Map([[bucket, entry]])))
       case STATUS_QUERY:
         promises.giveUp(proposer)
         await this.#commitIfDecided(bucket)
@@ -165,11 +171,11 @@ export class BucketVoter {
 
   /** Merges the member's table and returns its storage identity; null if it did not reply with a table. */
   async #askForStatus(member: string, type: number, bucket: string, attempt: BucketAttempt): Promise<string | null> {
-    const { peers, catalog } = this.#deps
+    const { peers } = this.#deps
     if (!peers.reachable(member)) return null
     const answer = await peers.ask(member, encodeProposal(type, attempt, bucket, NOTHING_PROPOSED))
     if (answer?.settings[0] !== TABLE) return null
-    catalog.mergeMessage(answer.settings)
+    await peers.mergeFrom(member, answer.settings)
     return answer.storage
   }
 }

@@ -12,7 +12,7 @@ import type { BucketPeersDeps } from './bucket-peers.ts'
 
 const KEPT_MS = 30_000
 
-export interface IntentsDeps extends Omit<BucketPeersDeps, 'clusterView'> {
+export interface IntentsDeps extends Pick<BucketPeersDeps, 'peers' | 'members' | 'self' | 'budgetMs'> {
   readonly clock: Clock
   readonly levelOf: (member: string) => number
 }

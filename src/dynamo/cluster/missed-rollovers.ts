@@ -58,7 +58,7 @@ export class MissedRollovers {
     try {
       const { reply } = await peers.request(member, { type: 'settings', settings }, { budgetMs })
       if (reply.type !== 'settings' || reply.settings[0] !== TABLE) return
-      buckets.mergeMessage(reply.settings)
+      await buckets.mergeFrom(member, reply.settings)
       this.#noteWitness(member)
     } catch (error) {
       if (!(error instanceof MalformedBytes)) reportIfBug(error)

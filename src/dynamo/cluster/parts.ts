@@ -12,6 +12,7 @@ import type { LostCluster } from './lost-cluster.ts'
 import type { Membership } from './membership.ts'
 import type { PeerClocks } from './peer-clocks.ts'
 import type { MissedRollovers } from './missed-rollovers.ts'
+import type { Placements } from './placements.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
 import type { RaisedQuorums } from './raised-quorums.ts'
 import type { Reachability } from './reachability.ts'
@@ -31,6 +32,7 @@ export interface ClusterParts {
   readonly lostCluster: LostCluster
   readonly membership: Membership
   readonly intents: Intents
+  readonly placements: Placements
   readonly buckets: BucketRegistry
   readonly pushPull: PushPullSync
   readonly missedRollovers: MissedRollovers

@@ -26,10 +26,7 @@ export function registerClusterHandlers(
     type: 'settings',
     settings: await buckets.answer(from, settings),
   }))
-  requests.register('placements', () => ({
-    type: 'placements',
-    placements: buckets.replicationFactors.flatMap((n) => membership.ring?.placement(n) ?? []),
-  }))
+  requests.register('placements', () => ({ type: 'placements', placements: parts.placements.encode() }))
   requests.register('probe', async (from, { member }, budgetMs) => ({
     type: 'probe',
     storage: await reachability.answer(member, budgetMs),

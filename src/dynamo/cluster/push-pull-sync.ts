@@ -1,4 +1,4 @@
-// Exchanges the full member table or bucket table with a peer: when a heartbeat's digest differs, after a refusal, and
+// Exchanges the member table or bucket table with a peer: when a heartbeat's digest differs, after a refusal, and
 // during cluster formation. The tables themselves define the merge.
 // Invariant: at most one sync of each kind runs with a peer at a time.
 
@@ -36,6 +36,7 @@ export class PushPullSync {
     // changes.
     membership.noteRevision(member, members)
     if (membership.table === null || members === '') background(this.#sync(member, 'members'))
+    buckets.noteDigest(member, settings)
     if (settings !== buckets.digest) background(this.#sync(member, 'settings'))
     else this.#deps.onBucketTable(member)
   }
@@ -51,10 +52,16 @@ export class PushPullSync {
    * more.
    */
   async sync(member: string, what: TableKind, correction: Uint8Array | null): Promise<void> {
-    if (correction) this.#merge(member, what, correction)
-    if (what === 'settings' || correction === null) return this.#sync(member, what)
+    const { membership, buckets, onBucketTable } = this.#deps
+    if (correction === null) return this.#sync(member, what)
+    if (what === 'settings') {
+      await buckets.mergeFrom(member, correction)
+      onBucketTable(member)
+      return this.#sync(member, what)
+    }
     const theirs = decodeTable(correction)
-    const isUpToDate = theirs.type === 'formed' && theirs.table.revision === this.#deps.membership.revision
+    membership.receive(member, theirs)
+    const isUpToDate = theirs.type === 'formed' && theirs.table.revision === membership.revision
     if (!isUpToDate) this.#deps.background(this.#sync(member, what))
   }
 
@@ -68,25 +75,18 @@ export class PushPullSync {
   }
 
   async #exchange(member: string, what: TableKind): Promise<void> {
-    const { peers, membership, buckets, budgetMs } = this.#deps
+    const { peers, membership, buckets, budgetMs, onBucketTable } = this.#deps
     try {
       if (what === 'members') {
         const { reply } = await peers.request(member, { type: 'members', table: membership.encoded }, { budgetMs })
-        if (reply.type === 'members') this.#merge(member, what, reply.table)
+        if (reply.type === 'members') membership.receive(member, decodeTable(reply.table))
       } else {
-        const { reply } = await peers.request(member, { type: 'settings', settings: buckets.message }, { budgetMs })
-        if (reply.type === 'settings') this.#merge(member, what, reply.settings)
+        const silent = await buckets.exchangeTables([member])
+        if (silent.length === 0) onBucketTable(member)
       }
     } catch (error) {
       // The next heartbeat finds the difference again.
       if (!(error instanceof MalformedBytes)) reportIfBug(error)
     }
-  }
-
-  #merge(member: string, what: TableKind, bytes: Uint8Array): void {
-    const { membership, buckets } = this.#deps
-    if (what === 'members') return membership.receive(member, decodeTable(bytes))
-    buckets.mergeMessage(bytes)
-    this.#deps.onBucketTable(member)
   }
 }

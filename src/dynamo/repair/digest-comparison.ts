@@ -20,6 +20,8 @@ export interface DigestComparisonDeps extends SyncServiceDeps {
   readonly rebuildTracker: RebuildTracker
   /** While this node bootstraps, receives a peer's highest ballot before any partition is synced with that peer. */
   readonly onBallotFloor?: (ballot: number) => void
+  /** See `Placements.prepareFor`. A peer may hold partitions of a bucket that this node has not heard of yet. */
+  readonly preparePlacements?: (partitions: Iterable<PartitionId>, peer: string) => Promise<void> | null
 }
 
 /** This node's side of one comparison. */
@@ -69,8 +71,10 @@ export class DigestComparison {
     }
 
     const reply = await requests.ask({ type: 'compare', digest, entries: packEntries(entries), syncDigest })
-    if (reply.ballot !== undefined && bootstrap.isActive) this.#deps.onBallotFloor?.(reply.ballot)
     const differing = new Set(reply.differing ? unpackPartitions(reply.differing) : [])
+    const preparing = this.#deps.preparePlacements?.(differing, peer)
+    if (preparing) await preparing
+    if (reply.ballot !== undefined && bootstrap.isActive) this.#deps.onBallotFloor?.(reply.ballot)
     if (differing.size > 0) this.#differed.add(peer)
     else this.#differed.delete(peer)
 

@@ -3,9 +3,10 @@
 import type { ProgressReply } from '../../support/protocol/messages.ts'
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import type { Storage } from '../storage/storage.ts'
+import type { DigestComparisonDeps } from './digest-comparison.ts'
 import type { SyncService } from './sync-service.ts'
 
-export interface RepairHandlerDeps {
+export interface RepairHandlerDeps extends Pick<DigestComparisonDeps, 'preparePlacements'> {
   readonly syncService: SyncService
   readonly storage: Storage
   /** The most that one handoff request is granted. */
@@ -28,7 +29,12 @@ export function registerRepairHandlers(requests: PeerRequests, deps: RepairHandl
     const ballot = ballotFor(from.name)
     return ballot > 0 ? { ...reply, ballot } : reply
   })
-  requests.registerGuarded('exchange', (from, request, budgetMs) => syncService.sync(from, request, budgetMs))
+  requests.registerGuarded('exchange', (from, request, budgetMs) => {
+    const preparing = deps.preparePlacements?.([request.partition], from.name)
+    // The members may change during the wait, so the peer has to ask again.
+    if (preparing) return preparing.then(() => requests.refuse('not-serving'))
+    return syncService.sync(from, request, budgetMs)
+  })
   requests.registerGuarded('tree', (from, request) => syncService.tree(from, request))
   requests.registerGuarded('handoff', (_from, { pendingBytes }) => {
     const bytesMax = storage.space.isFull ? Math.ceil(handoffBytesMax / FULL_GRANT_DIVISOR) : handoffBytesMax

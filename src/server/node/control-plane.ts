@@ -18,6 +18,7 @@ import { Membership } from '../../dynamo/cluster/membership.ts'
 import { MembershipChanges } from '../../dynamo/cluster/membership-changes.ts'
 import { PeerClocks } from '../../dynamo/cluster/peer-clocks.ts'
 import { registerClusterHandlers } from '../../dynamo/cluster/peer-handlers.ts'
+import { Placements } from '../../dynamo/cluster/placements.ts'
 import { RaisedQuorums } from '../../dynamo/cluster/raised-quorums.ts'
 import { Reachability } from '../../dynamo/cluster/reachability.ts'
 import { RemovedMembers } from '../../dynamo/cluster/removed-members.ts'
@@ -153,7 +154,16 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   const levelOf = (member: string): number => featureLevels.of(member)
   const intents = new Intents({ self, clock, peers: links, members, levelOf, budgetMs: failureTimeoutMs })
   const defaults = (): BucketSettings => bucketDefaults(membership)
+  const placements: Placements = new Placements({
+    clock,
+    peers: links,
+    membership,
+    inUse: () => buckets.replicationFactors,
+    signal: lifecycle.background.signal,
+    budgetMs,
+  })
   const buckets = new BucketRegistry({
+    placements,
     storage,
     peers: links,
     clock,
@@ -214,6 +224,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     lostCluster,
     membership,
     intents,
+    placements,
     buckets,
     pushPull,
     missedRollovers,

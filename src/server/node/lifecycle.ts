@@ -7,10 +7,8 @@
 import { ClockWatch } from '../../dynamo/cluster/clock-watch.ts'
 import { TIME_AHEAD_BOUNDS } from '../../dynamo/cluster/peer-clocks.ts'
 import { Pauses } from '../../dynamo/coordinator/pauses.ts'
-import { MalformedBytes } from '../../core/bytes.ts'
 import { HybridClock } from '../../core/causality/hybrid-clock.ts'
 import { nodeNameOf } from '../../core/ring/hosts.ts'
-import { rememberPlacement } from '../../core/ring/placement.ts'
 import { codeOf, QuorateError } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import { SteadyTime } from '../../dynamo/repair/steady-time.ts'
@@ -115,7 +113,8 @@ export class NodeLifecycle implements LifecycleState {
     let hasPlacements = false
     while (!membership.belongs) {
       this.#throwIfStopped()
-      if (!hasPlacements) hasPlacements = await this.#learnPlacements(components)
+      const [linked] = components.links.members
+      if (linked !== undefined) hasPlacements ||= await components.placements.fetchFrom(linked)
       const waitingFor = this.#waitingFor
       // Log each new reason, so that the operator can see why the node does not become ready.
       if (waitingFor !== null && waitingFor !== lastLogged)
@@ -377,26 +376,6 @@ export class NodeLifecycle implements LifecycleState {
   get #isNameTaken(): boolean {
     if (!this.#components?.membership.isContested) return false
     return this.#state === 'starting' || this.#components.links.members.length === 0
-  }
-
-  /**
-   * Fetches cached placements from a member. Recomputing them after hundreds of membership changes would block for
-   * seconds.
-   */
-  async #learnPlacements({ links, membership }: Components): Promise<boolean> {
-    const { timings } = this.#options
-    const [member] = links.members
-    const partitions = membership.params?.partitions
-    if (member === undefined || partitions === undefined) return false
-    try {
-      const { reply } = await links.request(member, { type: 'placements' }, { budgetMs: timings.repairBudgetMs })
-      if (reply.type === 'refused') return false
-      for (const bytes of reply.placements) rememberPlacement(bytes, partitions)
-      return true
-    } catch (error) {
-      if (error instanceof QuorateError || error instanceof MalformedBytes) return false
-      throw error
-    }
   }
 }
 

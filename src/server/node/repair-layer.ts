@@ -72,6 +72,7 @@ export function buildRepairLayer(
     rebuildTracker,
     budgetMs,
     pageBytes: limits.syncBytesMax,
+    preparePlacements: below.placements.prepareFor,
     onBallotFloor: (ballot) => below.atomic.ballots.adoptFloor(ballot),
   })
   const logLimiter = new LogRateLimiter(() => clock.monotonic())
@@ -158,6 +159,7 @@ export function buildRepairLayer(
     syncService: new SyncService(repair, (member) => below.featureLevels.of(member)),
     storage,
     handoffBytesMax: limits.handoffBytesMax,
+    preparePlacements: below.placements.prepareFor,
     ballotFor: (member) =>
       below.featureLevels.of(member) >= LEVEL_OF.atomicBuckets ? below.atomic.ballots.promises.highest : 0,
     progressFor: (member) => repairScheduler.progressFor(member),

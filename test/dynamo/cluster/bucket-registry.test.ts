@@ -2,6 +2,7 @@
 // no member.
 
 import { expect, test } from 'vitest'
+import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
 import { NOT_FINALIZED } from '../../../src/core/membership/cluster-view.ts'
 import { Ring } from '../../../src/core/ring/ring.ts'
@@ -68,6 +69,8 @@ function registryOf(primary: MemoryPrimary, members: readonly Member[]): BucketR
     intents,
     budgetMs: 5000,
     membersBelow: () => [],
+    advertisedLevel: () => FEATURE_LEVEL,
+    placements: { whenReady: (_factors, _source, use) => Promise.try(use) },
   })
 }
 
