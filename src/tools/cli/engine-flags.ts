@@ -1,6 +1,6 @@
 // V8 controls: flags that are set before a node or a transfer starts, the pace of garbage collections, and a forced one.
 
-import { setFlagsFromString } from 'node:v8'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
 /**
@@ -15,6 +15,7 @@ export function tuneEngine(): void {
   setFlagsFromString('--no-allocation-site-pretenuring')
   setFlagsFromString('--retain-maps-for-n-gc=100')
   allowGarbage(0, 0)
+  if (!HAS_YOUNG_BUFFERS_FLAG) watchYoungBuffers()
 }
 
 /**
@@ -28,35 +29,71 @@ const YOUNG_BUFFERS = { share: 1 / 4, mibMin: 4, mibMax: 16 }
 const GROWTH_PERCENT = { min: 25, max: 200 }
 const MIB = 1 << 20
 
-/** The flags that let up to `bytes` of garbage gather between major collections, in a heap of `heapBytes`. */
-export function garbageFlags(bytes: number, heapBytes: number): string[] {
+/** V8 14, which came with Node 25, has no flag that limits young buffers, and prints an error for an unknown one. */
+const HAS_YOUNG_BUFFERS_FLAG = Number.parseInt(process.versions.v8, 10) < 14
+const POLL_MS = { min: 2, max: 128 }
+
+interface GarbageLimits {
+  /** With 0, V8 chooses. */
+  readonly growthPercent: number
+  readonly youngBuffersMib: number
+}
+
+/** The limits that let up to `bytes` of garbage gather between major collections, in a heap of `heapBytes`. */
+export function garbageLimits(bytes: number, heapBytes: number): GarbageLimits {
   const affordedPercent = Math.min(GROWTH_PERCENT.max, Math.floor((100 * bytes) / Math.max(1, heapBytes)))
-  // With 0, V8 chooses.
-  const percent = affordedPercent < GROWTH_PERCENT.min ? 0 : affordedPercent
-  const youngMib = (YOUNG_BUFFERS.share * heapBytes * percent) / 100 / MIB
-  const boundedMib = Math.min(YOUNG_BUFFERS.mibMax, Math.max(YOUNG_BUFFERS.mibMin, youngMib))
-  // The limit on young buffers is twice this capacity. The size of the young generation is fixed when the process starts.
-  return [`--heap-growing-percent=${percent}`, `--scavenger-max-new-space-capacity-mb=${Math.floor(boundedMib / 2)}`]
+  const growthPercent = affordedPercent < GROWTH_PERCENT.min ? 0 : affordedPercent
+  const shareMib = Math.floor((YOUNG_BUFFERS.share * heapBytes * growthPercent) / 100 / MIB)
+  return { growthPercent, youngBuffersMib: Math.min(YOUNG_BUFFERS.mibMax, Math.max(YOUNG_BUFFERS.mibMin, shareMib)) }
 }
 
 let flagsInForce: readonly string[] = []
+let youngBytesMax = Infinity
 
-/** Applies `garbageFlags`. V8 reads the growth at the end of each major collection. */
+/** Applies `garbageLimits`. V8 reads the growth at the end of each major collection. */
 export function allowGarbage(bytes: number, heapBytes: number): void {
-  const flags = garbageFlags(bytes, heapBytes)
+  const { growthPercent, youngBuffersMib } = garbageLimits(bytes, heapBytes)
+  const flags = [`--heap-growing-percent=${growthPercent}`]
+  // The limit on young buffers is twice this capacity. The size of the young generation is fixed when the process starts.
+  if (HAS_YOUNG_BUFFERS_FLAG) flags.push(`--scavenger-max-new-space-capacity-mb=${Math.floor(youngBuffersMib / 2)}`)
+  else youngBytesMax = youngBuffersMib * MIB
   for (const flag of flags) if (!flagsInForce.includes(flag)) setFlagsFromString(flag)
   flagsInForce = flags
 }
 
-let collector: ((options: object) => void) | null = null
+/** Starts a young collection whenever buffers have grown by their limit. It looks less often while they hardly grow. */
+function watchYoungBuffers(): void {
+  let baseBytes = Infinity
+  let lastBytes = 0
+  let pollMs = POLL_MS.min
+  const poll = (): void => {
+    const bytes = getHeapStatistics().external_memory
+    // Another thread frees the buffers, so the effect of a collection may show only at a later poll.
+    baseBytes = Math.min(baseBytes, bytes)
+    if (bytes - baseBytes >= youngBytesMax) {
+      collect({ type: 'minor', execution: 'sync' })
+      baseBytes = bytes
+    }
+    pollMs = Math.abs(bytes - lastBytes) >= youngBytesMax / 4 ? POLL_MS.min : Math.min(2 * pollMs, POLL_MS.max)
+    lastBytes = bytes
+    setTimeout(poll, pollMs).unref()
+  }
+  poll()
+}
 
 /** Runs a full collection and returns free pages to the operating system. Blocks for a few hundred milliseconds. */
 export function collectGarbage(): void {
+  collect({ type: 'major', execution: 'sync', flavor: 'last-resort' })
+}
+
+let collector: ((options: object) => void) | null = null
+
+function collect(options: object): void {
   if (collector === null) {
     setFlagsFromString('--expose-gc')
     collector = runInNewContext('gc') as (options: object) => void // V8 defines `gc` in contexts created under this flag
   }
-  collector({ type: 'major', execution: 'sync', flavor: 'last-resort' })
+  collector(options)
 }
 
 /**

@@ -4,17 +4,18 @@
 import { spawnSync } from 'node:child_process'
 import { resolve } from 'node:path'
 import { expect, it } from 'vitest'
-import { garbageFlags } from '../../../src/tools/cli/engine-flags.ts'
+import { garbageLimits } from '../../../src/tools/cli/engine-flags.ts'
 import { serverFlags } from '../../../src/tools/cli/runtime.ts'
 
 const MIB = 1 << 20
 const ENGINE_FLAGS = resolve(import.meta.dirname, '../../../src/tools/cli/engine-flags.ts')
 
 /** Allocates 400 MiB in buffers of 512 KiB, of which the latest `kept` stay alive. */
-function majorCollections(setUp: string, kept: number): number {
+function collections(setUp: string, kept: number, v8: string = process.versions.v8): string[] {
   const program = `
     import { setImmediate as turn } from 'node:timers/promises'
-    import { allowGarbage, collectGarbage, tuneEngine } from ${JSON.stringify(ENGINE_FLAGS)}
+    Object.defineProperty(process.versions, 'v8', { value: '${v8}' })
+    const { allowGarbage, collectGarbage, tuneEngine } = await import(${JSON.stringify(ENGINE_FLAGS)})
     ${setUp}
     collectGarbage()
     const values = []
@@ -27,12 +28,22 @@ function majorCollections(setUp: string, kept: number): number {
   const flags = [...serverFlags({}), '--single-threaded-gc', '--trace-gc', '--input-type=module']
   const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, '--eval', program], { encoding: 'utf8' })
   expect([status, stderr]).toEqual([0, ''])
-  return stdout.split('\n').filter((line) => line.includes('Mark-Compact') && !line.includes('(reduce)')).length
+  return stdout.split('\n')
+}
+
+function majorCollections(setUp: string, kept: number): number {
+  return collections(setUp, kept).filter((line) => line.includes('Mark-Compact') && !line.includes('(reduce)')).length
 }
 
 it('frees buffers that die young without major collections', () => {
   expect(majorCollections('', 1)).toBeGreaterThan(3)
   expect(majorCollections('tuneEngine()', 1)).toBeLessThanOrEqual(1)
+})
+
+it('starts young collections itself on a V8 that has no flag for them', () => {
+  // V8 gives `testing` as the reason for a collection that the program has asked for.
+  const requested = collections('tuneEngine()', 1, '14.1').filter((line) => /Scavenge.*testing/.test(line))
+  expect(requested).not.toEqual([])
 })
 
 it('collects buffers that die old less often with a larger allowance', () => {
@@ -44,13 +55,10 @@ it('collects buffers that die old less often with a larger allowance', () => {
 })
 
 it.each([
-  [0, 0, 2],
-  [19, 0, 2],
-  [40, 50, 5],
-  [4000, 200, 8],
-])('lets a heap of 80 MiB with an allowance of %i MiB grow by %i percent', (mib, percent, capacity) => {
-  expect(garbageFlags(mib * MIB, 80 * MIB)).toEqual([
-    `--heap-growing-percent=${percent}`,
-    `--scavenger-max-new-space-capacity-mb=${capacity}`,
-  ])
+  [0, 0, 4],
+  [19, 0, 4],
+  [40, 50, 10],
+  [4000, 200, 16],
+])('lets a heap of 80 MiB with an allowance of %i MiB grow by %i percent', (mib, growthPercent, youngBuffersMib) => {
+  expect(garbageLimits(mib * MIB, 80 * MIB)).toEqual({ growthPercent, youngBuffersMib })
 })
