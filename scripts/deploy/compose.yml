@@ -21,7 +21,10 @@ x-node: &node
       - CMD
       - node
       - -e
-      - fetch('http://127.0.0.1:' + (process.env.QUORATE_PORT ?? 7480) + '/readyz?joined=true').then(({ ok }) => process.exit(Number(!ok)))
+      # Without the global agent, the request ignores a proxy that the environment names.
+      - >-
+        http.get({ host: '127.0.0.1', port: process.env.QUORATE_PORT || 7480, path: '/readyz?joined=true', agent: false },
+        ({ statusCode }) => process.exit(Number(statusCode !== 200)))
   networks:
     quorate:
       aliases: [quorate, tasks.quorate]

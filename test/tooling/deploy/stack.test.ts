@@ -109,7 +109,9 @@ test.each([
       answer.writeHead(url === '/readyz?joined=true' ? status : 200).end(),
     )
     await once(server.listen(0, '127.0.0.1'), 'listening')
-    const env = { QUORATE_PORT: String((server.address() as AddressInfo).port) }
+    const { port } = server.address() as AddressInfo
+    // A request through the proxy would name the whole URL, and so always get 200.
+    const env = { QUORATE_PORT: String(port), NODE_USE_ENV_PROXY: '1', HTTP_PROXY: `http://127.0.0.1:${port}` }
     for (const { healthcheck } of servicesOf('compose.yml')) {
       const [form, command, ...args] = healthcheck?.test ?? []
       expect([form, command]).toEqual(['CMD', 'node'])
