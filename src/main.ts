@@ -26,8 +26,15 @@ if (major < MAJOR_MIN) {
   const command = commandOf(args) ?? ''
   if (process.platform === 'win32' && (command === 'start' || command === 'dev'))
     process.stderr.write("Quorate's server does not support Windows; run it in WSL or in Docker.\n")
-  if (command === 'start') reexecAsServer(process.argv[1] ?? '', args)
-  else if (['import', 'export', 'backup', 'restore'].includes(command)) {
+  const signals = await import('./tools/cli/signals.ts')
+  if (command === 'start') {
+    signals.ignoreHangUpUnlessOnTerminal()
+    // The exec would discard a SIGTERM or SIGINT that waits for its listener, so those listeners come after it.
+    signals.exitIfStopWasMissed()
+    reexecAsServer(process.argv[1] ?? '', args)
+  }
+  signals.exitOnUnhandledStop()
+  if (['import', 'export', 'backup', 'restore'].includes(command)) {
     const { keepHeapSmall } = await import('./tools/cli/engine-flags.ts')
     keepHeapSmall()
   }

@@ -69,13 +69,15 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-/** Resolves with the reason to stop. Disposing restores the default handling of signals. */
+/** Resolves with the reason to stop. Disposing restores the default handling of SIGTERM and SIGINT. */
 type StopRequests = Pick<PromiseWithResolvers<string>, 'promise' | 'resolve'> & Disposable
 
 function stopRequests(io: CommandIo, withParent: boolean): StopRequests {
   const { promise, resolve } = Promise.withResolvers<string>()
   const onSignal = (signal: NodeJS.Signals): void => resolve(signal)
   process.on('SIGTERM', onSignal).on('SIGINT', onSignal)
+  // This listener stays, because both the shell and the kernel may report that the terminal has closed.
+  if (io.stdout.isTTY) process.on('SIGHUP', onSignal)
   const unwatch = onNpmGone(io.env, () => resolve('npm is gone'))
   const onParentGone = (): void => resolve('its parent is gone')
   if (withParent) process.once('disconnect', onParentGone)
