@@ -7,6 +7,7 @@
 // Invariant: a record is written only under a context that covers no marker, and it includes the merge of every record
 // that the context covers.
 
+import { type Deferred, deferred } from '../client/deferred.ts'
 import { isConflict } from '../client/errors.ts'
 import type { Codec, WriteResult } from '../client/index.ts'
 import { Connection, type ConnectionOptions, ttlOf } from './connection.ts'
@@ -46,7 +47,7 @@ export interface SessionState {
 /** The saves that arrived while an earlier one of the same session was being written. */
 interface WaitingSaves {
   readonly records: SessionRecord[]
-  readonly written: PromiseWithResolvers<void>
+  readonly written: Deferred<void>
 }
 
 export class SessionBucket {
@@ -87,7 +88,7 @@ export class SessionBucket {
   async save(id: string, record: SessionRecord, context: string | null): Promise<string | null> {
     let waiting = this.#saving.get(id)
     if (waiting !== undefined) {
-      waiting ??= { records: [], written: Promise.withResolvers() }
+      waiting ??= { records: [], written: deferred() }
       this.#saving.set(id, waiting)
       waiting.records.push(record)
       await waiting.written.promise

@@ -5,6 +5,7 @@
 
 import { EventEmitter } from 'node:events'
 import { callbackify } from 'node:util'
+import { deferred } from '../client/deferred.ts'
 import { invalid } from '../client/arguments.ts'
 import type { ConnectionOptions } from './connection.ts'
 import { createSession, generate } from './express-session.ts'
@@ -142,7 +143,7 @@ export class QuorateStore extends EventEmitter {
     // The application may change the object while this call waits.
     const fields = JSON.parse(JSON.stringify(session)) as SessionFields
     const previous = this.#origins.get(session)
-    const next = Promise.withResolvers<Origin | null>()
+    const next = deferred<Origin | null>()
     this.#origins.set(session, next.promise)
     let origin = (await previous) ?? null
     try {

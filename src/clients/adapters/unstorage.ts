@@ -83,7 +83,11 @@ export default function quorateDriver(given: QuorateDriverOptions | Urls): Quora
       if (expiresAt === null) return { mtime }
       return { mtime, ttl: Math.max(0, Math.ceil((expiresAt.getTime() - Date.now()) / 1000)) }
     },
-    getKeys: (within = '') => Array.fromAsync(keys.keys(prefix + within), (key) => key.slice(prefix.length)),
+    async getKeys(within = '') {
+      const found: string[] = []
+      for await (const key of keys.keys(prefix + within)) found.push(key.slice(prefix.length))
+      return found
+    },
     clear: (within = '') => keys.clear(prefix + within),
     dispose: () => keys.close(),
   }

@@ -21,6 +21,7 @@ import type {
   Page,
   PageOptions,
   RemoveOptions,
+  SetEntry,
   SetOptions,
   TransactionIncrementOptions,
   TransactionOptions,
@@ -63,11 +64,16 @@ export interface Bucket<T> {
   readonly name: string
   /** Returns the value, merged if the key has siblings. */
   get(key: string, options?: GetOptions): Promise<T | undefined>
+  /** Names the type of this key's value, as `Transaction.get` does. It is not checked at run time. */
+  get<V>(key: string, options?: GetOptions): Promise<V | undefined>
+  get(key: string, options?: GetOptions): Promise<T | undefined>
   /** Returns an entry also for a key without a value, because its context and receipt still matter. */
   getEntry(key: string, options?: GetOptions): Promise<Entry<T>>
   /** Returns whether the key has a value, without decoding it. */
   has(key: string, options?: GetOptions): Promise<boolean>
   /** Returns the values in the order of the keys. */
+  getMany(keys: Iterable<string>, options?: CallOptions): Promise<(T | undefined)[]>
+  getMany<V>(keys: Iterable<string>, options?: CallOptions): Promise<(V | undefined)[]>
   getMany(keys: Iterable<string>, options?: CallOptions): Promise<(T | undefined)[]>
   /**
    * Returns the cached value, in a bucket with eviction. On a miss, one caller among all clients runs `compute` and stores
@@ -83,10 +89,9 @@ export interface Bucket<T> {
   /** Replaces what is stored. */
   set(key: string, value: T, options?: SetOptions): Promise<WriteResult>
   /** Sets each key, not atomically. An entry's own options override the common ones. */
-  setMany(
-    entries: Iterable<readonly [key: string, value: T, options?: SetOptions]> | Readonly<Record<string, T>>,
-    options?: SetOptions,
-  ): Promise<WriteResult[]>
+  setMany(entries: Iterable<SetEntry<T>>, options?: SetOptions): Promise<WriteResult[]>
+  // With this signature alone, the compiler would not infer tuples in `keys.map(…)` if `T` is unknown.
+  setMany(entries: Iterable<SetEntry<T>> | Readonly<Record<string, T>>, options?: SetOptions): Promise<WriteResult[]>
   /**
    * Reads and merges the key, and writes what `change` returns in place of exactly what was read. Returns the new
    * value. In an atomic bucket this is a compare-and-set, and `change` runs again if another write came first. Elsewhere

@@ -57,6 +57,7 @@ import type {
   Page,
   PageOptions,
   RemoveOptions,
+  SetEntry,
   SetOptions,
   TransactionOptions,
   UpdateOptions,
@@ -179,7 +180,7 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   async setMany(
-    entries: Iterable<readonly [key: string, value: T, options?: SetOptions]> | Readonly<Record<string, T>>,
+    entries: Iterable<SetEntry<T>> | Readonly<Record<string, T>>,
     options: SetOptions = {},
   ): Promise<WriteResult[]> {
     // Every entry is checked and encoded before any is sent.
@@ -267,7 +268,7 @@ export class BucketHandle<T> implements Bucket<T> {
     const bucket = this.name
     const expiring = (key: string, options: ValueOptions, known: readonly string[]) => {
       checkOptions(options, known)
-      return { bucket, key, ...expiryOf(options, this.#defaults.ttl) }
+      return { bucket, key, ...this.#expiry(key, options) }
     }
     return {
       name: bucket,
@@ -316,7 +317,7 @@ export class BucketHandle<T> implements Bucket<T> {
       ...this.#operation('delete', key, options, DELETE),
       // A node takes a delete without a context as `latest`, so null must not be read as "no context".
       context: options.context === undefined ? undefined : tokenOf('context', options.context),
-      ifMatch: etagOf(options.ifMatch),
+      ...conditionOf(options),
     }))
     const result = await this.#enqueue('delete', operation, options, null, (call) =>
       write(this.#session, call, operation),
@@ -515,16 +516,15 @@ export class BucketHandle<T> implements Bucket<T> {
   /** Checks and encodes now, and returns the function that sends. */
   #prepareSet(key: string, value: T, options: SetOptions): () => Promise<WriteResult> {
     const base = this.#operation('put', key, options, SET)
-    const { context, idempotencyKey, ifMatch, ifNoneMatch } = options
-    if (ifNoneMatch !== undefined && ifNoneMatch !== '*')
-      throw invalid(`ifNoneMatch must be "*" (got ${shown(ifNoneMatch)})`)
+    const { context, idempotencyKey } = options
+    const { ifMatch, ifNoneMatch } = conditionOf(options)
     const operation: Operation = {
       ...base,
-      ...expiryOf(options, this.#defaults.ttl),
+      ...this.#expiry(key, options),
       content: this.#values.encode(key, value, options),
       context: context === undefined || context === null ? undefined : tokenOf('context', context),
       idempotencyKey: usersKeyOf(idempotencyKey),
-      ifMatch: etagOf(ifMatch),
+      ifMatch,
       ifNoneMatch,
     }
     const isPlain = context === undefined && (idempotencyKey ?? ifMatch ?? ifNoneMatch) === undefined
@@ -556,7 +556,13 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   #valueOperation(op: Operation['op'], key: string, options: ValueOptions, known: readonly string[]): Operation {
-    return { ...this.#operation(op, key, options, known), ...expiryOf(options, this.#defaults.ttl) }
+    return { ...this.#operation(op, key, options, known), ...this.#expiry(key, options) }
+  }
+
+  #expiry(key: string, options: ValueOptions): Pick<Operation, 'ttlMs' | 'expiresAtMs'> {
+    const expiry = expiryOf(options, this.#defaults.ttl)
+    if (expiry.expiresAtMs !== undefined) this.#session.warnings.checkExpiry(this.name, key, expiry.expiresAtMs)
+    return expiry
   }
 
   #enqueue<R>(
@@ -589,6 +595,13 @@ function isPair<T>(entry: readonly [string, T, SetOptions?]): entry is readonly 
 
 function sharing({ op, r, w, sloppy }: Operation): string {
   return (r ?? w ?? sloppy) === undefined ? op : `${op} ${r} ${w} ${sloppy}`
+}
+
+/** An entry without a value has a null `etag`, so a null `ifMatch` requires that the key still has none. */
+function conditionOf({ ifMatch, ifNoneMatch }: SetOptions): Pick<Operation, 'ifMatch' | 'ifNoneMatch'> {
+  if (ifNoneMatch !== undefined && ifNoneMatch !== '*')
+    throw invalid(`ifNoneMatch must be "*" (got ${shown(ifNoneMatch)})`)
+  return ifMatch === null ? { ifNoneMatch: '*' } : { ifMatch: etagOf(ifMatch), ifNoneMatch }
 }
 
 function etagOf(etag: string | undefined, name = 'ifMatch'): string | undefined {

@@ -14,6 +14,7 @@ import {
   TimeoutError,
   UnavailableError,
 } from './errors.ts'
+import { noClusterAdvice } from './no-cluster.ts'
 import type { Failure } from './operations.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
 import type { Topology } from './topology.ts'
@@ -140,13 +141,20 @@ export class Call {
     const { code = 'unavailable', status, problem } = this.#lastAnswer ?? {}
     const details = this.#details()
     const text = `${this.#spec.describe()} failed on every node within ${this.timeoutMs} ms${this.#fate()}`
-    return new UnavailableError(code, text + listed(details.attempts), { ...details, status, problem })
+    return new UnavailableError(code, text + this.#listed(details.attempts), { ...details, status, problem })
   }
 
   timedOut(): QuorateError {
     const details = this.#details()
     const text = `${this.#spec.describe()} timed out after ${this.timeoutMs} ms${this.#fate()}`
-    return new TimeoutError('timeout', text + listed(details.attempts), details)
+    return new TimeoutError('timeout', text + this.#listed(details.attempts), details)
+  }
+
+  #listed(attempts: readonly Attempt[]): string {
+    if (attempts.length === 0) return ''
+    const lines = attempts.map(({ url, node, message }) => `\n  ${url}${node === null ? '' : ` (${node})`}: ${message}`)
+    const advice = noClusterAdvice(this.#topology.endpoints)
+    return `. Tried:${lines.join('')}${advice === null ? '' : `\n${advice}.`}`
   }
 
   #explain(failure: Failure): string {
@@ -177,9 +185,4 @@ const NO_RESPONSE: Failure = {
   message: 'no response yet',
   outcome: 'unknown',
   fault: 'node',
-}
-
-function listed(attempts: readonly Attempt[]): string {
-  const lines = attempts.map(({ url, node, message }) => `\n  ${url}${node === null ? '' : ` (${node})`}: ${message}`)
-  return lines.length === 0 ? '' : `. Tried:${lines.join('')}`
 }

@@ -28,10 +28,11 @@ import {
   queryText,
 } from './http.ts'
 import { Locks } from './locks.ts'
+import { noClusterAdvice } from './no-cluster.ts'
 import { type AnyOpenOptions, BucketOpening, type Opener } from './opening.ts'
 import { withRetries } from './retry.ts'
 import { Session } from './session.ts'
-import { clock } from './time.ts'
+import { clearTimeout, clock, setTimeout } from './time.ts'
 import type {
   BucketChanges,
   BucketInfo,
@@ -50,6 +51,7 @@ import type {
 const REQUEST = ['node', 'query', 'headers', 'headerEncoding', 'body', 'timeout', 'signal']
 /** How long `connect` waits for the other members after the first has answered. Later probes end in the background. */
 const MEMBERS_WAIT_MS = 250
+const NO_CLUSTER_WARNING_MS = 1000
 
 type Urls = string | URL | readonly (string | URL)[]
 
@@ -59,6 +61,7 @@ export async function connect(urls: Urls, options: ClientOptions & Pick<WaitOpti
   const { signal, ...rest } = options
   const session = openSession(urls, rest)
   const { topology } = session
+  const warning = options.warnings === false ? undefined : setTimeout(warnIfNoCluster, NO_CLUSTER_WARNING_MS, session)
   try {
     await session.call(
       () => 'connect',
@@ -73,8 +76,18 @@ export async function connect(urls: Urls, options: ClientOptions & Pick<WaitOpti
   } catch (error) {
     await session.close()
     throw error
+  } finally {
+    clearTimeout(warning)
   }
   return new ClusterClient(session)
+}
+
+/** `connect` goes on trying, because an application may be started together with its node. */
+function warnIfNoCluster({ topology, timeoutMs }: Session): void {
+  const advice = noClusterAdvice(topology.endpoints)
+  if (advice === null) return
+  const message = `${advice}. The client keeps trying until its timeout of ${timeoutMs} ms.`
+  process.emitWarning(message, { type: 'QuorateWarning', code: 'QUORATE_NO_CLUSTER' })
 }
 
 /** Returns a client at once. It first contacts the cluster when a call needs it. */

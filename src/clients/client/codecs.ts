@@ -1,7 +1,8 @@
 // The built-in codecs, which convert between a bucket's values and stored bytes. Each refuses a value of another kind
 // whose bytes it could decode by accident (`stored-forms.ts`).
 
-import { isAnyArrayBuffer, isDate, isNativeError, isRegExp } from 'node:util/types'
+import { Blob } from 'node:buffer'
+import { isAnyArrayBuffer, isDataView, isDate, isNativeError, isRegExp, isSharedArrayBuffer } from 'node:util/types'
 import { Packr } from 'msgpackr'
 import { unpack } from '../../support/message-pack.ts'
 import { invalid, shown } from './arguments.ts'
@@ -88,7 +89,11 @@ function jsonLossOf(holder: Fields, name: string, part: unknown): string | null 
   if (part === undefined) return isElement ? lost('undefined', 'stored as null') : null
   if (typeof part === 'function' || typeof part === 'symbol')
     return lost(`a ${typeof part}`, isElement ? 'stored as null' : 'left out')
-  if (isRegExp(part) || isAnyArrayBuffer(part)) return lost(`the ${part.constructor.name}`, 'stored as {}')
+  if (isRegExp(part) || isAnyArrayBuffer(part) || part instanceof Blob)
+    return lost(`the ${part.constructor.name}`, 'stored as {}')
+  const given = holder[name]
+  if (ArrayBuffer.isView(given))
+    return lost(`the ${given.constructor.name}`, isDataView(given) ? 'stored as {}' : 'stored as a plain object')
   return isNativeError(part) ? lost('an Error', 'stored without its message') : null
 }
 
@@ -124,7 +129,8 @@ function encodeMessagePack(value: unknown, onLoss?: OnLoss): Uint8Array {
 function checkParts(value: unknown, onLoss: OnLoss | undefined): void {
   if (typeof value === 'function') onLoss?.('a function in it is stored as undefined')
   if (typeof value !== 'object' || value === null) return
-  if (value instanceof Promise) onLoss?.('a Promise is stored as {}')
+  if (value instanceof Promise || value instanceof Blob || isSharedArrayBuffer(value))
+    onLoss?.(`a ${value.constructor.name} is stored as {}`)
   if (ArrayBuffer.isView(value)) {
     if ('BYTES_PER_ELEMENT' in value && value.BYTES_PER_ELEMENT === 1) return
     throw new TypeError(`MessagePack cannot represent a ${value.constructor.name}; use an array or a Uint8Array`)

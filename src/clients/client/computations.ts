@@ -7,6 +7,7 @@
 import { shownKey } from './arguments.ts'
 import { type Call, onAbort } from './call.ts'
 import { keyId } from './context-memory.ts'
+import { deferred } from './deferred.ts'
 import { AbortError, ClosedError, InvalidRequestError } from './errors.ts'
 import { leased } from './key-operations.ts'
 import { LeaseHolder } from './lease-holder.ts'
@@ -90,7 +91,7 @@ export class Computations {
 
   /** Gives computations a moment to store their values, and releases the leases of the others. */
   async close(): Promise<void> {
-    const late = Promise.withResolvers<boolean>()
+    const late = deferred<boolean>()
     const timer = setTimeout(late.resolve, CLOSE_GRACE_MS, true)
     // A flight may leave a background refresh behind.
     for (let isLate = false; this.#running.size > 0 && !isLate;)

@@ -15,6 +15,7 @@ import type {
   LockOptions,
   Page,
   PageOptions,
+  SetEntry,
   SetOptions,
   TransactionOptions,
   UpdateOptions,
@@ -70,19 +71,27 @@ export type AtomicOptions<Options> = Omit<Options, 'r' | 'w' | 'sloppy' | 'conte
 /** Every operation on a key is linearizable. */
 export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'watch' | 'changes'> {
   get(key: string, options?: WaitOptions): Promise<T | undefined>
+  /** Names the type of this key's value, as `Transaction.get` does. It is not checked at run time. */
+  get<V>(key: string, options?: WaitOptions): Promise<V | undefined>
+  get(key: string, options?: WaitOptions): Promise<T | undefined>
   /** Returns an entry also for a key without a value. Its `etag` is the condition for a compare-and-set. */
   getEntry(key: string, options?: WaitOptions): Promise<Entry<T>>
   /** Returns whether the key has a value, without decoding it. */
   has(key: string, options?: WaitOptions): Promise<boolean>
   /** Returns the values in the order of the keys. Only a transaction reads them at one instant. */
   getMany(keys: Iterable<string>, options?: WaitOptions): Promise<(T | undefined)[]>
+  getMany<V>(keys: Iterable<string>, options?: WaitOptions): Promise<(V | undefined)[]>
+  getMany(keys: Iterable<string>, options?: WaitOptions): Promise<(T | undefined)[]>
   /** Replaces what is stored. */
   set(key: string, value: T, options?: AtomicOptions<SetOptions>): Promise<WriteResult>
   /** Sets each key on its own; `transaction` sets several at one instant. An entry's own options override the common ones. */
   setMany(
-    entries:
-      | Iterable<readonly [key: string, value: T, options?: AtomicOptions<SetOptions>]>
-      | Readonly<Record<string, T>>,
+    entries: Iterable<SetEntry<T, AtomicOptions<SetOptions>>>,
+    options?: AtomicOptions<SetOptions>,
+  ): Promise<WriteResult[]>
+  // With this signature alone, the compiler would not infer tuples in `keys.map(…)` if `T` is unknown.
+  setMany(
+    entries: Iterable<SetEntry<T, AtomicOptions<SetOptions>>> | Readonly<Record<string, T>>,
     options?: AtomicOptions<SetOptions>,
   ): Promise<WriteResult[]>
   /** A compare-and-set: `change` runs again if another write came first. Returns the new value. */

@@ -63,7 +63,7 @@ export class Locks {
   async acquire(request: LockRequest): Promise<Lock> {
     const { waitMs, signal } = request
     const caller = new AbortController()
-    const claim = Buffer.from(JSON.stringify({ host: hostname(), pid: process.pid, id: randomUUID() }))
+    const claim = Buffer.from(JSON.stringify({ host: ownHost(), pid: process.pid, id: randomUUID() }))
     const waiter: Waiter = { ...request, claim, gone: caller.signal, holder: null, etag: null, pollsUntil: 0 }
     try {
       return await this.#session.call(describer(waiter), true, { timeout: waitMs || Infinity, signal }, (call) => {
@@ -199,4 +199,14 @@ function stillHeld({ bucket, key, waitMs, holder }: Waiter, outcome: TimeoutErro
 function holderName(value: string): string {
   const [, host, pid] = /^\{"host":"([\w.-]+)","pid":(\d+),/.exec(value) ?? []
   return host === undefined ? `a value that is not a lock of this client: ${shown(value)}` : `process ${pid} on ${host}`
+}
+
+/** The name only tells waiters who holds a lock, so a lock does not need Deno's permission to read it. */
+function ownHost(): string {
+  try {
+    return hostname()
+  } catch (error) {
+    if (error instanceof Error && error.name === 'NotCapable') return 'unknown-host'
+    throw error
+  }
 }

@@ -23,7 +23,7 @@ export interface ClientOptions {
   readonly batch?: boolean | undefined
   /** The memory for the contexts that give read-your-writes and monotonic reads. Default: 16 MiB. */
   readonly contextBytesMax?: number | undefined
-  /** With `false`, there is no process warning about a bucket, such as that of a lossy `update`. */
+  /** With `false`, there is no process warning about a bucket, such as that of a lossy `update`, or from `connect`. */
   readonly warnings?: boolean | undefined
 }
 
@@ -113,16 +113,18 @@ export interface SetOptions extends ValueOptions {
   readonly context?: string | null | undefined
   /** Makes all writes with this key within 24 hours count as one. It costs a read and some space on the replicas. */
   readonly idempotencyKey?: string | undefined
-  /** An entry's `etag`, or `*` for any value. Exact in an atomic bucket, and best effort elsewhere. */
-  readonly ifMatch?: string | undefined
+  /** An entry's `etag`, `*` for any value, or null for no value. Exact in an atomic bucket, and best effort elsewhere. */
+  readonly ifMatch?: string | null | undefined
   /** Write only if the key has no value. Exact in an atomic bucket, and best effort elsewhere. */
   readonly ifNoneMatch?: '*' | undefined
 }
 
+export type SetEntry<T, Options = SetOptions> = readonly [key: string, value: T, options?: Options]
+
 export interface DeleteOptions extends CallOptions {
   /** Delete only what this context covers. Without this option, the call deletes whatever is stored. */
   readonly context?: string | undefined
-  readonly ifMatch?: string | undefined
+  readonly ifMatch?: string | null | undefined
 }
 
 export interface LockOptions extends CallOptions {

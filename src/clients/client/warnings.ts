@@ -25,6 +25,13 @@ export class Warnings {
     this.#warn('QUORATE_LOSSY_VALUE', bucket, `cannot hold the value for ${shown(key)} exactly: ${loss}; ${advice}`)
   }
 
+  /** A count of seconds since 1970, read as milliseconds, is a time in that year. */
+  checkExpiry(bucket: string, key: string, expiresAtMs: number): void {
+    if (new Date(expiresAtMs).getUTCFullYear() !== 1970) return
+    const effect = `lets ${shown(key)} expire at once, because its expiresAt of ${expiresAtMs} is a time in 1970`
+    this.#warn('QUORATE_EXPIRY_IN_1970', bucket, `${effect}; give milliseconds instead of seconds, or use ttl`)
+  }
+
   inexactCondition(bucket: string): void {
     const effect = 'ifMatch and ifNoneMatch are not exact, and two concurrent writes can both pass a condition'
     this.#warn('QUORATE_INEXACT_CONDITION', bucket, `is not atomic, so ${effect}; use a bucket with conflict=atomic`)

@@ -2,7 +2,8 @@
 // the compile cache and the debugger. The user's own settings take precedence.
 
 import { accessSync, constants } from 'node:fs'
-import { enableCompileCache } from 'node:module'
+// `quorate/testing` loads this file on older releases of Node, where a named import of a newer function fails.
+import nodeModule from 'node:module'
 import { join } from 'node:path'
 
 /**
@@ -89,5 +90,5 @@ export function closeUnrequestedDebugger(): void {
  */
 export function useCompileCache(): void {
   if (import.meta.filename.endsWith('.ts'))
-    enableCompileCache(join(import.meta.dirname, '../../../node_modules/.cache/quorate'))
+    nodeModule.enableCompileCache(join(import.meta.dirname, '../../../node_modules/.cache/quorate'))
 }

@@ -1,4 +1,4 @@
-// The warning about a value that its codec stores as something else.
+// The warnings about a value that its codec stores as something else, or that expires at once.
 
 import { expect, test, vi } from 'vitest'
 import type { CodecName } from '../../../src/clients/client/index.ts'
@@ -20,6 +20,14 @@ const LOSSES: [loss: string, codec: CodecName, value: unknown, stored: unknown][
   ['a symbol at index 0 is stored as null', 'json', [Symbol('s')], [null]],
   ['the RegExp is stored as {}', 'json', /a/, {}],
   ['the ArrayBuffer is stored as {}', 'json', new ArrayBuffer(2), {}],
+  ['the Buffer is stored as a plain object', 'json', Buffer.of(1), { type: 'Buffer', data: [1] }],
+  ['the Uint8Array at index 0 is stored as a plain object', 'json', [Uint8Array.of(1)], [{ 0: 1 }]],
+  ['the Float32Array is stored as a plain object', 'json', Float32Array.of(1), { 0: 1 }],
+  ['the DataView is stored as {}', 'json', new DataView(new ArrayBuffer(2)), {}],
+  ['the Blob is stored as {}', 'json', new Blob(['a']), {}],
+  ['the File is stored as {}', 'json', new File(['a'], 'a.txt'), {}],
+  ['a Blob is stored as {}', 'msgpack', new Blob(['a']), {}],
+  ['a SharedArrayBuffer is stored as {}', 'msgpack', new SharedArrayBuffer(2), {}],
   ['an Error is stored without its message', 'json', new Error('lost'), {}],
   ['a function in it is stored as undefined', 'msgpack', [() => 1], [undefined]],
   ['a Promise is stored as {}', 'msgpack', { a: Promise.resolve(1) }, { a: {} }],
@@ -59,4 +67,16 @@ test('there is no warning for a value that reads the same, for an own codec, or 
   expect(encode.mock.calls).toEqual([[Number.NaN]])
   await quiet.bucket('quiet').set('k', Number.NaN)
   expect(warnings()).toEqual([])
+})
+
+test('an expiry in 1970 warns in every call that takes one, and another past time does not', async () => {
+  const { db, warnings } = await start()
+  const expiresAt = 1_900_000_000
+  await db.bucket('past').set('k', 1, { expiresAt: Date.UTC(2020, 0) })
+  await db.bucket('set').set('k', 1, { expiresAt })
+  await (await db.atomic('create')).create('k', 1, { expiresAt: new Date(expiresAt) })
+  await (await db.atomic('transaction')).transaction((tx) => tx.set('k', 1, { expiresAt }))
+  await (await db.counters('increment')).increment('k', 1, { expiresAt })
+  const buckets = warnings().map((text) => /^QUORATE_EXPIRY_IN_1970 bucket '(\w+)'.*milliseconds/.exec(text)?.[1])
+  expect(buckets).toEqual(['set', 'create', 'transaction', 'increment'])
 })

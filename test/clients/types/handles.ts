@@ -82,6 +82,38 @@ await db.cache('pages', { settings: { changesSeconds: '1d' } })
 // @ts-expect-error An atomic bucket is durable.
 await db.atomic('users', { settings: { durability: 'memory' } })
 
+// A read has the handle's type, unless the call names another.
+expectTypeOf(await atomic.get<string>('k', { timeout: '1s' })).toEqualTypeOf<string | undefined>()
+expectTypeOf(await atomic.getMany<number>(['k'])).toEqualTypeOf<(number | undefined)[]>()
+expectTypeOf(await lww.get<string>('k', { r: 1 })).toEqualTypeOf<string | undefined>()
+expectTypeOf(await bucket.getMany<number>(['k'])).toEqualTypeOf<(number | undefined)[]>()
+expectTypeOf<ReturnType<typeof lww.get>>().toEqualTypeOf<Promise<User | undefined>>()
+// @ts-expect-error The type of a variable does not choose the type of the value.
+export const unchosen: string | undefined = await lww.get('k')
+// @ts-expect-error A handle does not pass for one with other values.
+export const ofOtherValues: AnyBucket<number> = lww
+
+// An entry's `etag` is a condition as it is.
+const { etag } = await atomic.getEntry('k')
+await atomic.set('k', alice, { ifMatch: etag })
+await atomic.delete('k', { ifMatch: etag })
+await siblings.set('k', alice, { ifMatch: etag })
+
+// The pairs of `setMany` need no annotation.
+declare const keys: string[]
+await db.bucket('b').setMany(keys.map((key) => [key, 1]))
+await db.bucket<number>('b').setMany(keys.map((key) => [key, 1]))
+await (await db.atomic('b')).setMany(keys.map((key) => [key, 1]))
+await (await db.atomic<number>('b')).setMany(keys.map((key) => [key, 1, { ttl: '1h' }]))
+await (await db.siblings('b')).setMany(keys.map((key) => [key, 1]))
+await (await db.lww('b')).setMany(keys.map((key) => [key, 1]))
+await (await db.cache('b')).setMany(keys.map((key) => [key, 1]))
+await lww.setMany(keys.map((key) => [key, alice]))
+await lww.setMany(new Map(keys.map((key) => [key, alice])))
+await lww.setMany({ alice })
+// @ts-expect-error The values have another type.
+await lww.setMany(keys.map((key) => [key, 1]))
+
 // A transaction's reads have the handle's type, unless the call names another.
 await atomic.transaction(async (tx) => {
   expectTypeOf(await tx.get('k')).toEqualTypeOf<User | undefined>()
