@@ -19,7 +19,7 @@ import type { Connection } from './connection.ts'
 import { areEqual, changesOf, exportedTypeOf, plainValueOf, whyNotOfType } from './data-types.ts'
 import { concernsKey, type Found, isBatchable, KeyStore, type Put, readInGroups } from './key-store.ts'
 import { type KeyRecord, mayNotFitHeaders, sizeOf, type Value } from '../../support/key-record.ts'
-import { planWrite, type Policy } from './write-plan.ts'
+import { planWrite, type Policy, wantedValues } from './write-plan.ts'
 
 export interface WriterOptions {
   readonly policy: Policy
@@ -107,7 +107,7 @@ export class BucketWriter {
   /** Resolves when there is room for the next record. `label` comes back with the outcome. */
   async add(record: KeyRecord, label: string): Promise<void> {
     const { key } = record
-    const values = this.#wanted(record.values).map((value) => this.#converted(value))
+    const values = wantedValues(record.values, this.#bucket.hasSiblings).map((value) => this.#converted(value))
     if (values.length === 0) return this.#options.onOutcome({ type: 'expired' }, key, label)
     const { dataType } = this.#bucket
     const reason = dataType && values[0] && whyNotOfType(dataType, values[0])
@@ -138,13 +138,6 @@ export class BucketWriter {
   async #until(holds: () => boolean): Promise<void> {
     while (this.#error === null && !holds()) await this.#changed.promise
     if (this.#error !== null) throw this.#error
-  }
-
-  /** Leaves out what has expired, and all but the newest sibling if the bucket keeps one value. */
-  #wanted(values: readonly Value[]): readonly Value[] {
-    const now = Date.now()
-    const live = values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) > now)
-    return this.#bucket.hasSiblings ? live : live.slice(-1)
   }
 
   #converted(value: Value): Value {

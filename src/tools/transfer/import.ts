@@ -11,14 +11,15 @@ import { messageOf } from '../../errors.ts'
 import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
 import type { Bucket } from './buckets.ts'
 import { type Connection, ReplacedError } from './connection.ts'
+import { dryRunOfFile } from './dry-run.ts'
 import type { Environment } from './environment.ts'
+import type { Input } from './import-input.ts'
+import { InputWarnings } from './input-warnings.ts'
 import { toUtf8 } from './input/decoding.ts'
-import { BrokenInput, type Notify } from './input/item.ts'
+import { BrokenInput } from './input/item.ts'
 import { type InputOptions, readRecords } from './input/read-records.ts'
-import { SEEN_KEYS_MAX, SeenKeys } from './input/seen-keys.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
 import { lookUpTarget } from './new-bucket.ts'
-import type { KeyRecord } from '../../support/key-record.ts'
 import { isStandardInput } from './source.ts'
 import { Stopwatch, Tally } from './summary.ts'
 
@@ -31,36 +32,9 @@ export interface WriteOptions extends Pick<WriterOptions, 'concurrency' | 'w'> {
 
 export interface ImportOptions extends WriteOptions, Omit<InputOptions, 'name' | 'rule'> {
   readonly bucket?: string
+  readonly dryRun?: boolean
   readonly keyField?: string
   readonly keyTemplate?: string
-}
-
-/** `label` says where the item is. Duplicate keys are reported for the items that have a `line`. */
-export type InputItem = { readonly label: string } & (
-  | { readonly type: 'record'; readonly record: KeyRecord; readonly line?: number }
-  | { readonly type: 'bad'; readonly reason: string }
-)
-
-export interface Input {
-  /** Throws BrokenInput where it ends early. */
-  items(notify: Notify): AsyncIterable<InputItem>
-  /** The share that has been read, or null if the size is unknown. */
-  fraction?(): number | null
-  /** Interrupts `items` while it waits. */
-  stop?(): void
-  summary?(): InputSummary
-}
-
-/** What an input adds to the summary. */
-export interface InputSummary {
-  /** The number of items that it has left out. */
-  readonly skipped: number
-  /** Reasons why it may have missed items that it cannot name. */
-  readonly problems: readonly string[]
-  /** Warnings that are known only at the end, such as counts. */
-  readonly warnings: readonly string[]
-  readonly json: object
-  readonly lines: readonly string[]
 }
 
 export interface ImportEnvironment extends Environment {
@@ -68,9 +42,6 @@ export interface ImportEnvironment extends Environment {
   readonly onInterrupt: (listener: () => void) => Disposable
 }
 
-/** The most that are listed; the rest are only counted. */
-const DUPLICATES_NAMED_MAX = 20
-const NOTICES_MAX = 100
 /** How long an interrupted import waits for the writes in flight. */
 const INTERRUPT_GRACE_MS = 3000
 
@@ -80,6 +51,7 @@ export async function runImport(file: string, options: ImportOptions, env: Impor
   const source = isPiped ? { chunks: env.input, bytes: 0 } : open(file)
   try {
     if (!isPiped) await refuseOtherFormats(file)
+    if (options.dryRun) return await dryRunOfFile(fileInput(source, input), options, env)
     if (options.bucket === undefined) throw new UsageError("error: required option '--bucket <bucket>' not specified")
     await using connection = await env.connect()
     const bucket = await lookUpTarget(connection, options.bucket)
@@ -167,11 +139,8 @@ export class Import {
   readonly #env: ImportEnvironment
   readonly #tally: Tally
   readonly #stopwatch = new Stopwatch()
-  readonly #seen = new SeenKeys()
+  readonly #warnings: InputWarnings
   #items = 0
-  #duplicates = 0
-  #collapsed = 0
-  #notices = 0
   #broken: string | null = null
   #isInterrupted = false
 
@@ -182,6 +151,7 @@ export class Import {
     this.#options = options
     this.#env = env
     this.#tally = new Tally(env, options.failuresMax)
+    this.#warnings = new InputWarnings(bucket, options.overwrite === true, env.warn)
   }
 
   /** Prints the summary. Throws if any item was not stored. */
@@ -239,15 +209,14 @@ export class Import {
 
   /** Items that were read before a break in the input are still stored. */
   async #feed(writer: BucketWriter): Promise<void> {
-    const notify = (notice: string): void => void (this.#notices++ < NOTICES_MAX && this.#env.warn(notice))
     try {
-      for await (const entry of this.#input.items(notify)) {
+      for await (const entry of this.#input.items(this.#warnings.notify)) {
         if (this.#mustStop) return
         this.#items++
         const { label } = entry
         if (entry.type === 'bad') this.#tally.add({ type: 'failed', reason: entry.reason }, () => label)
         else {
-          if (entry.line !== undefined) this.#inspect(entry.record, entry.line)
+          if (entry.line !== undefined) this.#warnings.inspect(entry.record, entry.line)
           await writer.add(entry.record, label)
         }
         if (this.#mustStop) return
@@ -258,20 +227,6 @@ export class Import {
     }
   }
 
-  #inspect({ key, values }: KeyRecord, line: number): void {
-    if (values.length > 1 && !this.#bucket.hasSiblings) this.#collapsed++
-    const wasFull = this.#seen.isFull
-    const earlier = this.#seen.add(key, line)
-    if (this.#seen.isFull && !wasFull)
-      this.#env.warn(`from line ${line} on, only duplicates of the first ${SEEN_KEYS_MAX} keys are reported`)
-    if (earlier === null || ++this.#duplicates > DUPLICATES_NAMED_MAX) return
-    const lastWins = this.#options.overwrite === true || !this.#bucket.hasSiblings
-    const effect = lastWins
-      ? 'the last value wins'
-      : 'different values become siblings; with --overwrite the last one wins'
-    this.#env.warn(`line ${line}: duplicate key ${quote(key)}, first on line ${earlier}; ${effect}`)
-  }
-
   async #conclude(): Promise<void> {
     const { run = randomBytes(6).toString('hex') } = this.#options
     const bucket = this.#bucket.name
@@ -279,13 +234,14 @@ export class Import {
     const { stored, created, unchanged, withSiblings, expired, failed, reasons } = this.#tally
     const { retries } = this.#connection
     const items = this.#items + skipped
-    const duplicates = this.#duplicates
+    const { duplicates } = this.#warnings
     // These were queued or in flight when the import stopped.
     const unfinished = this.#items - stored - expired - failed
     const earlyEnd = this.#earlyEnd()
     const failure = this.#failureOf(skipped, problems)
     if (items === 0 && failure === null) this.#env.warn('the input holds no items')
-    for (const warning of [...warnings, ...this.#lastWarnings()]) this.#env.warn(warning)
+    for (const warning of warnings) this.#env.warn(warning)
+    this.#warnings.finish()
     const counts = { items, stored, created, unchanged, withSiblings, duplicates, expired, failed, unfinished, retries }
     const failures = Object.fromEntries(reasons)
     const complete = failure === null
@@ -323,11 +279,5 @@ export class Import {
     if (this.#tally.failed > 0 || this.#broken !== null) return `import incomplete; fix the cause and ${again}`
     if (problems.length > 0) return `import may be incomplete or out of date; fix the source's problems and ${again}`
     return skipped > 0 ? `import incomplete: all but ${counted(skipped, 'skipped key')} were copied` : null
-  }
-
-  *#lastWarnings(): Generator<string> {
-    if (this.#notices > NOTICES_MAX) yield `${counted(this.#notices - NOTICES_MAX, 'more warning')} not shown`
-    if (this.#collapsed > 0)
-      yield `${quote(this.#bucket.name)} keeps no siblings, so ${counted(this.#collapsed, 'key')} got only the newest one`
   }
 }

@@ -11,6 +11,13 @@ export type WritePlan =
   /** With `replaces`, the first value supersedes what was read. The others become its siblings. */
   | { readonly type: 'write'; readonly values: readonly Value[]; readonly replaces: boolean }
 
+/** Leaves out what has expired, and all but the newest sibling if the bucket keeps one value. */
+export function wantedValues(values: readonly Value[], keepsSiblings: boolean): readonly Value[] {
+  const now = Date.now()
+  const live = values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) > now)
+  return keepsSiblings ? live : live.slice(-1)
+}
+
 export function planWrite(
   wanted: readonly Value[],
   stored: readonly Value[],

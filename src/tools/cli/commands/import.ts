@@ -36,7 +36,10 @@ export function register(command: Command, io: CommandIo): void {
       "the bucket to write to; required for a file (default for Redis: the database's bucket)",
     )
     .option('--match <glob>', 'Redis: copy only the keys that match, as in SCAN')
-    .option('--dry-run', 'Redis: write nothing, and report the keys and commands that Quorate cannot take')
+    .option(
+      '--dry-run',
+      'write nothing, and report the items, or the Redis keys and commands, that Quorate cannot take',
+    )
     .option(
       '--source-tls-name <names>',
       "Redis: names to accept in the source's certificate besides its host (default: --tls-name)",
@@ -133,7 +136,7 @@ function clientCertificateOf({ sourceTlsCert, sourceTlsKey }: SourceFlags): Redi
 }
 
 const RUNNING_REDIS = 'a running Redis; serve an RDB file with redis-server, and use "quorate import redis://host:port"'
-const REDIS_FLAGS = ['match', 'dry-run']
+const REDIS_FLAGS = ['match']
 const TLS_FLAGS = ['source-tls-name', 'source-tls-cert', 'source-tls-key']
 const FILE_FLAGS = `key-field key-template format encoding entries items-field delimiter quote header-line columns
   partial-keys short-rows`.split(/\s+/)

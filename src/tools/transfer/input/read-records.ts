@@ -10,7 +10,7 @@ import { readJson } from './json-reader.ts'
 import { looksLikeTable } from './table-layout.ts'
 import { readTable, sampleOf } from './table-reader.ts'
 import type { Quoting } from './table-rows.ts'
-import { fieldsOfRule, hasKey, ItemError, type KeyRule, toRecord } from './to-record.ts'
+import { fieldsOfRule, hasKey, ItemError, type KeyRule, resemblesExport, toRecord } from './to-record.ts'
 
 export type Format = 'json' | 'jsonl' | 'csv' | 'tsv'
 
@@ -45,6 +45,9 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
   ['tab', 'tsv'],
 ])
 
+/** The most items that get a warning for resembling a line of an export. */
+const LOOKALIKES_NAMED_MAX = 5
+
 /** Fields that probably identify an item, best first. */
 const ID_FIELDS = [/^\s*key\s*$/i, /^_?id$/i, /^(uu|gu)id$/i, /[a-z](_id|Id|ID)$/, /^(code|slug|sku|email|name)$/i]
 
@@ -57,6 +60,7 @@ export async function* readRecords(
   const { rule } = options
   let position = 0
   let hasNoticed = false
+  let lookalikes = 0
   for await (const item of await itemsOf(new ByteWindow(toUtf8(chunks, options.encoding, notify)), options, notify)) {
     if (item.type === 'item' && rule === null && !hasNoticed && !hasKey(item, rule)) {
       hasNoticed = true
@@ -64,7 +68,19 @@ export async function* readRecords(
         `line ${item.line} has no "key", so its position (${position}) is its key, as for all such items${keyAdvice(item)}`,
       )
     }
-    yield entryOf(item, position++, options)
+    const entry = entryOf(item, position++, options)
+    if (
+      entry.type === 'record' &&
+      item.type === 'item' &&
+      lookalikes < LOOKALIKES_NAMED_MAX &&
+      resemblesExport(item, rule)
+    ) {
+      lookalikes++
+      notify(
+        `line ${item.line} has no string in "text" or "base64", so the whole item is the value and "expiresAt" does not apply, as for all such items; if you mean that, add --key-field key`,
+      )
+    }
+    yield entry
   }
 }
 

@@ -53,10 +53,34 @@ export function toRecord(item: Item, position: number, rule: KeyRule, allowsEmpt
   if (!key.isWellFormed()) throw new ItemError('its key has an unpaired surrogate, so it is not valid Unicode')
   if (key === '' || key === '.' || key === '..')
     throw new ItemError(key ? `its key cannot be "${key}"` : 'its key is empty')
-  const mayDescribe = rule === null && item.key === undefined && hasKey(item, null)
-  const values = mayDescribe ? describedValues(item) : [whole(item, JSON_TYPE)]
+  const values = mayDescribe(item, rule) ? describedValues(item) : [whole(item, JSON_TYPE)]
   if (values.some(({ bytes }) => bytes.length > VALUE_BYTES_MAX)) throw new ItemError(TOO_LARGE)
   return { key, values }
+}
+
+function mayDescribe(item: Item, rule: KeyRule): boolean {
+  return rule === null && item.key === undefined && hasKey(item, null)
+}
+
+/** Whether an item that `toRecord` stores whole may have been meant as a line of an export. */
+export function resemblesExport(item: Item, rule: KeyRule): boolean {
+  if (!mayDescribe(item, rule)) return false
+  const fields = withoutMark(jsonObject(item.value))
+  const hasField = ['text', 'base64', 'expiresAt'].some((name) => fields.has(name))
+  return valueFieldOf(fields) === undefined && (hasField || (fields.size > 1 && hasOnlyExportFields(fields)))
+}
+
+function hasOnlyExportFields(fields: JsonObject): boolean {
+  return [...fields.keys()].every((name) => ['key', ...VALUE_FIELDS].includes(name) || ATTRIBUTES.has(name))
+}
+
+/** An export gives every value a content type and an expiry, so an item with both and no foreign field is from one. */
+function refuseExportWithoutValue(fields: JsonObject): void {
+  if (valueFieldOf(fields) !== undefined) return
+  if (fields.has('contentType') && fields.has('expiresAt') && hasOnlyExportFields(fields))
+    throw new ItemError(
+      'it is a line of an export, but lacks a string in "text" or "base64"; add the value, or remove the line',
+    )
 }
 
 function keyOf(item: Item, position: number, rule: KeyRule): string {
@@ -114,11 +138,13 @@ function describedValues(item: Item): readonly Value[] {
   const siblings = fields.get('siblings')
   if (fields.size === 2 && Array.isArray(siblings) && siblings.length > 0) {
     const all = siblings.map(jsonObject)
+    for (const one of all) refuseExportWithoutValue(one)
     // A person's record may have siblings too.
     if (all.every((one) => valueFieldOf(one) === 'text' || valueFieldOf(one) === 'base64'))
       return all.map((one) => valueOf(one, item))
   }
   if (valueFieldOf(fields) !== undefined) return [valueOf(fields, item)]
+  refuseExportWithoutValue(fields)
   const contentType = fields.get('contentType')
   return [whole(item, typeof contentType === 'string' ? headerOf('content type', contentType) : JSON_TYPE)]
 }

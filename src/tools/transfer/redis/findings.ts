@@ -19,7 +19,7 @@ const SILENCE_SECONDS_MAX = 20
 const CLOCK_LEAD_MS_MAX = 5000
 const DATABASES_NAMED_MAX = 20
 /** The commands that take keys away from under a scan, or put them behind its cursor. */
-const MOVING_COMMANDS = ['migrate', 'restore-asking', 'swapdb', 'flushdb', 'flushall']
+const MOVING_COMMANDS = ['migrate', 'restore-asking', 'swapdb', 'flushdb', 'flushall', 'cluster|flushslot']
 
 const problem = (text: string): Finding => ({ type: 'problem', text })
 const warning = (text: string): Finding => ({ type: 'warning', text })
@@ -107,7 +107,8 @@ function* changesOf(earlier: ServerState, later: ServerState): Generator<Finding
     yield problem(`${name} changed its role or its primary during the import, as in a failover`)
   else if (isCutOff(later) && !isCutOff(earlier))
     yield problem(`${name} is a replica whose link to its primary went down during the import, so it may be stale`)
-  else if (moving !== undefined) yield problem(`${name} ran ${moving.toUpperCase()} during the import`)
+  else if (moving !== undefined)
+    yield problem(`${name} ran ${moving.replace('|', ' ').toUpperCase()} during the import`)
   else if (wasWrittenTo(earlier, later))
     yield warning(`${name} was written to during the import, and the copy may lack those changes`)
 }

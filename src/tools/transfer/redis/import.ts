@@ -1,11 +1,12 @@
 // Runs `quorate import redis://…`: feeds the keys of a Redis database to an `Import`, or with `--dry-run` only reports
 // what would not fit.
 
-import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { CommandError } from '../../command/exit-status.ts'
 import { counted, escapeText } from '../../command/text.ts'
 import { sizeOf } from '../../../support/key-record.ts'
 import { isSupported } from '../../../server/resp/commands/table.ts'
 import { SERVICE_LIMITS } from '../../../server/service/limits.ts'
+import { connectIfReachable } from '../dry-run.ts'
 import type { Environment } from '../environment.ts'
 import { Import, type ImportEnvironment, type WriteOptions } from '../import.ts'
 import { BrokenInput, VALUE_BYTES_MAX } from '../input/item.ts'
@@ -90,16 +91,11 @@ function lackingCommandsOf({ servers }: Survey): [name: string, calls: number][]
   return [...lacking].sort(([one, a], [other, b]) => b - a || (one < other ? -1 : 1))
 }
 
-/** A dry run helps to decide on Quorate, so it also works before there is a cluster. */
 async function targetIfReachable(
   database: number,
   bucket: string | undefined,
   env: Environment,
 ): Promise<Target | null> {
-  await using connection = await env.connect().catch((error: unknown) => {
-    if (!(error instanceof CommandError) || error instanceof UsageError) throw error
-    env.warn(`the default limits are assumed, because no node could be asked: ${error.message.split('\n', 1)[0]}`)
-    return null
-  })
+  await using connection = await connectIfReachable(env)
   return connection && (await targetOf(connection, database, bucket, env.warn))
 }

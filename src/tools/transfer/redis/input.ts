@@ -4,7 +4,7 @@
 import { isUtf8 } from 'node:buffer'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import type { Environment } from '../environment.ts'
-import type { Input, InputItem, InputSummary } from '../import.ts'
+import type { Input, InputItem, InputSummary } from '../import-input.ts'
 import { BrokenInput } from '../input/item.ts'
 import type { RedisAddress } from './address.ts'
 import { type Finding, findingsAfter, findingsBefore, otherDatabasesOf } from './findings.ts'

@@ -1,0 +1,32 @@
+// What an import or its dry run reads: the items of a file or of a Redis database.
+
+import type { KeyRecord } from '../../support/key-record.ts'
+import type { Notify } from './input/item.ts'
+
+/** `label` says where the item is. Duplicate keys are reported for the items that have a `line`. */
+export type InputItem = { readonly label: string } & (
+  | { readonly type: 'record'; readonly record: KeyRecord; readonly line?: number }
+  | { readonly type: 'bad'; readonly reason: string }
+)
+
+export interface Input {
+  /** Throws BrokenInput where it ends early. */
+  items(notify: Notify): AsyncIterable<InputItem>
+  /** The share that has been read, or null if the size is unknown. */
+  fraction?(): number | null
+  /** Interrupts `items` while it waits. */
+  stop?(): void
+  summary?(): InputSummary
+}
+
+/** What an input adds to the summary. */
+export interface InputSummary {
+  /** The number of items that it has left out. */
+  readonly skipped: number
+  /** Reasons why it may have missed items that it cannot name. */
+  readonly problems: readonly string[]
+  /** Warnings that are known only at the end, such as counts. */
+  readonly warnings: readonly string[]
+  readonly json: object
+  readonly lines: readonly string[]
+}
