@@ -30,6 +30,8 @@ export interface FleetParams {
   /** How long a failed node may be down before it returns, is replaced or is removed. */
   readonly awaySeconds: number
   readonly costModel: CostModel
+  /** As a multiple of the reference core's; by default 1. `costModel` is already scaled to it. */
+  readonly coreSpeed?: number
   /** Absent if the bucket keeps every item. */
   readonly eviction?: Eviction | undefined
   /** When values move to disk; absent if they stay in memory. */
@@ -102,7 +104,7 @@ export function loadOf(
   params: FleetParams,
   memoryBytesMax: number = Infinity,
 ): (demand: Demand) => FleetLoad {
-  const { safety, costModel, isDurable, eviction, hotKey } = params
+  const { safety, costModel, isDurable, eviction, hotKey, coreSpeed = 1 } = params
   const share = largestShare(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies)
   const shareAfter = largestShareWithout(fleet, safety.loseNodes)
   const placement = placementOf(fleet, safety)
@@ -137,7 +139,7 @@ export function loadOf(
       diskWritesPerSecond: isDurable
         ? (part * writesPerSecond * fleet.copies + hotWrites) * itemBytes * costModel.diskWriteFactor
         : 0,
-      cores: spread.cores + (hot?.cores ?? 0) + diskReads * DISK_READ_SECONDS,
+      cores: spread.cores + (hot?.cores ?? 0) + (diskReads * DISK_READ_SECONDS) / coreSpeed,
       networkBytesPerSecond: spread.networkBytesPerSecond + (hot?.networkBytesPerSecond ?? 0),
     }
   }

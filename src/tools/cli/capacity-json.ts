@@ -19,7 +19,7 @@ export function questionJson(query: CapacityQuery): Json {
     machine: pick(machine, 'memoryBytes', 'diskBytes', 'networkBytesPerSecond'),
     ...pick(query, 'months', 'zones', 'copies', 'nodes'),
     safety: pick(safety, 'loseNodes', 'loseZones', 'r', 'w'),
-    ...pick(query, 'isDurable', 'awaySeconds'),
+    ...pick(query, 'isDurable', 'awaySeconds', 'coreSpeed'),
     values: query.values ?? 'memory',
     eviction: eviction ? pick(eviction, 'maxBytes', 'fitShareMin') : null,
     hotKey: hotKey ? pick(hotKey, 'readShare', 'writeShare', 'localCacheMs') : null,

@@ -1,6 +1,7 @@
 // The options of `quorate plan-capacity` and their defaults for each use case. The calculations are in `src/tools/capacity`.
 
 import { Option, type Command } from 'commander'
+import { atCoreSpeed, CORE_SPEED } from '../capacity/core-speed.ts'
 import { DISK_VALUE_BYTES_MIN } from '../capacity/disk-values.ts'
 import { MEASURED } from '../capacity/measured.ts'
 import { NODES_MAX, type CapacityQuery } from '../capacity/plan.ts'
@@ -42,6 +43,7 @@ export interface CapacityFlags {
   readonly memory: number
   readonly disk?: number
   readonly network: number
+  readonly coreSpeed: number
 }
 
 type UseCaseName = 'carts' | 'sessions' | 'cache'
@@ -134,6 +136,12 @@ export function addCapacityFlags(command: Command): Command {
   option('--memory <size>', 'memory per node', size, 16 * 2 ** 30, '16GiB')
   option('--disk <size>', 'disk space per node (default: as much as needed)', size)
   option('--network <rate>', 'network bandwidth per node, in bits per second each way', bitRate, 1e9, '1Gbit')
+  option(
+    '--core-speed <factor>',
+    'speed of a core, as a multiple of the reference core on the capacity page',
+    factor,
+    1,
+  )
   return command
 }
 
@@ -186,6 +194,8 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
     [(flags.valueSize ?? 0) > VALUE_BYTES_MAX, '--value-size must be at most 16 MiB'],
     [flags.keySize > KEY_BYTES_MAX, '--key-size must be at most 1024 bytes'],
     [flags.peak < 1, '--peak must be at least 1, because it is a multiple of the average'],
+    [flags.coreSpeed < CORE_SPEED.min, `--core-speed must be at least ${CORE_SPEED.min}`],
+    [flags.coreSpeed > CORE_SPEED.max, `--core-speed must be at most ${CORE_SPEED.max}`],
     [(flags.creates ?? 0) > writesPerSecond, '--creates must not exceed --writes'],
     [(flags.maxBytes ?? Infinity) <= valueBytes, '--max-bytes must exceed --value-size'],
     [values === 'disk' && !canSpill, '--values disk needs a durable bucket without eviction'],
@@ -222,7 +232,8 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
     isDurable,
     values: canSpill && values !== 'memory' && valueBytes >= DISK_VALUE_BYTES_MIN ? values : undefined,
     awaySeconds: flags.away,
-    costModel: MEASURED,
+    costModel: atCoreSpeed(MEASURED, flags.coreSpeed),
+    coreSpeed: flags.coreSpeed,
     eviction,
     hotKey: hotKeyOf(flags),
   }

@@ -139,3 +139,17 @@ describe('quorate plan-capacity', () => {
     }
   })
 })
+
+it('scales the CPU time of requests, disk reads and restarts by --core-speed, and no other resource', async () => {
+  const words = 'plan-capacity --nodes 9 --values disk --json --core-speed'.split(' ')
+  const planAt = async (speed: string) =>
+    JSON.parse((await runCli([...words, speed])).stdout) as {
+      plan: { load: { cores: number } }
+      loss: { restartSeconds: number }
+    }
+  const reference = await planAt('1')
+  const fast = await planAt('2')
+  expect(fast.plan.load).toEqual({ ...reference.plan.load, cores: reference.plan.load.cores / 2 })
+  expect(fast.loss.restartSeconds).toBe(reference.loss.restartSeconds / 2)
+  for (const speed of ['0', '-1', '101', 'fast']) expect((await runCli([...words, speed])).status).toBe(2)
+})
