@@ -8,20 +8,19 @@ import { printRaw, styled, type CommandIo, type Style } from './command-io.ts'
 
 export type Cell = string | number | boolean | null | undefined | { readonly text: string; readonly style: Style }
 
+/** The first `keyColumns` identify a row. */
 export async function printTable(
   io: CommandIo,
   head: readonly string[],
   rows: readonly (readonly Cell[])[],
+  keyColumns = 1,
 ): Promise<void> {
   const cells = rows.map((row) => row.map((cell) => cellText(io.stdout, cell)))
   if (!io.stdout.isTTY) return printRaw(io, alignedLines([head.map(escapeText), ...cells]))
-  const { default: Table } = await import('cli-table3')
-  const table = new Table({
-    head: head.map((name) => styled(io.stdout, 'bold', name)),
-    style: { head: [], border: io.env['NO_COLOR'] ? [] : ['gray'], compact: true },
-  })
-  for (const row of cells) table.push(row)
-  await printRaw(io, `${table.toString()}\n`)
+  const { terminalTable } = await import('./terminal-table.ts')
+  const names = head.map((name) => styled(io.stdout, 'bold', name))
+  const layout = { keyColumns, widthMax: io.stdout.columns || Infinity, hasColour: !io.env['NO_COLOR'] }
+  await printRaw(io, terminalTable(names, cells, layout))
 }
 
 /** Prints name-value pairs in two aligned columns. */

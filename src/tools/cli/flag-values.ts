@@ -90,6 +90,11 @@ export function collect(value: string, earlier: readonly string[] = []): string[
   return [...earlier, value]
 }
 
+/** Like `collect`. Shell completion offers `words`, but any other text is accepted too. */
+export function collectOffering(words: readonly string[]): typeof collect {
+  return withChoices(words, (value: string, earlier?: readonly string[]) => collect(value, earlier))
+}
+
 /** Text that is sent in a header. */
 export function headerText(text: string): string {
   if (isHeaderText(text)) return text

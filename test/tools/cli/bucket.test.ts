@@ -75,3 +75,24 @@ test('the settings are shown without a claim about them if the buckets cannot be
   )
   expect(await runCli(['bucket', 'b', '--url', node.url])).toEqual({ status: 0, stdout: saying('n  '), stderr: '' })
 })
+
+test('mode= is sent as conflict, and the help names every mode', async () => {
+  node = await fakeNode(() => ({ status: 200, body: { n: 3 } }))
+  expect((await runCli(['bucket', 'b', 'Mode=LWW', 'ttl=1h30m', '--url', node.url])).status).toBe(0)
+  const sent = node.seen.find(({ method }) => method === 'PUT')
+  expect(JSON.parse(String(sent?.body))).toEqual({ conflict: 'lww', ttlSeconds: 5400 })
+  expect((await runCli(['bucket', '--help'])).stdout).toMatch(/mode=.*siblings.*lww.*atomic.*counter.*set.*map/s)
+})
+
+test.for([
+  ['--conflict lww', 'Did you mean conflict=lww?'],
+  ['--mode=atomic', 'Did you mean mode=atomic?'],
+  ['-n 5', 'Did you mean n=5?'],
+  ['--ordered', 'Did you mean ordered=<value>?'],
+  ['lww', 'did you mean conflict=lww or mode=lww?'],
+  ['--claer', 'Did you mean --clear?'],
+] as const)('"bucket b %s" gets a hint', async ([words, hint]) => {
+  node = await fakeNode(() => ({ status: 500 }))
+  const ran = await runCli(['bucket', '--url', node.url, 'b', ...words.split(' ')])
+  expect(ran).toEqual({ status: 2, stdout: '', stderr: saying(hint) })
+})

@@ -93,15 +93,18 @@ export interface RunOptions {
   readonly stdinStaysOpen?: boolean
   /** Whether all three streams are terminals. */
   readonly terminal?: boolean
+  /** The width of those terminals. */
+  readonly columns?: number
   /** Whether the reader of stdout has closed the pipe. */
   readonly stdoutIsClosed?: boolean
 }
 
 export async function runCli(
   argv: readonly string[],
-  { env = {}, stdin = '', stdinStaysOpen = false, terminal = false, stdoutIsClosed = false }: RunOptions = {},
+  { env = {}, stdin = '', stdinStaysOpen = false, terminal = false, columns, stdoutIsClosed = false }: RunOptions = {},
 ): Promise<Ran> {
-  const stream = (): PassThrough => Object.assign(new PassThrough(), { isTTY: terminal, getColorDepth: () => 1 })
+  const stream = (): PassThrough =>
+    Object.assign(new PassThrough(), { isTTY: terminal, columns, getColorDepth: () => 1 })
   const output = { stdout: stream(), stderr: stream() }
   const input = stream()
   if (stdinStaysOpen) input.write(stdin)

@@ -7,22 +7,28 @@ import { expectJson, failure } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
-import { parseBoolean, parseDuration, parseSize, unquote } from '../../../support/config/units.ts'
 import {
   type BucketSettings,
   DEFAULT_BUCKET,
   placeOfValues,
   PRESETS,
 } from '../../../core/membership/bucket-settings.ts'
+import {
+  MODES_HELP,
+  parseChanges,
+  PROPERTIES,
+  PROPERTY_CHOICES,
+  propertyOf,
+  suggestPropertiesForOptions,
+} from '../bucket-properties.ts'
 import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
 import { confirm, isInteractive } from '../confirm.ts'
 import { printFacts, printTable, type Cell } from '../display.ts'
-import { oneOf } from '../flag-values.ts'
+import { collectOffering, oneOf } from '../flag-values.ts'
 import type { NodeClient } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import { settingsOf, warnAboutBucket } from '../replica-shortage.ts'
 
-const PROPERTIES = [...Object.keys(DEFAULT_BUCKET), 'preset']
 const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
 const LISTED_IN_USE = ['values', 'ordered', 'changesSeconds'] as const
 /** These are subcommands in other tools, but would be taken for bucket names here. */
@@ -40,15 +46,17 @@ interface BucketFlags {
 }
 
 export function register(command: Command, io: CommandIo): void {
+  suggestPropertiesForOptions(command)
   addNodeFlags(command)
     .argument('[bucket]', 'the bucket to show or change (default: list all configured buckets)')
-    .argument('[property=value...]', `properties to set: ${PROPERTIES.join(', ')}`)
+    .argument('[property=value...]', `properties to set: ${PROPERTIES.join(', ')}`, collectOffering(PROPERTY_CHOICES))
     .option('--preset <name>', `start from a preset: ${Object.keys(PRESETS).join(', ')}`, oneOf(Object.keys(PRESETS)))
     .option('--all', 'also list the buckets that a first write made, which have no settings of their own')
     .option('--delete', 'delete the bucket with all its keys and settings')
     .option('--clear', 'drop all keys of the bucket and keep its settings')
     .option('--without-absent', 'delete or clear although members are unreachable, if every key has a quorum')
     .option('-y, --yes', 'do not ask before deleting or clearing')
+    .addHelpText('after', MODES_HELP)
     .action(async (bucket: string | undefined, given: readonly string[], flags: BucketFlags) => {
       const { preset, all = false } = flags
       if (all && bucket !== undefined) throw new UsageError('--all lists buckets and takes no bucket name')
@@ -71,7 +79,8 @@ export function register(command: Command, io: CommandIo): void {
         if (bucket === undefined) return listBuckets(node, io, all)
         if (pairs.length === 0) await showBucket(node, io, bucket)
         else await configureBucket(node, io, bucket, changes)
-        if ((pairs.length === 0 && VERBS.test(bucket)) || PROPERTIES.some((name) => bucket.startsWith(`${name}=`)))
+        const looksLikeProperty = propertyOf(/^([^=]*)=/.exec(bucket)?.[1] ?? '') !== undefined
+        if ((pairs.length === 0 && VERBS.test(bucket)) || looksLikeProperty)
           printStatus(io, `these are the settings of a bucket named ${quote(bucket)}; ${USAGE}`)
       })
     })
@@ -163,37 +172,4 @@ function cell(value: unknown): Cell {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
     ? value
     : JSON.stringify(value)
-}
-
-function parseChanges(pairs: readonly string[], io: CommandIo): Record<string, unknown> {
-  const changes: Record<string, unknown> = {}
-  for (const pair of pairs) {
-    const [, given = '', text = ''] = /^([^=]*)=(.*)$/s.exec(pair) ?? []
-    const plain = given.toLowerCase().replaceAll(/[-_ ]/g, '')
-    const name = plain === 'ttl' ? 'ttlSeconds' : PROPERTIES.find((known) => known.toLowerCase() === plain)
-    if (name === undefined) {
-      const problem = given === '' ? `${quote(pair)} is not property=value` : `there is no property ${quote(given)}`
-      throw new UsageError(`${problem}; the properties are ${PROPERTIES.join(', ')}`)
-    }
-    if (name in changes) warn(io, `${name} is given more than once; only the last value is used`)
-    changes[name] = parseProperty(name, unquote(text).toLowerCase())
-  }
-  return changes
-}
-
-/** Converts known spellings. Other text is passed on for the node to validate. */
-function parseProperty(name: string, text: string): unknown {
-  if (name === 'sloppy' || name === 'eviction' || name === 'ordered') return parseBoolean(text) ?? text
-  if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)
-  const isNone = text === 'none' || text === 'null'
-  if (name === 'maxBytes') {
-    const bytes = parseSize(text)
-    if (isNone || bytes !== null) return bytes
-    throw new UsageError(`maxBytes must be a size such as 512MiB or 4GB, or none (got ${quote(text)})`)
-  }
-  if (!name.endsWith('Seconds') && !name.endsWith('Ms')) return text
-  if (isNone) return name === 'ttlSeconds' ? null : 0
-  const ms = parseDuration(text)
-  if (ms !== null) return name.endsWith('Ms') ? ms : ms / 1000
-  throw new UsageError(`${name} must be a duration such as 90s or 7d, or none (got ${quote(text)})`)
 }

@@ -174,7 +174,8 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
     textAt(member, 'version'),
     ...(showsLinks ? [linkOf(member)] : []),
   ])
-  await printTable(io, [...(showsHosts ? ['host'] : []), ...HEAD, ...(showsLinks ? ['link'] : [])], rows)
+  const head = [...(showsHosts ? ['host'] : []), ...HEAD, ...(showsLinks ? ['link'] : [])]
+  await printTable(io, head, rows, showsHosts ? 2 : 1)
   const id = textAt(cluster, 'id') ?? '?'
   printStatus(
     io,

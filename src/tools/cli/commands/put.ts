@@ -7,7 +7,7 @@ import { jsonBody } from '../../command/answers.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { readNamedFile } from '../../command/file-errors.ts'
 import { quote } from '../../command/text.ts'
-import { printJson, printValue, warn, type CommandIo } from '../command-io.ts'
+import { printJson, printStatus, printValue, warn, type CommandIo } from '../command-io.ts'
 import { context, entityTag, headerText, ttl } from '../flag-values.ts'
 import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'
 import { answerFacts, valueFields } from '../key-report.ts'
@@ -59,10 +59,19 @@ export function register(command: Command, io: CommandIo): void {
         ...metaHeaders(flags.meta ?? [], io),
       }
       const { answer, json } = await askKey(command, io, { method: 'PUT', headers, body: bytes })
+      const siblings = Number(answer.headers.get('quorate-siblings'))
+      if (siblings > 1 && !json && !flags.quiet) explainSiblings(io, siblings)
       if (!json) return answer.body.length > 0 ? printValue(io, answer.body) : undefined
       const stored = answer.status === 300 ? jsonBody(answer) : valueFields(answer.body)
       await printJson(io, { ...answerFacts(answer), ...(answer.body.length > 0 ? { stored } : {}) })
     })
+}
+
+function explainSiblings(io: CommandIo, count: number): void {
+  printStatus(io, `The key now has ${count} values (siblings): a put keeps those that it has not seen.`)
+  printStatus(io, '  To overwrite them, put again with "--context latest".')
+  printStatus(io, '  To merge them, get the key, and put the result with the --context of that get.')
+  printStatus(io, '  For a bucket in which the last write wins: quorate bucket <new name> mode=lww')
 }
 
 async function valueOf(

@@ -30,7 +30,13 @@ const READ_LINE = `_quorate() {
   elif [[ ! $options_ended && $typed == --*=* ]]; then _quorate_offer "\${typed%%=*}"
   elif [[ ! $options_ended && $typed == -* ]]; then choices="$switches $valued"
   elif [[ $commands ]]; then choices=$commands
-  else _quorate_offer "$operands"
+  else
+    _quorate_offer "$operands"
+    # In name=value, readline replaces only the value.
+    if [[ $typed == *=* && $2 != *=* ]]; then
+      choices=$(compgen -W "$choices" -- "\${typed%%=*}=")
+      choices=\${choices//"\${typed%%=*}="/}
+    fi
   fi
 
   COMPREPLY=()

@@ -49,14 +49,13 @@ export function outlineOf(command: Command, parents = ''): CommandOutline {
     .visibleOptions(command)
     .map((option) => optionOutline(command, option))
   const options = new Map([...own, ...implied].map((option) => [option.flags.join(), option]))
-  const runsProgram = command.registeredArguments.at(-1)?.name() === 'command'
   return {
     path,
     name: command.name(),
     summary: summaryOf(command.description()),
     options: [...options.values()],
     operands: command.registeredArguments.map(offerForArgument),
-    rest: runsProgram ? FILES : NOTHING,
+    rest: offerAfter(command.registeredArguments.at(-1)),
     subcommands: subcommands.length > 0 ? [...subcommands, helpOutline(path, subcommands)] : [],
   }
 }
@@ -104,6 +103,11 @@ function offerForSetting({ name, isFile, schema }: Setting): Offer {
 function offerForArgument(argument: Argument): Offer {
   const words = choicesOf(argument.parseArg)
   return words === undefined ? offerForPlaceholder(argument.name()) : { type: 'words', words }
+}
+
+function offerAfter(last: Argument | undefined): Offer {
+  if (last?.name() === 'command') return FILES
+  return last?.variadic === true ? offerForArgument(last) : NOTHING
 }
 
 function offerForPlaceholder(name: string): Offer {
