@@ -140,4 +140,6 @@ export const LEVEL_OF = {
   writeOffs: 5,
   /** A command's token may have its client's number and floor. An older node would apply a late copy below the floor. */
   writeNumbers: 5,
+  /** A scan may ask for a count of each partition instead of its keys. */
+  scanCounts: 5,
 } as const
