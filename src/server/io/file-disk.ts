@@ -4,13 +4,14 @@
 // append that was called before it.
 
 import { constants, read, write, writev } from 'node:fs'
-import { type FileHandle, open, readdir, rename, rm, statfs } from 'node:fs/promises'
+import { type FileHandle, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { constants as osConstants } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Disk, DiskFile, OpenMode, Space } from '../../support/ports/disk.ts'
 import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPermissions } from './data-directory.ts'
 import { lockDirectory, type Release } from './directory-lock.ts'
+import { open } from './open-file.ts'
 import { inReadSlot } from './read-slots.ts'
 import { systemCode } from './system-error.ts'
 

@@ -1,10 +1,11 @@
 // Changes a small file so that readers see the old content or the new, and concurrent changes do not undo each other.
 // The new content is written to `<file>.lock`, which is created exclusively and then renamed over the file.
 
-import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises'
+import { type FileHandle, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { followLinks } from './follow-links.ts'
+import { open } from './open-file.ts'
 import { creationFailure, systemCode } from './system-error.ts'
 import { readSmallFile } from './watched-files.ts'
 

@@ -1,9 +1,10 @@
 // A short alias for a directory, so that Unix sockets in it can be bound and reached however deep it lies. A socket
 // address holds 104 bytes on macOS and 108 on Linux, and a longer path is rejected or silently cut off.
 
-import { access, mkdtemp, open, rm, symlink } from 'node:fs/promises'
+import { access, mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { open } from './open-file.ts'
 
 /** The smaller of the two limits, less the terminating zero. */
 const SOCKET_PATH_BYTES_MAX = 103

@@ -3,8 +3,8 @@
 // Invariant: files that cannot be read or parsed never replace the last good value.
 
 import { constants } from 'node:fs'
-import { open } from 'node:fs/promises'
 import { messageOf, QuorateError } from '../../errors.ts'
+import { open } from './open-file.ts'
 import { reasonOf } from './system-error.ts'
 
 export const WATCHED_FILE_BYTES_MAX: number = 4 * 2 ** 20

@@ -6,9 +6,10 @@
 // those bytes, but keeps the checksum as its last line, which still shows that the file is not truncated.
 
 import { createHash } from 'node:crypto'
-import { type FileHandle, open } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { crc32, gzip } from 'node:zlib'
+import { open } from '../../server/io/open-file.ts'
 import { UsageError } from '../command/exit-status.ts'
 import { flagAt, jsonObject, numberAt, parseJson, textAt } from '../command/json-object.ts'
 import { quote } from '../command/text.ts'

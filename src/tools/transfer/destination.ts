@@ -3,7 +3,7 @@
 // opened it has chosen the position, and may write there before and after the command.
 
 import { constants, fstatSync, lstatSync, readdirSync, readlinkSync, type Stats, write } from 'node:fs'
-import { open, stat } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { promisify } from 'node:util'
@@ -11,6 +11,7 @@ import { CommandError, EXIT } from '../command/exit-status.ts'
 import { isClosedPipe, unwritableFile, unwritableStream } from '../command/file-errors.ts'
 import { escapeDocument, quote } from '../command/text.ts'
 import { followLinks } from '../../server/io/follow-links.ts'
+import { open } from '../../server/io/open-file.ts'
 import { systemCode } from '../../server/io/system-error.ts'
 import type { Environment } from './environment.ts'
 

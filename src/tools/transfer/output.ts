@@ -2,8 +2,9 @@
 // disk, so FILE is never partial. FILE.partial.json records how far it is valid, for `--resume`.
 
 import { createHash, type Hash } from 'node:crypto'
-import { type FileHandle, lstat, open, readFile, rename, rm, stat, unlink, writeFile } from 'node:fs/promises'
+import { type FileHandle, lstat, readFile, rename, rm, stat, unlink, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { open } from '../../server/io/open-file.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'
 import { unwritableFile } from '../command/file-errors.ts'
 import { jsonObject, numberAt, parseJson, textAt } from '../command/json-object.ts'

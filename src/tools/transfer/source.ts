@@ -1,7 +1,7 @@
 // Opens the file that an import or a restore reads.
 
 import { createReadStream } from 'node:fs'
-import { type FileHandle, mkdtemp, open, rm, stat } from 'node:fs/promises'
+import { type FileHandle, mkdtemp, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
@@ -9,6 +9,7 @@ import { CommandError, UsageError } from '../command/exit-status.ts'
 import { unreadableFile } from '../command/file-errors.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { followLinks } from '../../server/io/follow-links.ts'
+import { open } from '../../server/io/open-file.ts'
 import { reasonOf } from '../../server/io/system-error.ts'
 import type { Environment } from './environment.ts'
 
