@@ -26,7 +26,7 @@ jobs:
           # The upgrade tests run earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@v5
         with:
           version: v4.2.0
       - name: Install systemd-analyze and the Docker client
