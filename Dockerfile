@@ -3,7 +3,7 @@
 
 FROM node:24-bookworm-slim AS base
 WORKDIR /app
-COPY package.json package-lock.json .npmrc ./
+COPY package.json package-lock.json ./
 
 # No package needs its install script, because the base image supplies the Node.js runtime.
 FROM base AS build
@@ -11,9 +11,7 @@ RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY tsconfig.json ./
 COPY scripts/build ./scripts/build
 COPY src ./src
-RUN node node_modules/typescript/bin/tsc -p scripts/build/tsconfig.json
-RUN node scripts/build/server.js
-RUN node scripts/build/pages.js
+RUN node scripts/build/run.js
 
 FROM base AS dependencies
 RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund

@@ -1,36 +1,28 @@
-// Compiles `src` into `dist`, adds the CommonJS entry points, and bundles the command and the console. npm runs it as
-// `prepack` before `npm pack`, and as `postprepare` after an install in a clone, which an install from a git URL includes.
-// The manifest has no `prepare`, because npm takes that for an install script, and warns everyone who installs the package.
+// Builds `dist`: the entry points with their types, the command and the console. Package managers run it as `prepare`:
+// after an install in a clone, before they pack a tarball, and for an install from a git URL.
 // It is plain JavaScript because it must also run on the Node that runs npm, which may be too old for TypeScript.
-// Arguments go to the compiler.
 /// <reference types="node" />
 
-import { spawnSync } from 'node:child_process'
 import { existsSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
-const compiler = `${root}node_modules/typescript/bin/tsc`
+const dist = join(root, 'dist')
 
-if (existsSync(compiler)) {
+if (existsSync(join(root, 'node_modules/typescript'))) {
   // Otherwise the output of a deleted source would stay in the package.
-  rmSync(`${root}dist`, { recursive: true, force: true })
-  const args = [compiler, '-p', `${root}scripts/build/tsconfig.json`, ...process.argv.slice(2)]
-  const step = (/** @type {string} */ name) => run([`${root}scripts/build/${name}.js`])
-  process.exitCode = run(args) || step('commonjs') || step('entry-aliases') || step('server') || step('pages')
+  rmSync(dist, { recursive: true, force: true })
+  await import('./entry-points.js')
+  await import('./declarations.js')
+  await import('./pages.js')
+  const { bundleServer } = await import('./server.js')
+  await bundleServer(dist, 'main.js', (source) => source.replace(/\.ts$/, '.js'))
 } else {
-  process.stderr.write('dist was not built because TypeScript is not installed; run "npm ci --include=dev" first\n')
-  // `npm ci --omit=dev` in a clone must succeed, since the sources run without a build. A package without `dist` must not be made.
-  const isInstallInClone = ['ci', 'install'].includes(process.env['npm_command'] ?? '') && isStartedIn(root)
-  process.exitCode = isInstallInClone ? 0 : 1
-}
-
-/** @param {readonly string[]} args */
-function run(args) {
-  return spawnSync(process.execPath, args, { stdio: 'inherit' }).status ?? 1
-}
-
-/** @param {string} folder */
-function isStartedIn(folder) {
-  return `${process.env['INIT_CWD']}/`.startsWith(folder)
+  process.stderr.write(
+    'Quorate cannot be built, because its build tools are not installed. In a clone, run "npm ci" first.\n' +
+      'npm 11 leaves them out of a global installation from a git URL. For that, run "npm ci && npm pack" in a clone, ' +
+      'and install the tarball that this makes.\n',
+  )
+  process.exitCode = 1
 }

@@ -1,24 +1,21 @@
 // Bundles the `quorate` command with its libraries. Unbundled, most of a start goes into finding and loading more than
 // a thousand modules. It is plain JavaScript for the same reason as `run.js`.
 //
-// In the package, the bundle replaces `dist/main.js` and adds `dist/bundle`. The other files in `dist` stay, for the
-// entry points that applications import. A process runs either the bundle or those files, since `quorate/testing` starts
-// its nodes as child processes, and `simulate` passes only streams to its files, so no object meets a second copy of
-// its class.
+// The command shares no file with the entry points that applications import. A process runs either of them, since
+// `quorate/testing` starts its nodes as child processes, so no object meets a second copy of its class.
 /// <reference types="node" />
 
-import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
+import { licences } from './licences.js'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const SOURCES = join(ROOT, 'src')
 const EXTERNAL = [
-  // These load native code or WebAssembly from their own folders.
-  'msgpackr-extract',
+  // This loads WebAssembly from its own folder.
   'wasmoon-lua5.1',
-  // Fastify requires these on demand, for features that a node does not use. Bundled, they would still be parsed.
+  // Fastify requires these on demand, for features that a node does not use. The package leaves them out.
   '@fastify/ajv-compiler',
   '@fastify/fast-json-stringify-compiler',
   'light-my-request',
@@ -34,9 +31,10 @@ const EXTERNAL = [
 export async function bundleServer(folder, entry, locationOf) {
   await build({
     input: join(SOURCES, 'main.ts'),
+    cwd: ROOT,
     platform: 'node',
     external: EXTERNAL,
-    plugins: [keepLocations(locationOf), leaveOutSimulator(locationOf), requireHttp(), licences()],
+    plugins: [keepLocations(locationOf), prebuiltAddon(), requireHttp(), licences('bundle/licences.txt')],
     onLog: (_level, log) => {
       if (log.code === 'UNRESOLVED_IMPORT') throw new Error(log.message)
     },
@@ -77,17 +75,22 @@ function keepLocations(locationOf) {
 }
 
 /**
- * Lets `simulate` load the simulator unbundled. In the bundle it would share the engine with `start`, and so split the
- * server's code into two files that call each other through imports.
- * @param {(source: string) => string} locationOf
+ * Lets msgpackr find its native addon without the package `msgpackr-extract`, whose install script makes pnpm refuse an
+ * installation. Quorate depends on the packages with the prebuilt binaries instead, which have no script. Their loader
+ * derives their names from the manifest in the folder that it is given.
  * @returns {import('rolldown').Plugin}
  */
-function leaveOutSimulator(locationOf) {
-  const location = locationOf('tools/cli/merge-simulation.ts')
-  const id = URL.canParse(location) ? location : `../${location}`
+function prebuiltAddon() {
+  const name = 'msgpackr-extract'
+  const id = '\0addon.js'
+  const code = `module.exports = require('node-gyp-build-optional-packages')(import.meta.dirname + '/${name}')`
   return {
-    name: 'leave-out-simulator',
-    resolveId: { filter: { id: /\/merge-simulation\.ts$/ }, handler: () => ({ id, external: true }) },
+    name: 'prebuilt-addon',
+    resolveId: { filter: { id: /^msgpackr-extract$/ }, handler: () => id },
+    load: { filter: { id: /^\0addon/ }, handler: () => code },
+    generateBundle() {
+      this.emitFile({ type: 'asset', fileName: `bundle/${name}/package.json`, source: JSON.stringify({ name }) })
+    },
   }
 }
 
@@ -107,30 +110,3 @@ function requireHttp() {
     load: { filter: { id: /^\0http/ }, handler: () => "module.exports = require('node:http')" },
   }
 }
-
-/**
- * Adds the notices that the licences of the bundled libraries require.
- * @returns {import('rolldown').Plugin}
- */
-function licences() {
-  return {
-    name: 'licences',
-    generateBundle(_options, files) {
-      const modules = Object.values(files).flatMap((file) => (file.type === 'chunk' ? file.moduleIds : []))
-      const folders = modules.flatMap((file) => /^.*node_modules[/\\](?:@[^/\\]+[/\\])?[^/\\]+/.exec(file) ?? [])
-      const source = [...new Set(folders)].sort().map(noticeOf).join('\n\n')
-      this.emitFile({ type: 'asset', fileName: 'bundle/licences.txt', source })
-    },
-  }
-}
-
-/** @param {string} folder */
-function noticeOf(folder) {
-  const read = (/** @type {string} */ name) => readFileSync(join(folder, name), 'utf8')
-  const { name, version, license } = /** @type {Record<string, string>} */ (JSON.parse(read('package.json')))
-  const texts = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file))
-  return [`${name} ${version} (${license})`, ...texts.map(read)].join('\n\n')
-}
-
-if (process.argv[1] === fileURLToPath(import.meta.url))
-  await bundleServer(join(ROOT, 'dist'), 'main.js', (source) => source.replace(/\.ts$/, '.js'))

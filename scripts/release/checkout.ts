@@ -101,7 +101,9 @@ function installDependencies(root: string, scope: 'runtime' | 'all'): string {
   const install = join(partial.path, 'install')
   for (const file of MANIFESTS) cpSync(join(root, file), join(install, file))
   const dev = scope === 'all' ? '--include=dev' : '--omit=dev'
-  execFileSync('npm', ['ci', dev, '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: install })
+  // `npm run` exports this checkout's `include`, but the release's own `.npmrc` decides.
+  const env = { ...process.env, npm_config_include: undefined }
+  execFileSync('npm', ['ci', dev, '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: install, env })
   try {
     renameSync(install, folder)
   } catch (error) {
@@ -111,15 +113,22 @@ function installDependencies(root: string, scope: 'runtime' | 'all'): string {
   return folder
 }
 
+interface LockedPackage {
+  readonly version: string
+  readonly dependencies?: object
+  readonly devDependencies?: object
+}
+
 /**
- * Whether this working tree has every runtime dependency of the release installed at the version that the release
- * locked.
+ * Whether this working tree has every dependency of the release installed at the version that the release locked. The
+ * development dependencies count too, because the bundled libraries are among them.
  */
 function hasSameDependencies(root: string): boolean {
   const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
-    readonly packages: Readonly<Record<string, { readonly version: string; readonly dependencies?: object }>>
+    readonly packages: Readonly<Record<string, LockedPackage>>
   }
-  return Object.keys(packages['']?.dependencies ?? {}).every((name) => {
+  const project = packages['']
+  return Object.keys({ ...project?.dependencies, ...project?.devDependencies }).every((name) => {
     const manifest = join(PROJECT_ROOT, 'node_modules', name, 'package.json')
     if (!existsSync(manifest)) return false
     const { version } = JSON.parse(readFileSync(manifest, 'utf8')) as { readonly version: string }

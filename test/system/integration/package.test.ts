@@ -1,6 +1,5 @@
-// The working tree installs from a git URL and from `npm pack`, and the installed command and entry points work
-// outside the checkout. An install from git runs the same build and pack after it has installed every development
-// dependency, so only a release run tries it.
+// The working tree installs from `npm pack`, and the installed command and entry points work outside the checkout.
+// `scripts/ci/installers` tries git URLs and the other package managers.
 
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,7 +18,6 @@ import {
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { publint } from 'publint'
 import { build } from 'rolldown'
@@ -40,7 +38,7 @@ import {
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const NOT_COPIED = ['.git', 'node_modules', 'dist', 'coverage', '.quorate', 'test']
-/** A git install fetches the development dependencies too, which is slow with a cold npm cache. */
+/** An install is slow with a cold npm cache. */
 const TIMEOUT_MS = 600_000
 
 /** A version that is published later must not change a commit's verdict. A release run takes the latest, as users do. */
@@ -90,17 +88,6 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }), 120_000)
 
-async function installFromGit(): Promise<string> {
-  await run(source, 'git', 'init', '--quiet')
-  await run(source, 'git', 'add', '--all')
-  const config = ['user.name=test', 'user.email=test@example.invalid', 'commit.gpgsign=false'].flatMap((one) => [
-    '-c',
-    one,
-  ])
-  await run(source, 'git', ...config, 'commit', '--quiet', '--message', 'Working tree')
-  return newProject('git', `git+${pathToFileURL(source).href}`)
-}
-
 async function newProject(name: string, ...packages: string[]): Promise<string> {
   const project = join(folder, name)
   mkdirSync(project)
@@ -109,61 +96,64 @@ async function newProject(name: string, ...packages: string[]): Promise<string> 
   return project
 }
 
-it.for(Object.entries({ tarball: async () => project, ...(IS_RELEASE && { git: installFromGit }) }))(
-  'installs from %s, and runs dev, put, get and bench',
-  { timeout: TIMEOUT_MS },
-  async ([, install]) => {
-    const project = await install()
-    expect(existsSync(join(project, 'node_modules/quorate/src'))).toBe(false)
-    expect(readdirSync(join(project, 'node_modules/quorate/scripts'))).toEqual(['deploy'])
-    const command = join(project, 'node_modules/.bin/quorate')
-    const quorate = (...args: string[]): Promise<string> => run(project, command, ...args)
+it('installs, and runs dev, put, get and bench', { timeout: TIMEOUT_MS }, async () => {
+  expect(existsSync(join(project, 'node_modules/quorate/src'))).toBe(false)
+  expect(readdirSync(join(project, 'node_modules/quorate/scripts'))).toEqual(['deploy'])
+  const command = join(project, 'node_modules/.bin/quorate')
+  const quorate = (...args: string[]): Promise<string> => run(project, command, ...args)
 
-    const help = await quorate('--help')
-    expect(help).toContain('  bench')
-    expect(help + (await quorate('bench', '--help'))).not.toMatch(/clone|repository/)
-    expect(await quorate('completion', 'bash')).toContain("'quorate simulate --merge') offer=files")
+  const help = await quorate('--help')
+  expect(help).toContain('  bench')
+  expect(help + (await quorate('bench', '--help'))).not.toMatch(/clone|repository/)
+  expect(await quorate('completion', 'bash')).toContain("'quorate simulate --merge') offer=files")
 
-    const port = await freeBasePort(2)
-    const dev = spawn(command, ['dev', '--nodes', '2', '--base-port', String(port)], { cwd: project, env })
-    const exited = once(dev, 'exit')
-    let output = ''
-    for (const stream of [dev.stdout, dev.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
-    try {
-      await until(
-        () => output,
-        () => output.includes('Ctrl-C') || dev.exitCode !== null,
-        90_000,
-      )
-      expect(dev.exitCode, output).toBeNull()
-      const [first, second] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 10}`]
-      for (const page of ['console', 'docs']) {
-        const script = /<script defer src="([^"]+)"/.exec(await (await fetch(`${first}/${page}`)).text())?.[1]
-        expect((await (await fetch(`${first}/${script}`)).text()).length).toBeGreaterThan(100_000)
-      }
-      await quorate('put', 'b', 'k', 'installed', '--url', first)
-      expect(await quorate('get', 'b', 'k', '--url', second)).toBe('installed')
-
-      const load = ['--duration', '1s', '--concurrency', '4', '--keys', '8', '--bucket', 'b', '--json']
-      const report = JSON.parse(await quorate('bench', '--url', `${first},${second}`, ...load)) as Record<
-        string,
-        { succeeded: number }
-      >
-      expect(report).toMatchObject({ reads: { failed: 0 }, writes: { failed: 0 } })
-      expect((report['reads']?.succeeded ?? 0) + (report['writes']?.succeeded ?? 0)).toBeGreaterThan(0)
-      expect(await quorate('keys', 'b', '--url', first)).toBe('k\n')
-    } finally {
-      dev.kill('SIGTERM')
-      await exited
+  const port = await freeBasePort(2)
+  const dev = spawn(command, ['dev', '--nodes', '2', '--base-port', String(port)], { cwd: project, env })
+  const exited = once(dev, 'exit')
+  let output = ''
+  for (const stream of [dev.stdout, dev.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
+  try {
+    await until(
+      () => output,
+      () => output.includes('Ctrl-C') || dev.exitCode !== null,
+      90_000,
+    )
+    expect(dev.exitCode, output).toBeNull()
+    const [first, second] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 10}`]
+    for (const page of ['console', 'docs']) {
+      const script = /<script defer src="([^"]+)"/.exec(await (await fetch(`${first}/${page}`)).text())?.[1]
+      expect((await (await fetch(`${first}/${script}`)).text()).length).toBeGreaterThan(100_000)
     }
-    expect(dev.exitCode, output).toBe(0)
-  },
-)
+    await quorate('put', 'b', 'k', 'installed', '--url', first)
+    expect(await quorate('get', 'b', 'k', '--url', second)).toBe('installed')
 
-it('has no script of which npm would warn at an installation', () => {
-  const manifest = readFileSync(join(project, 'node_modules/quorate/package.json'), 'utf8')
-  const scripts = Object.keys((JSON.parse(manifest) as { scripts: object }).scripts)
-  expect(scripts.filter((name) => ['preinstall', 'install', 'postinstall', 'prepare'].includes(name))).toEqual([])
+    const load = ['--duration', '1s', '--concurrency', '4', '--keys', '8', '--bucket', 'b', '--json']
+    const report = JSON.parse(await quorate('bench', '--url', `${first},${second}`, ...load)) as Record<
+      string,
+      { succeeded: number }
+    >
+    expect(report).toMatchObject({ reads: { failed: 0 }, writes: { failed: 0 } })
+    expect((report['reads']?.succeeded ?? 0) + (report['writes']?.succeeded ?? 0)).toBeGreaterThan(0)
+    expect(await quorate('keys', 'b', '--url', first)).toBe('k\n')
+  } finally {
+    dev.kill('SIGTERM')
+    await exited
+  }
+  expect(dev.exitCode, output).toBe(0)
+})
+
+it('brings no install script, which pnpm would refuse, and no library that it has bundled', () => {
+  const lock = readFileSync(join(project, 'package-lock.json'), 'utf8')
+  expect(lock).not.toContain('hasInstallScript')
+  expect(lock).not.toMatch(/node_modules\/(fastify|msgpackr|undici)"/)
+})
+
+it('says what to do if it was installed without a build', async () => {
+  const unbuilt = join(folder, 'unbuilt')
+  for (const name of ['bin', 'scripts/build', 'package.json'])
+    cpSync(join(ROOT, name), join(unbuilt, name), { recursive: true })
+  for (const script of ['bin/quorate.js', 'scripts/build/run.js'])
+    await expect(run(unbuilt, process.execPath, script)).rejects.toThrow('install the tarball')
 })
 
 describe('simulate in the installed package', { timeout: TIMEOUT_MS }, () => {
@@ -231,8 +221,18 @@ describe('the bundled server', { timeout: TIMEOUT_MS }, () => {
     )
   })
 
+  it.runIf(process.platform === 'linux')('loads the native addon of msgpackr', async () => {
+    const program = `
+      import { readFileSync } from 'node:fs'
+      import { startCluster } from 'quorate/testing'
+      await using cluster = await startCluster({ nodes: 1 })
+      console.log(readFileSync('/proc/' + cluster.node(0).pid + '/maps', 'utf8'))`
+    expect(await run(project, process.execPath, '--input-type=module', '-e', program)).toContain('/@msgpackr-extract/')
+  })
+
   it('comes with the licences of its libraries', () => {
     const notices = readFileSync(installed('dist/bundle/licences.txt'), 'utf8')
+    expect(readFileSync(installed('dist/shared/licences.txt'), 'utf8')).toMatch(/^msgpackr /)
     expect(notices).toMatch(/^fastify \S+ \(MIT\)\n\nMIT License/m)
     expect(notices).toMatch(/^@prometheus-io\/client \S+ \(Apache-2.0\)\s+Apache License/m)
   })
@@ -318,6 +318,13 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
   })
 
   // The name of the package with Node's binary follows this pattern only on Linux.
+  it.runIf(process.platform === 'linux')('say on Node 20 that a test cluster needs a newer Node', async () => {
+    const binaries = `node-linux-${process.arch}`
+    const node20 = join(await newProject('node20', `${binaries}@^20.19.0`), 'node_modules', binaries, 'bin/node')
+    const program = "import('quorate/testing').then(({ startCluster }) => startCluster())"
+    await expect(run(project, node20, '-e', program)).rejects.toThrow(/needs Node [\d.]+ or newer/)
+  })
+
   it.runIf(process.platform === 'linux')('run on Node 22, where the server says that it needs Node 24', async () => {
     const binaries = `node-linux-${process.arch}`
     const node22 = join(await newProject('node22', `${binaries}@^22.19.0`), 'node_modules', binaries, 'bin/node')
@@ -336,12 +343,19 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     writeFileSync(join(project, 'loaded.mjs'), LOADED_FILES)
     const entryPoints = ['client', 'session', 'keyv', 'unstorage'].map((name) => `quorate/${name}`)
     const files = await run(project, process.execPath, 'loaded.mjs', ...entryPoints)
-    const folders = [...new Set(files.match(/(?<=quorate\/dist\/)[^/\n]+(\/[^/\n]+)?/g))]
-    expect(folders.sort()).toEqual([
+    const folders = new Set(files.match(/(?<=quorate\/dist\/)[^/\n]+/g))
+    expect([...folders].sort()).toEqual(['adapters', 'client', 'shared'])
+    // The bundler names each source in a comment.
+    const code = files
+      .trim()
+      .split('\n')
+      .map((url) => readFileSync(new URL(url), 'utf8'))
+    const modules = new Set(code.join('\n').match(/(?<=^\/\/.* src\/)\w+\/[^/\n]+/gm))
+    expect([...modules].sort()).toEqual([
       'clients/adapters',
       'clients/client',
-      'support/duration.js',
-      'support/message-pack.js',
+      'support/duration.ts',
+      'support/message-pack.ts',
     ])
     expect(files).not.toMatch(/node_modules\/(undici|fastify|pino|commander|@prometheus-io|typebox)\//)
   })

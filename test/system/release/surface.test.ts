@@ -21,6 +21,9 @@ const CHANGED: Readonly<Record<string, RegExp>> = {
   // An atomic database runs the transaction and the script on two keys that it refused.
   '0.3.0': /^database 0, step (?:064|117):/,
 }
+/** The command is now a launcher of this file, which `package.test.ts` still runs by its path. */
+const FORMER_BIN = 'bin quorate dist/main.js'
+const BIN = 'bin quorate bin/quorate.js'
 
 const today = new Facts()
 
@@ -37,7 +40,9 @@ function areasOf(version: string): readonly Area[] {
 function missing(commit: string, area: Area): string[] {
   const hasChanged = (fact: string): boolean =>
     Object.entries(CHANGED).some(([version, facts]) => facts.test(fact) && commit === releaseOf(version).commit)
-  return recorded(commit, area).filter((fact) => !hasChanged(fact) && !today.has(area, fact.replace(NULLABLE, '')))
+  return recorded(commit, area).filter(
+    (fact) => !hasChanged(fact) && !today.has(area, fact.replace(NULLABLE, '').replace(FORMER_BIN, BIN)),
+  )
 }
 
 beforeAll(async () => {
