@@ -1,5 +1,5 @@
-// The steps of the release check: the checks, the suites in groups, the mutants in shares, the explorer of
-// membership, and each torture scenario.
+// The steps of the release check: the checks, the installers, the suites in groups, the mutants in shares, the
+// explorer of membership, and each torture scenario.
 //
 // Suites and mutants run one process each, and as many at a time as vitest would have workers, so no core idles while
 // a group's last file finishes. Scenarios follow, because their load would starve the suites. Within a phase the
@@ -96,10 +96,17 @@ export function releaseSteps(seed: number): Step[] {
     phase: 'suites',
     load: 1,
   }
+  const installers: Step = {
+    name: 'installers',
+    command: [...NODE, 'scripts/ci/installers/run.ts'],
+    deadlineMs: deadlineMsFor(15),
+    phase: 'suites',
+    load: 1,
+  }
   const suitesAndMutants = [...suiteSteps(), ...mutantSteps(), ...explorerSteps()].sort(
     (a, b) => b.deadlineMs - a.deadlineMs,
   )
-  return [checks, ...suitesAndMutants, ...tortureSteps(seed)]
+  return [checks, installers, ...suitesAndMutants, ...tortureSteps(seed)]
 }
 
 /** A deadline only has to end a hang, so it leaves room for a much slower machine. */

@@ -1,0 +1,116 @@
+// Each way to install the package, as `docs/guides/installing.md` describes it. Where a package manager first refuses
+// and gives advice, the case follows that advice.
+
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { stripTypeScriptTypes } from 'node:module'
+import { join } from 'node:path'
+import { PROJECT } from '../../check/process.ts'
+import type { Manager, Project } from './project.ts'
+import type { Sources } from './sources.ts'
+
+interface Case {
+  readonly manager: Manager
+  readonly run: (project: Project, sources: Sources) => void
+}
+
+export const CASES: Readonly<Record<string, Case>> = {
+  'npm11-tarball': { manager: 'npm11', run: npmTarball },
+  'npm12-tarball': { manager: 'npm12', run: npmTarball },
+  'pnpm-tarball': { manager: 'pnpm', run: pnpmTarball },
+  'yarn1-tarball': { manager: 'yarn1', run: yarnTarball },
+  'yarn4-tarball': { manager: 'yarn4', run: yarnTarball },
+  'bun-tarball': { manager: 'bun', run: bunTarball },
+  'npm11-global': { manager: 'npm11', run: npm11Global },
+  'npm12-global': { manager: 'npm12', run: (project, { tarball }) => installGlobally(project, tarball) },
+  'npm12-global-git': { manager: 'npm12', run: (project, { gitUrl }) => installGlobally(project, gitUrl) },
+  'npm11-git': { manager: 'npm11', run: npmGit },
+  'npm12-git': { manager: 'npm12', run: npmGit },
+  'pnpm-git': { manager: 'pnpm', run: pnpmGit },
+  'yarn1-git': { manager: 'yarn1', run: yarn1Git },
+  'yarn4-git': { manager: 'yarn4', run: yarn4Git },
+  'bun-git': { manager: 'bun', run: bunGit },
+}
+
+const USE_THE_TARBALL = /run "npm ci && npm pack" in a clone, and install the tarball/
+
+function npmTarball(project: Project, { tarball }: Sources): void {
+  const output = project.run(readmeCommand(/\/path\/to\/\S+\.tgz/, tarball))
+  assert.doesNotMatch(output, /msgpackr/, 'npm warns about the install script of a dependency')
+  runApplication(project, 'npm')
+}
+
+function npmGit(project: Project, { gitUrl }: Sources): void {
+  project.run(readmeCommand(/git\+file:\S+/, gitUrl))
+  runApplication(project, 'npm')
+}
+
+function npm11Global(project: Project, { gitUrl, tarball }: Sources): void {
+  project.refuses(`npm install -g "${gitUrl}"`, USE_THE_TARBALL)
+  installGlobally(project, tarball)
+}
+
+function installGlobally(project: Project, source: string): void {
+  project.run(`npm install -g --allow-git=root "${source}"`)
+  // Only a file beside the global packages can import them.
+  runApplication(project, 'npm', 'global/lib/application.mjs')
+}
+
+function pnpmTarball(project: Project, { tarball }: Sources): void {
+  project.run(`pnpm add "${tarball}"`)
+  runApplication(project, 'pnpm')
+}
+
+function pnpmGit(project: Project, { gitUrl }: Sources): void {
+  const add = `pnpm add "${gitUrl}"`
+  project.write('pnpm-workspace.yaml', project.refuses(add, /allowBuilds:\n.*: true/))
+  project.run(add)
+  runApplication(project, 'pnpm')
+}
+
+function yarnTarball(project: Project, { tarball }: Sources): void {
+  project.run(`yarn add "quorate@file:${tarball}"`)
+  runApplication(project, 'yarn')
+}
+
+function yarn1Git(project: Project, { gitUrl }: Sources): void {
+  project.run(`yarn add "${gitUrl}"`)
+  runApplication(project, 'yarn')
+}
+
+function yarn4Git(project: Project, { gitUrl }: Sources): void {
+  const url = gitUrl.replace('file://', 'file://localhost')
+  const add = `yarn add "quorate@${url}"`
+  project.refuses(add, /approvedGitRepositories/)
+  project.write('.yarnrc.yml', `approvedGitRepositories: ["${url.replace('git+', '')}"]`)
+  project.run(add)
+  runApplication(project, 'yarn')
+}
+
+function bunTarball(project: Project, { tarball }: Sources): void {
+  project.run(`bun add "${tarball}"`)
+  runApplication(project, 'bun')
+}
+
+function bunGit(project: Project, sources: Sources): void {
+  project.run(`bun add "${sources.gitUrl}"`)
+  project.refuses('bun run quorate version', USE_THE_TARBALL)
+  project.run('bun remove quorate')
+  bunTarball(project, sources)
+}
+
+/** The README's `npm install` line that has this placeholder, with the source in its place. */
+function readmeCommand(placeholder: RegExp, source: string): string {
+  const lines = readFileSync(join(PROJECT, 'README.md'), 'utf8').match(/^npm install [^#\n]+/gm) ?? []
+  const line = lines.find((candidate) => placeholder.test(candidate))
+  assert(line !== undefined, `the README has no "npm install" with ${placeholder}`)
+  return line.replace(placeholder, `"${source}"`)
+}
+
+/** As a script of the project, the application finds the package and its command in the package manager's own way. */
+function runApplication(project: Project, command: string, file: string = 'application.mjs'): void {
+  project.write(file, stripTypeScriptTypes(readFileSync(join(import.meta.dirname, 'application.ts'), 'utf8')))
+  const manifest = JSON.parse(readFileSync(join(project.folder, 'package.json'), 'utf8')) as object
+  project.write('package.json', JSON.stringify({ ...manifest, scripts: { start: `node ${file}` } }))
+  project.run(`${command} run start`)
+}
