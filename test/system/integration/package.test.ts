@@ -96,6 +96,13 @@ async function newProject(name: string, ...packages: string[]): Promise<string> 
   return project
 }
 
+/** Resolves with the executable. The name of its package follows this pattern only on Linux. */
+async function installNode(versionMin: string): Promise<string> {
+  const binaries = `node-linux-${process.arch}`
+  const project = await newProject(`node-${versionMin}`, `${binaries}@^${versionMin}`)
+  return join(project, 'node_modules', binaries, 'bin/node')
+}
+
 it('installs, and runs dev, put, get and bench', { timeout: TIMEOUT_MS }, async () => {
   expect(existsSync(join(project, 'node_modules/quorate/src'))).toBe(false)
   expect(readdirSync(join(project, 'node_modules/quorate/scripts'))).toEqual(['deploy'])
@@ -317,17 +324,14 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     await expect(run(project, command, ...flags, name)).resolves.toBeDefined()
   })
 
-  // The name of the package with Node's binary follows this pattern only on Linux.
   it.runIf(process.platform === 'linux')('say on Node 20 that a test cluster needs a newer Node', async () => {
-    const binaries = `node-linux-${process.arch}`
-    const node20 = join(await newProject('node20', `${binaries}@^20.19.0`), 'node_modules', binaries, 'bin/node')
+    const node20 = await installNode('20.19.0')
     const program = "import('quorate/testing').then(({ startCluster }) => startCluster())"
     await expect(run(project, node20, '-e', program)).rejects.toThrow(/needs Node [\d.]+ or newer/)
   })
 
   it.runIf(process.platform === 'linux')('run on Node 22, where the server says that it needs Node 24', async () => {
-    const binaries = `node-linux-${process.arch}`
-    const node22 = join(await newProject('node22', `${binaries}@^22.19.0`), 'node_modules', binaries, 'bin/node')
+    const node22 = await installNode('22.19.0')
     expect(await compile({ 'main.mts': EVERY_ENTRY_POINT, 'main.cts': EVERY_ENTRY_POINT })).toBe('')
     expect(await run(project, node22, 'main.cjs', process.execPath)).toBe(OUTPUT)
     await expect(run(project, node22, 'main.mjs')).rejects.toThrow('a Quorate node needs Node 24 or newer')
