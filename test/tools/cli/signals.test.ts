@@ -1,8 +1,9 @@
 // What signals do to real processes: under nohup, on a terminal that closes, and as process 1 of a container.
 
-import { spawn, spawnSync } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { withoutSettings } from '../../../src/tools/cli/child-node.ts'
@@ -100,6 +101,17 @@ describe.runIf(spawnSync('unshare', ['--pid', '--fork', 'true']).status === 0)('
     await expect.poll(() => node.received.length, soon).toBe(1)
     expect(await get.stop(signal)).toEqual([status, null])
     expect(get.output).toBe('')
+  })
+
+  test('SIGTERM ends a command that is blocked in the read of a pipe', async () => {
+    const node = await stubNode('hang')
+    const pipe = join(scratchDirectory(), 'pipe')
+    execFileSync('mkfifo', [pipe])
+    const command = container([MAIN, 'put', 'b', 'k', '--file', pipe, '--url', node.url])
+    await using writer = await open(pipe, 'w')
+    // This is more than the pipe holds, so the command has begun to read.
+    await writer.writeFile(Buffer.alloc(100_000))
+    expect(await command.stop('SIGTERM')).toEqual([143, null])
   })
 
   describe.for([

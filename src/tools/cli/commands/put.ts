@@ -1,11 +1,12 @@
 // `quorate put`: writes an argument, a file or standard input under a key.
 
+import { readFile } from 'node:fs/promises'
 import { extname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { InvalidArgumentError, type Command } from 'commander'
 import { jsonBody } from '../../command/answers.ts'
 import { UsageError } from '../../command/exit-status.ts'
-import { readNamedFile } from '../../command/file-errors.ts'
+import { unreadableFile } from '../../command/file-errors.ts'
 import { quote } from '../../command/text.ts'
 import { printJson, printStatus, printValue, warn, type CommandIo } from '../command-io.ts'
 import { context, entityTag, headerText, ttl } from '../flag-values.ts'
@@ -81,10 +82,13 @@ async function valueOf(
   flags: PutFlags,
   io: CommandIo,
 ): Promise<{ readonly bytes: Buffer; readonly contentType: string }> {
-  if (flags.file !== undefined) {
+  const { file } = flags
+  if (file !== undefined) {
     if (argument !== undefined) throw new UsageError('give a value or --file, not both')
-    const guessed = BY_EXTENSION.get(extname(flags.file).toLowerCase()) ?? BINARY
-    return { bytes: readNamedFile(flags.file), contentType: flags.contentType ?? guessed }
+    const guessed = BY_EXTENSION.get(extname(file).toLowerCase()) ?? BINARY
+    // The file may be a pipe, and a synchronous read would keep process 1 from acting on a signal.
+    const bytes = await readFile(file).catch((error: unknown) => Promise.reject(unreadableFile(file, error)))
+    return { bytes, contentType: flags.contentType ?? guessed }
   }
   if (argument !== undefined && argument !== '-') {
     return { bytes: Buffer.from(argument), contentType: flags.contentType ?? TEXT }
