@@ -38,7 +38,7 @@ VOLUME /data
 EXPOSE 7480 7481 7482
 STOPSIGNAL SIGTERM
 # The start period covers the longest recovery (about 200,000 keys per second) and ends at the first success. After that it takes a minute of
-# failures, so that a busy machine does not lose its node. The check reads QUORATE_PORT and QUORATE_PROCESSES, so use those instead of the flags.
+# failures, so that a busy machine does not lose its node.
 HEALTHCHECK --interval=5s --timeout=10s --start-period=30m --retries=12 CMD ["node", "--no-warnings", "--disable-sigusr1", "/app/health-check.js"]
 ENTRYPOINT ["node", "/app/dist/main.js"]
 CMD ["start", "--data", "/data"]
