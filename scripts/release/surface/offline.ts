@@ -41,6 +41,7 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   logLevel: 'debug',
   dev: true,
   allowedHosts: 'a.invalid,b.invalid',
+  allowedOrigins: 'https://a.invalid,http://b.invalid:8080',
   respPort: '1236',
   sentinelPort: '1237',
   respDatabases: '0=cache,20=locks',

@@ -15,6 +15,7 @@ import { traceOf } from '../../support/telemetry/trace-context.ts'
 import type { RouteLatency } from '../../support/telemetry/latency.ts'
 import { type TrafficKind, TrafficMeter } from '../../support/telemetry/traffic.ts'
 import { AllowTable } from './allow-table.ts'
+import { AllowedOrigins, PREFLIGHT_ROUTE } from './allowed-origins.ts'
 import { documentPermission, refusalAfterBody, refusalOfAccess } from './authorization.ts'
 import { OPERATIONS } from './batch/operations.ts'
 import { BatchScheduler } from './batch/scheduler.ts'
@@ -72,6 +73,8 @@ export interface HttpAppOptions {
   readonly limits?: Partial<HttpLimits>
   /** See `BrowserGuard`. Null or absent: Host is not checked. */
   readonly allowedHosts?: readonly string[] | null
+  /** The other origins whose pages may use the API. */
+  readonly allowedOrigins?: readonly string[]
   /** Absent: authentication is off. */
   readonly access?: AccessControl | undefined
   /** What a first write makes of a bucket. Absent: `siblings`. */
@@ -141,7 +144,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     dropped: streams.dropped,
   }))
   const scheduler = new BatchScheduler(limits.valueBytesMax)
-  const guard = new BrowserGuard(options.allowedHosts ?? null)
+  const origins = options.allowedOrigins?.length ? new AllowedOrigins(options.allowedOrigins) : null
+  const guard = new BrowserGuard(options.allowedHosts ?? null, origins)
   const refusalOf = (request: IncomingMessage): Refusal | null =>
     refusalOnArrival(request) ?? refusalOfHead(request) ?? guard.refusalOf(request)
 
@@ -195,6 +199,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     routerOptions: { maxParamLength: limits.headerBytesMax },
     rewriteUrl: (request) => normalTarget(request.url ?? '/'),
     frameworkErrors: (error, request, reply) => {
+      origins?.share(request, reply)
       answerError(refusalOnArrival(request.raw) ?? error, request, reply)
     },
     clientErrorHandler: (error, socket) => {
@@ -237,7 +242,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   /** By route, then by method. */
   const latencies = new Map<string, Map<string, Pick<RouteLatency, 'observe'>>>()
   app.addHook('onRoute', ({ url, method }) => {
-    allow.add(url, method)
+    if (url !== PREFLIGHT_ROUTE) allow.add(url, method)
     const byMethod = latencies.get(url) ?? new Map<string, Pick<RouteLatency, 'observe'>>()
     for (const one of [method].flat()) {
       const latency = metrics.route(one, url)
@@ -307,6 +312,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     countOverloaded()
     record(request, request.routeOptions.url ?? '', PROBLEMS.overloaded.status)
   }
+  await origins?.register(app)
   app.addHook('onRequest', (request, reply, done) => {
     request.routedAtMs = performance.now()
     if (isBrowserAtRoot(request.raw) && refusalOf(request.raw) === null) return void redirect(reply, 'console')

@@ -9,24 +9,29 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
+import type { AllowedOrigins } from './allowed-origins.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
 export class BrowserGuard {
   readonly #names: ReadonlySet<string> | null
+  readonly #origins: AllowedOrigins | null
   /** Caches the last result, because nearly every request has the same Host as the previous one. */
   #lastAllowedHost = ''
 
   /**
    * `allowedHosts`: the names, besides `localhost` and IP addresses, that a browser may use. Null: Host is not checked.
    */
-  constructor(allowedHosts: readonly string[] | null) {
+  constructor(allowedHosts: readonly string[] | null, origins: AllowedOrigins | null) {
+    this.#origins = origins
     this.#names = allowedHosts === null ? null : new Set(['localhost', ...allowedHosts.map(hostName)])
   }
 
-  refusalOf({ method, headers }: IncomingMessage): Refusal | null {
+  refusalOf(request: IncomingMessage): Refusal | null {
+    const { method, headers } = request
     const isRead = method === 'GET' || method === 'HEAD'
-    return (isRead ? null : refusalOfOrigin(headers)) ?? this.#refusalOfHost(headers)
+    const mayCrossOrigins = isRead || this.#origins?.allows(request)
+    return (mayCrossOrigins ? null : refusalOfOrigin(headers)) ?? this.#refusalOfHost(headers)
   }
 
   #refusalOfHost(headers: IncomingHttpHeaders): Refusal | null {
@@ -83,7 +88,7 @@ function isSameOrigin(headers: IncomingHttpHeaders): boolean {
   if (page === null || (page.protocol !== 'http:' && page.protocol !== 'https:')) return false
   // The browser's own verdict also holds behind a proxy that rewrites Host.
   if (site === 'same-origin') return true
-  // A page of another origin cannot set X-Forwarded-Host without a preflight, which the node never grants.
+  // A page of another origin cannot set X-Forwarded-Host without a preflight, which is not granted in this case.
   const hosts = [host, typeof forwarded === 'string' ? forwarded.split(',')[0]?.trim() : undefined]
   return hosts.some((one) => one !== undefined && URL.parse(`${page.protocol}//${one}`)?.host === page.host)
 }

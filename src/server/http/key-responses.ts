@@ -16,6 +16,7 @@ import type {
   UpdatedResult,
   WatchResult,
 } from '../service/requests.ts'
+import { varyingBy } from './allowed-origins.ts'
 import { selectRange } from './byte-range.ts'
 import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
 import { problemOfFailure, problemOfMiss } from './failures.ts'
@@ -247,12 +248,13 @@ function versionResponse(headers: HeaderList, version: LiveVersion): KeyResponse
 function siblingsResponse(
   status: number,
   node: NodeApi,
-  { params, raw }: HttpKeyRequest,
+  request: HttpKeyRequest,
   headers: HeaderList,
   context: string | null,
   versions: readonly LiveVersion[],
 ): KeyResponse {
-  headers.push('vary', 'Accept')
+  const { params, raw } = request
+  headers.push('vary', varyingBy(request, 'Accept'))
   if (prefersMultipart(raw.headers.accept)) {
     const { contentType, body } = multipartSiblings(keyPath(params.bucket, params.key), versions, node.nowMs())
     headers.push('content-type', contentType)

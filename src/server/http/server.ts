@@ -27,7 +27,7 @@ import { quoted } from './wording.ts'
 
 export interface HttpServerOptions extends Pick<
   HttpAppOptions,
-  'node' | 'logger' | 'limits' | 'access' | 'admission' | 'traffic' | 'redis' | 'newBuckets'
+  'node' | 'logger' | 'limits' | 'access' | 'admission' | 'traffic' | 'redis' | 'newBuckets' | 'allowedOrigins'
 > {
   readonly host: string
   /** 0 picks a free port. */

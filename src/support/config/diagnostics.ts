@@ -15,7 +15,7 @@ export function invalidValue(candidate: Candidate, all: readonly Candidate[]): V
   const text = typeof culprit === 'string' ? culprit : ''
   const isHidden = candidate.confidential || secretsOf(all).some((secret) => text.includes(secret))
   const got = isHidden ? '' : ` (got ${showValue(culprit)})`
-  const usesTls = setting.address !== null && setting.address !== 'name' && /^https:/i.test(unquote(text))
+  const usesTls = (setting.address === 'listen' || setting.address === 'peer') && /^https:/i.test(unquote(text))
   const hint = usesTls ? '; leave out https://, because --tls-cert and --secret turn TLS on' : ''
   return { setting: setting.name, message: `${sourceOf(candidate)} must be ${setting.expected}${got}${hint}` }
 }

@@ -56,6 +56,11 @@ function parseNamePattern(text: string): string | undefined {
   return host === undefined || wildcard === '' ? host : `*.${host}`
 }
 
+function parseOrigin(text: string): string | undefined {
+  const isOnlyOrigin = /^https?:\/\/[^/\\?#@*]+\/?$/i.test(text)
+  return isOnlyOrigin ? URL.parse(text)?.origin : undefined
+}
+
 function splitAtCommas(text: string): string[] {
   return text
     .split(',')
@@ -67,6 +72,7 @@ function splitAtCommas(text: string): string[] {
 export function parseItem(setting: Setting, item: unknown): unknown {
   if (setting.address === null || typeof item !== 'string') return item
   if (setting.address === 'name') return parseNamePattern(unquote(item).toLowerCase())
+  if (setting.address === 'origin') return parseOrigin(unquote(item))
   const address = parseAddress(item)
   // A node has no TLS, so accepting https:// would promise encryption that does not happen.
   if (address === null || address.scheme === 'https') return undefined

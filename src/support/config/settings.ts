@@ -10,9 +10,10 @@ export type SettingKind = 'text' | 'enum' | 'integer' | 'number' | 'bytes' | 'du
 
 /**
  * What is kept of an address. `listen`: the host, IPv6 without brackets; a port goes to the port setting. `peer`: the
- * host and any port, IPv6 in brackets. `name`: only the host, in lower case, IPv6 without brackets.
+ * host and any port, IPv6 in brackets. `name`: only the host, in lower case, IPv6 without brackets. `origin`: the
+ * scheme, host and port, as a browser sends them.
  */
-export type AddressRole = 'listen' | 'peer' | 'name'
+export type AddressRole = 'listen' | 'peer' | 'name' | 'origin'
 
 const LOG_LEVELS = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const
 const PEER_ENCRYPTIONS = ['preferred', 'required'] as const
@@ -102,6 +103,15 @@ export const SettingsSchema = Type.Object({
     maxItems: 100,
     description: 'further host names that browsers may use for this node; *.example.com covers subdomains',
     expected: 'a list of at most 100 host names, such as db.example.com, *.example.com or *',
+  }),
+  allowedOrigins: Type.Array(Type.String({ maxLength: 300 }), {
+    kind: 'list',
+    address: 'origin',
+    default: [],
+    maxItems: 100,
+    description: 'origins of web pages that may call this node (CORS), such as https://app.example.com',
+    expected:
+      'a list of at most 100 origins without a path or wildcard, such as https://app.example.com or http://localhost:5173',
   }),
   respPort: optionalPort('port to listen on for Redis clients (default: off)'),
   sentinelPort: optionalPort('port to answer on as a Redis Sentinel, so that Redis clients fail over (default: off)'),
@@ -310,7 +320,7 @@ export interface Setting {
   readonly schema: TSchema
 }
 
-const ADDRESS_ROLES: readonly AddressRole[] = ['listen', 'peer', 'name']
+const ADDRESS_ROLES: readonly AddressRole[] = ['listen', 'peer', 'name', 'origin']
 const KINDS: readonly SettingKind[] = ['text', 'enum', 'integer', 'number', 'bytes', 'duration', 'boolean', 'list']
 
 /** All settings in the order in which they are documented. */

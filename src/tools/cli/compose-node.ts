@@ -161,6 +161,7 @@ export async function composeNode(
         ...{ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls },
         redis: databasesOf(settings),
         newBuckets: settings.newBuckets,
+        allowedOrigins: settings.allowedOrigins,
       }),
     )
     const share = async ({ httpPort }: SharedPorts): Promise<void> => {

@@ -80,6 +80,11 @@ describe('spellings', () => {
       'DB.example https://a.example:8443 *.b.example, [::1] *',
       { allowedHosts: ['db.example', 'a.example', '*.b.example', '::1', '*'] },
     ],
+    [
+      'ALLOWED_ORIGINS',
+      'HTTPS://App.example:443/, http://[::1]:5173',
+      { allowedOrigins: ['https://app.example', 'http://[::1]:5173'] },
+    ],
   ])('QUORATE_%s=%s', async (name, text, expected) => {
     expect(await values([], { [`QUORATE_${name}`]: text })).toMatchObject(expected)
   })
@@ -87,6 +92,14 @@ describe('spellings', () => {
   it.each(['a ::1', '"a, ::1"', '"a","[::1]"', 'a;::1;', 'a\r\n::1\r\n', '["a", "[::1]:7481"]', 'http://a/ [::1]'])(
     'reads the list %j',
     async (list) => expect(await values(['--join', list])).toMatchObject({ join: ['a:7481', '[::1]:7481'] }),
+  )
+
+  it.each(['*', 'null', 'a.example', 'https://*.a.example', 'https://a.example/app', 'http://a:99999', 'file://a'])(
+    'refuses the origin %s',
+    async (origin) => {
+      const message = await refusal(['--allowed-origins', `https://b.example,${origin}`])
+      expect(message).toContain(`http://localhost:5173 (got "${origin}")\n`)
+    },
   )
 
   it('lets a switch take a value', async () => {

@@ -10,6 +10,7 @@ import { extname, join } from 'node:path'
 import type {} from '@fastify/swagger'
 import type { FastifyBaseLogger, FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { acceptWeight } from '../accept.ts'
+import { varyingBy } from '../allowed-origins.ts'
 import { Refusal } from '../problems.ts'
 import { quoted } from '../wording.ts'
 import type { BuiltFiles } from './built-files.ts'
@@ -105,7 +106,7 @@ async function sendFile(
   })
   if (statusCode === 412) throw new Refusal('precondition-failed', `the conditions do not hold for ${quoted(file)}`)
   if (type !== 'file') throw noSuchFile(file)
-  reply.code(statusCode).headers(headers).header('vary', 'Accept-Encoding')
+  reply.code(statusCode).headers(headers).header('vary', varyingBy(request, 'Accept-Encoding'))
   if (statusCode === 304) return reply.send()
   if (isGzipped) reply.header('content-encoding', 'gzip')
   return reply.header('content-type', TYPES[extname(file)]).header('x-content-type-options', 'nosniff').send(stream)

@@ -29,6 +29,7 @@ interface DevFlags {
   readonly verbose?: boolean
   readonly readyWithin: number
   readonly newBuckets?: string
+  readonly allowedOrigins?: string
   readonly authFile?: string
   readonly tlsCert?: string
   readonly tlsKey?: string
@@ -59,6 +60,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--verbose [boolean]', "show the nodes' logs here as well", boolean)
     .option('--ready-within <seconds>', 'give up if the cluster is not ready within this time', seconds, 60)
     .option('--new-buckets <mode>', 'what a first write makes of a bucket: siblings (default), lww, atomic or refuse')
+    .option('--allowed-origins <list>', 'let web pages of these origins call the nodes, such as http://localhost:5173')
     .option('--auth-file <path>', 'require the tokens in this file')
     .option('--tls-cert <path>', 'serve HTTPS with this certificate chain')
     .option('--tls-key <path>', 'the private key of the certificate')
@@ -78,8 +80,14 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-function passedOptions({ newBuckets, authFile, tlsCert, tlsKey }: DevFlags): string[] {
-  const given = { 'new-buckets': newBuckets, 'auth-file': authFile, 'tls-cert': tlsCert, 'tls-key': tlsKey }
+function passedOptions({ newBuckets, allowedOrigins, authFile, tlsCert, tlsKey }: DevFlags): string[] {
+  const given = {
+    'new-buckets': newBuckets,
+    'allowed-origins': allowedOrigins,
+    'auth-file': authFile,
+    'tls-cert': tlsCert,
+    'tls-key': tlsKey,
+  }
   return Object.entries(given).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value]))
 }
 
