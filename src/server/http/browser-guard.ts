@@ -14,7 +14,7 @@ import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
 export class BrowserGuard {
-  readonly #names: ReadonlySet<string> | null
+  readonly #names: readonly string[] | null
   readonly #origins: AllowedOrigins | null
   /** Caches the last result, because nearly every request has the same Host as the previous one. */
   #lastAllowedHost = ''
@@ -24,7 +24,7 @@ export class BrowserGuard {
    */
   constructor(allowedHosts: readonly string[] | null, origins: AllowedOrigins | null) {
     this.#origins = origins
-    this.#names = allowedHosts === null ? null : new Set(['localhost', ...allowedHosts.map(hostName)])
+    this.#names = allowedHosts === null ? null : ['localhost', '*.localhost', ...allowedHosts.map(hostName)]
   }
 
   refusalOf(request: IncomingMessage): Refusal | null {
@@ -44,10 +44,15 @@ export class BrowserGuard {
   #isAllowedHost(host: string): boolean {
     if (this.#names === null || host === this.#lastAllowedHost) return true
     const name = hostName(host)
-    const isAllowed = isIP(name) !== 0 || this.#names.has(name) || name.endsWith('.localhost')
+    const isAllowed = isIP(name) !== 0 || this.#names.some((pattern) => covers(pattern, name))
     if (isAllowed) this.#lastAllowedHost = host
     return isAllowed
   }
+}
+
+/** `*.example.com` covers subdomains, and `*` every name. */
+function covers(pattern: string, name: string): boolean {
+  return pattern.startsWith('*') ? name.endsWith(pattern.slice(1)) : name === pattern
 }
 
 /** Normalizes a Host value: lower case, without port, brackets or trailing dot. */

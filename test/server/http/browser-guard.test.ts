@@ -101,7 +101,7 @@ describe('Host', () => {
   })
 
   test('a browser may use localhost, addresses and the allowed names', async () => {
-    await start(['DB.test', 'a.lab.test'])
+    await start(['DB.test', '*.lab.test'])
     for (const host of ['localhost:1', 'a.localhost', '127.0.0.1', '[::1]:1', 'db.test:1', 'db.test.', 'a.lab.test'])
       expect(await send('GET /healthz', `Host: ${host}`, BROWSER), host).toBe('ok')
     for (const host of ['localhost.other.test', '127.0.0.1.other.test', 'a.db.test', 'xlab.test', 'xlocalhost'])
