@@ -1,4 +1,4 @@
-// Content negotiation by the Accept header (RFC 9110, section 12.5.1).
+// Content negotiation by the Accept and Accept-Encoding headers (RFC 9110, section 12.5).
 
 /**
  * The weight that the header gives to a media type by name: 0 to 1, or undefined if it does not name the type.
@@ -13,4 +13,8 @@ export function acceptWeight(accept: string | undefined, type: RegExp): number |
     return weight === undefined ? 1 : Math.min(1, Number(weight.slice(2)))
   }
   return undefined
+}
+
+export function acceptsGzip(acceptEncoding: string | undefined): boolean {
+  return (acceptWeight(acceptEncoding, /^gzip$/i) ?? 0) > 0
 }

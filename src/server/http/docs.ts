@@ -50,6 +50,7 @@ export const COMMON_PROBLEMS: readonly ProblemCode[] = [
   'unknown-route',
   'method-not-allowed',
   'slow-request',
+  'wrong-cluster',
   'value-too-large',
   'expectation-failed',
   'overloaded',

@@ -9,7 +9,7 @@ import type { IncomingMessage } from 'node:http'
 import { extname, join } from 'node:path'
 import type {} from '@fastify/swagger'
 import type { FastifyBaseLogger, FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { acceptWeight } from '../accept.ts'
+import { acceptsGzip, acceptWeight } from '../accept.ts'
 import { varyingBy } from '../allowed-origins.ts'
 import { Refusal } from '../problems.ts'
 import { quoted } from '../wording.ts'
@@ -96,7 +96,7 @@ async function sendFile(
   file: string,
 ): Promise<FastifyReply> {
   const { send } = await import('@fastify/send')
-  const isGzipped = (acceptWeight(request.headers['accept-encoding'], /^gzip$/i) ?? 0) > 0
+  const isGzipped = acceptsGzip(request.headers['accept-encoding'])
   const { type, statusCode, headers, stream } = await send(request.raw, isGzipped ? `/${file}.gz` : `/${file}`, {
     root,
     maxAge: YEAR_MS,

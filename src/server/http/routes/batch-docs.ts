@@ -2,7 +2,7 @@
 
 import type { FastifySchema } from 'fastify'
 import { type TSchema, Type } from 'typebox'
-import { optional, text, flag, integer, listOf, oneOf, only } from '../../../support/schemas/parts.ts'
+import { optional, text, flag, integer, listOf, oneOf, only, rows, texts } from '../../../support/schemas/parts.ts'
 import { TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX } from '../../service/limits.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUE_BYTES_MAX } from '../batch/limits.ts'
 import { OPERATIONS } from '../batch/operations.ts'
@@ -42,6 +42,19 @@ const ResultJson = Type.Object({
   detail: optional(text('From status 400 on: what went wrong.')),
   outcome: optional(oneOf(['not-applied', 'unknown'], 'Of a failed write: `unknown` if it may surface later.')),
   retryAfter: optional(integer('As Retry-After.')),
+  conflict: optional(text('If the operation does not fit its bucket: the mode of the bucket.')),
+  configured: optional(flag('Of `wrong-bucket-mode`: whether the bucket has settings of its own.')),
+  operation: optional(text('Of `quorum-not-met`: whether the `read` or the `write` failed.')),
+  required: optional(integer('Of `quorum-not-met`: how many replicas had to answer.')),
+  acknowledged: optional(integer('Of `quorum-not-met`: how many did.')),
+  replicas: optional(rows({ node: text(), answer: text() }, 'Of `quorum-not-met`: what each replica answered.')),
+  members: optional(texts('The members that are unreachable or need an upgrade.')),
+  property: optional(text('Of `bad-body`: the field that is malformed.')),
+  properties: optional(texts('Of `unknown-property`: the fields that are unknown.')),
+  elementsMax: optional(integer('Of `collection-too-large`: the limit on elements.')),
+  bytesMax: optional(integer('Of `collection-too-large`: the limit on bytes.')),
+  reason: optional(text('Of `not-ready`: why the node does not serve.')),
+  nowMs: optional(Type.Number({ description: 'Of `deadline-passed`: the time of the node.' })),
 })
 
 const inBothFormats = (schema: TSchema): Record<string, { readonly schema: TSchema }> => ({
@@ -109,7 +122,6 @@ export const TRANSACTION_SCHEMA: FastifySchema = {
       'bad-context',
       'not-found',
       'no-such-bucket',
-      'wrong-cluster',
       'wrong-bucket-mode',
       'upgrade-required',
       'not-an-integer',

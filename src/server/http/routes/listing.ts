@@ -42,7 +42,6 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       'not-ordered',
       'context-too-large',
       'wrong-bucket-mode',
-      'wrong-cluster',
       'key-too-long',
       'quorum-not-met',
       'value-lost',

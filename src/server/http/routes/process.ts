@@ -2,12 +2,16 @@
 // OpenAPI document.
 
 import { createHash } from 'node:crypto'
+import { promisify } from 'node:util'
+import { constants, gzip } from 'node:zlib'
 import type { FastifyInstance } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
 import { HealthJson, ReadyJson, RedisJson, type RedisSettings, WhoamiJson } from '../../../support/schemas/status.ts'
 import type { AccessControl } from '../../service/access-control.ts'
 import type { Metrics } from '../../../support/telemetry/metrics.ts'
+import { acceptsGzip } from '../accept.ts'
+import { varyingBy } from '../allowed-origins.ts'
 import { jsonDoc } from '../docs.ts'
 import { notReady } from '../failures.ts'
 import { jsonRoutes } from '../json-routes.ts'
@@ -91,12 +95,16 @@ export function processRoutes(
     operationId: 'metrics',
     summary: 'Prometheus metrics',
     answer: {
-      description: 'Metrics in the Prometheus text format.',
+      description: 'Metrics in the Prometheus text format, compressed if the request accepts gzip.',
       content: { 'text/plain': { schema: { type: 'string' } } },
     },
-    handler: async (_request, reply) => {
+    handler: async (request, reply) => {
       reply.header('cache-control', 'no-store').header('content-type', metrics.contentType)
-      return reply.send(Buffer.from(await metrics.scrape()))
+      reply.header('vary', varyingBy(request, 'Accept-Encoding'))
+      const text = Buffer.from(await metrics.scrape())
+      if (!acceptsGzip(request.headers['accept-encoding'])) return reply.send(text)
+      const compressed = await promisify(gzip)(text, { level: constants.Z_BEST_SPEED })
+      return reply.header('content-encoding', 'gzip').send(compressed)
     },
   })
   route('GET', '/openapi.json', {
