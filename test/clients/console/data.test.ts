@@ -393,6 +393,36 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     await page.setViewportSize({ width: 1360, height: 900 })
   })
 
+  test('the list of keys is one stop of the Tab key, and the arrow keys move in it', async () => {
+    for (const key of ['a', 'b', 'c']) await api('PUT', pathOf('tabs', key), 'x')
+    await open('tabs', 'a')
+    const keys = page.getByRole('region', { name: 'Keys' })
+    await keys.getByText('3 keys').waitFor()
+    await page.getByLabel('Key prefix').focus()
+    const visited: string[] = []
+    for (const key of ['Tab', 'End', 'ArrowUp', 'Home', 'ArrowDown', 'Tab']) {
+      await page.keyboard.press(key)
+      visited.push(await keys.locator(':focus').innerText())
+    }
+    expect(visited).toEqual(['a', 'c', 'b', 'a', 'b', 'Turn the index on'])
+  })
+
+  test('the table of a receipt fits on a phone', async () => {
+    await api('PUT', pathOf('phone', 'k'), 'x')
+    await using phone = await openTab(browser, `${cluster.urls[0]}/console`, { viewport: { width: 360, height: 800 } })
+    await signIn(phone.page, 'admin')
+    await open('phone', 'k', phone.page)
+    const table = await phone.page.getByRole('table', { name: 'Replicas' }).boundingBox()
+    assert(table !== null)
+    expect(table.x + table.width).toBeLessThan(360)
+  })
+
+  test('the API reference follows the system’s theme while it is open', async () => {
+    await using docs = await openTab(browser, `${cluster.urls[0]}/docs`, { colorScheme: 'light' })
+    await docs.page.emulateMedia({ colorScheme: 'dark' })
+    await expect.poll(() => docs.page.locator('html').getAttribute('class'), { timeout: WAIT_MS }).toBe('dark-mode')
+  })
+
   test('the API reference renders without a token and without another origin', async () => {
     await using docs = await openTab(browser, `${cluster.urls[0]}/docs`)
     await docs.page.getByText('Liveness probe').click()

@@ -8,6 +8,7 @@ import { go, hrefOf } from '../state/route.ts'
 import { Form } from '../ui/form.tsx'
 import { byName, formatCount } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
+import { LinkList } from '../ui/link-list.tsx'
 import { Button, Card, Empty, Failure, IconButton, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { BucketEstimate } from './bucket-size.tsx'
@@ -37,6 +38,24 @@ export function BucketList({ listing: { value, error, reload }, current, identit
   }, [value, identity])
   const matching = [...kinds.keys()].filter((name) => name.toLowerCase().includes(filter.toLowerCase()))
   const isOpenable = filter !== '' && !kinds.has(filter) && mayRead(identity, filter)
+  const links = matching.slice(0, SHOWN_MAX).map((bucket) => ({
+    href: hrefOf({ screen: 'data', bucket }),
+    isCurrent: bucket === current,
+    content: (
+      <>
+        <Visible text={bucket} /> <small>{kinds.get(bucket)}</small>
+        <BucketEstimate bucket={bucket} listing={value} />
+      </>
+    ),
+  }))
+  if (isOpenable) {
+    const content = (
+      <>
+        <Visible text={filter} /> <small>open by name</small>
+      </>
+    )
+    links.push({ href: hrefOf({ screen: 'data', bucket: filter }), isCurrent: false, content })
+  }
   const actions = (
     <>
       <IconButton icon="reload" label="Reload the buckets" title="Reload" onClick={reload} />
@@ -66,23 +85,7 @@ export function BucketList({ listing: { value, error, reload }, current, identit
         </Empty>
       )}
       {filter !== '' && matching.length === 0 && !isOpenable && <Empty title="No bucket matches" />}
-      <ul class="list">
-        {matching.slice(0, SHOWN_MAX).map((bucket) => (
-          <li key={bucket}>
-            <a href={hrefOf({ screen: 'data', bucket })} aria-current={bucket === current ? 'true' : undefined}>
-              <Visible text={bucket} /> <small>{kinds.get(bucket)}</small>
-              <BucketEstimate bucket={bucket} listing={value} />
-            </a>
-          </li>
-        ))}
-        {isOpenable && (
-          <li>
-            <a href={hrefOf({ screen: 'data', bucket: filter })}>
-              <Visible text={filter} /> <small>open by name</small>
-            </a>
-          </li>
-        )}
-      </ul>
+      <LinkList links={links} />
       {matching.length > SHOWN_MAX && (
         <small>{formatCount(matching.length - SHOWN_MAX)} more. Type to narrow the list.</small>
       )}

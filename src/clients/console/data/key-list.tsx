@@ -7,6 +7,7 @@ import { go, hrefOf } from '../state/route.ts'
 import { Dialog, Form, Segments, TextField } from '../ui/form.tsx'
 import { byName, counted } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
+import { LinkList } from '../ui/link-list.tsx'
 import { Button, Card, Empty, Failure, IconButton, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 import { TurnOn } from './turn-on.tsx'
@@ -55,6 +56,11 @@ export function KeyList({ bucket, current, isWritable, isOrdered, onConfigured, 
     setNewKey(null)
     go({ screen: 'data', bucket, key })
   }
+  const links = (page?.keys ?? []).map((key) => ({
+    href: hrefOf({ screen: 'data', bucket, key }),
+    isCurrent: key === current,
+    content: <Visible text={key} />,
+  }))
   const actions = (
     <>
       <IconButton icon="reload" label="Reload the keys" title="Reload" onClick={reload} />
@@ -100,15 +106,7 @@ export function KeyList({ bucket, current, isWritable, isOrdered, onConfigured, 
           }
         />
       )}
-      <ul class="list mono">
-        {page?.keys.map((key) => (
-          <li key={key}>
-            <a href={hrefOf({ screen: 'data', bucket, key })} aria-current={key === current ? 'true' : undefined}>
-              <Visible text={key} />
-            </a>
-          </li>
-        ))}
-      </ul>
+      <LinkList links={links} isMono />
       {page?.more || cursors.length > 0 ? (
         <div class="row spread">
           <Button disabled={cursors.length === 0} onClick={() => setPaging({ listing, cursors: cursors.slice(0, -1) })}>

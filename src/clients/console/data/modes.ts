@@ -15,7 +15,7 @@ export const KINDS: Readonly<Record<Kind, { readonly title: string; readonly doe
     lww: {
       title: 'Last write wins',
       does: 'Of concurrent writes the latest is kept, and the others are dropped.',
-      suits: 'Profiles, or one writer per key',
+      suits: 'Settings, or one writer per key',
     },
     cache: {
       title: 'Cache',
@@ -40,7 +40,7 @@ export const KINDS: Readonly<Record<Kind, { readonly title: string; readonly doe
     map: {
       title: 'Map',
       does: 'Fields merge one by one. The latest value of a field wins.',
-      suits: 'Carts and preferences',
+      suits: 'Profiles and shopping baskets',
     },
   }
 

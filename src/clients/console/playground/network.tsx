@@ -67,39 +67,40 @@ export function Network({ names, links, cut, primaries, devices, chosen, onChoos
         const report = links.members.find((member) => member.name === name)
         const hints = sum(report?.hints.map((one) => one.hints) ?? [])
         const role = !report ? 'no report' : primaries.includes(name) ? 'replica' : 'fallback'
+        // The tooltip is outside the button, so that the button's name is its visible text.
         return (
-          <g
-            key={name}
-            class={`node ${report ? role : 'dead'}`}
-            transform={`translate(${place(name).join(' ')}) scale(${scale})`}
-            role="button"
-            aria-pressed={name === chosen}
-            aria-label={`${name}, ${role}, ${counted(hints, 'hint')}`}
-            {...pressable(() => onChoose(name))}
-          >
+          <g key={name}>
             <title>
               {[
                 `Send requests through ${name}`,
                 ...(report?.hints ?? []).map((one) => `${counted(one.hints, 'hint')} for ${one.node}`),
               ].join('\n')}
             </title>
-            <rect x="-44" y="-24" width="88" height="48" rx="10" />
-            <text y="-2" class="name">
-              {name.length > 10 ? `…${name.slice(-9)}` : name}
-            </text>
-            <text y="14">{role}</text>
-            {devices.has(name) && (
-              <g class="device" transform="translate(0 33)">
-                <rect x="-30" y="-10" width="60" height="20" rx="10" />
-                <text y="4">{devices.get(name)}</text>
-              </g>
-            )}
-            {hints > 0 && (
-              <g class="hints" transform="translate(20 -28)">
-                <rect x="-32" y="-10" width="64" height="20" rx="10" />
-                <text y="4">{counted(hints, 'hint')}</text>
-              </g>
-            )}
+            <g
+              class={`node ${report ? role : 'dead'}`}
+              transform={`translate(${place(name).join(' ')}) scale(${scale})`}
+              role="button"
+              aria-pressed={name === chosen}
+              {...pressable(() => onChoose(name))}
+            >
+              <rect x="-44" y="-24" width="88" height="48" rx="10" />
+              <text y="-2" class="name">
+                {name.length > 10 ? `…${name.slice(-9)}` : name}
+              </text>
+              <text y="14">{role}</text>
+              {devices.has(name) && (
+                <g class="device" transform="translate(0 33)">
+                  <rect x="-30" y="-10" width="60" height="20" rx="10" />
+                  <text y="4">{devices.get(name)}</text>
+                </g>
+              )}
+              {hints > 0 && (
+                <g class="hints" transform="translate(20 -28)">
+                  <rect x="-32" y="-10" width="64" height="20" rx="10" />
+                  <text y="4">{counted(hints, 'hint')}</text>
+                </g>
+              )}
+            </g>
           </g>
         )
       })}

@@ -1,10 +1,10 @@
 // Starts Swagger UI on the node's own OpenAPI document, in the console's theme.
 
-import { isDark, storedTheme } from '../shell/theme.ts'
+import { followTheme } from '../shell/theme.ts'
 
 declare const SwaggerUIBundle: (options: object) => unknown
 
-document.documentElement.classList.toggle('dark-mode', isDark(storedTheme()))
+followTheme((isDark) => document.documentElement.classList.toggle('dark-mode', isDark))
 
 interface Document {
   servers: readonly object[]

@@ -3,6 +3,7 @@
 import { stored } from '../api/http.ts'
 
 const KEY = 'quorate-theme'
+const SYSTEM_IS_DARK = '(prefers-color-scheme: dark)'
 
 export type Theme = 'light' | 'dark' | null
 
@@ -12,7 +13,15 @@ export function storedTheme(): Theme {
 }
 
 export function isDark(theme: Theme): boolean {
-  return theme === null ? matchMedia('(prefers-color-scheme: dark)').matches : theme === 'dark'
+  return theme === null ? matchMedia(SYSTEM_IS_DARK).matches : theme === 'dark'
+}
+
+/** Calls the listener now, and again when the system or another tab changes the theme. */
+export function followTheme(listener: (isDark: boolean) => void): void {
+  const report = (): void => listener(isDark(storedTheme()))
+  matchMedia(SYSTEM_IS_DARK).addEventListener('change', report)
+  addEventListener('storage', report)
+  report()
 }
 
 export function applyTheme(theme: Theme): void {

@@ -71,7 +71,7 @@ export function ExchangeView({ exchange, primaries = [], isOpen, title, children
         <p class="note">{isServed ? inWords(receipt, exchange) : 'No replica was asked.'}</p>
         {rows.length > 0 && (
           <Table label="Replicas" head={['Replica', 'Role', 'Answer', 'Versions', '>Time']}>
-            <tbody>{rows.map(replicaRow)}</tbody>
+            <tbody class="stacked">{rows.map(replicaRow)}</tbody>
           </Table>
         )}
       </details>
