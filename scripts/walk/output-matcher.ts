@@ -23,7 +23,7 @@ const KINDS: readonly Kind[] = [
   { pattern: /\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/, rule: 'any' },
   { pattern: /(?<="(?:oldestMs|bytes|lastHeartbeatMs)":)\d+/, rule: 'any' },
   { pattern: /(?<=;ms=)[\d.]+/, rule: 'any' },
-  { pattern: /(?<="from":\[")node-\d/, rule: 'any' }, // anti-entropy begins with a random peer
+  { pattern: /(?<="from":\["|"peer":")node-\d/, rule: 'any' }, // anti-entropy begins with a random peer
   { pattern: /(?<=hinted=)[1-9]\d*/, rule: 'any' }, // the number of fallbacks depends on reply order, but is never 0
 ]
 

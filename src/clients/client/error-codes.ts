@@ -14,6 +14,7 @@ export const NODE_ERROR_CODES = [
   'bad-url',
   'batch-too-large',
   'bucket-fixed',
+  'cannot-lose-copy',
   'clock-ahead',
   'collection-too-large',
   'context-not-reached',

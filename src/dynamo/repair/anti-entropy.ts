@@ -9,7 +9,7 @@ import type { FinishedRound } from '../replica/resync-state.ts'
 import type { Shortage } from '../storage/storage-space.ts'
 import { DigestComparison, type DigestComparisonDeps } from './digest-comparison.ts'
 import { Skips } from './page-merge.ts'
-import { PartitionSync, type PartitionSyncDeps, type Round } from './partition-sync.ts'
+import { PartitionSync, type PartitionSyncDeps, type Round, type TreeWalk } from './partition-sync.ts'
 import { requireClusterView, SyncRequests, type SyncRequestsDeps } from './sync-requests.ts'
 import { RepairThrottle } from './throttle.ts'
 
@@ -33,6 +33,8 @@ const FULL_PAUSE_RATIO = 4
 const CONCURRENT_SYNCS = 3
 
 export class AntiEntropy {
+  /** For each partition, the latest walk that repaired it although it was complete. Dev mode shows these. */
+  readonly treeWalks: Map<PartitionId, TreeWalk> = new Map()
   readonly #deps: AntiEntropyDeps
   readonly #throttle: RepairThrottle
   readonly #comparison: DigestComparison
@@ -84,6 +86,7 @@ export class AntiEntropy {
       throttle: this.#throttle,
       skips: this.#skips,
       isPartial: bootstrap.isActive,
+      noteWalk: (partition, walk) => this.treeWalks.set(partition, walk),
     }
     const partitions = await this.#comparison.partitionsToSync(round.requests)
     const keysMerged = await this.#syncAll(round, partitions)

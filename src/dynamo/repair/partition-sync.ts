@@ -42,6 +42,21 @@ export interface Round {
   readonly skips: Skips
   /** Whether the round has found a partition bootstrapping on either side. */
   isPartial: boolean
+  /** Receives each walk that has repaired a complete replica. */
+  readonly noteWalk: (partition: PartitionId, walk: TreeWalk) => void
+}
+
+/** What a walk of two Merkle trees has compared and found. */
+export interface TreeWalk {
+  readonly peer: string
+  /** The tree nodes that differed, for each level below the root. */
+  readonly differing: readonly (readonly number[])[]
+  /** The digests compared, including the root. */
+  readonly digests: number
+  /** The records that the peer sent. */
+  readonly records: number
+  /** The local records that changed. */
+  readonly repaired: number
 }
 
 /** What a sync knows of a peer that is not bootstrapping. */
@@ -199,10 +214,14 @@ export class PartitionSync {
     const partition = this.#partition
 
     const tree = indexes.tree(partition)
+    const differing: (readonly number[])[] = []
+    let digests = 1
     let step = beginDiff(tree, theirRoot)
     while (step.type === 'ask') {
       const reply = await requests.ask({ type: 'tree', partition, level: step.level, nodes: step.nodes })
       step = continueDiff(tree, step, reply.digests)
+      differing.push(step.type === 'ask' ? step.nodes : step.leaves)
+      digests += reply.digests.length
     }
     if (step.leaves.length === 0) return 0
 
@@ -232,6 +251,8 @@ export class PartitionSync {
       if (this.#belongs(name) && this.#reconcile(name, EMPTY_KEY_STATE, theirs)) changed++
     }
     throttle.noteWork(turns.sliceMs)
+    const walk = { peer: requests.peer, differing, digests, records: sent.size, repaired: changed }
+    if (changed > 0 && !this.#wasBootstrapping) this.#round.noteWalk(partition, walk)
     return changed
   }
 

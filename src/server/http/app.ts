@@ -55,6 +55,7 @@ import { clusterRoutes } from './routes/cluster.ts'
 import { devLinksRoutes } from './routes/dev-links.ts'
 import { devRelayRoute } from './routes/dev-relay.ts'
 import { devRepairRoutes } from './routes/dev-repair.ts'
+import { devReplicaRoutes } from './routes/dev-replica.ts'
 import { memberRoutes } from './routes/members.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { listingRoute } from './routes/listing.ts'
@@ -377,11 +378,12 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     const redis = { databases: [], cache: false, ...options.redis, valueBytesMax: limits.valueBytesMax }
     processRoutes(scope, node, access, metrics, document, redis)
     pageRoutes(scope, options.pages ?? builtFiles(), logger)
-    if (node.devLinks !== null && node.devRepair !== null) {
+    if (node.devLinks !== null && node.devRepair !== null && node.devReplica !== null) {
       const ports = new MemberPorts(() => options.ownCertificate?.()?.leaf ?? null)
       scope.addHook('onClose', () => ports.close())
       devLinksRoutes(scope, node, node.devLinks, ports)
       devRepairRoutes(scope, node, node.devRepair, ports)
+      devReplicaRoutes(scope, node, node.devReplica)
       devRelayRoute(scope, node, ports)
     }
     done()

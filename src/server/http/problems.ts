@@ -46,6 +46,7 @@ export const PROBLEMS = {
   'lease-unsupported': { status: 409, title: 'Leases need a bucket with eviction' },
   'not-ordered': { status: 409, title: 'The bucket does not keep its keys in order' },
   'no-feed': { status: 409, title: 'The bucket has no change feed' },
+  'cannot-lose-copy': { status: 409, title: 'Anti-entropy might not restore the copy' },
   'cursor-expired': { status: 410, title: 'The feed no longer has all changes since the cursor' },
   'snapshot-expired': { status: 410, title: 'The snapshot has ended' },
   'precondition-failed': { status: 412, title: 'A precondition failed' },

@@ -21,6 +21,7 @@ import type {
   Overview,
   RepairOutcome,
   RepairStatus,
+  ReplicaCopy,
   RingStatus,
   TransfersStatus,
 } from '../../support/schemas/status.ts'
@@ -179,6 +180,19 @@ export interface StatusApi {
   stats(): Record<string, unknown>
 }
 
+export type LossOutcome =
+  | { readonly type: 'lost'; readonly versions: readonly string[] }
+  | { readonly type: 'no-copy' }
+  | { readonly type: 'refused'; readonly reason: string }
+
+/** The node must be ready. */
+export interface DevReplicaApi {
+  /** Asks no other node, and repairs nothing. */
+  show(bucket: string, key: string): Promise<ReplicaCopy>
+  /** Removes the key's record from this node, and leaves no tombstone. */
+  lose(bucket: string, key: string): Promise<LossOutcome>
+}
+
 /** A snapshot is read with the coordinator's `list`. */
 export interface SnapshotsApi {
   /** `buckets` are the names of atomic buckets, without duplicates. */
@@ -253,6 +267,8 @@ export interface NodeApi {
   readonly devLinks: ((links: DevLinks) => void) | null
   /** Pauses repairs on this node. Null unless the node runs in dev mode. */
   readonly devRepair: DevRepairSwitches | null
+  /** This node's own copies of keys. Null unless the node runs in dev mode. */
+  readonly devReplica: DevReplicaApi | null
   /** This node's clock, for HTTP dates and TTLs. */
   nowMs(): number
 }

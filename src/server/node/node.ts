@@ -29,6 +29,7 @@ import type {
   DeleteBucketOutcome,
   DevLinks,
   DevRepairSwitches,
+  DevReplicaApi,
   FirstWriteOutcome,
   ListedBucket,
   MembersOutcome,
@@ -42,6 +43,7 @@ import type {
 } from './api.ts'
 import { listAllBuckets } from './status/bucket-listing.ts'
 import { guardedChange } from './membership/change-guard.ts'
+import { DevReplica } from './dev-replica.ts'
 import { FirstWrites } from './first-writes.ts'
 import { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'
@@ -283,6 +285,11 @@ export class QuorateNode implements NodeApi {
       for (const member of membership.table?.names ?? []) links.cut(member, isCut(member))
       links.impair(delayMs, dropRate)
     }
+  }
+
+  get devReplica(): DevReplicaApi | null {
+    if (!this.#options.dev) return null
+    return new DevReplica(() => this.lifecycle.requireComponents(), this.#options.clock)
   }
 
   get devRepair(): DevRepairSwitches | null {

@@ -348,6 +348,10 @@ export class RepairScheduler {
     reports.noteDelivery(target, handoff.takeDelivered(target))
   }
 
+  get treeWalks(): AntiEntropy['treeWalks'] {
+    return this.#deps.antiEntropy.treeWalks
+  }
+
   get stalls(): string[] {
     return stallsOf(this.#deps)
   }

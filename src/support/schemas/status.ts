@@ -383,6 +383,29 @@ export const DevRepairJson = Type.Object({
   unreached: texts('The members that did not answer, because they are down, not in dev mode or of an older version.'),
 })
 
+export const ReplicaCopyJson = Type.Object({
+  node: text('The node that answered.'),
+  versions: texts('The versions of the key on this node, including tombstones.'),
+  partition: count('The partition of the key.'),
+  keys: count('The keys in this node’s Merkle tree of the partition, of all buckets with the same `n`.'),
+  clock: text('A digest of the partition clock, which records the writes that this node has received.'),
+  root: text('The root of the Merkle tree, which covers the versions that this node holds.'),
+  walk: optional(
+    Type.Object(
+      {
+        peer: text('The replica with the other tree.'),
+        differing: listOf(listOf(count()), 'The branches (of 16) that differed, and then the leaves (of 256).'),
+        digests: count('The digests that were compared.'),
+        records: count('The records that were fetched.'),
+        repaired: count('The records that changed on this node.'),
+      },
+      {
+        description: 'The latest walk that repaired the partition, since the node started or was told to lose a copy.',
+      },
+    ),
+  ),
+})
+
 export type BucketSize = Shape<typeof BucketSizeJson>
 export type ClusterStatus = Shape<typeof ClusterJson>
 export type MemberStatus = ClusterStatus['members'][number]
@@ -406,4 +429,5 @@ export type ClusterEvent = Overview['events'][number]
 export type HotKeyReport = Shape<typeof HotKeysJson>
 export type Identity = Shape<typeof WhoamiJson>
 export type DevRepairStatus = Shape<typeof DevRepairJson>
+export type ReplicaCopy = Shape<typeof ReplicaCopyJson>
 export type Links = Shape<typeof LinksJson>

@@ -234,6 +234,22 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await cluster.heal()
   })
 
+  test('a replica loses its copy by a click, and a walk of the Merkle trees brings it back', async () => {
+    await goTo('Playground')
+    await page.getByLabel('Anti-entropy').uncheck()
+    expect((await put('kv/playground/lost?w=all&sloppy=false', '1')).status).toBe(201)
+    await page.getByLabel('Key', { exact: true }).fill('lost')
+    await shows(page, 'Write the key “lost”')
+    await shows(page, 'The roots are equal')
+    await page.getByRole('button', { name: 'Lose the copy' }).first().click()
+    await shows(page, 'The clocks are equal but the roots differ')
+    await page.getByRole('button', { name: 'Lose the copy' }).last().click()
+    await shows(page, 'cannot-lose-copy (HTTP 409)')
+    await page.getByLabel('Anti-entropy').check()
+    await shows(page, 'It compared 33 digests, fetched 1 record and repaired 1.')
+    await shows(page, 'The roots are equal')
+  })
+
   test('a weight change, a leave and a removal each show a plan, and start only when confirmed', async () => {
     await goTo('Members')
     await shows(page, /quorate start --join 127\.0\.0\.1:\d+/)

@@ -89,6 +89,7 @@ test('every route and request header is documented', async () => {
     '/v1/dev/links get,put',
     '/v1/dev/relay/{member} post',
     '/v1/dev/repair get,put',
+    '/v1/dev/replica/{bucket}/{key} delete,get',
     '/v1/hints get',
     '/v1/hot-keys get',
     '/v1/kv/{bucket} get',
@@ -231,6 +232,7 @@ test('every field of a status response is documented, and additional fields are 
     ['get', '/healthz', '/healthz'],
     ['get', '/readyz', '/readyz'],
     ['get', '/v1/dev/repair', '/v1/dev/repair'],
+    ['get', '/v1/dev/replica/{bucket}/{key}', '/v1/dev/replica/b/hot'],
     ['put', '/v1/dev/links', '/v1/dev/links'],
   ] as const) {
     const payload = method === 'put' ? { payload: { cut: [['node-1', 'node-2']] } } : {}
@@ -244,6 +246,27 @@ test('every field of a status response is documented, and additional fields are 
     expect([...check.Errors(answer.json())], path).toEqual([])
     expect(check.Check({ ...answer.json<object>(), more: 1 }), path).toBe(true)
   }
+})
+
+test('every route documents `wrong-cluster`', async () => {
+  const operations = Object.values((await openApi()).paths).flatMap((path) => Object.values(path))
+  for (const { operationId, responses } of operations)
+    expect(responses['409']?.description.match(/`wrong-cluster`/g), operationId).toHaveLength(1)
+})
+
+test('the fields of a batch’s failed operations are documented', async () => {
+  const ops = [
+    { op: 'increment' },
+    { op: 'get', expectConflict: 'atomic' },
+    { op: 'put', text: 'x', w: 'all', sloppy: false },
+    { op: 'put', text: 1 },
+    { op: 'get', nothing: 1 },
+  ].map((op) => ({ ...op, bucket: 'b', key: 'failing' }))
+  const body: unknown = (await app.inject({ method: 'POST', url: '/v1/batch', payload: { ops } })).json()
+  expect(body).toHaveProperty('results.0.conflict', 'siblings')
+  const { content } = (await openApi()).paths['/v1/batch']?.['post']?.responses['200'] ?? {}
+  const { schema } = (content as Record<string, { schema: FieldsSchema }>)['application/json'] ?? {}
+  expect(unmentioned(body, schema, '')).toEqual([])
 })
 
 test('no response for a key has an undocumented header', async () => {

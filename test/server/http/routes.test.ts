@@ -1,5 +1,6 @@
 // The routes other than those for one key (listing, buckets, cluster, process), and the responses for unknown routes.
 
+import { gunzipSync } from 'node:zlib'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -350,6 +351,8 @@ test('dev repair pauses either repair on every member, and is absent outside dev
   await ask('PUT', '/v1/dev/repair', {})
   expect(nodes[1].devRepair?.get()).toEqual({ handoff: true, antiEntropy: true })
   expect((await fetch(`${servers[1].address}/v1/dev/repair`)).status).toBe(404)
+  const loss = await fetch(`${servers[1].address}/v1/dev/replica/b/k`, { method: 'DELETE' })
+  expect(await loss.json()).toMatchObject({ code: 'unknown-route' })
 })
 
 test('health, readiness and metrics', async () => {
@@ -379,6 +382,14 @@ test('health, readiness and metrics', async () => {
     /quorate_http_request_duration_seconds_count\{method="GET",route="\/v1\/kv\/:bucket\/:key",class="5xx"\} 1\n/,
   )
   expect(metrics.text).not.toContain('very-secret')
+})
+
+test('metrics are compressed only for a scraper that accepts gzip', async () => {
+  const scrape = (codings: string) => app.inject({ url: '/metrics', headers: { 'accept-encoding': codings } })
+  const { headers, rawPayload } = await scrape('br, gzip')
+  expect(headers).toMatchObject({ 'content-encoding': 'gzip', vary: 'Accept-Encoding' })
+  expect(gunzipSync(rawPayload).toString()).toContain('quorate_ready')
+  for (const codings of ['identity', 'gzip;q=0']) expect((await scrape(codings)).body).toContain('quorate_ready')
 })
 
 test('unknown routes are 404, known ones without the method 405 with Allow', async () => {

@@ -61,6 +61,7 @@ describe('precedence', () => {
       boolean: ['true', 'false'],
       list: ['alpha', 'beta'],
       respDatabases: ['0=alpha', '0=beta'],
+      allowedOrigins: ['http://alpha', 'http://beta'],
       processes: ['2', 'auto'],
       logLevel: ['debug', 'warn'],
       logFormat: ['json', 'text'],

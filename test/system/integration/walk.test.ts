@@ -104,7 +104,7 @@ describe('the examples in the manual', () => {
       steps.filter((step) => command.test(step.command)).flatMap((step) => step.expected)
     expect(outputOf(/drafts\/letter/)).toEqual(['50', 'Dear Carol'])
     expect(outputOf(/settings\/theme/)).toEqual(['dark'])
-    expect(statusOf(/-X DELETE/)).toEqual(['204'])
+    expect(statusOf(/-X DELETE .*carts/)).toEqual(['204'])
     const afterSleep = steps[steps.findIndex(({ command }) => command.startsWith('sleep ')) + 1]
     expect(afterSleep?.expected.join('\n')).toContain('"status":404')
     expect(statusOf(/bob.*Quorate-W: all/)).toEqual(['201'])
@@ -125,6 +125,18 @@ describe('the examples in the manual', () => {
       { node: 'node-0', hints: 1, to: ['node-2'] },
       { node: 'node-2', keys: 1 },
     ])
+  })
+
+  it('show a loss that only a walk of the Merkle trees can find', () => {
+    const outputs = stepsOf(page('docs/guides/tutorial.md'))
+      .filter(({ command }) => command.includes('/v1/dev/replica/repairs/fig'))
+      .map(({ expected }) => expected.join('\n'))
+    const [, damaged = '', walk, repaired = ''] = outputs
+    const distinctIn = (copies: string): number[] =>
+      [/"clock":"\w+"/g, /"root":"\w+"/g].map((digest) => new Set(copies.match(digest)).size)
+    expect(distinctIn(damaged)).toEqual([1, 2])
+    expect(walk).toContain('"digests":33,"records":1,"repaired":1')
+    expect(distinctIn(repaired)).toEqual([1, 1])
   })
 })
 

@@ -1,7 +1,7 @@
 // The playground's operations, which cut links and send a request through any member, and the log of those requests.
 // The state outlives the screen, so the user can look at the overview in the middle of an experiment.
 
-import type { Links } from '../../../support/schemas/status.ts'
+import type { Links, ReplicaCopy } from '../../../support/schemas/status.ts'
 import { type ApiError, problemIn, request, segment } from '../api/http.ts'
 import { type Exchange, exchangeOf } from '../api/receipt.ts'
 import type { Level, Placement } from '../api/types.ts'
@@ -76,14 +76,31 @@ export async function setCuts(
   }
 }
 
+interface Relayed {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string | undefined>>
+  readonly text: string
+  readonly truncated: boolean
+}
+
+function sendThrough(member: string, asked: KeyRequest & { replica?: true }, signal?: AbortSignal): Promise<Relayed> {
+  return request(`v1/dev/relay/${segment(member)}`, { method: 'POST', json: { bucket: BUCKET, ...asked }, signal })
+}
+
+export async function readCopy(member: string, key: string, signal: AbortSignal): Promise<ReplicaCopy> {
+  const { status, text } = await sendThrough(member, { method: 'GET', key, replica: true }, signal)
+  if (status !== 200) throw problemIn(status, text)
+  return JSON.parse(text) as ReplicaCopy
+}
+
+export async function loseCopy(member: string, key: string): Promise<void> {
+  const { status, text } = await sendThrough(member, { method: 'DELETE', key, replica: true })
+  if (status !== 200) throw problemIn(status, text)
+}
+
 /** Resolves with the member's response, whatever its status, and logs it. */
 export async function relay(member: string, keyRequest: KeyRequest): Promise<Result> {
-  const { status, headers, text, truncated } = await request<{
-    status: number
-    headers: Readonly<Record<string, string | undefined>>
-    text: string
-    truncated: boolean
-  }>(`v1/dev/relay/${segment(member)}`, { method: 'POST', json: { bucket: BUCKET, ...keyRequest } })
+  const { status, headers, text, truncated } = await sendThrough(member, keyRequest)
   const result: Result = {
     request: keyRequest,
     exchange: exchangeOf(keyRequest.method, status, { get: (name) => headers[name] ?? null }),

@@ -13,6 +13,7 @@ import { between, cutsIn, isCut, lab, type Pair, readLinks, readPlacement, type 
 import { Network } from './network.tsx'
 import { RepairCard } from './repair-card.tsx'
 import { RequestCard } from './request-card.tsx'
+import { TreeCard } from './tree-card.tsx'
 import { WalkCard, walking } from './walk-card.tsx'
 import { STEPS } from './walk.ts'
 
@@ -109,22 +110,25 @@ export function PlaygroundScreen({ snapshot }: { snapshot: Snapshot }) {
         <RequestCard names={names} chosen={chosen} onChoose={setChoice} />
         <RepairCard snapshot={snapshot} hints={hints} />
       </div>
-      <Card title="Responses" note="Newest first.">
-        {log.length === 0 && <Empty title="No requests yet">Start the walk, or send one.</Empty>}
-        <ul class="exchanges">
-          {log.map((result, index) => (
-            <ExchangeView
-              key={result.exchange.id}
-              exchange={result.exchange}
-              primaries={result.request.key === placedKey ? primaries : undefined}
-              isOpen={index === 0}
-              title={<Visible text={result.request.key} />}
-            >
-              <Values result={result} />
-            </ExchangeView>
-          ))}
-        </ul>
-      </Card>
+      <div class="results">
+        <Card title="Responses" note="Newest first.">
+          {log.length === 0 && <Empty title="No requests yet">Start the walk, or send one.</Empty>}
+          <ul class="exchanges">
+            {log.map((result, index) => (
+              <ExchangeView
+                key={result.exchange.id}
+                exchange={result.exchange}
+                primaries={result.request.key === placedKey ? primaries : undefined}
+                isOpen={index === 0}
+                title={<Visible text={result.request.key} />}
+              >
+                <Values result={result} />
+              </ExchangeView>
+            ))}
+          </ul>
+        </Card>
+        <TreeCard key={placedKey} keyName={placedKey} primaries={primaries} />
+      </div>
     </div>
   )
 }

@@ -15,6 +15,7 @@ import { jsonRoutes } from '../json-routes.ts'
 import { keyPath } from '../key-target.ts'
 import { ANSWER_BYTES_MAX, type MemberPorts } from '../member-ports.ts'
 import { Refusal } from '../problems.ts'
+import { replicaPath } from './dev-replica.ts'
 
 const TEXT_CHARS_MAX = 65_536
 const RELAYS_MAX = 64
@@ -34,6 +35,7 @@ const RelayJson = only({
   r: level,
   w: level,
   sloppy: optional(flag()),
+  replica: optional(flag('Sends a GET or DELETE to `/v1/dev/replica`, for the member’s own copy of the key.')),
 })
 const RelayedJson = Type.Object({
   status: integer(),
@@ -55,7 +57,7 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
     answer: jsonDoc('The member’s response, whatever its status.', RelayedJson),
     problems: ['bad-quorum', 'bad-key', 'key-too-long', 'unknown-member', 'members-unreachable'],
     handler: async ({ params, body, headers: { authorization } }) => {
-      const { method, bucket, key, text: value, context, r, w, sloppy } = body
+      const { method, bucket, key, text: value, context, r, w, sloppy, replica } = body
       throwIfRejected(checkNames(bucket, key))
       const member = node.status.cluster().members.find(({ name }) => name === params.member)
       if (!member) throw unknownMember(params.member)
@@ -67,7 +69,7 @@ export function devRelayRoute(app: FastifyInstance, node: NodeApi, ports: Member
       const answer = await ports
         .ask(member, {
           method,
-          path: `${keyPath(bucket, key)}?explain=1`,
+          path: replica ? replicaPath(bucket, key) : `${keyPath(bucket, key)}?explain=1`,
           headers: {
             authorization,
             'content-type': method === 'PUT' ? 'text/plain; charset=utf-8' : undefined,

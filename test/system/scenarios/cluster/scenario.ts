@@ -24,7 +24,7 @@ import {
 } from '../../../../src/simulator/simulated-cluster.ts'
 
 export const KEY = 'kettle'
-const BUCKET = 'kitchen'
+export const BUCKET = 'kitchen'
 export const MIB: number = 1024 * 1024
 const TIMEOUT_MS = 4000
 
