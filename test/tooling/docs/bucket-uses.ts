@@ -39,7 +39,7 @@ const MODE_OF_HANDLE: Readonly<Record<string, string>> = {
 function needOfSettings(settings: string): Need {
   const valueOf = (name: string): string | undefined => new RegExp(`\\b${name}["':= ]+(\\w+)`).exec(settings)?.[1]
   if (valueOf('eviction') === 'true') return ['cache']
-  const mode = valueOf('conflict') ?? MODE_OF_PRESET[valueOf('preset') ?? '']
+  const mode = valueOf('conflict') ?? valueOf('mode') ?? MODE_OF_PRESET[valueOf('preset') ?? '']
   return mode === undefined ? DEFAULT : [mode]
 }
 
