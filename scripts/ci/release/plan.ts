@@ -1,5 +1,5 @@
-// The steps of the release check: the checks, the installers, the suites in groups, the mutants in shares, the
-// explorer of membership, and each torture scenario.
+// The steps of the release check: the checks, the installers, the other runtimes, the suites in groups, the mutants in
+// shares, the explorer of membership, and each torture scenario.
 //
 // Suites and mutants run one process each, and as many at a time as vitest would have workers, so no core idles while
 // a group's last file finishes. Scenarios follow, because their load would starve the suites. Within a phase the
@@ -103,10 +103,17 @@ export function releaseSteps(seed: number): Step[] {
     phase: 'suites',
     load: 1,
   }
+  const runtimes: Step = {
+    name: 'runtimes',
+    command: [...NODE, 'scripts/ci/runtimes/run.ts'],
+    deadlineMs: deadlineMsFor(4),
+    phase: 'suites',
+    load: 1,
+  }
   const suitesAndMutants = [...suiteSteps(), ...mutantSteps(), ...explorerSteps()].sort(
     (a, b) => b.deadlineMs - a.deadlineMs,
   )
-  return [checks, installers, ...suitesAndMutants, ...tortureSteps(seed)]
+  return [checks, installers, runtimes, ...suitesAndMutants, ...tortureSteps(seed)]
 }
 
 /** A deadline only has to end a hang, so it leaves room for a much slower machine. */
