@@ -126,6 +126,10 @@ export const LEVEL_OF = {
   snapshots: 4,
 
   // Release 0.6.0.
+  /** The request for the partition clocks that have changed. */
+  clockReports: 5,
+  /** The subject of a watch may be a prefix. */
+  prefixWatches: 5,
   /** A sweeper's prepare requests share a batch. An older member would not limit the size of the reply. */
   batchedSweeps: 5,
   /** Members exchange only the entries of the bucket table that have changed. */

@@ -61,6 +61,19 @@ export async function changesHere(
   return await deps.service.synced(request.bucket, reply, leftMs)
 }
 
+/** Whether this node is a replica of the partition that counts in reads, and lacks no write that it acknowledged. */
+export function canServeChanges(
+  { bootstrap, service, isLeaving }: ChangesDeps,
+  { ring, self }: ClusterView,
+  settings: BucketSettings,
+  partition: PartitionId,
+): boolean {
+  const isOfBucket = replicationOf(partition) === settings.n && partitionOf(partition) < ring.partitions
+  if (!isOfBucket || !ring.quorumsOf(partition).readers.includes(self)) return false
+  if (bootstrap.isBootstrapping(partition) || isLeaving(partition)) return false
+  return !service.isResyncing(partition, settings)
+}
+
 /** The work for one request. Its generators yield wherever the caller must await `pause`. */
 class ChangesScan {
   readonly #deps: ChangesDeps
@@ -118,7 +131,7 @@ class ChangesScan {
       const isPageFull = limit > 0 && this.#keysFound >= limit
       if (isPageFull || this.#isCursorExpired || this.#isLate) return
       this.#partitionsExamined++
-      if (!this.#canServe(partition)) {
+      if (!canServeChanges(this.#deps, this.#clusterView, this.#settings, partition)) {
         this.#unavailable.push(partition)
         continue
       }
@@ -126,16 +139,6 @@ class ChangesScan {
       const isUpToDate = seen !== null && this.#deps.storage.clockOf(partition).isSubsetOf(seen)
       if (!isUpToDate) yield* this.#scanPartition(partition, seen, after)
     }
-  }
-
-  /** Whether this node is a replica of the partition that counts in reads, and lacks no write that it acknowledged. */
-  #canServe(partition: PartitionId): boolean {
-    const { bootstrap, service, isLeaving } = this.#deps
-    const { ring, self } = this.#clusterView
-    const isOfBucket = replicationOf(partition) === this.#settings.n && partitionOf(partition) < ring.partitions
-    if (!isOfBucket || !ring.quorumsOf(partition).readers.includes(self)) return false
-    if (bootstrap.isBootstrapping(partition) || isLeaving(partition)) return false
-    return !service.isResyncing(partition, this.#settings)
   }
 
   /** `seen` is the consumer's clock, if it has one, and `after` the last key that it got of this partition, or ''. */
@@ -148,7 +151,7 @@ class ChangesScan {
     let isComplete = true
 
     for (const entry of this.#candidates(partition, seen, start)) {
-      if (entry !== null && this.#isRequested(entry, start)) {
+      if (entry !== null && (start === null || comparePositions(entry, start) > 0)) {
         const record = decodeRecord(entry.bytes)
         const dots = dotsLacking(record, storage.clockOf(partition), seen)
         if (!dots.isEmpty && this.#keysFound >= limit) {
@@ -175,7 +178,7 @@ class ChangesScan {
     const { bucket, prefix, limit } = this.#request
     if (limit === 0 || memtable.usageOf(bucket).keys === 0) return []
 
-    const recentKeys = seen && recent.since(partition, bucket, seen)
+    const recentKeys = seen && recent.since(partition, bucket, prefix, seen)
     if (recentKeys !== null) {
       const entries = [...recentKeys].flatMap((key) => memtable.peek(partition, bucket, key) ?? [])
       return entries.sort(comparePositions)
@@ -190,11 +193,6 @@ class ChangesScan {
       return dot === null || !seen.has(dot)
     }
     return memtable.scanMatching(partition, { ...EVERY_HASH, from: start?.hash.hi ?? 0 }, mayBeNew)
-  }
-
-  #isRequested(entry: MemtableEntry, start: ScanPosition | null): boolean {
-    if (!entry.key.startsWith(this.#request.prefix)) return false
-    return start === null || comparePositions(entry, start) > 0
   }
 
   #changedKeyOf(key: string, record: KeyRecord, dots: DotSet): ChangedKey {

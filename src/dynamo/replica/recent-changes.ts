@@ -51,15 +51,15 @@ export class RecentChanges {
     if (log.bytes * this.#partitions() > BYTES_MAX) this.#logs.set(partition, [log, this.#newLog(partition)])
   }
 
-  /** The bucket's keys that may have changed since `seen`, or null if the logs do not reach back that far. */
-  since(partition: PartitionId, bucket: string, seen: DotSet): Set<string> | null {
+  /** The keys with this prefix that may have changed since `seen`, or null if the logs do not reach back that far. */
+  since(partition: PartitionId, bucket: string, prefix: string, seen: DotSet): Set<string> | null {
     const logs = this.#logsOf(partition)
     const first = logs.findLastIndex(({ base }) => base.isSubsetOf(seen))
     if (first < 0 || !this.#buckets.has(bucket)) return null
     const keys = new Set<string>()
     for (const { changes } of logs.slice(first)) {
       for (const change of changes) {
-        if (change.bucket !== bucket) continue
+        if (change.bucket !== bucket || !change.key.startsWith(prefix)) continue
         // A change without dots cannot be compared with the consumer's clock.
         const mayBeNew = change.dots.length === 0 || change.dots.some((dot) => !seen.has(dot))
         if (mayBeNew) keys.add(change.key)

@@ -38,6 +38,15 @@ interface Shared extends SavedCursor {
   readonly saved: Promise<void>
 }
 
+interface Own extends SavedCursor {
+  readonly saved: Promise<void>
+}
+
+interface StoredForm {
+  readonly name: string
+  readonly bytes: Uint8Array
+}
+
 type Time = Pick<Clock, 'now' | 'monotonic'>
 type Store = Pick<CursorStore, 'here' | 'find' | 'save'>
 
@@ -46,6 +55,9 @@ export class EventIds {
   readonly #store: Store
   /** The shared cursors that new ids may name, the newest first. */
   #shared: Shared[] = []
+  /** The streams that share a page also share the saving of its cursor. */
+  readonly #own = new WeakMap<FeedCursor, Own>()
+  readonly #stored = new WeakMap<FeedCursor, StoredForm>()
   /** The monotonic time until which the saved bytes use up the rate. */
   #spentUntil = -Infinity
 
@@ -64,19 +76,36 @@ export class EventIds {
         shared = await this.#share(position, atMs)
       if (!own?.isCaughtUp || own.atMs < shared.atMs) own = null
     }
+    // Adopting another stream's save costs nothing, and makes the next saves of both fall due together.
+    const known = this.#own.get(cursor)
+    if (known && this.#ageOf(known) < EVENT_ID_INTERVAL_MS && this.#store.here(known.name)) {
+      await known.saved
+      return { own: known, shared }
+    }
     const now = this.#clock.monotonic()
     const isDue = own === null || isFirstPage || this.#ageOf(own) >= EVENT_ID_INTERVAL_MS
     const isAffordable = (this.#spentUntil - now) * OWN_BYTES.perMs < OWN_BYTES.burst
     const namesNothing = own === null && shared === null
     const savesOwn = namesNothing || (isDue && isAffordable)
     if (!savesOwn) return { own, shared }
-    const bytes = encodePositions(cursor)
-    const name = nameOf(bytes)
+    const { name, bytes } = this.#storedFormOf(cursor)
     if (name === shared?.name) return { own: null, shared }
     if (name === own?.name && this.#store.here(name)) return { own, shared }
     this.#spentUntil = Math.max(now, this.#spentUntil) + (bytes.length + ENTRY_BYTES) / OWN_BYTES.perMs
-    await this.#store.save(name, { bytes, isShared: false, ...periodOf(atMs, changesSeconds) })
-    return { own: { name, atMs, isCaughtUp }, shared }
+    const saved = this.#store.save(name, { bytes, isShared: false, ...periodOf(atMs, changesSeconds) })
+    const latest = { name, atMs, isCaughtUp, saved }
+    this.#own.set(cursor, latest)
+    await saved
+    return { own: latest, shared }
+  }
+
+  #storedFormOf(cursor: FeedCursor): StoredForm {
+    const known = this.#stored.get(cursor)
+    if (known) return known
+    const bytes = encodePositions(cursor)
+    const form = { name: nameOf(bytes), bytes }
+    this.#stored.set(cursor, form)
+    return form
   }
 
   async resolve(
@@ -107,8 +136,7 @@ export class EventIds {
     const isFresh = candidates.some((one) => this.#ageOf(one) < lagMs / 2)
     let shared = isFresh ? candidates.find(({ name }) => this.#hasPassed(cursor, name)) : undefined
     if (shared === undefined) {
-      const bytes = encodePositions(cursor)
-      const name = nameOf(bytes)
+      const { name, bytes } = this.#storedFormOf(cursor)
       const saved = this.#store.save(name, { bytes, isShared: true, ...periodOf(atMs, changesSeconds) })
       shared = { name, atMs, isCaughtUp: true, group, lagMs, saved }
       this.#shared.unshift(shared)

@@ -13,16 +13,16 @@ import { NAME_BYTES } from './cursor-store.ts'
 /** The consumer's position in one partition. A pass is one scan over the partition's keys. */
 export interface Progress {
   /** The dots that the consumer has. Null until the first pass has ended. */
-  seen: DotSet | null
+  readonly seen: DotSet | null
   /** A pass that a full page interrupted: its last key, and the dots that all replicas used in it had. */
-  pass: { readonly after: string; readonly clock: DotSet } | null
+  readonly pass: { readonly after: string; readonly clock: DotSet } | null
 }
 
 export interface FeedCursor {
   /** One for each partition of the shard. */
   readonly partitions: readonly Progress[]
   /** The index at which the next page begins, so that busy partitions do not starve the others. */
-  next: number
+  readonly next: number
 }
 
 export interface SavedCursor {
@@ -59,10 +59,10 @@ export function newCursor({ partitions }: FeedIdentity): FeedCursor {
 }
 
 /** Records one replica's part of a pass. `after` is the last key examined, or null if the pass has ended. */
-export function advance(progress: Progress, clock: DotSet, after: string | null): void {
+export function advance(progress: Progress, clock: DotSet, after: string | null): Progress {
   const common = progress.pass ? progress.pass.clock.intersect(clock) : clock
-  progress.pass = after === null ? null : { after, clock: common }
-  if (after === null) progress.seen = progress.seen?.union(common) ?? common
+  if (after !== null) return { seen: progress.seen, pass: { after, clock: common } }
+  return { seen: progress.seen?.union(common) ?? common, pass: null }
 }
 
 /** The cursor is compressed, because the partitions' clocks repeat the same few actors. */

@@ -3,7 +3,8 @@
 // include what the replica holds.
 //
 // A page asks the replicas of a read quorum one after another. So once `more` is false, the consumer has every strict
-// write that was acknowledged before it asked.
+// write that was acknowledged before it asked. For most partitions, the replica's current clock is answer enough
+// (`replica-clocks.ts`), and a page compares only the clocks that have changed since the page before it.
 
 import type { Failure, Found, GetOptions, GetOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
 import { type Loss, lossOf } from '../../dynamo/coordinator/replica-answers.ts'
@@ -23,11 +24,13 @@ import type {
   ChangesRequest,
 } from '../../support/protocol/watch-messages.ts'
 import { advance, type FeedCursor, type Progress } from './feed-cursor.ts'
+import type { ClocksVersion, ClockTable, ReplicaClocks } from './replica-clocks.ts'
 
 export interface FeedPageDeps {
   readonly clock: Clock
   readonly replicas: Pick<Replicas, 'request' | 'reachable'>
   readonly levelOf: (member: string) => number
+  readonly replicaClocks: Pick<ReplicaClocks, 'current'>
   readonly changesHere: (request: ChangesRequest, budgetMs: number) => Promise<ChangesReply | Loss>
   readonly get: (options: GetOptions) => Promise<GetOutcome>
   /** A power of two that no value on this node exceeds. */
@@ -46,12 +49,27 @@ export interface PageQuestion {
   readonly partitions: readonly PartitionId[]
 }
 
+/**
+ * What a page found out about its cursor: in each partition that is not `open`, the cursor covers the clocks that
+ * `quorum` of these members had at these versions. A partition with a locked key stays open, as the cursor lacks its dot.
+ */
+export interface Comparison {
+  readonly quorum: number
+  readonly versions: ReadonlyMap<string, ClocksVersion>
+  readonly open: readonly PartitionId[]
+}
+
 interface Place {
   readonly index: number
   readonly partition: PartitionId
-  readonly progress: Progress
+  progress: Progress
   readonly asked: string[]
+  /** How many replicas have a clock that the cursor covers. */
+  covered: number
 }
+
+/** What one replica has for each place: null if it has no change. A place that no replica examined is absent. */
+type Findings = Map<Place, ChangedPartition | null>
 
 const PAGE_BYTES_MAX = 4 << 20
 /** Limits on the keys that are read concurrently. */
@@ -61,6 +79,8 @@ export class FeedPage {
   readonly changes: Map<string, Found | NotFound> = new Map()
   /** With `skipsLost`: the changed keys that the cursor has passed although their value is lost. */
   readonly lost: Set<string> = new Set()
+  /** Once the page is filled, the cursor that follows it. It is the same object if it has not moved. */
+  cursor: FeedCursor
   /** Whether the cursor is still behind. */
   more = false
   isExpired = false
@@ -70,15 +90,18 @@ export class FeedPage {
   failure: (Failure & { readonly key?: string }) | null = null
   readonly #deps: FeedPageDeps
   readonly #question: PageQuestion
-  readonly #cursor: FeedCursor
   readonly #quorum: number
   /** A read is strict only if W replicas are known to hold its result, so it must ask at least W. */
   readonly #readQuorum: number
   /** The members that have failed to answer. */
   readonly #failed = new Set<string>()
+  /** The clocks that members have reported for this page. Other pages may update a table beyond its version here. */
+  readonly #tables = new Map<string, ClockTable>()
+  readonly #versions = new Map<string, ClocksVersion>()
   #bytes = 0
+  /** See `FeedCursor.next`. */
+  #next: number
 
-  /** Filling the page advances `cursor` in place. */
   constructor(deps: FeedPageDeps, question: PageQuestion, cursor: FeedCursor) {
     const { ring, settingsOf } = question.view
     const { n, r, w, conflict } = settingsOf(question.stored).settings
@@ -86,7 +109,8 @@ export class FeedPage {
     const overlapping = Math.max(effectiveQuorum(r, size), size - effectiveQuorum(w, size) + 1)
     this.#deps = deps
     this.#question = question
-    this.#cursor = cursor
+    this.cursor = cursor
+    this.#next = cursor.next
     this.#quorum = conflict === 'atomic' ? effectiveQuorum('quorum', size) : overlapping
     this.#readQuorum = conflict === 'atomic' ? this.#quorum : Math.max(overlapping, effectiveQuorum(w, size))
   }
@@ -96,19 +120,59 @@ export class FeedPage {
     return limit > 0 && (this.changes.size + this.lost.size >= limit || this.#bytes >= PAGE_BYTES_MAX)
   }
 
-  async fill(): Promise<void> {
-    const { partitions, next } = this.#cursor
-    const turned = partitions.map((_, at): Place => {
+  async fill(previous: Comparison | undefined): Promise<Comparison> {
+    const due = previous?.quorum === this.#quorum ? await this.#dueSince(previous) : null
+    const places = this.#placesOf(due)
+    await this.#askQuorum(places)
+
+    const partitions = this.cursor.partitions.slice()
+    const moved = places.filter(({ index, progress }) => progress !== partitions[index])
+    for (const { index, progress } of moved) partitions[index] = progress
+    if (moved.length > 0) this.cursor = { partitions, next: this.#next }
+    const open = places.filter(({ covered }) => covered < this.#quorum).map(({ partition }) => partition)
+    return { quorum: this.#quorum, versions: this.#versions, open }
+  }
+
+  /** The partitions that may have changes, or null if one of the members cannot tell. */
+  async #dueSince({ versions, open }: Comparison): Promise<Set<PartitionId> | null> {
+    const members = [...versions.keys()].filter((member) => this.#isUsable(member))
+    await Promise.all(members.map((member) => this.#fetchClocks(member)))
+    const due = new Set(open)
+    for (const [member, { series, sequence }] of versions) {
+      const table = this.#tables.get(member)
+      if (table?.series !== series) return null
+      for (const partition of table.changedSince(sequence)) due.add(partition)
+    }
+    return due
+  }
+
+  async #fetchClocks(member: string): Promise<void> {
+    const { view, stored, timeoutMs } = this.#question
+    if (this.#tables.has(member) || this.#deps.levelOf(member) < LEVEL_OF.clockReports) return
+    const table = await this.#deps.replicaClocks.current(member, view, stored, timeoutMs / 2)
+    if (table === null) this.#failed.add(member)
+    else {
+      this.#tables.set(member, table)
+      this.#versions.set(member, table.version)
+    }
+  }
+
+  /** The places of these partitions, or of all, in the order in which they get their turn. */
+  #placesOf(due: ReadonlySet<PartitionId> | null): Place[] {
+    const { partitions, next } = this.cursor
+    const places: Place[] = []
+    for (let at = 0; at < partitions.length && places.length !== due?.size; at++) {
       const index = (next + at) % partitions.length
-      return {
-        index,
-        partition: this.#question.partitions[index] as PartitionId,
-        progress: partitions[index] as Progress,
-        asked: [],
-      }
-    })
+      const partition = this.#question.partitions[index] as PartitionId
+      if (due === null || due.has(partition))
+        places.push({ index, partition, progress: partitions[index] as Progress, asked: [], covered: 0 })
+    }
     // Partitions that have finished their first pass go first, or their positions would expire during a long one.
-    let places = turned.sort((a, b) => Number(a.progress.seen === null) - Number(b.progress.seen === null))
+    return places.sort((a, b) => Number(a.progress.seen === null) - Number(b.progress.seen === null))
+  }
+
+  async #askQuorum(all: readonly Place[]): Promise<void> {
+    let places = all
     for (let step = 0; step < this.#quorum && places.length > 0 && !this.#isFull; step++) {
       const found = await this.#find(places)
       if (this.isExpired) return
@@ -119,43 +183,64 @@ export class FeedPage {
     }
   }
 
-  /** Asks one more replica about each partition. The result omits partitions that no replica examined. */
-  async #find(places: readonly Place[]): Promise<Map<Place, ChangedPartition | null>> {
-    const found = new Map<Place, ChangedPartition | null>()
+  /** Asks one more replica about each partition. */
+  async #find(places: readonly Place[]): Promise<Findings> {
+    const found: Findings = new Map()
     for (let open = places; open.length > 0;) {
       const byMember = Map.groupBy(open, (place) => this.#nextReplica(place))
       const again = await Promise.all(
-        [...byMember].map(async ([member, own]) => {
-          if (member === undefined) return this.#noteNoQuorum(own[0] as Place)
-          const reply = await this.#ask(member, own)
-          if (reply.type !== 'changes') {
-            this.#failed.add(member)
-            return own
-          }
-          this.isExpired ||= reply.isExpired
-          const changed = new Map(reply.changed.map((one) => [one.partition, one]))
-          const unavailable = new Set(reply.unavailable)
-          for (const place of own.slice(0, reply.examined))
-            if (!unavailable.has(place.partition)) found.set(place, changed.get(place.partition) ?? null)
-          return own.filter(({ partition }) => unavailable.has(partition))
-        }),
+        [...byMember].map(async ([member, own]) =>
+          member === undefined ? this.#noteNoQuorum(own[0] as Place) : await this.#findAt(member, own, found),
+        ),
       )
       open = again.flat()
     }
     return found
   }
 
+  /** Adds what the member has to `found`, and returns the places that need another replica. */
+  async #findAt(member: string, places: readonly Place[], found: Findings): Promise<readonly Place[]> {
+    // To move to the present, a cursor needs every replica's durable clock, also one that it covers.
+    if (this.#question.limit > 0) await this.#fetchClocks(member)
+    if (this.#failed.has(member)) return places
+    const table = this.#tables.get(member)
+    const unserved: Place[] = []
+    const behind: Place[] = []
+    for (const place of places) {
+      const { seen } = place.progress
+      const clock = table?.clockOf(place.partition)
+      if (clock === null) unserved.push(place)
+      else if (seen !== null && clock?.isSubsetOf(seen)) {
+        found.set(place, null)
+        place.covered++
+      } else behind.push(place)
+    }
+    if (behind.length === 0) return unserved
+
+    const reply = await this.#ask(member, behind)
+    if (reply.type !== 'changes') {
+      this.#failed.add(member)
+      return [...unserved, ...behind]
+    }
+    this.isExpired ||= reply.isExpired
+    const changed = new Map(reply.changed.map((one) => [one.partition, one]))
+    const unavailable = new Set(reply.unavailable)
+    for (const place of behind.slice(0, reply.examined))
+      if (!unavailable.has(place.partition)) found.set(place, changed.get(place.partition) ?? null)
+    return [...unserved, ...behind.filter(({ partition }) => unavailable.has(partition))]
+  }
+
+  #isUsable(member: string): boolean {
+    const { replicas, levelOf } = this.#deps
+    return !this.#failed.has(member) && replicas.reachable(member) && levelOf(member) >= LEVEL_OF.watches
+  }
+
   /** This node first, then in preference order. */
   #nextReplica({ partition, asked }: Place): string | undefined {
     const { ring, self } = this.#question.view
-    const { replicas, levelOf } = this.#deps
     const { readers } = ring.quorumsOf(partition)
-    const isUsable = (member: string): boolean =>
-      !asked.includes(member) &&
-      !this.#failed.has(member) &&
-      replicas.reachable(member) &&
-      levelOf(member) >= LEVEL_OF.watches
-    const member = readers.includes(self) && isUsable(self) ? self : readers.find(isUsable)
+    const isLeft = (member: string): boolean => !asked.includes(member) && this.#isUsable(member)
+    const member = readers.includes(self) && isLeft(self) ? self : readers.find(isLeft)
     if (member !== undefined) asked.push(member)
     return member
   }
@@ -205,7 +290,7 @@ export class FeedPage {
   }
 
   /** Reads the changed keys until the page is full, and advances the cursor. Returns the places that are finished. */
-  async #emit(places: readonly Place[], found: ReadonlyMap<Place, ChangedPartition | null>): Promise<Place[]> {
+  async #emit(places: readonly Place[], found: Findings): Promise<Place[]> {
     const queue = places.flatMap((place) => found.get(place)?.keys.map((key) => ({ place, key })) ?? [])
     const emitted = new Map<Place, number>()
     const stalled = new Set<Place>()
@@ -224,7 +309,7 @@ export class FeedPage {
         if (outcome.type === 'found')
           for (const { content } of outcome.versions) this.#bytes += content?.bytes.length ?? 0
         emitted.set(place, (emitted.get(place) ?? 0) + 1)
-        this.#cursor.next = place.index + 1
+        this.#next = place.index + 1
       }
       // If a whole group failed, stop: each further group could take as long to fail.
       if (outcomes.every((outcome) => outcome === null) && outcomes.length > 1) break
@@ -271,24 +356,24 @@ export class FeedPage {
  * Moves the cursor past the first `emitted` of the changed keys, and returns whether the partition is finished. `changed`
  * is null if the replica found no change, and undefined if no replica examined the partition.
  */
-function advancePast({ progress }: Place, changed: ChangedPartition | null | undefined, emitted: number): boolean {
+function advancePast(place: Place, changed: ChangedPartition | null | undefined, emitted: number): boolean {
   if (changed === undefined) return false
   if (changed === null) return true
   const endsPass = changed.isComplete && emitted === changed.keys.length
   // A pass that began on an earlier page says nothing about what has changed since.
-  const isCurrent = endsPass && progress.pass === null
-  if (endsPass) advance(progress, decodeDotSet(changed.clock), null)
-  else if (emitted > 0) advance(progress, decodeDotSet(changed.clock), (changed.keys[emitted - 1] as ChangedKey).key)
+  const isCurrent = endsPass && place.progress.pass === null
+  const after = endsPass ? null : changed.keys[emitted - 1]?.key
+  if (after !== undefined) place.progress = advance(place.progress, decodeDotSet(changed.clock), after)
   return isCurrent
 }
 
 /** Moves the cursor to the present. It keeps only dots that all asked replicas have, as reads may miss the others. */
-function skip(places: readonly Place[], found: ReadonlyMap<Place, ChangedPartition | null>): Place[] {
+function skip(places: readonly Place[], found: Findings): Place[] {
   return places.filter((place) => {
     const changed = found.get(place)
     if (!changed) return false
     const clock = decodeDotSet(changed.clock)
-    place.progress.seen = place.progress.seen?.intersect(clock) ?? clock
+    place.progress = { seen: place.progress.seen?.intersect(clock) ?? clock, pass: null }
     return true
   })
 }

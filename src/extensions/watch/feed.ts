@@ -4,10 +4,12 @@
 import type { Failure, Found, NotFound } from '../../dynamo/coordinator/operations.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { type PartitionId, partitionId } from '../../core/ring/partition.ts'
-import { sleep } from '../../support/ports/clock.ts'
+import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { CursorCache } from './cursor-cache.ts'
 import type { EventIds } from './event-ids.ts'
-import { decodeCursor, encodeCursor, type FeedCursor, type FeedIdentity, newCursor } from './feed-cursor.ts'
-import { FeedPage, type FeedPageDeps } from './feed-page.ts'
+import { type FeedCursor, type FeedIdentity, newCursor } from './feed-cursor.ts'
+import type { FeedPage } from './feed-page.ts'
+import type { FeedPages } from './feed-pages.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
 export interface ChangesOptions {
@@ -49,13 +51,18 @@ export type ChangesOutcome =
   | { readonly type: 'not-serving'; readonly detail: string }
   | (Failure & { readonly key?: string })
 
-export interface FeedDeps extends FeedPageDeps {
+export interface FeedDeps {
+  readonly clock: Clock
   readonly signal: AbortSignal
   readonly clusterView: () => ClusterView
   readonly clusterId: () => string
   readonly notServing: () => string | null
   readonly storedNameOf: (bucket: string) => string
   readonly subscriptions: Subscriptions
+  /** Whether all members can limit their notifications to a prefix. */
+  readonly notifiesByPrefix: () => boolean
+  readonly pages: FeedPages
+  readonly cursorCache: CursorCache
   readonly eventIds: EventIds
   /** A cursor up to this length is its own event id. */
   readonly eventIdCharsMax: () => number
@@ -82,7 +89,7 @@ type PageState = 'caught-up' | 'behind' | 'stalled' | 'failed'
 /** A waiting consumer polls at least this often, and four times per `changesSeconds`, to keep its cursor valid. */
 const IDLE_MS_MAX = 10_000
 const POLLS_PER_RETENTION = 4
-/** The pause after a notification that yielded no changes, for example because the key is outside the prefix. */
+/** The pause after a notification that yielded no changes, for example because the key is in another shard. */
 const PAUSE_MS = 50
 /** How long a page that makes no progress is retried, regardless of `waitMs`. */
 const STUCK_MS = 500
@@ -126,8 +133,8 @@ async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stor
       const woken = alarm.reset()
       const limit: number = isSkipping ? 0 : options.limit
       const question = { view, stored, prefix, limit, timeoutMs, skipsLost, partitions }
-      const page: FeedPage = new FeedPage(deps, question, cursor)
-      await page.fill()
+      const page: FeedPage = await deps.pages.after(cursor, question)
+      cursor = page.cursor
       if (page.isExpired || deps.storedNameOf(bucket) !== stored) return { type: 'cursor-expired' }
 
       const waitedMs = clock.monotonic() - startedAt
@@ -138,7 +145,7 @@ async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stor
       const isEmpty = page.changes.size === 0 && page.lost.size === 0
       if (isEmpty && isOver && state === 'failed')
         return page.failure ?? { type: 'not-serving', detail: 'the replicas did not report their clocks in time' }
-      if (!isEmpty || isOver) return await finish(deps, options, feed, page, cursor, changesSeconds)
+      if (!isEmpty || isOver) return await finish(deps, options, feed, page, changesSeconds)
 
       if (isSkipping && page.more) cursor = newCursor(identity)
       else isSkipping = false
@@ -174,18 +181,21 @@ function idleMsOf(leftMs: number, changesSeconds: number): number {
   return Math.min(Math.ceil(leftMs), IDLE_MS_MAX, (changesSeconds * 1000) / POLLS_PER_RETENTION)
 }
 
-/** Wakes a waiting consumer when its bucket may have changed, its request is aborted, or the node stops. */
+/** Wakes a waiting consumer when its keys may have changed, its request is aborted, or the node stops. */
 class Alarm {
   readonly #request: AbortSignal | undefined
   readonly #node: AbortSignal
   readonly #unsubscribe: (() => void) | null
   #woken = new AbortController()
-  readonly #wake = (): void => this.#woken.abort()
+  /** Without a reason, each abort would build an error with a stack trace. */
+  readonly #wake = (): void => this.#woken.abort('woken')
 
-  constructor(deps: FeedDeps, { bucket, waitMs, signal }: ChangesOptions) {
+  constructor(deps: FeedDeps, { bucket, prefix, waitMs, signal }: ChangesOptions) {
+    const isPrefix = prefix !== '' && deps.notifiesByPrefix()
+    const subject = { bucket, key: isPrefix ? prefix : '', isPrefix }
     this.#request = signal
     this.#node = deps.signal
-    this.#unsubscribe = waitMs > 0 ? deps.subscriptions.subscribe({ bucket, key: '' }, this.#wake) : null
+    this.#unsubscribe = waitMs > 0 ? deps.subscriptions.subscribe(subject, this.#wake) : null
     this.#request?.addEventListener('abort', this.#wake)
     this.#node.addEventListener('abort', this.#wake)
   }
@@ -209,26 +219,27 @@ async function finish(
   options: ChangesOptions,
   { identity, scope }: Feed,
   page: FeedPage,
-  cursor: FeedCursor,
   changesSeconds: number,
 ): Promise<Changes> {
   const { lastEventId } = options
-  const result = resultOf(page, cursor, identity)
+  const { cursor } = page
+  const result = resultOf(page, deps.cursorCache.encode(cursor, identity))
   if (lastEventId === undefined || result.cursor.length <= deps.eventIdCharsMax()) return result
-  const last = decodeCursor(lastEventId ?? options.cursor ?? '', identity)
+  const last = deps.cursorCache.decode(lastEventId ?? options.cursor ?? '', identity)
   const lastId = typeof last !== 'string' && 'own' in last ? last : null
   const position = { cursor, isCaughtUp: !page.more, isFirstPage: lastEventId === null, scope, changesSeconds }
   const id = await deps.eventIds.next(lastId, position)
-  return { ...result, eventId: encodeCursor(id, identity) }
+  const isUnchanged = id.own === lastId?.own && id.shared === lastId.shared
+  return { ...result, eventId: deps.cursorCache.encode(isUnchanged ? lastId : id, identity) }
 }
 
 /** The cursor from which the request starts. An event id is looked up among the saved cursors. */
 async function startOf(
-  { eventIds }: FeedDeps,
+  { eventIds, cursorCache }: FeedDeps,
   { cursor: text, timeoutMs }: ChangesOptions,
   { identity, changesSeconds }: Feed,
 ): Promise<FeedCursor | Exclude<ChangesOutcome, Changes>> {
-  const given = text === null || text === 'now' ? newCursor(identity) : decodeCursor(text, identity)
+  const given = text === null || text === 'now' ? newCursor(identity) : cursorCache.decode(text, identity)
   if (typeof given === 'string') return { type: given }
   if (!('own' in given)) return given
   if (changesSeconds === 0) return { type: 'no-feed' }
@@ -239,13 +250,13 @@ async function startOf(
   return cursor === 'cursor-expired' ? { type: cursor } : cursor
 }
 
-function resultOf({ changes: all, lost, more }: FeedPage, cursor: FeedCursor, identity: FeedIdentity): Changes {
+function resultOf({ changes: all, lost, more }: FeedPage, cursor: string): Changes {
   const items = [...all].map(([key, outcome]) => ({ key, outcome }))
   return {
     type: 'changes',
     changes: items,
     ...(lost.size > 0 && { lost: [...lost] }),
-    cursor: encodeCursor(cursor, identity),
+    cursor,
     more,
   }
 }

@@ -6,6 +6,7 @@
 
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { bucketNameOf } from '../../core/bucket-generation.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { reportIfBug } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { Subject, WatchReply, WatchRequest } from '../../support/protocol/watch-messages.ts'
@@ -16,6 +17,7 @@ export interface InterestsDeps {
   readonly signal: AbortSignal
   readonly replicas: Pick<Replicas, 'request'>
   readonly budgetMs: number
+  readonly levelOf: (member: string) => number
   /** Resolves once the changes so far are durable, so that the reads which follow need not wait. */
   readonly synced: () => Promise<void>
   readonly nudgeSelf: (subjects: readonly Subject[]) => void
@@ -26,16 +28,29 @@ interface Interest extends Subject {
   readonly leases: Map<string, number>
 }
 
+interface BucketInterests {
+  readonly keys: Map<string, Interest>
+  readonly prefixes: Map<string, Interest>
+  /** A changed key is looked up once for each length, however many prefixes there are. */
+  prefixLengths: Set<number>
+}
+
 export const SUBJECTS_PER_MESSAGE = 512
 export const LEASE_MS = 60_000
 /** Further keys are not registered but reported as new each time, so their watchers read them at every renewal. */
 const INTERESTS_MAX = 200_000
 const RETRY_MS = 250
 
+/** A member may have been rolled back since a prefix was subscribed to. It gets the whole bucket in its place. */
+export function knownAtLevel(level: number, subjects: readonly Subject[]): readonly Subject[] {
+  if (level >= LEVEL_OF.prefixWatches) return subjects
+  return subjects.map(({ bucket, key, isPrefix }) => ({ bucket, key: isPrefix ? '' : key }))
+}
+
 export class Interests {
   readonly #deps: InterestsDeps
-  /** By bucket and key. */
-  readonly #interests = new Map<string, Map<string, Interest>>()
+  /** By bucket. */
+  readonly #interests = new Map<string, BucketInterests>()
   /** The unsent nudges, by member. A member has an entry while a delivery loop is running for it. */
   readonly #unsent = new Map<string, Set<Interest>>()
   #count = 0
@@ -46,14 +61,21 @@ export class Interests {
 
   register(member: string, { subjects, leaseMs }: WatchRequest): WatchReply {
     const now = this.#deps.clock.monotonic()
-    const areNew = subjects.map(({ bucket, key }) => {
-      const keys = this.#interests.get(bucket) ?? new Map<string, Interest>()
-      let interest = keys.get(key)
+    const areNew = subjects.map(({ bucket, key, isPrefix }) => {
+      const inBucket: BucketInterests = this.#interests.get(bucket) ?? {
+        keys: new Map(),
+        prefixes: new Map(),
+        prefixLengths: new Set(),
+      }
+      const isRange = isPrefix === true || key === ''
+      const interests = isRange ? inBucket.prefixes : inBucket.keys
+      let interest = interests.get(key)
       if (interest === undefined) {
         if (this.#count >= INTERESTS_MAX) return true
-        interest = { bucket, key, leases: new Map<string, number>() }
-        keys.set(key, interest)
-        this.#interests.set(bucket, keys)
+        interest = { bucket, key, isPrefix, leases: new Map<string, number>() }
+        interests.set(key, interest)
+        if (isRange) inBucket.prefixLengths.add(key.length)
+        this.#interests.set(bucket, inBucket)
         this.#count++
         if (this.#count === 1) void this.#expire()
       }
@@ -67,13 +89,14 @@ export class Interests {
   /** Call after every change of a record. */
   changed(stored: string, key: string): void {
     if (this.#count === 0) return
-    const keys = this.#interests.get(bucketNameOf(stored))
-    if (keys === undefined) return
-    const inKey = keys.get(key)
-    // The empty key stands for the whole bucket.
-    const inBucket = keys.get('')
+    const inBucket = this.#interests.get(bucketNameOf(stored))
+    if (inBucket === undefined) return
+    const inKey = inBucket.keys.get(key)
     if (inKey) this.#queueNudges(inKey)
-    if (inBucket) this.#queueNudges(inBucket)
+    for (const length of inBucket.prefixLengths) {
+      const inPrefix = length <= key.length && inBucket.prefixes.get(key.slice(0, length))
+      if (inPrefix) this.#queueNudges(inPrefix)
+    }
   }
 
   #queueNudges(interest: Interest): void {
@@ -85,7 +108,7 @@ export class Interests {
   }
 
   async #deliver(member: string, unsent: Set<Interest>): Promise<void> {
-    const { clock, signal, self, replicas, budgetMs, synced, nudgeSelf } = this.#deps
+    const { clock, signal, self, replicas, budgetMs, levelOf, synced, nudgeSelf } = this.#deps
     this.#unsent.set(member, unsent)
     while (unsent.size > 0 && !signal.aborted) {
       await synced().catch(reportIfBug)
@@ -94,7 +117,8 @@ export class Interests {
       const subjects = taken.filter(({ leases }) => (leases.get(member) ?? 0) > clock.monotonic())
       if (member === self) nudgeSelf(subjects)
       else if (subjects.length > 0) {
-        const { type } = await replicas.request(member, { type: 'nudge', subjects }, { budgetMs })
+        const known = knownAtLevel(levelOf(member), subjects)
+        const { type } = await replicas.request(member, { type: 'nudge', subjects: known }, { budgetMs })
         if (type === 'nudge') continue
         for (const interest of subjects) unsent.add(interest)
         await sleep(clock, RETRY_MS, signal)
@@ -107,14 +131,21 @@ export class Interests {
     const { clock, signal } = this.#deps
     do {
       await sleep(clock, LEASE_MS / 2, signal)
-      const now = clock.monotonic()
-      for (const [bucket, keys] of this.#interests) {
-        for (const [key, { leases }] of keys) {
-          for (const [member, endsAt] of leases) if (endsAt <= now) leases.delete(member)
-          if (leases.size === 0 && keys.delete(key)) this.#count--
-        }
-        if (keys.size === 0) this.#interests.delete(bucket)
+      for (const [bucket, inBucket] of this.#interests) {
+        const { keys, prefixes } = inBucket
+        this.#dropEnded(keys)
+        this.#dropEnded(prefixes)
+        inBucket.prefixLengths = new Set(prefixes.keys().map(({ length }) => length))
+        if (keys.size + prefixes.size === 0) this.#interests.delete(bucket)
       }
     } while (this.#count > 0 && !signal.aborted)
+  }
+
+  #dropEnded(interests: Map<string, Interest>): void {
+    const now = this.#deps.clock.monotonic()
+    for (const [key, { leases }] of interests) {
+      for (const [member, endsAt] of leases) if (endsAt <= now) leases.delete(member)
+      if (leases.size === 0 && interests.delete(key)) this.#count--
+    }
   }
 }

@@ -7,10 +7,9 @@
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
-import { idOf } from '../../core/ring/partition.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { Subject, WatchReply, WatchRequest } from '../../support/protocol/watch-messages.ts'
-import { LEASE_MS, SUBJECTS_PER_MESSAGE } from './interests.ts'
+import { knownAtLevel, LEASE_MS, SUBJECTS_PER_MESSAGE } from './interests.ts'
 
 export interface SubscriptionsDeps {
   readonly clock: Clock
@@ -31,6 +30,10 @@ interface Subscription extends Subject {
 
 const RETRY_MS = 1000
 
+function idOf({ bucket, key, isPrefix }: Subject): string {
+  return `${isPrefix ? 'prefix' : 'key'} ${bucket.length}:${bucket}${key}`
+}
+
 export class Subscriptions {
   readonly #deps: SubscriptionsDeps
   readonly #all = new Map<string, Subscription>()
@@ -42,9 +45,9 @@ export class Subscriptions {
   }
 
   /** Returns the function that ends the subscription. */
-  subscribe({ bucket, key }: Subject, listener: () => void): () => void {
-    const known = this.#all.get(idOf({ bucket, key }))
-    const subscription = known ?? { bucket, key, listeners: new Set<() => void>() }
+  subscribe(subject: Subject, listener: () => void): () => void {
+    const known = this.#all.get(idOf(subject))
+    const subscription = known ?? { ...subject, listeners: new Set<() => void>() }
     if (known === undefined) {
       this.#all.set(idOf(subscription), subscription)
       if (this.#all.size === 1) void this.#keepRenewing()
@@ -81,12 +84,13 @@ export class Subscriptions {
     }
   }
 
-  #replicasOf({ bucket, key }: Subject): readonly string[] {
+  #replicasOf({ bucket, key, isPrefix }: Subject): readonly string[] {
     const view = this.#deps.clusterView()
     if (view === null) return []
     const { ring, settingsOf } = view
     const stored = this.#deps.storedNameOf(bucket)
-    return key === '' ? ring.members : ring.primaries(ring.partitionIdOf(stored, key, settingsOf(stored).settings.n))
+    if (key === '' || isPrefix) return ring.members
+    return ring.primaries(ring.partitionIdOf(stored, key, settingsOf(stored).settings.n))
   }
 
   #register(subscription: Subscription): void {
@@ -118,7 +122,8 @@ export class Subscriptions {
     const { clusterView, replicas, budgetMs, levelOf, registerHere } = this.#deps
     if (member === clusterView()?.self) return registerHere(request).areNew
     if (levelOf(member) < LEVEL_OF.watches) return null
-    const reply = await replicas.request(member, request, { budgetMs })
+    const subjects = knownAtLevel(levelOf(member), request.subjects)
+    const reply = await replicas.request(member, { ...request, subjects }, { budgetMs })
     return reply.type === 'watch' ? reply.areNew : null
   }
 }

@@ -5,15 +5,19 @@ import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
-import { changesHere } from '../../dynamo/replica/changes.ts'
+import { type ChangesDeps, changesHere } from '../../dynamo/replica/changes.ts'
+import { ClockReports, clockScopeOf } from '../../dynamo/replica/clock-reports.ts'
 import type { ListDeps } from '../../dynamo/replica/list.ts'
 import { PurgeFloors } from '../../dynamo/replica/purge-floors.ts'
 import { RecentChanges } from '../../dynamo/replica/recent-changes.ts'
 import { tryToStore } from '../../dynamo/storage/storage.ts'
+import { CursorCache } from '../../extensions/watch/cursor-cache.ts'
 import { CursorStore } from '../../extensions/watch/cursor-store.ts'
 import { EventIds } from '../../extensions/watch/event-ids.ts'
 import { changes, type ChangesOptions, type ChangesOutcome, type FeedDeps } from '../../extensions/watch/feed.ts'
+import { FeedPages } from '../../extensions/watch/feed-pages.ts'
 import { Interests } from '../../extensions/watch/interests.ts'
+import { ReplicaClocks } from '../../extensions/watch/replica-clocks.ts'
 import { Subscriptions } from '../../extensions/watch/subscriptions.ts'
 import { Watches } from '../../extensions/watch/watches.ts'
 import type { ControlPlane } from './control-plane.ts'
@@ -69,13 +73,9 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
   })
   const floors = new PurgeFloors(storage, (bucket) => buckets.settingsOf(bucket))
   const recent = new RecentChanges(storage, indexes.partitions)
-  const here = changesHere.bind(null, {
-    ...listDeps,
-    storage,
-    floors,
-    recent,
-    isLeaving: (one) => replica.isLeaving(one),
-  })
+  const changesDeps: ChangesDeps = { ...listDeps, storage, floors, recent, isLeaving: (one) => replica.isLeaving(one) }
+  const here = changesHere.bind(null, changesDeps)
+  const clockReports = new ClockReports(changesDeps, options.random)
 
   storage.onRecord = (partition, bucket, key, change, received) => {
     if (change !== 'replaced') keyIndexes.update(partition, bucket, key, change === 'created')
@@ -119,17 +119,34 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     const reply = await here(request, budgetMs)
     return reply.type === 'refused' ? requests.refuse(reply.reason) : reply
   })
+  requests.registerGuarded('clocks', (_from, request) => {
+    const reply = clockReports.answer(request)
+    return reply.type === 'refused' ? requests.refuse(reply.reason) : reply
+  })
+  const replicaClocks = new ReplicaClocks({
+    clock,
+    replicas,
+    clocksHere: (request) => clockReports.answer(request),
+    scopeOf: (stored) => clockScopeOf(buckets.settingsOf(stored).settings),
+  })
+  const pages = new FeedPages({
+    ...shared,
+    replicaClocks,
+    changesHere: here,
+    largestValueBytes: () => storage.memtable.largestValueBytes,
+  })
   const feed: FeedDeps = {
     ...shared,
     subscriptions,
-    changesHere: here,
+    notifiesByPrefix: () => below.featureLevels.cluster >= LEVEL_OF.prefixWatches,
+    pages,
+    cursorCache: new CursorCache(limits.bytesMax),
     clusterView: below.clusterView,
     notServing: lifecycle.whyNotServing,
     eventIds: new EventIds(clock, cursors),
     eventIdCharsMax: () => (below.featureLevels.cluster >= LEVEL_OF.eventIds ? limits.eventIdCharsMax : Infinity),
     epoch: options.feedEpoch ?? 0,
     clusterId: () => below.membership.table?.clusterId ?? '',
-    largestValueBytes: () => storage.memtable.largestValueBytes,
   }
   return { watches: new Watches({ ...shared, subscriptions }), changes: (asked) => changes(feed, asked), floors }
 }

@@ -54,7 +54,7 @@ import {
   SNAPSHOT_TAKE,
 } from './snapshot-messages.ts'
 import { PACE, REASON_CHARS_MAX, VITALS } from './vitals-messages.ts'
-import { CHANGES, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
+import { CHANGES, CLOCKS, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
 // A reason travels as its position in this list: append only.
 const REASONS: readonly RefusalReason[] = [
@@ -253,6 +253,7 @@ const MESSAGES: Table = {
   changes: { code: 83, ...CHANGES },
   cursor: { code: 84, ...CURSOR },
   attempt: { code: 85, request: { attempt: LABEL }, reply: { isRunning: BOOLEAN } },
+  clocks: { code: 88, ...CLOCKS },
   increment: { code: 90, ...INCREMENT },
   'snapshot-hold': { code: 91, ...SNAPSHOT_HOLD },
   'snapshot-resume': { code: 92, ...SNAPSHOT_RESUME },

@@ -47,6 +47,8 @@ import type { VitalsReply, VitalsRequest } from './vitals-messages.ts'
 import type {
   ChangesReply,
   ChangesRequest,
+  ClocksReply,
+  ClocksRequest,
   CursorReply,
   CursorRequest,
   NudgeReply,
@@ -290,6 +292,7 @@ export type Request =
   | CursorRequest
   | NudgeRequest
   | ChangesRequest
+  | ClocksRequest
   | SnapshotRequest
 
 // ── replies ──────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -504,6 +507,7 @@ export type Reply =
   | CursorReply
   | NudgeReply
   | ChangesReply
+  | ClocksReply
   | SnapshotReply
   | Refusal
 

@@ -1,4 +1,4 @@
-// The messages of watches and the change feed. They need feature level 2, and `cursor` needs level 3.
+// The messages of watches and the change feed. They need feature level 2, `cursor` needs level 3, and `clocks` 5.
 
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { integer, KEY_BYTES_MAX, LABEL_BYTES_MAX, STORED_NAME_BYTES_MAX } from './fields.ts'
@@ -11,6 +11,7 @@ import {
   type Layouts,
   listOf,
   nullable,
+  optional,
   textOf,
   tuple,
 } from './layout.ts'
@@ -19,6 +20,8 @@ import {
 export interface Subject {
   readonly bucket: string
   readonly key: string
+  /** Whether `key` stands for all keys that begin with it. Needs feature level 5. */
+  readonly isPrefix?: boolean | undefined
 }
 
 /** Asks the receiver to send a `nudge` whenever one of the subjects changes, for the next `leaseMs`. */
@@ -95,6 +98,30 @@ export interface ChangesReply {
   readonly isExpired: boolean
 }
 
+/** Asks which of the bucket's partition clocks have changed since an earlier reply. */
+export interface ClocksRequest {
+  readonly type: 'clocks'
+  readonly bucket: string
+  /** The `series` and `sequence` of that reply. If the receiver has another series by now, it sends all its clocks. */
+  readonly series: string
+  readonly since: number
+  readonly membersDigest: string
+  readonly settingsVersion: number
+}
+
+export interface ReportedClock {
+  readonly partition: PartitionId
+  /** Null if the receiver is no longer a complete replica. A partition that it has never served is left out. */
+  readonly clock: Uint8Array | null
+}
+
+export interface ClocksReply {
+  readonly type: 'clocks'
+  readonly series: string
+  readonly sequence: number
+  readonly changed: readonly ReportedClock[]
+}
+
 /** A cursor that event ids name. */
 export interface StoredCursor {
   readonly bytes: Uint8Array
@@ -122,7 +149,7 @@ export interface CursorReply {
 
 const [BUCKET, KEY] = [textOf(STORED_NAME_BYTES_MAX, 1), textOf(KEY_BYTES_MAX)]
 const TIME: Field<number> = { parse: (fields, at) => integer(fields, at, Number.MAX_SAFE_INTEGER) }
-const SUBJECTS = listOf(tuple<Subject>({ bucket: BUCKET, key: KEY }))
+const SUBJECTS = listOf(tuple<Subject>({ bucket: BUCKET, key: KEY, isPrefix: optional(BOOLEAN) }))
 const CHANGED_KEY = tuple<ChangedKey>({
   key: textOf(KEY_BYTES_MAX, 1),
   dots: BINARY,
@@ -153,6 +180,21 @@ export const CHANGES: Layouts<ChangesRequest, ChangesReply> = {
     ),
     unavailable: listOf(INTEGER),
     isExpired: BOOLEAN,
+  },
+}
+
+export const CLOCKS: Layouts<ClocksRequest, ClocksReply> = {
+  request: {
+    bucket: BUCKET,
+    series: textOf(LABEL_BYTES_MAX),
+    since: AMOUNT,
+    membersDigest: textOf(LABEL_BYTES_MAX),
+    settingsVersion: AMOUNT,
+  },
+  reply: {
+    series: textOf(LABEL_BYTES_MAX),
+    sequence: AMOUNT,
+    changed: listOf(tuple<ReportedClock>({ partition: INTEGER, clock: nullable(BINARY) })),
   },
 }
 

@@ -194,6 +194,18 @@ export const request: Arbitrary<Request> = fc.oneof(
     save: orNull(fc.record({ bytes: binary, savedAtMs: whole, untilMs: whole, isShared: fc.boolean() })),
     wantsBytes: fc.boolean(),
   }),
+  fc.record({
+    type: fc.constant('nudge' as const),
+    subjects: fc.array(fc.record({ bucket, key, isPrefix: fc.constant(true) })),
+  }),
+  fc.record({
+    type: fc.constant('clocks' as const),
+    bucket,
+    series: label,
+    since: uint,
+    membersDigest: label,
+    settingsVersion: uint,
+  }),
   fc.record({ type: fc.constant('nudge' as const), subjects: fc.array(fc.record({ bucket, key: label })) }),
   fc.record({
     type: fc.constant('changes' as const),
@@ -423,6 +435,12 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('watch' as const), areNew: fc.array(fc.boolean()) }),
   fc.record({ type: fc.constant('cursor' as const), untilMs: whole, bytes: orNull(binary) }),
   fc.record({ type: fc.constant('nudge' as const) }),
+  fc.record({
+    type: fc.constant('clocks' as const),
+    series: label,
+    sequence: uint,
+    changed: fc.array(fc.record({ partition: uint, clock: orNull(binary) })),
+  }),
   fc.record({
     type: fc.constant('changes' as const),
     examined: uint,

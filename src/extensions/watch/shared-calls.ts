@@ -1,0 +1,53 @@
+// Lets callers with the same question share one call.
+//
+// Invariant: a caller gets the result of a call that began after it asked. A call that is already running could have
+// missed a write that the caller knows to be acknowledged.
+
+import type { Clock } from '../../support/ports/clock.ts'
+
+/** Callers gather while the call before theirs runs, but only this long, so that timeouts do not add up. */
+const GATHER_MS_MAX = 20
+
+interface Call<Result> {
+  hasBegun: boolean
+  readonly result: Promise<Result>
+}
+
+export class SharedCalls<Result> {
+  readonly #clock: Clock
+  /** The latest call for each question, until it ends. */
+  readonly #latest = new Map<string, Call<Result>>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  run(question: string, work: () => Promise<Result>): Promise<Result> {
+    const previous = this.#latest.get(question)
+    if (previous && !previous.hasBegun) return previous.result
+    const begin = async (): Promise<Result> => {
+      call.hasBegun = true
+      try {
+        return await work()
+      } finally {
+        if (this.#latest.get(question) === call) this.#latest.delete(question)
+      }
+    }
+    const call: Call<Result> = { hasBegun: false, result: this.#gather(previous).then(begin) }
+    this.#latest.set(question, call)
+    return call.result
+  }
+
+  /** Without a previous call, only the callers that one event has woken together are gathered. */
+  #gather(previous: Call<Result> | undefined): Promise<void> {
+    if (previous === undefined) return Promise.resolve()
+    return new Promise((resolve) => {
+      const timer = this.#clock.after(GATHER_MS_MAX, resolve)
+      const end = (): void => {
+        timer.cancel()
+        resolve()
+      }
+      previous.result.then(end, end)
+    })
+  }
+}

@@ -1,0 +1,28 @@
+// Which cursors a node keeps in decoded form.
+
+import { expect, test } from 'vitest'
+import { CursorCache } from '../../../src/extensions/watch/cursor-cache.ts'
+import { newCursor } from '../../../src/extensions/watch/feed-cursor.ts'
+
+const identity = { question: ['kitchen', '', '0/1'], source: ['cluster', 'kitchen'], partitions: 64 }
+
+test('a cached cursor is valid only for its own feed', () => {
+  const cache = new CursorCache(Infinity)
+  const cursor = newCursor(identity)
+  const text = cache.encode(cursor, identity)
+  expect(cache.decode(text, { ...identity })).toBe(cursor)
+  expect(cache.decode(text, { ...identity, question: ['cellar', '', '0/1'] })).toBe('bad-cursor')
+  expect(cache.decode(text, { ...identity, source: ['other', 'kitchen'] })).toBe('cursor-expired')
+})
+
+test('the oldest cursors make room, and one beyond the whole budget displaces none', () => {
+  const cache = new CursorCache(1 << 20)
+  const cursors = Array.from({ length: 10 }, (_, next) => ({ ...newCursor(identity), next }))
+  const texts = cursors.map((cursor) => cache.encode(cursor, identity))
+  const large = { ...identity, partitions: 1024 }
+  cache.encode(newCursor(large), large)
+  expect(cache.decode(texts[9]!, identity)).toBe(cursors[9])
+  const oldest = cache.decode(texts[0]!, identity)
+  expect(oldest).not.toBe(cursors[0])
+  expect(oldest).toEqual(cursors[0])
+})

@@ -1,0 +1,18 @@
+// A node's copy of one member's partition clocks.
+
+import { expect, test } from 'vitest'
+import { DotSet } from '../../../src/core/causality/dot-set.ts'
+import { encodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
+import { ClockTable } from '../../../src/extensions/watch/replica-clocks.ts'
+
+test('a table names the partitions that have changed, and ignores a reply that was overtaken', () => {
+  const table = new ClockTable('run')
+  const apply = (sequence: number, partition: number, clock: Uint8Array | null): void =>
+    table.apply({ type: 'clocks', series: 'run', sequence, changed: [{ partition, clock }] })
+  const clock = encodeDotSet(DotSet.empty())
+  apply(1, 7, clock)
+  apply(3, 8, null)
+  apply(2, 8, clock)
+  expect(table.clockOf(8)).toBeNull()
+  expect([0, 1, 3].map((sequence) => table.changedSince(sequence))).toEqual([[7, 8], [8], []])
+})
