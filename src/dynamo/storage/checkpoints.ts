@@ -418,9 +418,13 @@ export class Checkpoints {
     return this.#stopping || this.#options.wal.failed !== null
   }
 
-  /** The target size of a range. A single large partition may exceed it. */
+  /**
+   * The target size of a range. A single large partition may exceed it. Ranges shrink with a very small disk, because a
+   * partly replaced file would otherwise take the part of the reserve that a sync needs before tombstones are purged.
+   */
   get rangeBytes(): number {
-    const bytesMin = Math.min(RANGE.bytesMin, this.#options.checkpointBytesMin / 4)
+    const { checkpointBytesMin, budget } = this.#options
+    const bytesMin = Math.min(RANGE.bytesMin, checkpointBytesMin / 4, budget.size * RANGE.share)
     return Math.min(RANGE.bytesMost, Math.max(bytesMin, this.#liveBytes * RANGE.share))
   }
 
