@@ -24,11 +24,23 @@ const STATES_MAX = 500_000
  */
 export function whyNoOrder<Operation extends Interval, State>(
   history: readonly Operation[],
-  { initial, isAnswered, nameOf, statesAfter }: Model<Operation, State>,
+  model: Model<Operation, State>,
   statesMax: number = STATES_MAX,
 ): string | null {
+  const why = searchBy('start', history, model, statesMax)
+  // One wrong early choice can spend all states on the orders of unknown operations. Another preference may avoid it.
+  return why?.startsWith('undecided') ? searchBy('end', history, model, statesMax) : why
+}
+
+/** Of concurrent operations, the search tries the one with the earliest `time` first. */
+function searchBy<Operation extends Interval, State>(
+  time: keyof Interval,
+  history: readonly Operation[],
+  { initial, isAnswered, nameOf, statesAfter }: Model<Operation, State>,
+  statesMax: number,
+): string | null {
   // Answered operations come first, so that an unknown one is used only where it is needed.
-  const operations = history.toSorted((a, b) => Number(isAnswered(b)) - Number(isAnswered(a)) || a.start - b.start)
+  const operations = history.toSorted((a, b) => Number(isAnswered(b)) - Number(isAnswered(a)) || a[time] - b[time])
   const visited = new Set<string>()
   let best = { left: Infinity, why: '' }
 
