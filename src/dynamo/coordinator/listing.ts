@@ -1,13 +1,18 @@
 // Lists a bucket in (hash, key) order, or an ordered one in key order. One round (`scan-round.ts`) usually fills a
 // page. A key on which the replicas disagree is resolved by a quorum read. A listing is on none of the write paths.
 //
+// A caller that needs only the number of keys lets the replicas count each partition. Only the partitions on which they
+// disagree are then listed, so the number is the one that a listing would give.
+//
 // Invariant: a key that was acknowledged before the first page and stays live is listed exactly once. The cursor is a
 // position in that order, so membership changes do not move it.
 
 import { bucketNameOf } from '../../core/bucket-generation.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
+import { partitionOf } from '../../core/ring/partition.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { ListPosition } from '../../support/protocol/listing-messages.ts'
 import { shown } from './answers.ts'
@@ -19,9 +24,12 @@ import { planFor } from './plan.ts'
 import { read } from './reading.ts'
 import { salvage } from './salvage.ts'
 import { partitionAt, startOf } from './scan-order.ts'
-import { type Candidate, type ScanDeps, type Scanned, type ScanPlan, ScanRound } from './scan-round.ts'
+import { type Candidate, type ScanDeps, type Scanned, type ScanPlan, ScanRound, type ScanScope } from './scan-round.ts'
+import { recordsPerPartition, spanToCount, spanToList } from './scan-span.ts'
 
 export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHere'> {
+  /** The number of records that this node has of a bucket. */
+  readonly recordsHere: (bucket: string) => number
   readonly getAtomic: (options: GetOptions) => Promise<GetOutcome>
 }
 
@@ -84,7 +92,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   const stop = version === NOT_FINALIZED ? noQuorum(after, 0) : await listing.run()
 
   // Keys that were found before a quorum was missing still make a page, and the next page reports the failure.
-  if (stop.type === 'no-quorum' && listing.keys.length === 0) {
+  if (stop.type === 'no-quorum' && listing.keys.length + listing.counted === 0) {
     const partition = partitionAt(stop.at, partitions)
     const cursor = cursors.encode(listing.position)
     return { type: 'quorum-not-met', partition, required, acknowledged: stop.acknowledged, cursor }
@@ -127,6 +135,7 @@ function pageOf(listing: Listing, stop: ListingStop, options: ListOptions, curso
     cursor: more ? cursors.encode(position) : null,
     more,
   }
+  if (listing.counted > 0) page = { ...page, counted: listing.counted }
   if (listing.mayMissWrites) page = { ...page, resyncing: true }
   if (options.salvage === true) page = { ...page, partial: listing.isPartial }
   if (more && options.fromOffset !== undefined) {
@@ -152,7 +161,8 @@ type Liveness = 'live' | 'absent' | 'unknown'
 /** One page while it is being filled. */
 class Listing {
   readonly keys: ListPosition[] = []
-  /** Every live key up to here is in `keys`. */
+  counted = 0
+  /** Every live key up to here is either in `keys` or in `counted`. */
   position: ListPosition
   /** See `Scanned` for these two. */
   mayMissWrites = false
@@ -160,54 +170,118 @@ class Listing {
   readonly #deps: ListingDeps
   readonly #plan: ScanPlan
   readonly #limit: number
+  readonly #mayCount: boolean
   readonly #deadlineAt: number
+  #turnBeganAt: number
 
-  constructor(deps: ListingDeps, plan: ScanPlan, { limit, timeoutMs }: ListOptions, after: ListPosition) {
+  constructor(deps: ListingDeps, plan: ScanPlan, { limit, timeoutMs, mayCount }: ListOptions, after: ListPosition) {
     this.position = after
     this.#deps = deps
     this.#plan = plan
     this.#limit = limit
-    this.#deadlineAt = deps.clock.monotonic() + timeoutMs
+    this.#mayCount = mayCount === true && !plan.isSalvage && plan.question.range === undefined
+    this.#turnBeganAt = deps.clock.monotonic()
+    this.#deadlineAt = this.#turnBeganAt + timeoutMs
   }
 
-  async run(): Promise<ListingStop> {
-    const { clock, hedgeMs } = this.#deps
-    const { required, halfTimeAt } = this.#plan
-    let turnBegan = clock.monotonic()
+  run(): Promise<ListingStop> {
+    const { recordsHere, membersBelow, replicas } = this.#deps
+    const { view, question } = this.#plan
+    const perPartition = recordsPerPartition(recordsHere(question.bucket), this.#plan)
+    if (this.#mayCount) {
+      const span = spanToCount(perPartition)
+      const asksOlderMember = membersBelow(LEVEL_OF.scanCounts).some((member) => replicas.reachable(member))
+      if (span > 0 && !asksOlderMember) return this.#count(span)
+    }
+    // An index finds the keys of a rare prefix in all partitions at once, so a second round would double the cost.
+    const usesIndex = question.prefix !== '' && view.settingsOf(question.bucket).settings.ordered
+    return this.#list(usesIndex || question.range ? 0 : perPartition)
+  }
+
+  /** The first round expects `guess` entries in each partition. Later ones go by what the earlier ones have found. */
+  async #list(guess: number): Promise<ListingStop> {
+    const first = this.#partition
+    let perPartition = guess
     let entries = 0
     for (;;) {
       const limit = Math.max(this.#room, Math.min(ENTRIES_MAX, 2 * entries))
-      const { candidates, end, acknowledged, mayMissWrites, isPartial } = await new Promise<Scanned>((resolve) => {
-        const round = new ScanRound(this.#deps, this.#plan, this.position, limit, resolve)
-        new FanOut(clock, this.#deadlineAt, hedgeMs).run(round)
-      })
-      entries += candidates.length
-      this.mayMissWrites ||= mayMissWrites
-      this.isPartial ||= isPartial
+      const span = spanToList(limit, perPartition)
+      const endOfSpan = this.#partition + span
+      const scanned = await this.#scan({ after: this.position, span, limit })
+      const stop = await this.#add(scanned)
+      if (stop !== null) return stop
+      // If the span has held exactly a page, only another round can tell whether that page is the last.
+      if (this.#room === 0 && this.#partition < endOfSpan) return { type: 'page-full' }
+      if (this.#isLate) return { type: 'half-time' }
+      entries += scanned.candidates.length
+      if (guess > 0) perPartition = entries / (this.#partition - first + 1)
+    }
+  }
 
-      const pending = candidates.filter(({ isLive }) => isLive !== false)
-      while (pending.length > 0) {
-        if (this.#room === 0) return { type: 'page-full' }
-        const next = pending.splice(0, this.#room)
-        const liveness = await Promise.all(next.map((candidate) => this.#livenessOf(candidate)))
-        for (const [at, candidate] of next.entries()) {
-          if (liveness[at] === 'unknown') return noQuorum(candidate, required - 1)
-          if (liveness[at] === 'live') this.keys.push(candidate)
-          this.position = candidate
-        }
-      }
+  /** Counts the keys of up to `span` partitions. */
+  async #count(span: number): Promise<ListingStop> {
+    const { partitions } = this.#plan.view.ring
+    const { counts, end, acknowledged } = await this.#scan({ after: this.position, span, limit: 0, wantsCounts: true })
+    const stop = await this.#countByListing(end === null ? partitions : partitionAt(end, partitions), counts)
+    // The next page counts the partitions that this one has not passed.
+    const reached = stop.type === 'end-of-bucket' ? partitions : this.#partition
+    for (const [id, live] of counts) if (partitionOf(id) < reached) this.counted += live
+    return end !== null && acknowledged !== null ? noQuorum(end, acknowledged) : stop
+  }
 
-      if (end === null) return { type: 'end-of-bucket' }
-      this.position = end
-      if (acknowledged !== null) return noQuorum(end, acknowledged)
+  /** Advances to the start of `endPartition`, and counts the keys of the partitions that are not `counted` yet. */
+  async #countByListing(endPartition: number, counted: Scanned['counts']): Promise<ListingStop> {
+    while (this.#partition < endPartition) {
+      const span = endPartition - this.#partition
+      const stop = await this.#add(await this.#scan({ after: this.position, span, limit: this.#limit, counted }))
+      this.counted += this.keys.length
+      this.keys.length = 0
+      if (stop !== null && stop.type !== 'page-full') return stop
+      if (this.#isLate) return { type: 'half-time' }
+    }
+    return { type: 'page-full' }
+  }
+
+  async #scan(scope: ScanScope): Promise<Scanned> {
+    const { clock, hedgeMs } = this.#deps
+    if (this.#plan.required === 1 && clock.monotonic() - this.#turnBeganAt > TURN_MS) {
+      await sleep(clock, 0)
+      this.#turnBeganAt = clock.monotonic()
+    }
+    const scanned = await new Promise<Scanned>((resolve) => {
+      new FanOut(clock, this.#deadlineAt, hedgeMs).run(new ScanRound(this.#deps, this.#plan, scope, resolve))
+    })
+    this.mayMissWrites ||= scanned.mayMissWrites
+    this.isPartial ||= scanned.isPartial
+    return scanned
+  }
+
+  /** Adds the live keys of a round to the page. Returns null if another round can follow. */
+  async #add({ candidates, end, acknowledged }: Scanned): Promise<ListingStop | null> {
+    const pending = candidates.filter(({ isLive }) => isLive !== false)
+    while (pending.length > 0) {
       if (this.#room === 0) return { type: 'page-full' }
-      // Return at half time even with no keys. A long scan would otherwise always time out, and never make progress.
-      if (clock.monotonic() >= halfTimeAt) return { type: 'half-time' }
-      if (required === 1 && clock.monotonic() - turnBegan > TURN_MS) {
-        await sleep(clock, 0)
-        turnBegan = clock.monotonic()
+      const next = pending.splice(0, this.#room)
+      const liveness = await Promise.all(next.map((candidate) => this.#livenessOf(candidate)))
+      for (const [at, candidate] of next.entries()) {
+        if (liveness[at] === 'unknown') return noQuorum(candidate, this.#plan.required - 1)
+        if (liveness[at] === 'live') this.keys.push(candidate)
+        this.position = candidate
       }
     }
+    if (end === null) return { type: 'end-of-bucket' }
+    this.position = end
+    return acknowledged === null ? null : noQuorum(end, acknowledged)
+  }
+
+  /** The partition of `position`. */
+  get #partition(): number {
+    return partitionAt(this.position, this.#plan.view.ring.partitions)
+  }
+
+  /** A page ends at half time, even with no keys. A long scan would otherwise always time out. */
+  get #isLate(): boolean {
+    return this.#deps.clock.monotonic() >= this.#plan.halfTimeAt
   }
 
   /** How many more keys the page takes. */

@@ -448,6 +448,8 @@ export interface ListOptions extends Pick<GetOptions, 'expectConflict' | 'salvag
   readonly cursorPerKey?: boolean
   /** Without a cursor: starts at this offset in hash space (`listing-cursor.ts`), and gives the page a `next`. */
   readonly fromOffset?: number
+  /** The caller needs only the number of keys, so the page may have `counted` in place of some or all of its `keys`. */
+  readonly mayCount?: boolean
   /** Lists an ordered bucket in UTF-8 byte order. The range includes `start` and excludes `end` either way. */
   readonly order?: 'asc' | 'desc' | undefined
   readonly start?: string | undefined
@@ -479,6 +481,8 @@ export interface Page {
   readonly resyncing?: true
   /** With `salvage`: whether the page covers a partition of which no complete replica answered. */
   readonly partial?: boolean
+  /** With `mayCount`: the number of keys that the page covers besides `keys`. The limit does not apply to them. */
+  readonly counted?: number
   /** With `snapshot`: the value of each key. */
   readonly found?: readonly SnapshotValue[]
   /** With `cursorPerKey`: for each key, the cursor that continues after it. */

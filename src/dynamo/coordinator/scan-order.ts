@@ -32,12 +32,9 @@ export function comparePositions(a: ListPosition, b: ListPosition): number {
  * Checks that the keys follow `after`, are in order, and lie in the requested partitions. In hash order, `end` must be
  * the last key or the start of a later partition.
  */
-export function isValidReply(
-  { keys, end, bootstrapping }: ScanReply,
-  request: ScanRequest,
-  partitions: number,
-  compare: Order,
-): boolean {
+export function isValidReply(reply: ScanReply, request: ScanRequest, partitions: number, compare: Order): boolean {
+  const { keys, end, bootstrapping } = reply
+  if (request.wantsCounts ? !hasValidCounts(reply, request) : reply.counts !== undefined) return false
   if (keys.length === 0 && end === null) return true
   const listed = new Set(request.partitions.map(partitionOf))
   const [first = 0] = listed
@@ -54,4 +51,17 @@ export function isValidReply(
   if (request.range) return hasKeys ? compare(previous, end) <= 0 : compare(previous, end) < 0
   if (end.key === '') return partitionAt(end, partitions) > partitionAt(previous, partitions)
   return hasKeys && comparePositions(previous, end) === 0
+}
+
+/** Checks that the reply has counts instead of keys, and at most one for each partition that it answers for. */
+function hasValidCounts({ keys, counts, bootstrapping }: ScanReply, { partitions }: ScanRequest): boolean {
+  if (counts === undefined || keys.length > 0) return false
+  const leftOut = new Set(bootstrapping)
+  let next = 0
+  for (const { partition } of counts) {
+    const at = partitions.indexOf(partition, next)
+    if (at < 0 || leftOut.has(partition)) return false
+    next = at + 1
+  }
+  return true
 }

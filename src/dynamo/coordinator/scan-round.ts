@@ -1,7 +1,7 @@
 // Reads a range of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first,
 // then in preference order, replacing any that fails or is slow. A member gets one request for all of its partitions;
 // below `LEVEL_OF.scans` it gets one per partition. A listing in key order must hear from all partitions to list any
-// key.
+// key. A round that counts asks in the same way, but compares whole partitions instead of keys.
 //
 // Invariant: a reply says nothing about keys after its end, so the result ends at the earliest end of any reply.
 
@@ -9,11 +9,12 @@ import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { readOverlapNeeded } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
-import { type PartitionId, partitionId, partitionOf } from '../../core/ring/partition.ts'
+import { type PartitionId, partitionId, partitionOf, REPLICAS_MAX } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
 import {
   type ListPosition,
   listRequestOf,
+  type PartitionCount,
   scanReplyOf,
   type ScanReply,
   type ScanRequest,
@@ -42,6 +43,18 @@ export interface ScanPlan {
   readonly slow: Set<string>
 }
 
+/** What one round reads. */
+export interface ScanScope {
+  readonly after: ListPosition
+  /** The most partitions to read, beginning with that of `after`. A round in key order reads all. */
+  readonly span: number
+  /** The most keys to ask of a member. */
+  readonly limit: number
+  readonly wantsCounts?: boolean
+  /** The partitions to pass over, because an earlier round has counted them. */
+  readonly counted?: Scanned['counts']
+}
+
 export interface Candidate extends ListPosition {
   /** Null if the replicas disagree. */
   isLive: boolean | null
@@ -50,6 +63,8 @@ export interface Candidate extends ListPosition {
 export interface Scanned {
   /** In listing order, including deleted keys. */
   readonly candidates: readonly Candidate[]
+  /** With `wantsCounts`: the number of live keys in each partition on which the replicas agree. */
+  readonly counts: ReadonlyMap<PartitionId, number>
   /** Where the next round begins. Null after the last partition. */
   readonly end: ListPosition | null
   /** If the partition at `end` lacks a quorum, the number of replicas that answered for it. Otherwise null. */
@@ -69,9 +84,13 @@ interface PartitionTally {
   open: number
   /** The open requests that have missed the hedge delay. */
   overdue: number
+  /** A partition that is passed over counts as answered by all replicas. */
   answered: number
   /** The answers from replicas that are not resyncing. */
   complete: number
+  /** The first count that a replica has sent, and the number of replies that had the same one. */
+  count: PartitionCount | null
+  votes: number
 }
 
 /** A request to one member. */
@@ -103,6 +122,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   readonly #plan: ScanPlan
   readonly #after: ListPosition
   readonly #limit: number
+  readonly #wantsCounts: boolean
   readonly #done: (scanned: Scanned) => void
   /** The members that need a request for each partition. */
   readonly #olderMembers: readonly string[]
@@ -113,6 +133,8 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   readonly #compare: Order
   /** One tally per partition, in order. Partitions after the earliest end of a reply are dropped. */
   readonly #tallies: PartitionTally[] = []
+  /** How many of the partitions are not passed over. */
+  readonly #partitionsToRead: number = 0
   /** The earliest end of a reply, if it is within the last of `#tallies`. */
   #end: ListPosition | null = null
   readonly #found = new Map<string, FoundKey>()
@@ -122,12 +144,14 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   #hasQuorums = false
   #isExpired = false
 
-  constructor(deps: ScanDeps, plan: ScanPlan, after: ListPosition, limit: number, done: (scanned: Scanned) => void) {
+  constructor(deps: ScanDeps, plan: ScanPlan, scope: ScanScope, done: (scanned: Scanned) => void) {
     super()
+    const { after, span, limit, wantsCounts = false, counted } = scope
     this.#deps = deps
     this.#plan = plan
     this.#after = after
     this.#limit = limit
+    this.#wantsCounts = wantsCounts
     this.#done = done
     this.#olderMembers = deps.membersBelow(LEVEL_OF.scans)
     const { ring, settingsOf } = plan.view
@@ -138,18 +162,31 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     this.#isInKeyOrder = range !== undefined
     this.#compare = range ? keyOrder(range.isDescending) : comparePositions
     this.#firstPartition = range ? 0 : partitionAt(after, ring.partitions)
-    const endPartition = Math.min(ring.partitions, this.#firstPartition + this.#partitionsMax())
+    const endPartition = Math.min(ring.partitions, this.#firstPartition + this.#partitionsMax(span))
     for (let partition = this.#firstPartition; partition < endPartition; partition++) {
       const id = partitionId(partition, n)
       const { readers } = ring.quorumsOf(id)
-      this.#tallies.push({ id, readers, asked: 0, open: 0, overdue: 0, answered: 0, complete: 0 })
+      const isPassedOver = counted?.has(id) === true
+      if (!isPassedOver) this.#partitionsToRead++
+      const answered = isPassedOver ? REPLICAS_MAX : 0
+      this.#tallies.push({
+        id,
+        readers,
+        asked: 0,
+        open: 0,
+        overdue: 0,
+        answered,
+        complete: answered,
+        count: null,
+        votes: 0,
+      })
     }
   }
 
-  #partitionsMax(): number {
+  #partitionsMax(span: number): number {
     if (this.#isInKeyOrder) return Infinity
     const asksOlderMember = this.#olderMembers.some((member) => this.#deps.replicas.reachable(member))
-    return asksOlderMember ? SINGLE_PARTITIONS_MAX : PARTITIONS_MAX
+    return Math.min(span, asksOlderMember ? SINGLE_PARTITIONS_MAX : PARTITIONS_MAX)
   }
 
   protected start(): void {
@@ -183,6 +220,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     this.#countAnswer(ask, reply)
     if (reply === null) return
     this.#mergeKeys(reply)
+    this.#mergeCounts(reply)
     if (reply.end) this.#stopAt(reply.end)
   }
 
@@ -218,13 +256,22 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     }
   }
 
+  #mergeCounts({ counts = [] }: ScanReply): void {
+    for (const count of counts) {
+      const tally = this.#tallies[partitionOf(count.partition) - this.#firstPartition]
+      if (tally === undefined) break
+      tally.count ??= count
+      if (tally.count.digest === count.digest && tally.count.live === count.live) tally.votes++
+    }
+  }
+
   protected hedge(): void {
     for (const [ask, member] of this.#openAsks) {
       ask.isOverdue = true
       this.#plan.slow.add(member)
     }
     for (const tally of this.#tallies) tally.overdue = tally.open
-    this.#keysEnough = Math.min(this.#keysEnough, this.#limit)
+    if (!this.#wantsCounts) this.#keysEnough = Math.min(this.#keysEnough, this.#limit)
   }
 
   protected expire(): void {
@@ -273,7 +320,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   /** Returns whether any member was asked. */
   #askMore(): boolean {
     const assigned = this.#assignPartitions()
-    const partitionCount = this.#tallies.length
+    const partitionCount = Math.min(this.#tallies.length, this.#partitionsToRead)
     for (const [member, ids] of assigned) {
       const salvage = this.#plan.isSalvage && !this.#deps.membersBelow(LEVEL_OF.salvageScans).includes(member)
       const groups = this.#olderMembers.includes(member) ? ids.map((id) => [id]) : [ids]
@@ -289,32 +336,30 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   /** Chooses further replicas for the partitions that need them, and counts them as asked. */
   #assignPartitions(): Map<string, PartitionId[]> {
     const { required, isSalvage } = this.#plan
-    const ranks = new Map<string, Rank>()
-    const rankOf = (member: string): Rank => {
-      const known = ranks.get(member)
-      if (known !== undefined) return known
-      const rank = this.#rankOf(member)
-      ranks.set(member, rank)
-      return rank
-    }
+    const rankOf = memoized((member: string) => this.#rankOf(member))
+    // Partitions with the same replicas share their `readers`, so those are ranked once.
+    const orderOf = memoized((readers: readonly string[]) => askingOrder(readers.map(rankOf)))
     const assigned = new Map<string, PartitionId[]>()
     for (const tally of this.#tallies) {
-      const { id, readers } = tally
-      for (const rank of RANKS)
-        for (let at = 0; at < readers.length && this.#needsReplica(tally); at++) {
-          const member = readers[at] as string
-          const wasAsked = (tally.asked & (1 << at)) !== 0
-          if (wasAsked || rankOf(member) !== rank) continue
-          tally.asked |= 1 << at
-          tally.open++
-          const ids = assigned.get(member)
-          if (ids === undefined) assigned.set(member, [id])
-          else ids.push(id)
-        }
+      if (this.#needsReplica(tally)) this.#assign(tally, orderOf(tally.readers), assigned)
       // The listing cannot pass this partition.
       if (tally.answered + tally.open < required && !isSalvage) break
     }
     return assigned
+  }
+
+  #assign(tally: PartitionTally, order: readonly number[], assigned: Map<string, PartitionId[]>): void {
+    for (const at of order) {
+      const wasAsked = (tally.asked & (1 << at)) !== 0
+      if (wasAsked) continue
+      tally.asked |= 1 << at
+      tally.open++
+      const member = tally.readers[at] as string
+      const ids = assigned.get(member)
+      if (ids === undefined) assigned.set(member, [tally.id])
+      else ids.push(tally.id)
+      if (!this.#needsReplica(tally)) return
+    }
   }
 
   #needsReplica(tally: PartitionTally): boolean {
@@ -326,6 +371,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     const { replicas } = this.#deps
     if (!replicas.reachable(member)) return 'unusable'
     if (this.#isInKeyOrder && this.#olderMembers.includes(member)) return 'unusable'
+    if (this.#wantsCounts && this.#deps.membersBelow(LEVEL_OF.scanCounts).includes(member)) return 'unusable'
     if (this.#plan.slow.has(member) || replicas.slow.has(member)) return 'slow'
     return member === this.#plan.view.self ? 'self' : 'peer'
   }
@@ -339,7 +385,8 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     const share = shareOfFirst + partitions.length / partitionCount
     const limit = Math.min(this.#limit, Math.ceil(2 * share * this.#limit) + 16)
     const after = skipped === 0 ? this.#after : null
-    return { type: 'scan', ...this.#plan.question, partitions, after, limit }
+    const request: ScanRequest = { type: 'scan', ...this.#plan.question, partitions, after, limit }
+    return this.#wantsCounts ? { ...request, wantsCounts: true } : request
   }
 
   /** Limits the result to what a reply that stopped at `end` has covered. */
@@ -372,13 +419,46 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     return next < partitions ? startOf(next, partitions) : null
   }
 
+  /** Computes `Scanned.counts`. */
+  #agreedCounts(): Map<PartitionId, number> {
+    const counts = new Map<PartitionId, number>()
+    if (!this.#wantsCounts) return counts
+    for (const { id, count, votes, answered } of this.#tallies) {
+      if (count === null) counts.set(id, 0)
+      else if (votes === answered && count.live !== null) counts.set(id, count.live)
+    }
+    return counts
+  }
+
   #finish(acknowledged: number | null): void {
     const end = this.#endOfResult()
     const candidates = [...this.#found.values()].filter((found) => end === null || this.#compare(found, end) <= 0)
     for (const found of candidates) if (found.votes < found.tally.answered) found.isLive = null
     const mayMissWrites = this.#tallies.some(({ complete }) => complete < this.#overlap)
     const isPartial = this.#tallies.some(({ answered }) => answered === 0)
+    const counts = this.#agreedCounts()
     this.end()
-    this.#done({ candidates: candidates.sort(this.#compare), end, acknowledged, mayMissWrites, isPartial })
+    this.#done({ candidates: candidates.sort(this.#compare), counts, end, acknowledged, mayMissWrites, isPartial })
+  }
+}
+
+/** The indexes of the replicas with these ranks, in the order in which they are asked. */
+function askingOrder(ranks: readonly Rank[]): number[] {
+  const order: number[] = []
+  for (const rank of RANKS) {
+    for (let at = 0; at < ranks.length; at++) if (ranks[at] === rank) order.push(at)
+  }
+  return order
+}
+
+function memoized<Key, Value>(compute: (key: Key) => Value): (key: Key) => Value {
+  const known = new Map<Key, Value>()
+  return (key) => {
+    let value = known.get(key)
+    if (value === undefined) {
+      value = compute(key)
+      known.set(key, value)
+    }
+    return value
   }
 }

@@ -1,7 +1,7 @@
 // Lists one replica's keys of a bucket in some of its partitions, in (hash, key) order. Each key has a digest, so that
-// the coordinator can tell whether the replicas agree. A partition holds the records of all buckets, so the scan
-// filters raw bytes and yields to the event loop. An ordered bucket's index serves ranges in key order, and finds the
-// keys of a rare prefix.
+// the coordinator can tell whether the replicas agree. The scan passes over other buckets in the index, tests
+// the prefix on raw bytes, and yields to the event loop. An ordered bucket's index serves ranges in key order, and
+// finds the keys of a rare prefix. On request, a count for each partition takes the place of its keys.
 //
 // Invariant: the member table and the bucket's settings were those of the request throughout the scan. Otherwise a
 // partition may have been dropped meanwhile, or the keys may be in other partitions, and either would look empty.
@@ -9,17 +9,18 @@
 import { isLockedVersion } from '../../core/atomic/register.ts'
 import { liveOf } from '../../core/causality/attempts.ts'
 import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord, type KeyRecord } from '../../core/causality/record.ts'
 import { hash64FromHex, hexOf } from '../../core/hash64.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
-import { EVERY_HASH, firstHashOf, keyHash } from '../../core/ring/key-hash.ts'
+import { firstHashOf, keyHash } from '../../core/ring/key-hash.ts'
 import { type PartitionId, partitionOf } from '../../core/ring/partition.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type {
   KeyRange,
   ListedKey,
   ListPosition,
+  PartitionCount,
   ScanReply,
   ScanRequest,
 } from '../../support/protocol/listing-messages.ts'
@@ -32,6 +33,7 @@ import {
 } from '../storage/memtable.ts'
 import type { SortedKeys } from '../storage/sorted-keys.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
+import { KeyCounter } from './key-counter.ts'
 import type { KeyIndexes } from './key-indexes.ts'
 import { digestOf } from './partition-index.ts'
 import type { ReplicaService } from './replica-service.ts'
@@ -51,6 +53,8 @@ export type ScanResult = ScanReply | Refused
 
 /** A scan yields after it has examined this many records, which takes a few milliseconds. */
 export const RECORDS_PER_TURN = 32_768
+/** Decoding a record takes as long as examining this many. */
+const DECODING_WEIGHT = 10
 /** A scan starts no further partition after this share of its budget, so that a large listing makes progress. */
 const BUDGET_SHARE = 1 / 4
 
@@ -85,6 +89,7 @@ class HashOrderScan {
   readonly #indexed: Map<PartitionId, MemtableEntry[]> | null
 
   readonly #keys: ListedKey[] = []
+  readonly #counts: PartitionCount[] = []
   readonly #bootstrapping: PartitionId[] = []
   readonly #resyncing: PartitionId[] = []
   /** Where the page ends, if that is before the end of the requested partitions. */
@@ -120,6 +125,7 @@ class HashOrderScan {
       end: this.#end,
       bootstrapping: this.#bootstrapping,
       resyncing: this.#resyncing,
+      ...(this.#request.wantsCounts && { counts: this.#counts }),
     }
   }
 
@@ -137,30 +143,38 @@ class HashOrderScan {
   }
 
   *run(): Generator<void> {
+    const { bucket, partitions, wantsCounts } = this.#request
     let start = startOf(this.#request)
-    for (const partition of this.#request.partitions) {
+    for (const partition of partitions) {
       if (this.#end !== null || this.#refusal !== null) return
       if (this.#isLate) {
         const firstHash = firstHashOf(partitionOf(partition), this.#ring.partitions)
         this.#end = { hash: hexOf(firstHash), key: '' }
         return
       }
-      yield* this.#scanPartition(partition, start)
+      const isListed = this.#noteState(partition)
+      if (isListed && this.#deps.memtable.mayHold(partition, bucket)) {
+        yield* wantsCounts ? this.#countPartition(partition, start) : this.#listPartition(partition, start)
+        if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
+      }
       // Only the first partition can have been listed in part already.
       start = null
     }
   }
 
-  *#scanPartition(partition: PartitionId, start: ScanPosition | null): Generator<void> {
-    const { memtable, bootstrap, service } = this.#deps
-    const { bucket, salvage, limit } = this.#request
+  /** Notes whether the partition is bootstrapping or resyncing, and returns whether its keys belong in the reply. */
+  #noteState(partition: PartitionId): boolean {
+    const { bootstrap, service } = this.#deps
     if (bootstrap.isBootstrapping(partition)) {
       this.#bootstrapping.push(partition)
-      if (!salvage) return
+      if (!this.#request.salvage) return false
     }
     if (service.isResyncing(partition, this.#settings)) this.#resyncing.push(partition)
-    if (memtable.count(partition) === 0 || memtable.usageOf(bucket).keys === 0) return
+    return true
+  }
 
+  *#listPartition(partition: PartitionId, start: ScanPosition | null): Generator<void> {
+    const { limit } = this.#request
     for (const entry of this.#candidates(partition, start)) {
       if (entry !== null && (start === null || comparePositions(entry, start) > 0)) {
         const last = this.#keys.at(-1)
@@ -174,14 +188,30 @@ class HashOrderScan {
       }
       if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
     }
-    if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
+  }
+
+  *#countPartition(partition: PartitionId, start: ScanPosition | null): Generator<void> {
+    const counter = new KeyCounter()
+    const needsDecoding: RecordTest = (buffer, at, bytes, bucket, keyAt, hash, hasTail) => {
+      if (!this.#isWanted(buffer, at, bytes, bucket, keyAt, hash, hasTail)) return false
+      const isCounted = counter.addIfSteady(hash, buffer, at, this.#nowMs)
+      return !isCounted
+    }
+    for (const entry of this.#deps.memtable.scanBucket(partition, this.#request.bucket, needsDecoding, start)) {
+      if (entry !== null) {
+        const record = decodeRecord(entry.bytes)
+        counter.add(entry.hash.hi, record, livenessOf(record, this.#nowMs))
+        this.#recordsSincePause += DECODING_WEIGHT
+      }
+      if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
+    }
+    if (!counter.isEmpty) this.#counts.push(counter.finish(partition))
   }
 
   /** The partition's records with the bucket and prefix, in order. A scan also yields null wherever it may pause. */
   #candidates(partition: PartitionId, start: ScanPosition | null): Iterable<MemtableEntry | null> {
     if (this.#indexed !== null) return this.#indexed.get(partition) ?? []
-    const range = start === null ? EVERY_HASH : { ...EVERY_HASH, from: start.hash.hi }
-    return this.#deps.memtable.scanMatching(partition, range, this.#isWanted)
+    return this.#deps.memtable.scanBucket(partition, this.#request.bucket, this.#isWanted, start)
   }
 
   readonly #isWanted: RecordTest = (buffer, recordAt, _bytes, bucket, keyAt) => {
@@ -205,8 +235,11 @@ function listedKeyOf({ hash, key, bytes }: MemtableEntry, nowMs: number): Listed
   const record = decodeRecord(bytes)
   const digest = digestOf(hash, record)
   if (digest === null) return null
-  const live = record.versions.some(isLockedVersion) ? null : liveOf(record.versions, nowMs).length > 0
-  return { hash: hexOf(hash), key, digest: hexOf(digest), live }
+  return { hash: hexOf(hash), key, digest: hexOf(digest), live: livenessOf(record, nowMs) }
+}
+
+function livenessOf({ versions }: KeyRecord, nowMs: number): ListedKey['live'] {
+  return versions.some(isLockedVersion) ? null : liveOf(versions, nowMs).length > 0
 }
 
 /** The records with the prefix, by partition and in scan order. Null without an index, or if there are too many. */

@@ -1,6 +1,12 @@
 // Interns bucket names as small numbers, so that an item stores its bucket in a byte or two, and tracks each bucket's
-// usage.
+// usage and partitions.
 // Invariant: a number belongs to one bucket while that bucket has live records. Afterwards it may be reused.
+
+import { type PartitionId, partitionOf } from '../../core/ring/partition.ts'
+import { LABELS } from './index-page.ts'
+
+/** That makes 1,024 bits. In a ring with more partitions, several share a bit. */
+const PARTITION_WORDS = 32
 
 interface BucketUse {
   readonly name: string
@@ -10,6 +16,21 @@ interface BucketUse {
   diskBytes: number
   /** Whether the bucket's items carry tags (`item.ts`). */
   isTagged: boolean
+  /** A bit for each partition in which the bucket has had a record since it got its number. */
+  readonly partitionBits: number[]
+}
+
+/** The label of a bucket's entries in the index. Buckets share one only if there are more than `LABELS` of them. */
+export function labelOf(number: number): number {
+  return 1 + (number % LABELS)
+}
+
+function wordOf(partition: PartitionId): number {
+  return (partitionOf(partition) >>> 5) % PARTITION_WORDS
+}
+
+function bitOf(partition: PartitionId): number {
+  return 1 << (partitionOf(partition) & 31)
 }
 
 export class BucketNumbers {
@@ -47,6 +68,7 @@ export class BucketNumbers {
         bytes: 0,
         diskBytes: 0,
         isTagged: false,
+        partitionBits: new Array<number>(PARTITION_WORDS).fill(0),
       }
       this.#byName.set(name, use)
       this.#byNumber[use.number] = use
@@ -62,6 +84,17 @@ export class BucketNumbers {
   markTagged(number: number): void {
     const use = this.#byNumber[number] as BucketUse
     use.isTagged = true
+  }
+
+  markPartition(number: number, partition: PartitionId): void {
+    const { partitionBits } = this.#byNumber[number] as BucketUse
+    const word = wordOf(partition)
+    partitionBits[word] = (partitionBits[word] as number) | bitOf(partition)
+  }
+
+  mayBeIn(name: string, partition: PartitionId): boolean {
+    const word = this.#byName.get(name)?.partitionBits[wordOf(partition)] ?? 0
+    return (word & bitOf(partition)) !== 0
   }
 
   addOnDisk(number: number, bytes: number): void {

@@ -2,6 +2,10 @@
 // linear probing (Amble and Knuth, "Ordered hash tables", 1974). A hash's home slot, where probing starts, ascends with
 // the hash. One table therefore serves both lookups and ordered scans, and growing it is an in-order copy. The caller
 // orders entries with equal hashes.
+//
+// Each entry also has a label from 1 to `LABELS`, which stands for its bucket. Searching the labels is far cheaper than
+// reading each item to learn its bucket. They take a byte for each slot, but only in a page where they differ.
+//
 // Invariant: hashes ascend, and there is no empty slot between an entry's home slot and the entry.
 
 /** A page with more entries is split when it is next rebuilt, which bounds the work of an insertion. */
@@ -17,7 +21,12 @@ const SPILL = 8
 /** The memory that a page takes besides its slots: its own object and that of the typed array. */
 export const PAGE_OVERHEAD_BYTES = 320
 
-/** What a key takes in the index at the mean load factor. */
+/** The memory of the object that holds a page's labels. */
+const LABELS_OVERHEAD_BYTES = 200
+
+export const LABELS = 255
+
+/** What a key takes in the index at the mean load factor, without its label. */
 export const INDEX_BYTES_PER_KEY = 11
 
 export class IndexPage {
@@ -25,6 +34,9 @@ export class IndexPage {
   readonly from: number
   /** Two words per slot: the hash and the reference. A reference of 0 marks an empty slot. */
   #slots: Uint32Array
+  /** The label of each slot, or 0 if it is empty. Null while all entries have `#soleLabel`. */
+  #labels: Buffer | null = null
+  #soleLabel = 0
   #count = 0
   /**
    * A hash's home slot is `(hash - #low) * #scale`. A hash outside the range that the page was built for is clamped to
@@ -44,7 +56,8 @@ export class IndexPage {
   }
 
   get bytes(): number {
-    return this.#slots.byteLength + PAGE_OVERHEAD_BYTES
+    const labelBytes = this.#labels === null ? 0 : this.#labels.length + LABELS_OVERHEAD_BYTES
+    return this.#slots.byteLength + labelBytes + PAGE_OVERHEAD_BYTES
   }
 
   /** The number of slots. */
@@ -87,21 +100,56 @@ export class IndexPage {
     return at
   }
 
+  /** Like `next`, for the entries with this label. */
+  nextLabelled(slot: number, label: number): number {
+    const labels = this.#labels
+    if (labels === null) return label === this.#soleLabel ? this.next(slot) : this.size
+    // The call of `indexOf` pays off only if there is something to skip.
+    let at = slot
+    while (at < labels.length && labels[at] === 0) at++
+    if (labels[at] !== label) at = labels.indexOf(label, at)
+    return at < 0 ? this.size : at
+  }
+
   /**
    * `slot` must be the result of `seek`, optionally advanced past entries with the same hash. Returns false, with
    * nothing changed, if the page is full and must be rebuilt first.
    */
-  insert(slot: number, hash: number, ref: number): boolean {
+  insert(slot: number, hash: number, ref: number, label: number): boolean {
     const { size } = this
     if (this.#count >= LOAD.max * this.#homeSlots) return false
     let free = slot
     while (free < size && this.#slots[2 * free + 1] !== 0) free++
     if (free >= size) return false
-    this.#slots.copyWithin(2 * (slot + 1), 2 * slot, 2 * free)
-    this.#slots[2 * slot] = hash
-    this.#slots[2 * slot + 1] = ref
+    for (let to = free; to > slot; to--) this.#copy(to - 1, to)
+    if (this.#count === 0) this.#soleLabel = label
+    if (label !== this.#soleLabel) this.#labels ??= this.#labelEachSlot()
+    this.#set(slot, hash, ref, label)
     this.#count++
     return true
+  }
+
+  #labelEachSlot(): Buffer {
+    const labels = Buffer.alloc(this.size)
+    for (let slot = this.next(0); slot < this.size; slot = this.next(slot + 1)) labels[slot] = this.#soleLabel
+    return labels
+  }
+
+  #label(slot: number): number {
+    return this.#labels === null ? this.#soleLabel : (this.#labels[slot] as number)
+  }
+
+  #set(slot: number, hash: number, ref: number, label: number): void {
+    this.#slots[2 * slot] = hash
+    this.#slots[2 * slot + 1] = ref
+    if (this.#labels !== null) this.#labels[slot] = label
+  }
+
+  #copy(from: number, to: number): void {
+    const slots = this.#slots
+    slots[2 * to] = slots[2 * from] as number
+    slots[2 * to + 1] = slots[2 * from + 1] as number
+    if (this.#labels !== null) this.#labels[to] = this.#labels[from] as number
   }
 
   /** Removes an entry by backward shift: the following entries move back unless they are in their home slots. */
@@ -110,9 +158,8 @@ export class IndexPage {
     const { size } = this
     let end = slot + 1
     while (end < size && slots[2 * end + 1] !== 0 && this.#homeSlot(slots[2 * end] as number) < end) end++
-    slots.copyWithin(2 * slot, 2 * (slot + 1), 2 * end)
-    slots[2 * (end - 1)] = 0
-    slots[2 * (end - 1) + 1] = 0
+    for (let from = slot + 1; from < end; from++) this.#copy(from, from - 1)
+    this.#set(end - 1, 0, 0, 0)
     this.#count--
   }
 
@@ -123,50 +170,51 @@ export class IndexPage {
 
   /** Rebuilds the page with free slots for `hash` and more. Returns one page, or two if one would be too large. */
   remade(hash: number): IndexPage[] {
-    const entries = this.#entries()
-    const count = entries.length / 2
-    const ahead = count > 0 && hash > (entries[2 * count - 2] as number) ? AHEAD : 1
+    const occupied = this.#occupiedSlots()
+    const count = occupied.length
+    const hashAt = (entry: number): number => this.hash(occupied[entry] as number)
+    const ahead = count > 0 && hash > hashAt(count - 1) ? AHEAD : 1
     let middle = count > ENTRIES_MAX ? count >> 1 : 0
     // Entries with the same hash must stay in the same page.
-    while (middle > 0 && middle < count && entries[2 * middle] === entries[2 * middle - 2]) middle++
-    if (middle === 0 || middle === count) return [IndexPage.#of(this.from, entries, ahead)]
+    while (middle > 0 && middle < count && hashAt(middle) === hashAt(middle - 1)) middle++
+    if (middle === 0 || middle === count) return [this.#pageWith(this.from, occupied, ahead)]
     return [
-      IndexPage.#of(this.from, entries.subarray(0, 2 * middle), 1),
-      IndexPage.#of(entries[2 * middle] as number, entries.subarray(2 * middle), ahead),
+      this.#pageWith(this.from, occupied.slice(0, middle), 1),
+      this.#pageWith(hashAt(middle), occupied.slice(middle), ahead),
     ]
   }
 
-  /** The entries in order, without empty slots. */
-  #entries(): Uint32Array {
-    const entries = new Uint32Array(2 * this.#count)
+  #occupiedSlots(): number[] {
+    const occupied = new Array<number>(this.#count)
     let at = 0
-    for (let slot = this.next(0); slot < this.size; slot = this.next(slot + 1)) {
-      entries[at++] = this.#slots[2 * slot] as number
-      entries[at++] = this.#slots[2 * slot + 1] as number
-    }
-    return entries
+    for (let slot = this.next(0); slot < this.size; slot = this.next(slot + 1)) occupied[at++] = slot
+    return occupied
   }
 
-  static #of(from: number, entries: Uint32Array, ahead: number): IndexPage {
+  /** A new page with the entries that this one has in the `occupied` slots. */
+  #pageWith(from: number, occupied: readonly number[], ahead: number): IndexPage {
     const page = new IndexPage(from)
-    const count = entries.length / 2
+    const count = occupied.length
     if (count === 0) return page
-    const low = entries[0] as number
+    const low = this.hash(occupied[0] as number)
+    const high = this.hash(occupied[count - 1] as number)
     page.#homeSlots = Math.max(HOME_SLOTS_MIN, Math.ceil((ahead * count) / LOAD.made))
     page.#low = low
-    page.#scale = page.#homeSlots / (ahead * ((entries[2 * count - 2] as number) - low + 1))
+    page.#scale = page.#homeSlots / (ahead * (high - low + 1))
     // Find the last slot needed. Clustered hashes displace each other, in the worst case far past the last home slot.
     let last = -1
-    for (let i = 0; i < count; i++) last = Math.max(last + 1, page.#homeSlot(entries[2 * i] as number))
-    const slots = new Uint32Array(2 * (Math.max(page.#homeSlots, last + 1) + SPILL))
-    last = -1
-    for (let i = 0; i < count; i++) {
-      last = Math.max(last + 1, page.#homeSlot(entries[2 * i] as number))
-      slots[2 * last] = entries[2 * i] as number
-      slots[2 * last + 1] = entries[2 * i + 1] as number
-    }
-    page.#slots = slots
+    for (const slot of occupied) last = Math.max(last + 1, page.#homeSlot(this.hash(slot)))
+    page.#slots = new Uint32Array(2 * (Math.max(page.#homeSlots, last + 1) + SPILL))
     page.#count = count
+    page.#soleLabel = this.#label(occupied[0] as number)
+    const isMixed = this.#labels !== null && occupied.some((slot) => this.#label(slot) !== page.#soleLabel)
+    if (isMixed) page.#labels = Buffer.alloc(page.size)
+    last = -1
+    for (const slot of occupied) {
+      const hash = this.hash(slot)
+      last = Math.max(last + 1, page.#homeSlot(hash))
+      page.#set(last, hash, this.ref(slot), this.#label(slot))
+    }
     return page
   }
 }

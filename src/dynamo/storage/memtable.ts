@@ -71,6 +71,18 @@ export interface Memtable {
     isWanted: RecordTest,
     after?: ScanPosition | null,
   ): IterableIterator<MemtableEntry | null>
+  /** False only if the bucket has no record in the partition. */
+  mayHold(partition: PartitionId, bucket: string): boolean
+  /**
+   * Like `scanMatching`, but skips the records of other buckets without reading them. `isWanted` must still test the
+   * bucket, because it also sees those that have the same label (`index-page.ts`).
+   */
+  scanBucket(
+    partition: PartitionId,
+    bucket: string,
+    isWanted: RecordTest,
+    after: ScanPosition | null,
+  ): Iterable<MemtableEntry | null>
   /** The upper halves of the hashes of the bucket's keys in the partition. The next three methods name keys by them. */
   hashesOf(partition: PartitionId, bucket: string): number[]
   /** Like `peek`, for the first key with this hash. */

@@ -10,7 +10,7 @@ import { EVERY_HASH, type HashRange, type KeyHash, keyHash, keyHashOfBytes } fro
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { PartitionMap } from '../../core/ring/partition-map.ts'
 import { Arena, type Ref } from './arena.ts'
-import { BucketNumbers } from './bucket-table.ts'
+import { BucketNumbers, labelOf } from './bucket-table.ts'
 import type { Lsn } from './entries.ts'
 import type { IndexPage } from './index-page.ts'
 import {
@@ -44,6 +44,11 @@ import { keptTail, Tails } from './tails.ts'
 
 const NOTHING: Usage = { keys: 0, bytes: 0, diskBytes: 0 }
 const NO_REF: Ref = 0
+const ANY_LABEL = 0
+
+function nextSlot(page: IndexPage, slot: number, label: number): number {
+  return label === ANY_LABEL ? page.next(slot) : page.nextLabelled(slot, label)
+}
 
 export class PackedMemtable implements Memtable {
   readonly references: References = new References()
@@ -204,7 +209,7 @@ export class PackedMemtable implements Memtable {
   }
 
   scan(partition: PartitionId, after: ScanPosition | null): IterableIterator<MemtableEntry> {
-    return this.#walk(partition, after, EVERY_HASH, null) as IterableIterator<MemtableEntry>
+    return this.#walk(partition, after, EVERY_HASH, null, null) as IterableIterator<MemtableEntry>
   }
 
   scanMatching(
@@ -213,7 +218,20 @@ export class PackedMemtable implements Memtable {
     isWanted: RecordTest,
     after: ScanPosition | null = null,
   ): IterableIterator<MemtableEntry | null> {
-    return this.#walk(partition, after, range, isWanted)
+    return this.#walk(partition, after, range, isWanted, null)
+  }
+
+  mayHold(partition: PartitionId, bucket: string): boolean {
+    return this.#buckets.mayBeIn(bucket, partition)
+  }
+
+  scanBucket(
+    partition: PartitionId,
+    bucket: string,
+    isWanted: RecordTest,
+    after: ScanPosition | null,
+  ): Iterable<MemtableEntry | null> {
+    return this.mayHold(partition, bucket) ? this.#walk(partition, after, EVERY_HASH, isWanted, bucket) : []
   }
 
   *#walk(
@@ -221,31 +239,39 @@ export class PackedMemtable implements Memtable {
     after: ScanPosition | null,
     { from, to }: HashRange,
     isWanted: RecordTest | null,
+    bucket: string | null,
   ): IterableIterator<MemtableEntry | null> {
     let passedOver = 0
     let position = after
     let moves = -1
     let number = 0
     let slot = -1
+    let label = ANY_LABEL
     for (;;) {
       const table = this.#tables.get(partition)
       if (table === undefined) return
       // The slot is still valid unless the index has changed since the last step. Otherwise seek the position again.
       if (moves === this.#moves) slot++
       else {
+        if (bucket !== null) {
+          // A bucket that was empty meanwhile may have another number now.
+          const use = this.#buckets.usage(bucket)
+          if (use === undefined) return
+          label = labelOf(use.number)
+        }
         number = table.numberOf(position?.hash.hi ?? from)
         const page = table.pages[number] as IndexPage
         slot = position === null ? page.seek(from) : this.#firstBehind(page, position)
         moves = this.#moves
       }
       let page = table.pages[number] as IndexPage
-      slot = page.next(slot)
+      slot = nextSlot(page, slot, label)
       while (slot >= page.size) {
         number++
         const following = table.pages[number]
         if (following === undefined) return
         page = following
-        slot = page.next(0)
+        slot = nextSlot(page, 0, label)
       }
       if (page.hash(slot) > to) return
       const ref = page.ref(slot)
@@ -392,7 +418,7 @@ export class PackedMemtable implements Memtable {
     const tailBytesBefore = this.#release(tailBefore)
     const grown = bytes + (tail?.length ?? 0) - (bytesBefore + tailBytesBefore)
     if (isInPlace && grown === 0) return
-    if (isNew) this.#insert(ref)
+    if (isNew) this.#insert(ref, number)
     else if (!isInPlace) (this.#page as IndexPage).setRef(this.#slot, ref)
     this.#ref = ref
     this.#account(partition, number, isNew ? 1 : 0, grown)
@@ -434,12 +460,13 @@ export class PackedMemtable implements Memtable {
   }
 
   /** Adds an index entry for the key that `#find` just missed. */
-  #insert(ref: Ref): void {
+  #insert(ref: Ref, bucket: number): void {
     const { partition, hash } = this.#lastLookup
     let table = this.#tables.get(partition)
     if (table === undefined) table = this.#tables.set(partition, new PartitionTable())
     else this.#indexBytes -= table.indexBytes
-    table.insert(hash.hi, this.#smallerOfHash(table, ref), ref)
+    table.insert(hash.hi, this.#smallerOfHash(table, ref), ref, labelOf(bucket))
+    this.#buckets.markPartition(bucket, partition)
     this.#indexBytes += table.indexBytes
     this.#moves++
   }

@@ -43,10 +43,13 @@ export class PartitionTable {
   }
 
   /** `behind` is the number of entries with the same hash that sort before the new one. */
-  insert(hash: number, behind: number, ref: number): void {
+  insert(hash: number, behind: number, ref: number, label: number): void {
     for (;;) {
       const page = this.pageOf(hash)
-      if (page.insert(page.seek(hash) + behind, hash, ref)) break
+      const bytesBefore = page.bytes
+      const isInserted = page.insert(page.seek(hash) + behind, hash, ref, label)
+      this.#indexBytes += page.bytes - bytesBefore
+      if (isInserted) break
       this.#remake(page, hash)
     }
     this.#count++

@@ -5,7 +5,7 @@
 
 import { type Held, NO_BALLOT } from '../../core/atomic/paxos.ts'
 import { kept } from '../../core/bytes.ts'
-import { EVERY_HASH, keyHash } from '../../core/ring/key-hash.ts'
+import { keyHash } from '../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import {
   comparePositions,
@@ -88,9 +88,7 @@ export class MarkedState {
       examined++
       return bucketOfRecord === bucket && hasPrefix(buffer, keyAt, recordAt)
     }
-    const hasLiveRecords = this.#memtable.usageOf(bucket).keys > 0
-    const liveEntries = hasLiveRecords ? this.#memtable.scanMatching(partition, EVERY_HASH, isWanted, after) : []
-    for (const entry of liveEntries) {
+    for (const entry of this.#memtable.scanBucket(partition, bucket, isWanted, after)) {
       const marked = entry && (this.#savedOf(partition, bucket, entry.key) ?? markedOf(entry))
       if (marked !== null && marked.ballot !== NO_BALLOT) {
         found.set(marked.key, marked)

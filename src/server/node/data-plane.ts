@@ -176,7 +176,12 @@ export function buildDataPlane(
     reserve: (plan, lease) => keys.reserve(plan, lease),
     read: (options) => hotKeys.get(options),
   })
-  const listing: ListingDeps = { ...deps, listHere, getAtomic: (options) => atomic.coordinator.get(options) }
+  const listing: ListingDeps = {
+    ...deps,
+    listHere,
+    recordsHere: (bucket) => storage.memtable.usageOf(bucket).keys,
+    getAtomic: (options) => atomic.coordinator.get(options),
+  }
   const finalizing: FinalizingDeps = {
     clock,
     isFinalized: (bucket) => buckets.isFinalized(bucket),

@@ -381,6 +381,7 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
   if (typeof request.trace === 'string') options.trace = request.trace
   if (request.fromOffset !== undefined) options.fromOffset = fromOffset
   if (request.expectConflict !== undefined) options.expectConflict = request.expectConflict
+  if (request.mayCount === true) options.mayCount = true
   if (request.cursorPerKey === true) options.cursorPerKey = true
   if (request.salvage === true) options.salvage = true
   if (request.snapshot === undefined) return options

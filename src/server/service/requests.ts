@@ -185,6 +185,8 @@ export interface TransactRequest
 export interface ListRequest extends BucketRequest {
   /** See `ListOptions`. Below `LIST_OFFSETS`. */
   readonly fromOffset?: number | undefined
+  /** See `ListOptions`. */
+  readonly mayCount?: boolean | undefined
   readonly trace?: string | null | undefined
   readonly prefix?: string | undefined
   /** Undefined means hash order, or `asc` if there is a `start` or an `end`. */

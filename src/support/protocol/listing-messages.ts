@@ -42,6 +42,17 @@ export interface ScanRequest {
   readonly range?: KeyRange | undefined
   /** Bootstrapping partitions are listed too. Feature level 3. */
   readonly salvage?: boolean
+  /** The reply has `counts` instead of keys, and `limit` does not apply. Only in hash order. Feature level 5. */
+  readonly wantsCounts?: boolean
+}
+
+/** What a replica would list of one partition. */
+export interface PartitionCount {
+  readonly partition: PartitionId
+  /** The number of live keys. Null if a transaction has locked a key. */
+  readonly live: number | null
+  /** 53 bits that are the same on replicas that would list the same keys in the same states. */
+  readonly digest: number
 }
 
 export interface ScanReply {
@@ -56,9 +67,11 @@ export interface ScanReply {
   /** The partitions that were left out, because the replica does not have all of their data yet. */
   readonly bootstrapping: readonly PartitionId[]
   readonly resyncing: readonly PartitionId[]
+  /** In order, and without the partitions that have nothing to list. */
+  readonly counts?: readonly PartitionCount[] | undefined
 }
 
-export interface ListRequest extends Omit<ScanRequest, 'type' | 'partitions' | 'range' | 'salvage'> {
+export interface ListRequest extends Omit<ScanRequest, 'type' | 'partitions' | 'range' | 'salvage' | 'wantsCounts'> {
   readonly type: 'list'
   readonly partition: PartitionId
 }

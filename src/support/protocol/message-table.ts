@@ -41,7 +41,7 @@ import {
   textOf,
   tuple,
 } from './layout.ts'
-import type { KeyRange, ListedKey, ListPosition } from './listing-messages.ts'
+import type { KeyRange, ListedKey, ListPosition, PartitionCount } from './listing-messages.ts'
 import type { RefusalReason, Reply, ReplyOf, Request, RequestOf } from './messages.ts'
 import { ABSENCE, CANCEL, LOWER_QUORUMS, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
 import {
@@ -80,6 +80,7 @@ const LABEL: Field<string> = { parse: label }
 const POSITION = nullable(tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY }))
 const LISTING = { prefix: KEY_OR_EMPTY, after: POSITION, limit: INTEGER, membersDigest: LABEL, settingsVersion: AMOUNT }
 const KEY_RANGE = tuple<KeyRange>({ start: KEY_OR_EMPTY, end: nullable(KEY_OR_EMPTY), isDescending: BOOLEAN })
+const PARTITION_COUNT = tuple<PartitionCount>({ partition: INTEGER, live: nullable(INTEGER), digest: AMOUNT })
 const LISTED_KEYS = listOf(tuple<ListedKey>({ hash: HASH, key: KEY, digest: LABEL, live: nullable(BOOLEAN) }))
 
 /** Each `prepare`, `accept` or `command` is a nested array, with its code. */
@@ -245,8 +246,15 @@ const MESSAGES: Table = {
       ...LISTING,
       range: optional(KEY_RANGE),
       salvage: optional(BOOLEAN),
+      wantsCounts: optional(BOOLEAN),
     },
-    reply: { keys: LISTED_KEYS, end: POSITION, bootstrapping: listOf(INTEGER), resyncing: listOf(INTEGER) },
+    reply: {
+      keys: LISTED_KEYS,
+      end: POSITION,
+      bootstrapping: listOf(INTEGER),
+      resyncing: listOf(INTEGER),
+      counts: optional(listOf(PARTITION_COUNT)),
+    },
   },
   watch: { code: 81, ...WATCH },
   nudge: { code: 82, ...NUDGE },

@@ -1,7 +1,7 @@
 // Listings against mock primary replicas: validation of their pages, cursors and timeouts.
 
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { assert, expect, test } from 'vitest'
 import { list, type ListingDeps } from '../../../src/dynamo/coordinator/listing.ts'
 import type { ListOptions, ListOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Loss } from '../../../src/dynamo/coordinator/replica-answers.ts'
@@ -17,13 +17,21 @@ const KEYS = ['k1', 'k2', 'k3', 'k4', 'k5']
 const PARTITIONS = 64
 const { clusterView: VIEW } = (await memoryPrimaries(['v', 'w', 'x', 'y', 'z'], undefined, PARTITIONS))[0]!
 
-const partitionOfKey = (key: string): number => partitionOfHash(keyHash('b', key), PARTITIONS)
+const partitionsOfKeys = new Map<string, number>()
+
+/** Cached, because the mock replicas place all their keys for each request. */
+function partitionOfKey(key: string): number {
+  if (!partitionsOfKeys.has(key)) partitionsOfKeys.set(key, partitionOfHash(keyHash('b', key), PARTITIONS))
+  return partitionsOfKeys.get(key)!
+}
+
 const inOrder = (keys: readonly string[]): string[] =>
   keys.toSorted((a, b) => (hexOf(keyHash('b', a)) < hexOf(keyHash('b', b)) ? -1 : 1))
 
 /** Keys that start with "dead" are tombstones. */
 function honest({ partitions, after, limit }: ScanRequest, stored: readonly string[] = KEYS): ScanReply {
-  const all = inOrder(stored.filter((key) => partitions.map(partitionOf).includes(partitionOfKey(key))))
+  const asked = new Set(partitions.map(partitionOf))
+  const all = inOrder(stored.filter((key) => asked.has(partitionOfKey(key))))
     .map((key) => ({ hash: hexOf(keyHash('b', key)), key, digest: 'd', live: !key.startsWith('dead') }))
     .filter(({ hash, key }) => after === null || hash > after.hash || (hash === after.hash && key > after.key))
   const keys = all.slice(0, limit)
@@ -33,7 +41,7 @@ function honest({ partitions, after, limit }: ScanRequest, stored: readonly stri
 
 type Answer = (member: string, ask: ScanRequest, budgetMs: number) => ScanReply | Loss
 
-function depsOf(answer: Answer, older: readonly string[] = []): ListingDeps {
+function depsOf(answer: Answer, older: readonly string[] = [], keysHere = 0): ListingDeps {
   const call = (
     member: string,
     request: ScanRequest | ListRequest,
@@ -51,6 +59,7 @@ function depsOf(answer: Answer, older: readonly string[] = []): ListingDeps {
     notServing: () => null,
     clock: STILL_CLOCK,
     hedgeMs: 250,
+    recordsHere: () => keysHere,
     membersBelow: () => older,
     replicas: { reachable: () => true, slow: new Set(), call } as unknown as Replicas,
     listHere: async (ask, budgetMs) => answer(VIEW.self, ask, budgetMs),
@@ -104,37 +113,116 @@ test('the pages hold every live key once and in order, up to the first partition
     dead: fc.nat(150),
     limit: fc.integer({ min: 1, max: 60 }),
     older: members,
+    keysHere: fc.nat(2000),
     failing: fc.subarray(['w', 'x', 'y', 'z'], { maxLength: 2 }),
     rebuilding: fc.constantFrom('', 'v', 'y'),
     rebuiltBelow: fc.nat(PARTITIONS),
   })
-  const property = fc.asyncProperty(scene, async ({ live, dead, limit, older, failing, rebuilding, rebuiltBelow }) => {
-    const keys = inOrder(Array.from({ length: live }, (_, i) => `k${i}`))
-    const stored = [...keys, ...Array.from({ length: dead }, (_, i) => `dead${i}`)]
-    const lacks = (member: string, id: number): boolean => member === rebuilding && partitionOf(id) >= rebuiltBelow
-    const answer: Answer = (member, ask) => {
-      if (failing.includes(member)) return { type: 'failed' }
-      const reply = honest({ ...ask, partitions: ask.partitions.filter((id) => !lacks(member, id)) }, stored)
-      return { ...reply, bootstrapping: ask.partitions.filter((id) => lacks(member, id)) }
-    }
-    const answers = Array.from({ length: PARTITIONS }, (_, partition) => {
-      const id = partitionId(partition, 3)
-      return VIEW.ring.quorumsOf(id).readers.filter((member) => !failing.includes(member) && !lacks(member, id)).length
-    })
-    const lost = answers.findIndex((count) => count < 2)
-    const seen: string[] = []
-    let outcome = await listed(limit, answer, {}, depsOf(answer, older))
-    while (outcome.type === 'page') {
-      seen.push(...outcome.keys)
-      if (lost < 0 && outcome.more) expect(outcome.keys).toHaveLength(limit)
-      if (outcome.cursor === null) break
-      outcome = await listed(limit, answer, { cursor: outcome.cursor }, depsOf(answer, older))
-    }
-    expect(seen).toEqual(keys.filter((key) => lost < 0 || partitionOfKey(key) < lost))
-    const refusal = { type: 'quorum-not-met', partition: lost, required: 2, acknowledged: answers[lost] }
-    expect(outcome).toMatchObject(lost < 0 ? { more: false } : refusal)
-  })
+  const property = fc.asyncProperty(
+    scene,
+    async ({ live, dead, limit, older, failing, rebuilding, rebuiltBelow, keysHere }) => {
+      const keys = inOrder(Array.from({ length: live }, (_, i) => `k${i}`))
+      const stored = [...keys, ...Array.from({ length: dead }, (_, i) => `dead${i}`)]
+      const lacks = (member: string, id: number): boolean => member === rebuilding && partitionOf(id) >= rebuiltBelow
+      const answer: Answer = (member, ask) => {
+        if (failing.includes(member)) return { type: 'failed' }
+        const reply = honest({ ...ask, partitions: ask.partitions.filter((id) => !lacks(member, id)) }, stored)
+        return { ...reply, bootstrapping: ask.partitions.filter((id) => lacks(member, id)) }
+      }
+      const answers = Array.from({ length: PARTITIONS }, (_, partition) => {
+        const id = partitionId(partition, 3)
+        return VIEW.ring.quorumsOf(id).readers.filter((member) => !failing.includes(member) && !lacks(member, id))
+          .length
+      })
+      const lost = answers.findIndex((count) => count < 2)
+      const seen: string[] = []
+      let outcome = await listed(limit, answer, {}, depsOf(answer, older, keysHere))
+      while (outcome.type === 'page') {
+        seen.push(...outcome.keys)
+        if (lost < 0 && outcome.more) expect(outcome.keys).toHaveLength(limit)
+        if (outcome.cursor === null) break
+        outcome = await listed(limit, answer, { cursor: outcome.cursor }, depsOf(answer, older, keysHere))
+      }
+      expect(seen).toEqual(keys.filter((key) => lost < 0 || partitionOfKey(key) < lost))
+      const refusal = { type: 'quorum-not-met', partition: lost, required: 2, acknowledged: answers[lost] }
+      expect(outcome).toMatchObject(lost < 0 ? { more: false } : refusal)
+    },
+  )
   await fc.assert(property, { numRuns: 60 })
+})
+
+const MANY = Array.from({ length: 640 }, (_, i) => `k${i}`)
+/** Each of the five members holds three fifths of the keys. */
+const SHARE_OF_MANY = 384
+
+test('a page asks only about the partitions that it will reach', async () => {
+  const asked = new Set<number>()
+  const note: Answer = (_, ask) => {
+    for (const id of ask.partitions) asked.add(id)
+    return honest(ask, MANY)
+  }
+  expect(await listed(20, note, {}, depsOf(note, [], SHARE_OF_MANY))).toMatchObject({
+    keys: inOrder(MANY).slice(0, 20),
+  })
+  expect(asked.size).toBeLessThan(7)
+})
+
+test('a full page is known to be the last, although its first round has read few partitions', async () => {
+  const keys = inOrder(MANY).slice(0, 3)
+  const answer: Answer = (_, ask) => honest(ask, keys)
+  expect(await listed(3, answer, {}, depsOf(answer, [], SHARE_OF_MANY))).toMatchObject({ keys, more: false })
+})
+
+function counting(ask: ScanRequest, digestOf: (partition: number) => number = () => 0): ScanReply {
+  if (!ask.wantsCounts) return honest(ask, MANY)
+  const reply = honest({ ...ask, limit: Infinity }, MANY)
+  const groups = Map.groupBy(reply.keys, ({ key }) => partitionOfKey(key))
+  const counts = [...groups].map(([at, keys]) => ({
+    partition: partitionId(at, 3),
+    live: keys.length,
+    digest: digestOf(at),
+  }))
+  return { ...reply, keys: [], counts }
+}
+
+test('a count lists only the partitions whose digests differ, and counts each key once wherever its pages end', async () => {
+  const scene = fc.record({
+    disputed: fc.uniqueArray(fc.nat(PARTITIONS - 1)),
+    limit: fc.integer({ min: 3, max: 40 }),
+    keysHere: fc.nat(1_000_000),
+    msPerAnswer: fc.nat(80),
+    failing: fc.constantFrom('', 'v', 'y'),
+  })
+  const property = fc.asyncProperty(scene, async ({ disputed, limit, keysHere, msPerAnswer, failing }) => {
+    let nowMs = 0
+    const listedPartitions = new Set<number>()
+    const answer: Answer = (member, ask) => {
+      if (member === failing) return { type: 'failed' }
+      nowMs += msPerAnswer
+      if (!ask.wantsCounts) for (const id of ask.partitions) listedPartitions.add(partitionOf(id))
+      return counting(ask, (partition) => (disputed.includes(partition) ? member.charCodeAt(0) : 0))
+    }
+    const deps = { ...depsOf(answer, [], keysHere), clock: { ...STILL_CLOCK, monotonic: () => nowMs } }
+    let count = 0
+    let cursor: string | null = null
+    do {
+      const page = await listed(limit, answer, { cursor, mayCount: true }, deps)
+      assert(page.type === 'page')
+      count += page.counted ?? 0
+      cursor = page.cursor
+    } while (cursor !== null)
+    expect(count).toBe(MANY.length)
+    expect(listedPartitions).toEqual(new Set(disputed))
+  })
+  await fc.assert(property, { numRuns: 25 })
+})
+
+test('a reply that has no counts, or has one twice, is no answer to a count', async () => {
+  const twice = ({ counts = [] }: ScanReply) => counts.flatMap((count) => [count, count])
+  for (const countsOf of [twice, () => undefined]) {
+    const answer: Answer = (_, ask) => ({ ...counting(ask), counts: countsOf(counting(ask)) })
+    expect(await listed(10, answer, { mayCount: true })).toMatchObject({ type: 'quorum-not-met', acknowledged: 0 })
+  }
 })
 
 test('a page after many tombstones takes few rounds', async () => {

@@ -45,12 +45,12 @@ async function replicaWith(bucket: string, keys: readonly string[]) {
     } as const
     return listKeys(deps, { ...request, ...asked }, 1000) as Promise<ScanReply>
   }
-  /** Adds enough records of another bucket to the first partition that a scan of it yields. */
-  const crowd = (): void => {
+  /** Adds enough records with the prefix "f" to the first partition that a scan of their bucket yields. */
+  const crowd = (name: string): void => {
     const memtable = storage.memtable as PackedMemtable
     for (let i = 0, added = 0; added < RECORDS_PER_TURN + 1000; i++)
-      if (clusterView.ring.partitionIdOf('other', `f${i}`, 3) === ALL[0])
-        memtable.put(ALL[0], 'other', `f${i}`, Buffer.alloc(1), ++added)
+      if (clusterView.ring.partitionIdOf(name, `f${i}`, 3) === ALL[0])
+        memtable.put(ALL[0], name, `f${i}`, Buffer.alloc(1), ++added)
   }
   return { primary, list, partitionOf, crowd }
 }
@@ -98,9 +98,27 @@ test('a listing under other bucket settings is refused, because it would search 
   expect(await list({ settingsVersion: 7 })).toEqual({ type: 'refused', reason: 'stale-settings' })
 })
 
+test('the records of other buckets do not make a scan long', async () => {
+  const { list, crowd } = await replicaWith('b', KEYS)
+  crowd('other')
+  const clock = { ...STILL_CLOCK, after: () => expect.unreachable('the scan has paused') }
+  expect(namesIn(await list({}, { clock }))).toEqual(KEYS)
+})
+
+test('the counts of the partitions are those of the keys that would be listed', async () => {
+  const { list, partitionOf } = await replicaWith('b', KEYS)
+  const { end } = await list({ limit: 2 })
+  const rest = { after: end, partitions: ALL.filter((id) => id >= partitionOf(end!.key)) }
+  for (const asked of [{}, { prefix: 'k1' }, rest]) {
+    const listed = Map.groupBy((await list(asked)).keys, ({ key }) => partitionOf(key))
+    const counts = [...listed].map(([partition, keys]) => ({ partition, live: keys.length }))
+    expect(await list({ ...asked, limit: 0, wantsCounts: true })).toMatchObject({ keys: [], counts, end: null })
+  }
+})
+
 test('a long scan yields, ends at a partition when it is late, and is refused if the members change meanwhile', async () => {
   const { primary, list, partitionOf, crowd } = await replicaWith('b', KEYS)
-  crowd()
+  crowd('b')
   let nowMs = 0
   const whileYielding = (event: () => void): Partial<ListDeps> => ({
     clock: {
@@ -113,20 +131,20 @@ test('a long scan yields, ends at a partition when it is late, and is refused if
     },
   })
   const timely = await list(
-    {},
+    { prefix: 'k' },
     whileYielding(() => nowMs++),
   )
   expect([namesIn(timely), timely.end, nowMs]).toEqual([KEYS, null, 1])
 
   const late = await list(
-    {},
+    { prefix: 'k' },
     whileYielding(() => (nowMs += 300)),
   )
   expect(late.end).toEqual({ hash: '4000000000000000', key: '' })
   expect(namesIn(late)).toEqual(KEYS.filter((key) => partitionOf(key) === ALL[0]))
 
   const changed = await list(
-    {},
+    { prefix: 'k' },
     whileYielding(() => (primary.storageId = 'another')),
   )
   expect(changed).toEqual({ type: 'refused', reason: 'stale-members' })

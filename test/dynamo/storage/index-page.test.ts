@@ -19,12 +19,15 @@ const HASH = fc.oneof(
 
 const STEPS: fc.Arbitrary<Step[]> = fc.array(fc.record({ hash: HASH, isRemoval: fc.boolean() }), { maxLength: 400 })
 
+/** The first entries share a label, so a page gets its second one when it is already in use. */
+const labelOf = (ref: number): number => (ref < 4 ? 1 : 1 + (ref % 3))
+
 /** The table's (hash, ref) pairs, in order. */
-function entriesOf(table: PartitionTable): [number, number][] {
+function entriesOf(table: PartitionTable, label?: number): [number, number][] {
   const entries: [number, number][] = []
   for (const page of table.pages) {
-    for (let slot = page.next(0); slot < page.size; slot = page.next(slot + 1))
-      entries.push([page.hash(slot), page.ref(slot)])
+    const next = (slot: number): number => (label === undefined ? page.next(slot) : page.nextLabelled(slot, label))
+    for (let slot = next(0); slot < page.size; slot = next(slot + 1)) entries.push([page.hash(slot), page.ref(slot)])
   }
   return entries
 }
@@ -32,7 +35,7 @@ function entriesOf(table: PartitionTable): [number, number][] {
 /** Inserts after all entries with the same hash. The memtable would order those by key. */
 function insert(table: PartitionTable, model: [number, number][], hash: number, ref: number): void {
   const behind = model.filter(([other]) => other === hash).length
-  table.insert(hash, behind, ref)
+  table.insert(hash, behind, ref, labelOf(ref))
   const at = model.findIndex(([other]) => other > hash)
   model.splice(at < 0 ? model.length : at, 0, [hash, ref])
 }
@@ -60,6 +63,8 @@ describe('the index of a partition', () => {
           else insert(table, model, hash, i + 1)
         })
         expect(entriesOf(table)).toEqual(model)
+        for (const label of [1, 2, 3])
+          expect(entriesOf(table, label)).toEqual(model.filter(([, ref]) => labelOf(ref) === label))
         expect(table.count).toBe(model.length)
         expect(table.indexBytes).toBe(table.pages.reduce((sum, { bytes }) => sum + bytes, 0))
       }),
@@ -72,7 +77,7 @@ describe('the index of a partition', () => {
     ['descending', (i: number) => 0x7fff_ffff - 3 * i],
   ] as const)('stays dense, with bounded pages, while 20,000 entries are added and removed: %s', (_, hashOf) => {
     const table = new PartitionTable()
-    for (let i = 0; i < 20_000; i++) table.insert(hashOf(i), 0, i + 1)
+    for (let i = 0; i < 20_000; i++) table.insert(hashOf(i), 0, i + 1, 1)
     expect(table.pages.length).toBeGreaterThan(6)
     expect(Math.max(...table.pages.map(({ count }) => count))).toBeLessThan(5000)
     expect(table.indexBytes / table.count).toBeLessThan(14.5)

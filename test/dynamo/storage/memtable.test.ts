@@ -3,9 +3,11 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { compareHash64 } from '../../../src/core/hash64.ts'
 import { keyHash } from '../../../src/core/ring/key-hash.ts'
+import { partitionId } from '../../../src/core/ring/partition.ts'
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { LABELS } from '../../../src/dynamo/storage/index-page.ts'
 import { itemBytes } from '../../../src/dynamo/storage/item.ts'
-import type { MemtableEntry } from '../../../src/dynamo/storage/memtable.ts'
+import type { MemtableEntry, RecordTest } from '../../../src/dynamo/storage/memtable.ts'
 import { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
 
 type Change = { readonly bucket: string; readonly key: string; readonly size: number | null }
@@ -97,6 +99,44 @@ describe('memtable', () => {
         expect(sifted.map((entry) => entry && shown(entry))).toEqual(wanted.map(shown))
       }),
     )
+  })
+
+  it.each([
+    [3, 1],
+    [2 * LABELS, 2],
+  ])('a scan of one among %i buckets finds its records, and reads those of %i', (buckets, bucketsRead) => {
+    const table = new PackedMemtable()
+    for (let i = 0; i < 12_000; i++) table.put(1, `b${i % buckets}`, `k${i}`, Buffer.alloc(1), 1)
+    for (let i = 0; i < 8000; i++) table.remove(1, `b${i % buckets}`, `k${i}`)
+    const read = new Set<string>()
+    const isWanted: RecordTest = (_buffer, _at, _bytes, bucket) => {
+      read.add(bucket)
+      return bucket === 'b1'
+    }
+    const found = [...table.scanBucket(1, 'b1', isWanted, null)].filter((entry) => entry !== null)
+    expect(found.map(shown)).toEqual([...table.scan(1, null)].filter(({ bucket }) => bucket === 'b1').map(shown))
+    expect(read.size).toBe(bucketsRead)
+  })
+
+  it('knows the partitions in which a bucket has no record', () => {
+    const table = new PackedMemtable()
+    const all = Array.from({ length: 1024 }, (_, partition) => partitionId(partition, 3))
+    const used = [0, 31, 32, 1023].map((partition) => partitionId(partition, 3))
+    for (const id of all) table.put(id, used.includes(id) ? 'small' : 'large', 'k', Buffer.alloc(1), 1)
+    expect(all.filter((id) => table.mayHold(id, 'small'))).toEqual(used)
+    table.put(partitionId(65_000, 3), 'small', 'k', Buffer.alloc(1), 1)
+    expect(table.mayHold(partitionId(65_000, 3), 'small')).toBe(true)
+  })
+
+  it('a scan of a bucket goes on after another bucket has taken its number', () => {
+    const table = new PackedMemtable()
+    for (const key of KEYS) table.put(1, 'a', key, Buffer.alloc(1), 1)
+    const wanted = [...table.scan(1, null)].map(shown)
+    const steps = Iterator.from(table.scanBucket(1, 'a', () => true, null))
+    steps.next()
+    for (const key of KEYS) table.remove(1, 'a', key)
+    for (const bucket of ['b', 'a']) for (const key of KEYS) table.put(1, bucket, key, Buffer.alloc(1), 2)
+    expect([...steps].map((entry) => entry && shown(entry))).toEqual(wanted.slice(1))
   })
 
   it('a scan during changes yields each surviving key once, in order, with its current bytes', () => {

@@ -115,7 +115,9 @@ describe('with all nodes up', { timeout: 120_000 }, () => {
       '$v',
       ':300',
     ])
+    expect(await a.send('SCAN', 0)).toEqual(await a.send('SCAN', 0, 'COUNT', 500))
     expect(await scanAll([a, b, c])).toEqual(keys)
+    expect(await scanAll([a, b, c], 'COUNT', 10)).toEqual(keys)
     expect(await scanAll([c], 'MATCH', 'key:1?', 'COUNT', 1)).toEqual(keys.filter((key) => /^key:1.$/.test(key)))
     await fetch(`${cluster.urls[0]}/v1/kv/carts/alice`, { method: 'PUT', body: 'milk' })
     expect(await b.pipeline('FLUSHALL', 'DBSIZE', 'SELECT 1', 'DBSIZE')).toEqual(['+OK', ':0', '+OK', ':0'])

@@ -399,6 +399,14 @@ export const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({
     type: fc.constant('scan' as const),
+    keys: fc.constant([]),
+    end: orNull(fc.record({ hash, key })),
+    bootstrapping: fc.array(uint, { maxLength: 20 }),
+    resyncing: fc.array(uint, { maxLength: 20 }),
+    counts: fc.array(fc.record({ partition: uint, live: orNull(uint), digest: whole }), { maxLength: 20 }),
+  }),
+  fc.record({
+    type: fc.constant('scan' as const),
     keys: fc.array(fc.record({ hash, key, digest: label, live: orNull(fc.boolean()) }), { maxLength: 20 }),
     end: orNull(fc.record({ hash, key })),
     bootstrapping: fc.array(uint, { maxLength: 20 }),

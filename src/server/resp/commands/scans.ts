@@ -27,7 +27,8 @@ import { typeOf } from './keys.ts'
 import { STRLEN } from './plans.ts'
 
 export const EVERY_KEY = new Glob(Buffer.from('*'))
-const COUNT_DEFAULT = 10
+/** Redis's default is 10, but here each page is a quorum round, which costs as much as listing hundreds of keys. */
+const COUNT_DEFAULT = 500
 const pagePool = new PagePool()
 
 function prefixesOf({ prefix }: Glob): readonly string[] {
@@ -36,7 +37,7 @@ function prefixesOf({ prefix }: Glob): readonly string[] {
 
 async function pageOf(
   { shared, target }: Execution,
-  at: Pick<ListRequest, 'prefix' | 'cursor' | 'fromOffset' | 'limit'>,
+  at: Pick<ListRequest, 'prefix' | 'cursor' | 'fromOffset' | 'limit' | 'mayCount'>,
 ): Promise<Page> {
   const { databases, service } = shared
   const { bucket, principal, caller } = target
@@ -44,8 +45,12 @@ async function pageOf(
   await databases.open(bucket, principal, 'read')
   const page = await service.call('list', { ...target, ...at })
   if (page.type !== 'page') throw errorOf(page)
-  if (page.keys.length > 0 && databases.modeOf(bucket) === 'absent') throw holdsOtherKeys(bucket)
+  if (sizeOf(page) > 0 && databases.modeOf(bucket) === 'absent') throw holdsOtherKeys(bucket)
   return page
+}
+
+function sizeOf({ keys, counted = 0 }: Page): number {
+  return keys.length + counted
 }
 
 /** The keys that match. It does not wait for the client to read earlier replies, because the page is in `pagePool`. */
@@ -144,9 +149,14 @@ async function keys(words: Words, execution: Execution): Promise<Reply> {
 
 async function dbsize(_words: Words, execution: Execution): Promise<Reply> {
   let count = 0
-  await forEachPage(execution, EVERY_KEY, (page) => {
-    count += page.length
-  })
+  // The keys on which the replicas disagree are still listed, so a page needs room as in `forEachPage`.
+  const countPage = async (cursor: string): Promise<string | null> => {
+    using _room = await pagePool.reserve(LIST_LIMIT_MAX)
+    const page = await pageOf(execution, { cursor, limit: LIST_LIMIT_MAX, mayCount: true })
+    count += sizeOf(page)
+    return page.cursor
+  }
+  for (let cursor: string | null = ''; cursor !== null;) cursor = await countPage(cursor)
   return count
 }
 

@@ -1,15 +1,17 @@
 // Listings of whole nodes: how often members are asked, and what slow and older members change.
 
 import { expect, test } from 'vitest'
+import { partitionId } from '../../../../src/core/ring/partition.ts'
 import type { ListOptions, ListOutcome } from '../../../../src/dynamo/coordinator/operations.ts'
+import type { PackedMemtable } from '../../../../src/dynamo/storage/packed-memtable.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { configure, nodeOf, Scenario } from './scenario.ts'
+import { configure, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `key-${i}`).sort()
 const TIMEOUT_MS = 1500
 
-async function begin(): Promise<Scenario> {
-  const scenario = await Scenario.begin({ partitions: 64 })
+async function begin(options: ScenarioOptions = {}): Promise<Scenario> {
+  const scenario = await Scenario.begin({ partitions: 64, ...options })
   for (const key of KEYS) await scenario.write(scenario.r0, 'value', { w: 'all' }, key)
   return scenario
 }
@@ -84,4 +86,55 @@ test('if a partition needs a silent member, the keys before it are listed, and t
   expect(keysOf(first)).toEqual(early)
   const next = await list(scenario, r0, { ...asked, cursor: first.type === 'page' ? first.cursor : null })
   expect(next).toMatchObject({ type: 'quorum-not-met', partition, required: 3, acknowledged: 2 })
+})
+
+const COUNT = { mayCount: true }
+
+test.each(['lww', 'atomic'] as const)(
+  'agreeing replicas of an %s bucket are asked once for a count',
+  async (conflict) => {
+    const scenario = await begin({ bucket: { conflict } })
+    const { r0, cluster } = scenario
+    await scenario.write(r0, 'value', { ttlMs: 100 }, 'brief')
+    await scenario.delete(r0, KEYS[0])
+    const expiredAt = cluster.time.now + 500
+    await scenario.until(() => cluster.time.now > expiredAt)
+    expect(await list(scenario, r0, COUNT)).toMatchObject({ keys: [], counted: KEYS.length - 1, more: false })
+    for (const host of cluster.hosts) expect(requestsTo(host)).toBe(host === r0 ? 0 : 1)
+  },
+)
+
+test('replicas with equally many keys, but not the same ones, are counted as they are listed', async () => {
+  const scenario = await begin({ nodes: 3, partitions: 8, bucket: { conflict: 'lww' } })
+  const { r0, r1, r2 } = scenario
+  const partitionOf = (key: string): number => nodeOf(r0).status.place('kitchen', key).partition
+  const neighbours = KEYS.filter((key) => partitionOf(key) === partitionOf(KEYS[0]!))
+  for (const [at, host] of [r0, r1, r2].entries()) {
+    const key = neighbours[at]!
+    const memtable = host.node!.components!.storage.memtable as PackedMemtable
+    expect(memtable.remove(partitionId(partitionOf(key), 3), 'kitchen', key)).toBe(true)
+  }
+  const count = await list(scenario, r0, { ...COUNT, r: 'all' })
+  expect(count).toMatchObject({ counted: keysOf(await list(scenario, r0, { r: 'all' })).length, more: false })
+  expect(count).not.toMatchObject({ counted: KEYS.length - 1 })
+})
+
+test('a count passes over a silent member, and fails without a quorum', async () => {
+  const scenario = await begin()
+  const { r0, r1 } = scenario
+  silence(scenario, r1, r0)
+  expect(await list(scenario, r0, COUNT)).toMatchObject({ counted: KEYS.length, more: false })
+  await scenario.cutOff(r0)
+  expect(await list(scenario, r0, COUNT)).toMatchObject({ type: 'quorum-not-met' })
+})
+
+test('keys are listed instead of counted while a member that cannot count is up', async () => {
+  const scenario = await begin()
+  const { r0, r1 } = scenario
+  await scenario.kill(r1)
+  configure(r1, { featureLevel: 4 })
+  await scenario.restart(r1)
+  expect(keysOf(await list(scenario, r0, COUNT))).toEqual(KEYS)
+  await scenario.kill(r1)
+  expect(await list(scenario, r0, COUNT)).toMatchObject({ keys: [], counted: KEYS.length })
 })

@@ -1,0 +1,83 @@
+// The benchmark of listings, on three durable nodes: the CPU time of listing two small buckets before and after a large
+// one is loaded beside them, and that of `SCAN` and `DBSIZE` on the large one.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { RawClient, scanAll } from '../../test/server/resp/raw-client.ts'
+import { readArguments, wholeNumber } from '../command-line.ts'
+import type { Cluster } from '../harness/cluster.ts'
+import { BUCKET, RedisDialect } from '../harness/load/dialects.ts'
+import { checked, drive } from '../harness/load/driver.ts'
+import { socketCallers } from '../harness/load/socket-caller.ts'
+import { loading } from '../harness/load/tasks.ts'
+import { threadCpuSeconds } from '../harness/proc.ts'
+import { median } from '../harness/statistics.ts'
+import { startCluster } from './parts/cluster.ts'
+import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
+import { inSession } from './parts/session.ts'
+
+const USAGE = 'npm run bench -- listing [--keys 200000]'
+const { values: flags } = readArguments({ options: { keys: { type: 'string', default: '200000' } } }, USAGE)
+const keys = wholeNumber('keys', flags.keys, 1000, USAGE)
+
+const SMALL_BUCKETS = [
+  { bucket: 'small', database: 1, size: 50, samples: 300 },
+  { bucket: 'medium', database: 2, size: 5000, samples: 15 },
+]
+/** The time that the nodes get for the background work that follows a load. */
+const SETTLE_MS = 5000
+
+await inSession(async (session) => {
+  const databases = [`0=${BUCKET}`, ...SMALL_BUCKETS.map(({ database, bucket }) => `${database}=${bucket}`)]
+  const cluster = await startCluster(session, { args: ['--resp-databases', databases.join()] }, true)
+  const { respPort } = cluster.node(0)
+  using redis = await RawClient.connect(respPort)
+  const rows: string[][] = []
+
+  /** Reports the median of `samples` runs, after as many to warm up. `count` must find `size` keys. */
+  const measure = async (what: string, size: number, samples: number, count: () => Promise<number>): Promise<void> => {
+    printStatus(what)
+    const seconds: number[] = []
+    for (let run = 0; run < 2 * samples; run++) {
+      const before = threadCpuSeconds(cluster.pids)
+      const found = await count()
+      seconds.push(threadCpuSeconds(cluster.pids) - before)
+      if (found !== size) throw new Error(`${what} found ${found} of ${size} keys`)
+    }
+    const ms = 1000 * median(seconds.slice(samples))
+    rows.push([what, `${ms.toFixed(1)} ms`, `${((1000 * ms) / size).toFixed(1)} µs`])
+  }
+  const measureSmall = async (where: string): Promise<void> => {
+    for (const { bucket, size, samples } of SMALL_BUCKETS)
+      await measure(`Listing ${whole(size)} keys${where}`, size, samples, () => countListed(cluster, bucket))
+  }
+
+  for (const { bucket, database, size } of SMALL_BUCKETS) {
+    await cluster.configure(bucket, { conflict: 'lww' })
+    const sets = Array.from({ length: size }, (_, at) => ['SET', `key:${at}`, 'value'])
+    await redis.pipeline(['SELECT', database], ...sets, ['SELECT', 0])
+  }
+  await measureSmall('')
+
+  await cluster.configure(BUCKET, { conflict: 'lww' })
+  const callers = socketCallers([respPort], new RedisDialect(), { connections: 8, depth: 32 })
+  checked('load', await drive(callers, loading(0, keys, null)))
+  await delay(SETTLE_MS)
+  await measureSmall(` beside a bucket of ${whole(keys)}`)
+
+  const ofAll = `of ${whole(keys)} keys`
+  await measure(`\`SCAN\` ${ofAll}`, keys, 1, async () => (await scanAll([redis])).length)
+  await measure('The same with `COUNT 1000`', keys, 1, async () => (await scanAll([redis], 'COUNT', 1000)).length)
+  await measure(`\`DBSIZE\` ${ofAll}`, keys, 5, async () => Number((await redis.send('DBSIZE')).slice(1)))
+  process.stdout.write(`${machineLine()}\n\n${markdown(['Operation', 'CPU time of all nodes', 'Per key'], rows)}\n`)
+})
+
+async function countListed(cluster: Cluster, bucket: string): Promise<number> {
+  let count = 0
+  for (let cursor: string | null = ''; cursor !== null;) {
+    const { body } = await cluster.call(cluster.node(0), 'GET', `/v1/kv/${bucket}?limit=1000&cursor=${cursor}`)
+    const page = JSON.parse(body.toString()) as { keys: string[]; cursor: string; more: boolean }
+    count += page.keys.length
+    cursor = page.more ? page.cursor : null
+  }
+  return count
+}
