@@ -11,14 +11,19 @@ import { loading } from '../harness/load/tasks.ts'
 import { cpuSeconds } from '../harness/proc.ts'
 import { median } from '../harness/statistics.ts'
 import { startCluster } from './parts/cluster.ts'
+import { readerCosts } from './parts/feed-readers.ts'
 import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
 import { inSession } from './parts/session.ts'
 
-const USAGE = 'npm run bench -- watching [--keys 1000000]'
-const { values: flags } = readArguments({ options: { keys: { type: 'string', default: '1000000' } } }, USAGE)
+const USAGE = 'npm run bench -- watching [--keys 1000000] [--readers-only]'
+const { values: flags } = readArguments(
+  { options: { keys: { type: 'string', default: '1000000' }, 'readers-only': { type: 'boolean' } } },
+  USAGE,
+)
 const keys = wholeNumber('keys', flags.keys, 10_000, USAGE)
 const SAMPLES = 500
 const IDLE_SECONDS = 20
+const KEYS_BESIDE_READERS = 5000
 
 interface FeedPage {
   readonly changes: readonly unknown[]
@@ -60,6 +65,10 @@ await inSession(async (session) => {
   }
 
   await cluster.configure(BUCKET, { conflict: 'lww', ordered: true, changesSeconds: 3600 })
+  await load(0, Math.min(KEYS_BESIDE_READERS, keys / 10))
+  process.stdout.write(`${machineLine()}\n\n${await readerCosts(cluster)}\n`)
+  if (flags['readers-only']) return
+
   await load(0, keys / 10)
   await reportRange(keys / 10)
   let [cursor, count] = [null as string | null, 0]
@@ -114,5 +123,5 @@ await inSession(async (session) => {
     `${(buildMs / 1000).toFixed(1)} s and ${whole(slowestMs)} ms`,
   )
   await reportRange(keys)
-  process.stdout.write(`${machineLine()}\n\n${markdown(['Measurement', 'Result'], rows)}\n`)
+  process.stdout.write(`\n${markdown(['Measurement', 'Result'], rows)}\n`)
 })

@@ -15,3 +15,13 @@ export async function startCluster(session: Session, options: ClusterOptions, op
   )
   return cluster
 }
+
+/** The bytes that the nodes have sent each other so far. */
+export async function peerBytesOf(cluster: Cluster): Promise<number> {
+  let sum = 0
+  for (const node of cluster.nodes) {
+    const { traffic } = await cluster.json<{ traffic: { sent: Record<string, { bytes: number }> } }>(node, '/v1/stats')
+    for (const { bytes } of Object.values(traffic.sent)) sum += bytes
+  }
+  return sum
+}

@@ -11,7 +11,7 @@ import { keyOf, VALUE_BYTES, valueOf } from '../../harness/load/key-space.ts'
 import { socketCallers } from '../../harness/load/socket-caller.ts'
 import { makeBusy } from '../parts/busy-keys.ts'
 import { connectClient } from '../parts/client.ts'
-import { startCluster } from '../parts/cluster.ts'
+import { peerBytesOf, startCluster } from '../parts/cluster.ts'
 import type { Session } from '../parts/session.ts'
 import type { Scenario } from './rows.ts'
 import { loadedStore, type Store, type Traffic } from './store.ts'
@@ -109,10 +109,6 @@ function importer(cluster: Cluster, bucket: string): Store['run'] {
 }
 
 async function trafficOf(cluster: Cluster, callers: readonly Caller[]): Promise<Traffic> {
-  let peerBytes = 0
-  for (const node of cluster.nodes) {
-    const { traffic } = await cluster.json<{ traffic: { sent: Record<string, { bytes: number }> } }>(node, '/v1/stats')
-    for (const { bytes } of Object.values(traffic.sent)) peerBytes += bytes
-  }
+  const peerBytes = await peerBytesOf(cluster)
   return { clientBytes: callers.reduce((sum, { bytes = Number.NaN }) => sum + bytes, 0), peerBytes }
 }
