@@ -33,6 +33,32 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     edits: [edit('extensions/watch/interests.ts', '    this.#unsent.delete(member)\n', '')],
   },
   {
+    name: 'feed-trusts-earlier-clocks',
+    guarantee: 'G23',
+    edits: [
+      edit(
+        'extensions/watch/replica-clocks.ts',
+        'const known = this.#tables.get(name)',
+        'const known = this.#tables.get(name)\nif (known && member !== self) return known',
+      ),
+    ],
+  },
+  {
+    name: 'feed-forgets-open-partitions',
+    guarantee: 'G23',
+    edits: [edit('extensions/watch/feed-page.ts', 'new Set(open)', 'new Set()')],
+  },
+  {
+    name: 'feed-skips-silent-member',
+    guarantee: 'G23',
+    edits: [edit('extensions/watch/feed-page.ts', '!== series) return null', '!== series) continue')],
+  },
+  {
+    name: 'clock-report-keeps-live-clock',
+    guarantee: 'G23',
+    edits: [edit('dynamo/replica/clock-reports.ts', 'clock && clock.clone()', 'clock')],
+  },
+  {
     name: 'index-lacks-earlier-keys',
     guarantee: 'G22',
     edits: [edit('dynamo/replica/key-indexes.ts', 'memtable.usageOf(bucket).keys === 0 ? []', 'index.n > 0 ? []')],
