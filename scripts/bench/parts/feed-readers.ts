@@ -20,8 +20,9 @@ const KEY_PATH = `/v1/kv/${BUCKET}/followed`
 const FEED_PATH = `/v1/changes/${BUCKET}?cursor=now`
 
 const stream: Reader = async (url, onAnswer, signal) => {
-  const { ok, status, body } = await fetch(url, { signal, headers: { accept: 'text/event-stream' } })
-  if (!ok || body === null) throw new Error(`${url} answered with ${status}`)
+  const response = await fetch(url, { signal, headers: { accept: 'text/event-stream' } })
+  const { ok, body } = response
+  if (!ok || body === null) throw new Error(`${url} answered with ${await response.text()}`)
   let rest = ''
   for await (const text of body.pipeThrough(new TextDecoderStream())) {
     const events = (rest + text).split('\n\n')
@@ -35,7 +36,7 @@ const poll: Reader = async (url, onAnswer, signal) => {
   let question = {}
   for (;;) {
     const response = await fetch(url, { signal, method: 'POST', body: JSON.stringify(question) })
-    if (!response.ok) throw new Error(`${url} answered with ${response.status}`)
+    if (!response.ok) throw new Error(`${url} answered with ${await response.text()}`)
     const { cursor, changes } = (await response.json()) as { cursor: string; changes: unknown[] }
     question = { cursor, wait: '10s' }
     onAnswer(changes.length)
@@ -73,26 +74,28 @@ async function measure(cluster: Cluster, { read, path, seesWrites }: Case): Prom
   setMaxListeners(0, signal)
   const started = new Set<number>()
   const informed = new Set<number>()
-  const readers = Array.from({ length: READERS }, (_, reader) => {
+  const readers = Array.from({ length: READERS }, async (_, reader) => {
+    // A first page visits every partition, so the readers start one after another.
+    await until(() => started.size >= reader)
     const onAnswer = (keys: number): void => {
       started.add(reader)
       if (keys > 0) informed.add(reader)
     }
-    return read(cluster.node(0).url + path, onAnswer, signal)
+    await read(cluster.node(0).url + path, onAnswer, signal)
   })
-  async function untilAll(done: ReadonlySet<number>): Promise<void> {
-    while (done.size < READERS) await delay(1, null, { signal })
+  async function until(isDone: () => boolean): Promise<void> {
+    while (!isDone()) await delay(5, null, { signal })
   }
   async function write(count: number): Promise<void> {
     for (let at = 0; at < count; at++) {
       informed.clear()
       await cluster.call(cluster.node(0), 'PUT', KEY_PATH, { body: Buffer.from(String(at)) })
-      if (seesWrites) await untilAll(informed)
+      if (seesWrites) await until(() => informed.size === READERS)
       await delay(PAUSE_MS)
     }
   }
   async function costs(): Promise<string[]> {
-    await untilAll(started)
+    await until(() => started.size === READERS)
     await write(WRITES.warmUp)
     const bytesBefore = await peerBytesOf(cluster)
     const secondsBefore = cpuSeconds(cluster.pids)
