@@ -33,9 +33,10 @@ const stream: Reader = async (url, onAnswer, signal) => {
 }
 
 const poll: Reader = async (url, onAnswer, signal) => {
+  const headers = { 'content-type': 'application/json' }
   let question = {}
   for (;;) {
-    const response = await fetch(url, { signal, method: 'POST', body: JSON.stringify(question) })
+    const response = await fetch(url, { signal, method: 'POST', headers, body: JSON.stringify(question) })
     if (!response.ok) throw new Error(`${url} answered with ${await response.text()}`)
     const { cursor, changes } = (await response.json()) as { cursor: string; changes: unknown[] }
     question = { cursor, wait: '10s' }
