@@ -116,6 +116,17 @@ describe('with tokens and TLS', { timeout: 120_000 }, () => {
     ])
   })
 
+  it('lets the scope to write a database flush it', async () => {
+    using client = secureClient()
+    expect(await client.pipeline(`AUTH ${tokens.writer}`, 'SET k v', 'FLUSHDB', 'EXISTS k', 'SET k v')).toEqual([
+      '+OK',
+      '+OK',
+      '+OK',
+      ':0',
+      '+OK',
+    ])
+  })
+
   it('holds a script to the scopes of its token', async () => {
     using client = secureClient()
     const [read, write] = ["return redis.call('get', 'k')", "return redis.call('del', 'k')"]

@@ -13,7 +13,7 @@ test.each([
     { start: 1, end: 5, apply: (state: string) => (state === seen ? [state] : []) },
     ...appends.map((apply) => ({ start: 0, end: Infinity, apply })),
   ]
-  const why = whyNoOrder(
+  const why = whyNoOrder<(typeof history)[number], string>(
     history,
     {
       initial: 'first',

@@ -12,9 +12,14 @@ afterEach(() => void vi.restoreAllMocks())
 
 const componentsOf = (host: Host) => host.node!.components!
 
+interface TrafficStats {
+  readonly traffic: { readonly sent: Record<string, Record<'bytes' | 'frames', number>> }
+}
+
 /** What all nodes have sent of these types of request, and of their replies. */
 function sent({ cluster }: Scenario, unit: 'bytes' | 'frames', types: RegExp): number {
-  const all = cluster.hosts.flatMap((host) => Object.entries(nodeOf(host).status.stats().traffic.sent))
+  const stats = cluster.hosts.map((host) => nodeOf(host).status.stats() as unknown as TrafficStats)
+  const all = stats.flatMap(({ traffic }) => Object.entries(traffic.sent))
   return all.reduce((sum, [type, counts]) => (types.test(type) ? sum + counts[unit] : sum), 0)
 }
 
@@ -96,11 +101,12 @@ test('every member prepares a new n before it adopts the bucket, also one that w
   expect(sent(scenario, 'frames', /request.placements/) - framesBefore).toBe(2)
 })
 
-test('deleted atomic keys share the messages of their purge', async () => {
+test('deleted atomic keys share the messages of their purge, after which revisions go on rising', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'atomic' } })
   const { cluster, r0 } = scenario
   const keys = Array.from({ length: 400 }, (_, at) => `k${at}`)
   await cluster.time.runToCompletion(Promise.all(keys.map((key) => scenario.beginPut(r0, 'v', {}, key))))
+  const before = await scenario.put(r0, 'v', {}, 'k0')
   const deletes = keys.map((key) => nodeOf(r0).coordinator.delete({ bucket: BUCKET, key, timeoutMs: 4000 }))
   await cluster.time.runToCompletion(Promise.all(deletes))
   expect(scenario.records(r0)).toBe(keys.length)
@@ -109,4 +115,5 @@ test('deleted atomic keys share the messages of their purge', async () => {
   const types = spies.flatMap(({ mock }) => mock.calls.map(([, request]) => request.type))
   expect(types).toContain('atomic-batch')
   expect(types.filter((type) => /prepare|accept|atomic-batch/.test(type)).length).toBeLessThan(keys.length / 4)
+  expect((await scenario.put(r0, 'v', {}, 'k0')).revision).toBeGreaterThan(before.revision)
 })
