@@ -9,6 +9,7 @@
 // The check runs every few seconds, so it reads its few settings without loading the node's code. It need not validate
 // them, because a node with a wrong setting does not start.
 /// <reference types="node" />
+/// <reference lib="es2023" />
 
 import { readFileSync } from 'node:fs'
 import { isIPv6 } from 'node:net'

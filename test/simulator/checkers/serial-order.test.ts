@@ -19,7 +19,7 @@ test.each([
       initial: 'first',
       isAnswered: ({ end }) => end < Infinity,
       nameOf: String,
-      statesAfter: (state, { apply }) => apply(state),
+      statesAfter: (state: string, { apply }) => apply(state),
     },
     100,
   )

@@ -74,8 +74,8 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('pages of other origins'), { timeout: 
     await using tab = await openTab(browser, `http://localhost:${port}`)
     const url = `${cluster.urls[0]}/v1/kv/b/allowed`
     const headers: Record<string, unknown> = {
-      'quorate-context': expect.stringMatching(/^[\w-]+$/),
-      'quorate-receipt': expect.stringContaining('node="node-0"'),
+      'quorate-context': expect.stringMatching(/^[\w-]+$/) as unknown,
+      'quorate-receipt': expect.stringContaining('node="node-0"') as unknown,
     }
     expect(await tab.page.evaluate(useKey, { url, headers: AUTHORIZED })).toMatchObject({
       write: { status: 201, ...headers },
