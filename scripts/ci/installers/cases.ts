@@ -79,7 +79,8 @@ function yarn1Git(project: Project, { gitUrl }: Sources): void {
 }
 
 function yarn4Git(project: Project, { gitUrl }: Sources): void {
-  const url = gitUrl.replace('file://', 'file://localhost')
+  // Yarn cannot parse a URL without a host, and git ignores the host of a file.
+  const url = gitUrl.replace('file://', 'file://127.0.0.1')
   const add = `yarn add "quorate@${url}"`
   project.refuses(add, /approvedGitRepositories/)
   project.write('.yarnrc.yml', `approvedGitRepositories: ["${url.replace('git+', '')}"]`)
