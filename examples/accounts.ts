@@ -1,5 +1,5 @@
 // Two uses of transactions: a sign-up that keeps e-mail addresses unique, and a transfer between two balances.
-// Run it with `npm run example:accounts`. It starts a local cluster unless QUORATE_URL names a node.
+// Run it with `npm run example accounts`. It starts a local cluster unless QUORATE_URL names a node.
 
 import { randomUUID } from 'node:crypto'
 import { connect } from 'quorate/client'

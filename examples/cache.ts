@@ -1,4 +1,4 @@
-// A cache in front of a slow service, on fastify. Run it with `npm run example:cache`.
+// A cache in front of a slow service, on fastify. Run it with `npm run example cache`.
 // It starts a local cluster unless QUORATE_URL names a node, and listens on PORT (default: 3000).
 
 import { setTimeout as sleep } from 'node:timers/promises'

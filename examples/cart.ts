@@ -1,5 +1,5 @@
 // A shopping cart that stays writable on both sides of a network partition. When it heals, no item is lost, and no removed
-// item comes back. Run it with `npm run example:cart`. If QUORATE_URL names a node, it uses that and cuts no link.
+// item comes back. Run it with `npm run example cart`. If QUORATE_URL names a node, it uses that and cuts no link.
 
 import { connect } from 'quorate/client'
 import { startCluster } from 'quorate/testing'

@@ -1,5 +1,5 @@
 // Live configuration: three worker processes watch one key, and keep following it when a node dies.
-// Run it with `npm run example:live-config`. If QUORATE_URL names a node, it uses that cluster and kills no node.
+// Run it with `npm run example live-config`. If QUORATE_URL names a node, it uses that cluster and kills no node.
 
 import { fork } from 'node:child_process'
 import { on } from 'node:events'

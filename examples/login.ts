@@ -1,4 +1,4 @@
-// A login with sessions in Quorate, on express. Run it with `npm run example:login`.
+// A login with sessions in Quorate, on express. Run it with `npm run example login`.
 // It starts a local cluster unless QUORATE_URL names a node, and listens on PORT (default: 3000).
 
 import { randomBytes } from 'node:crypto'

@@ -1,4 +1,4 @@
-// A rate limiter that any number of servers can share, on fastify. Run it with `npm run example:rate-limit`.
+// A rate limiter that any number of servers can share, on fastify. Run it with `npm run example rate-limit`.
 // It starts a local cluster unless QUORATE_URL names a node, and listens on PORT (default: 3000).
 
 import fastify from 'fastify'

@@ -1,4 +1,4 @@
-// A URL shortener whose links expire, on fastify. Run it with `npm run example:shortener`.
+// A URL shortener whose links expire, on fastify. Run it with `npm run example shortener`.
 // It starts a local cluster unless QUORATE_URL names a node, and listens on PORT (default: 3000).
 
 import { randomBytes } from 'node:crypto'

@@ -27,7 +27,7 @@ afterAll(() => cluster.stop())
 
 /** Starts a server example, by default on the shared cluster, and returns its URL. */
 async function serve(example: string, env: object = {}): Promise<string> {
-  const npm = spawn('npm', ['run', '-s', `example:${example}`], {
+  const npm = spawn('npm', ['run', '-s', 'example', example], {
     ...options,
     env: { ...options.env, QUORATE_URL: cluster.urls[0], ...env },
     detached: true,
@@ -52,12 +52,12 @@ async function serve(example: string, env: object = {}): Promise<string> {
 
 it('gives an address to one account, and overdraws no balance', async () => {
   const env = { ...options.env, QUORATE_URL: cluster.urls[0] }
-  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example:accounts'], { ...options, env })
+  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example', 'accounts'], { ...options, env })
   expect(stdout).toMatch(/address, 1 succeeded\.\n.*100, 3 succeeded\.\nThe balances are 10 and 190\./)
 })
 
 it('keeps what was added to and removed from a cart on both sides of a partition', async () => {
-  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example:cart'], options)
+  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example', 'cart'], options)
   expect(stdout.match(/\{.*\}/g)).toEqual([
     '{ bread: 1, milk: 2 }',
     '{ bread: 1, eggs: 12, tea: 1 }',
@@ -66,7 +66,7 @@ it('keeps what was added to and removed from a cart on both sides of a partition
 })
 
 it('brings each change of the configuration to three processes, also with a node down', async () => {
-  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example:live-config'], options)
+  const { stdout } = await promisify(execFile)('npm', ['run', '-s', 'example', 'live-config'], options)
   expect(stdout.match(/(?<=log at: ).*/g)).toEqual(['warn, warn, warn', 'info, info, info', 'debug, debug, debug'])
 })
 
@@ -76,7 +76,7 @@ it.for([
   ['live-config', 'debug, debug, debug'],
 ])('runs the %s example twice on the shared cluster, with the same output', async ([example, result]) => {
   const env = { ...options.env, QUORATE_URL: cluster.urls[0] }
-  const run = () => promisify(execFile)('npm', ['run', '-s', `example:${example}`], { ...options, env })
+  const run = () => promisify(execFile)('npm', ['run', '-s', 'example', example], { ...options, env })
   const first = await run()
   expect(first.stdout).toContain(result)
   expect(await run()).toEqual({ stdout: first.stdout, stderr: '' })

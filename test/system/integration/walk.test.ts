@@ -31,23 +31,23 @@ function tutorialAfterReadme(): string {
 }
 
 /** Runs an example to its end. If it is a server, sends it the requests that it suggests, and then stops it. */
-async function runExample(script: string, url: string): Promise<void> {
+async function runExample(name: string, url: string): Promise<void> {
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-example-'))
   const env = { ...WITHOUT_SETTINGS, QUORATE_URL: url, PORT: '0', FORCE_COLOR: '0' }
-  const npm = spawn('npm', ['run', '-s', script], { cwd: ROOT, env, detached: true })
+  const npm = spawn('npm', ['run', '-s', 'example', name], { cwd: ROOT, env, detached: true })
   const closed = once(npm, 'close')
   let output = ''
   for (const stream of [npm.stdout, npm.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
   try {
     const isServing = (): boolean => /Listening on [^]*curl .*\n/.test(output)
     await until(
-      () => `${script} ends or listens: ${output}`,
+      () => `${name} ends or listens: ${output}`,
       () => isServing() || npm.exitCode !== null,
       120_000,
     )
-    expect(npm.exitCode, `${script}: ${output}`).toBe(isServing() ? null : 0)
+    expect(npm.exitCode, `${name}: ${output}`).toBe(isServing() ? null : 0)
     const commands = output.match(/(?<=^ +)curl [^<\n]*$/gm) ?? []
-    expect(commands.length > 0, `${script}: ${output}`).toBe(isServing())
+    expect(commands.length > 0, `${name}: ${output}`).toBe(isServing())
     for (const command of commands) await promisify(exec)(`${command} --fail`, { cwd })
   } finally {
     // Like Ctrl-C, this signals the whole process group.
@@ -67,9 +67,8 @@ async function runReadmeProgram(url: string): Promise<string> {
 
 describe('the examples in the manual', () => {
   it('work on one cluster: the README, the tutorial and then the applications', { timeout: 600_000 }, async () => {
-    const { scripts } = JSON.parse(page('package.json')) as { scripts: object }
-    const examples = Object.keys(scripts).filter((name) => name.startsWith('example:'))
-    expect(examples).toHaveLength(readdirSync(join(ROOT, 'examples')).filter((file) => file.endsWith('.ts')).length)
+    const examples = readdirSync(join(ROOT, 'examples')).flatMap((file) => /^.+(?=\.ts$)/.exec(file) ?? [])
+    expect(examples).toContain('cart')
     const markdown = tutorialAfterReadme()
     const played = await play(markdown, {
       afterwards: async (url) => {
