@@ -37,6 +37,7 @@ test.each([
   ['scripts/deploy/helm/quorate/Chart.yaml', /^(?:version|appVersion): (.+)/gm],
   ['docs/operations/production.md', /quorate-(\S+)\.tgz/g],
   ['README.md', /quorate-(\S+)\.tgz/g],
+  ['docs/guides/installing.md', /quorate-(\S+)\.tgz/g],
 ])('%s has the version', (file, pattern) => {
   expect(new Set(found(file, pattern))).toEqual(new Set([version]))
 })
