@@ -33,10 +33,11 @@ it(`a node survives fuzzed requests and answers them correctly, seed ${SEED}`, {
     expect(lines.join('\n')).toContain(`${kind}: `)
 })
 
-// The only member cannot leave or be removed, a key or its bucket may not be what an operation needs, and a lease token
-// or a snapshot's id cannot be made up. These problems therefore count as reaching the handler.
+// The only member cannot leave, be removed or lose a copy, a key or its bucket may not be what an operation needs, and
+// a lease token or a snapshot's id cannot be made up. These problems therefore count as reaching the handler.
 const PAST_VALIDATION = new Set([
   'quorum-at-risk',
+  'cannot-lose-copy',
   'not-found',
   'touch-unsupported',
   'increment-unsupported',
