@@ -125,14 +125,10 @@ export class Observation {
         for (const sent of keyState.versions) this.dots.note(key, sent)
       } else if (intent === 'repair') noteExpiryTombstones(history.of(name.bucket, name.key), keyState)
     }
-    const [write, queueWrite] = [replicas.write.bind(replicas), replicas.queueWrite.bind(replicas)]
+    const write = replicas.write.bind(replicas)
     replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
       note(member, outgoing, hintFor)
       write(member, outgoing, hintFor, deadlineAt, done)
-    }
-    replicas.queueWrite = (members, queued) => {
-      for (const member of members) note(member, queued.question, null)
-      queueWrite(members, queued)
     }
   }
 

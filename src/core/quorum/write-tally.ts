@@ -4,7 +4,7 @@
 // Each primary replica is one slot. Its own acknowledgement fills the slot, or, in a sloppy write, a hint held for it
 // by a fallback that fills no other slot. A hint is deleted on delivery, so a replica and its hint count as one copy.
 //
-// The coordinator's full rounds keep this tally. Its fast path only counts plain acknowledgements up to W.
+// A replica answers only once the write is as durable as its bucket requires, so every acknowledgement counts.
 //
 // Invariants: each replica counts once however often it replies; `met` and `not-applied` are reported only if the
 // events prove them; and a verdict of `met` is final.
@@ -15,14 +15,12 @@ export interface WriteParams {
   /** The N primary replicas, or both the old and the new ones during a membership change. */
   readonly primaries: readonly string[]
   /** During a membership change, W must be met among both sets (joint consensus, Ongaro 2014, section 4.3). */
-  readonly moving?: PendingPrimaries
+  readonly moving?: PendingPrimaries | undefined
   /** The fallbacks that may hold hints, in order of preference; used only if `sloppy`. */
   readonly fallbacks: readonly string[]
   /** W, 1..N. */
   readonly required: number
   readonly sloppy: boolean
-  /** If set, an acknowledgement counts only if the write was fsynced. */
-  readonly durable: boolean
 }
 
 export interface PendingPrimaries {
@@ -136,18 +134,38 @@ export function writeVerdict<Reason extends string>(tally: WriteTally<Reason>): 
   return theirs.state === 'met' ? own : { state: 'pending', counts: own.counts }
 }
 
+/** `writeVerdict` without a tally, for a write with one set of primaries whose only answers are acknowledgements. */
+export function verdictOfAcknowledgements(
+  acknowledgements: readonly { readonly durable: boolean }[],
+  required: number,
+): WriteVerdict<never> {
+  const replied = acknowledgements.length
+  let durable = 0
+  for (const acknowledgement of acknowledgements) if (acknowledgement.durable) durable++
+  const counts = {
+    acknowledged: replied,
+    primaries: replied,
+    fallbackCount: 0,
+    replied,
+    hinted: 0,
+    durable,
+    durablePrimaries: durable,
+  }
+  return { state: replied >= required ? 'met' : 'pending', counts }
+}
+
 /**
- * During a membership change: the one of the `uncovered` primaries that needs a fallback most, or none if both sets can
+ * During a membership change: the one of the `unassigned` primaries that needs a fallback most, or none if both sets can
  * meet W without them. A primary of both sets comes first, because its hint counts in both.
  */
-export function neediestOf(tally: WriteTally, uncovered: ReadonlySet<string>): string | undefined {
+export function neediestOf(tally: WriteTally, unassigned: ReadonlySet<string>): string | undefined {
   const { moving, required } = tally.params
   if (moving === undefined) return undefined
   const hasRejected = (primary: string): boolean => {
     const entry = entryOf(tally, primary)
     return entry?.state === 'refused' && !entry.absent
   }
-  const absent = [...uncovered].filter(
+  const absent = [...unassigned].filter(
     (one) => entryOf(tally, one)?.state !== 'acknowledged' && !hasRejected(one) && !isHintedFor(tally, one),
   )
   const neededBy = (set: readonly string[], quorum: number): string[] => {
@@ -164,12 +182,12 @@ function among<Reason extends string>(
   primaries: readonly string[],
   required: number,
 ): WriteTally<Reason> {
-  const { fallbacks, sloppy, durable } = params
+  const { fallbacks, sloppy } = params
   const counts = (entry: ReplicaEntry<Reason>): boolean =>
     entry.state === 'hinted'
       ? primaries.includes(entry.hintFor)
       : primaries.includes(entry.replica) || fallbacks.includes(entry.replica)
-  return { params: { primaries, fallbacks, required, sloppy, durable }, closed, replicas: replicas.filter(counts) }
+  return { params: { primaries, fallbacks, required, sloppy }, closed, replicas: replicas.filter(counts) }
 }
 
 function verdictAmongAll<Reason extends string>(tally: WriteTally<Reason>): WriteVerdict<Reason> {
@@ -221,7 +239,7 @@ export function primariesWithoutCopy(tally: WriteTally): string[] {
 }
 
 export function writeCounts(tally: WriteTally): WriteCounts {
-  const { sloppy, durable: mustBeDurable } = tally.params
+  const { sloppy } = tally.params
   let primaries = 0
   let replied = 0
   let hinted = 0
@@ -233,7 +251,7 @@ export function writeCounts(tally: WriteTally): WriteCounts {
     if (entry.state === 'hinted') hinted++
     if (entry.durable) durable++
     if (entry.durable && entry.state === 'acknowledged') durablePrimaries++
-    if (entry.state === 'acknowledged' && (entry.durable || !mustBeDurable)) primaries++
+    if (entry.state === 'acknowledged') primaries++
   }
   const fallbackCount = sloppy && hinted > 0 ? slotsOfHints(tally) : 0
   return {
@@ -249,9 +267,8 @@ export function writeCounts(tally: WriteTally): WriteCounts {
 
 /** Counts the slots that only hints fill. A primary replica's own acknowledgement takes precedence over a hint. */
 function slotsOfHints({ params, replicas }: WriteTally): number {
-  const counts = ({ durable }: { readonly durable: boolean }): boolean => durable || !params.durable
-  const slots = new Set(replicas.map((entry) => (entry.state === 'hinted' && counts(entry) ? entry.hintFor : null)))
-  for (const entry of replicas) if (entry.state === 'acknowledged' && counts(entry)) slots.delete(entry.replica)
+  const slots = new Set(replicas.map((entry) => (entry.state === 'hinted' ? entry.hintFor : null)))
+  for (const entry of replicas) if (entry.state === 'acknowledged') slots.delete(entry.replica)
   slots.delete(null)
   invariant(slots.size <= params.primaries.length, 'hints fill at most one slot for each primary replica')
   return slots.size

@@ -1,8 +1,6 @@
 // Pure functions that build the response to a key operation (visible versions, context, receipt or failure) from its
 // plan and the results of its read and write rounds.
 //
-// Both paths of a read and all four paths of a write (`key-coordinator.ts`) take their receipts and contexts from here.
-//
 // Invariant: a context never covers a live version that the client was not shown, because the client's next write would
 // drop it.
 
@@ -32,11 +30,12 @@ import { hasRemovals } from '../../core/data-types/data-type.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
 import { writeGuarantee } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
+import type { WriteTally } from '../../core/quorum/write-tally.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
 import { type OtherPrimaries, type KeyPlan, receiptOf } from './plan.ts'
 import type { ReadResult } from './reading.ts'
-import type { WriteRoundResult } from './write-result.ts'
+import type { Acknowledgement, WriteRoundResult } from './write-result.ts'
 
 /** The versions of a read that a client is shown: the live ones, without duplicate attempts. */
 export function shown(result: ReadResult): readonly Version[] {
@@ -189,17 +188,17 @@ export function readReceipt(plan: KeyPlan, result: ReadResult): Receipt {
   })
 }
 
-export function writeReceipt(plan: KeyPlan, { verdict, tally, doubted = [] }: WriteRoundResult): Receipt {
+export function writeReceipt(plan: KeyPlan, { verdict, written, doubted }: WriteRoundResult): Receipt {
   const { counts } = verdict
   const facts = {
     n: plan.n,
     requestW: plan.w,
     bucketR: plan.bucketR,
     bucketW: plan.earlierW === undefined ? plan.bucketW : effectiveQuorum(plan.earlierW, plan.n),
-    primariesHolding: doubted.length === 0 ? counts.primaries : holdersAmong(plan.primaries, tally, doubted),
+    primariesHolding: doubted.length === 0 ? counts.primaries : holdersAmong(plan.primaries, written, doubted),
     fallbackCount: counts.fallbackCount,
   }
-  const isStrictInOtherLayout = isStrictAmong(plan.others, tally, doubted)
+  const isStrictInOtherLayout = isStrictAmong(plan.others, written, doubted)
   const claimed = verdict.state === 'met' ? writeGuarantee(facts) : 'eventual'
   const guarantee = claimed === 'strict' && !isStrictInOtherLayout ? 'eventual' : claimed
   // A strict receipt counts only primary replicas, even if a fallback also stored a hint.
@@ -219,12 +218,12 @@ export function writeReceipt(plan: KeyPlan, { verdict, tally, doubted = [] }: Wr
  */
 function isStrictAmong(
   others: OtherPrimaries | null,
-  tally: WriteRoundResult['tally'],
+  written: readonly Acknowledgement[],
   doubted: readonly string[],
 ): boolean {
   if (others === null) return true
   const { primaries, w: requestW, bucketR, bucketW } = others
-  const held = holdersAmong(primaries, tally, doubted)
+  const held = holdersAmong(primaries, written, doubted)
   return (
     writeGuarantee({ n: primaries.length, requestW, bucketR, bucketW, primariesHolding: held, fallbackCount: 0 }) ===
     'strict'
@@ -233,12 +232,10 @@ function isStrictAmong(
 
 function holdersAmong(
   primaries: readonly string[],
-  { replicas }: WriteRoundResult['tally'],
+  written: readonly Acknowledgement[],
   doubted: readonly string[],
 ): number {
-  return replicas.filter(
-    ({ replica, state }) => state === 'acknowledged' && primaries.includes(replica) && !doubted.includes(replica),
-  ).length
+  return written.filter(({ member }) => primaries.includes(member) && !doubted.includes(member)).length
 }
 
 /** Returns the receipt with a guarantee of `eventual` in place of `strict`. */
@@ -247,10 +244,7 @@ export function notStrict(receipt: Receipt): Receipt {
 }
 
 /** Whether the write failed only because primaries or fallbacks are full. The client sees both as `storage-full`. */
-function isOutOfSpaceFailure(
-  { replicas, closed }: WriteRoundResult['tally'],
-  reasons: readonly RefusalReason[],
-): boolean {
+function isOutOfSpaceFailure({ replicas, closed }: WriteTally, reasons: readonly RefusalReason[]): boolean {
   const isSpace = reasons.every((reason) => reason === 'storage-full' || reason === 'hints-full')
   // Before its deadline, a write is lost only if the outstanding answers cannot save it.
   const isAnyLate = replicas.some(({ state }) => state === 'failed' || (state === 'in-flight' && closed))
@@ -259,7 +253,8 @@ function isOutOfSpaceFailure(
 
 /** The failure to report for a write that missed W. */
 export function lost(plan: KeyPlan, result: WriteRoundResult, diagnostics: { readonly receipt: Receipt }): Failure {
-  const { verdict, tally, notAsked } = result
+  const { verdict, notAsked } = result
+  const tally = result.tally()
   if (verdict.state === 'lost' && isOutOfSpaceFailure(tally, verdict.reasons))
     return { type: 'storage-full', outcome: verdict.outcome, ...diagnostics }
   if (verdict.state === 'lost' && verdict.outcome === 'not-applied') {
@@ -279,7 +274,7 @@ export function lost(plan: KeyPlan, result: WriteRoundResult, diagnostics: { rea
     acknowledged: verdict.counts.acknowledged,
     replicas: tally.replicas.map((entry) => {
       const answer = entry.state === 'refused' ? `refused:${entry.reason}` : entry.state
-      return { node: entry.replica, answer: notAsked.has(entry.replica) ? 'not-asked' : answer }
+      return { node: entry.replica, answer: notAsked.includes(entry.replica) ? 'not-asked' : answer }
     }),
     outcome: verdict.state === 'lost' ? verdict.outcome : 'unknown',
     ...diagnostics,

@@ -1,8 +1,6 @@
 // The four kinds of request that `replica-batches.ts` collects: reads, the votes of atomic buckets, clients' writes,
 // and the other requests of atomic buckets. Each kind says how a batch of it is sent, and how one request is sent
 // alone.
-//
-// The writes to primary replicas on all four write paths (`key-coordinator.ts`) are of the third kind.
 
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { AtomicReply, AtomicRequest } from '../../support/protocol/batch-messages.ts'

@@ -1,5 +1,4 @@
-// Builds the messages that carry several reads or writes to a replica (protocol/batch-messages.ts). All four
-// write paths (`key-coordinator.ts`) use them.
+// Builds the messages that carry several reads or writes to a replica (protocol/batch-messages.ts).
 
 import { ByteWriter } from '../../core/bytes.ts'
 import type { Dot } from '../../core/causality/dot.ts'

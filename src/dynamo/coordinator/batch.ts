@@ -1,5 +1,5 @@
-// State shared by operations that start together: one snapshot of the cluster view and the clocks, and a fan-out.
-// The fast path of reads and write paths 1 and 2 (`key-coordinator.ts`) run on it. A full round takes its own snapshot.
+// State shared by operations that start together: one reading of the cluster view and the clocks, and a fan-out.
+// Fast reads (`fast-read.ts`) and the operations of atomic buckets use it.
 
 import type { ClusterView, SettingsInForce } from '../../core/membership/cluster-view.ts'
 import { FanOut } from './fan-out.ts'
@@ -9,8 +9,6 @@ import { type KeyPlan, planAgain, planIn, type StartDeps } from './plan.ts'
 export interface RequestBatchDeps extends StartDeps {
   readonly hedgeMs: number
 }
-
-const SAME_TIME_MS = 2
 
 /** All operations of a batch are on one bucket, and must start synchronously, before anything is awaited. */
 export class RequestBatch {
@@ -22,8 +20,6 @@ export class RequestBatch {
   readonly #notServing: string | null
   #inForce: SettingsInForce | undefined
   #fanOut: FanOut | null = null
-  #following: FanOut | null = null
-  #followingAt = -Infinity
 
   constructor(deps: RequestBatchDeps) {
     this.#deps = deps
@@ -56,15 +52,5 @@ export class RequestBatch {
     const { clock, hedgeMs } = this.#deps
     if (this.#fanOut?.deadlineAt !== deadlineAt) this.#fanOut = new FanOut(clock, deadlineAt, hedgeMs, this.startedAt)
     return this.#fanOut
-  }
-
-  /** The fan-out for an operation's second round. Rounds that start at about the same time share one. */
-  fanOutAfter({ deadlineAt }: KeyPlan): FanOut {
-    const { clock, hedgeMs } = this.#deps
-    const now = clock.monotonic()
-    if (this.#following?.deadlineAt === deadlineAt && now - this.#followingAt < SAME_TIME_MS) return this.#following
-    this.#followingAt = now
-    this.#following = new FanOut(clock, deadlineAt, hedgeMs, now)
-    return this.#following
   }
 }

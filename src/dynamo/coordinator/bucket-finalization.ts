@@ -1,7 +1,6 @@
-// The coordinator's entry point: every call passes here before `node/dispatch.ts` chooses its engine, and so before a
-// write takes one of its four paths (`key-coordinator.ts`). It binds a request to a generation of its bucket
-// (core/bucket-generation.ts), so the rest of the coordinator sees only the stored name, and only contexts of that
-// generation.
+// Every call passes here before `dispatch.ts` chooses its engine, and its outcome comes back through here. This binds a
+// request to a generation of its bucket (core/bucket-generation.ts), so the engines see only the stored name, and only
+// contexts of that generation.
 //
 // No node serves a bucket while its settings are being finalized. That takes a few round trips, so a request waits for
 // it, within its timeout, instead of failing.

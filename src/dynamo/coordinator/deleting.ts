@@ -1,5 +1,5 @@
-// The decisions of a DELETE, which `KeyCoordinator.delete` carries out. A DELETE always takes write path 4: it reads
-// the key first, to report how many values it removes, and to write no tombstone for a key that has nothing to delete.
+// The decisions of a DELETE, which `KeyCoordinator.delete` carries out. A DELETE always reads the key first, to report
+// how many values it removes, and to write no tombstone for a key that has nothing to delete.
 
 import { areDuplicateAttempts, isObsoleteAttempt, isTouchOfAttempt } from '../../core/causality/attempts.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'

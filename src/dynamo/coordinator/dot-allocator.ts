@@ -1,8 +1,6 @@
 // Allocates the dots that identify writes, with one counter per (partition, n). An actor lasts until its actor epoch
 // ends or the process exits.
 //
-// All four write paths (`key-coordinator.ts`) take their dot from here before they send anything.
-//
 // Invariant: no dot is allocated twice, even if its write failed.
 
 import { type Dot, type Actor, ACTOR_BYTES } from '../../core/causality/dot.ts'

@@ -4,8 +4,7 @@
 //
 // A tombstone would lose the removals of a counter, set or map, so their versions are joined into one instead.
 //
-// This is the last step of a full read. Its tombstone is sent by `writing.ts`, like a write on path 3
-// (`key-coordinator.ts`).
+// This is the last step of a read. Its tombstone is sent by `writing.ts`, like any write.
 
 import { liveOf, tokenTombstonesOf, uniteTokenTombstones, writesOf } from '../../core/causality/attempts.ts'
 import { compareDots, formatDot, sameDot } from '../../core/causality/dot.ts'

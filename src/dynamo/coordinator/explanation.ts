@@ -1,11 +1,10 @@
 // Records each replica's answer and latency for `?explain=1`.
-//
-// Only full rounds record them, so such a write takes path 3 or 4 (`key-coordinator.ts`).
 
 import { formatDot } from '../../core/causality/dot.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { ExplainEntry, Receipt } from './operations.ts'
+import { isAccepted, type WriteAnswer } from './replica-answers.ts'
 
 export class Explanation {
   readonly #clock: Clock
@@ -32,9 +31,28 @@ export class Explanation {
     })
   }
 
+  /** For a write that is about to be sent: returns a function that notes the answer and passes it on to `done`. */
+  notingWrite(
+    node: string,
+    fallbackFor: string | null,
+    sent: KeyState,
+    done: (answer: WriteAnswer) => void,
+  ): (answer: WriteAnswer) => void {
+    const startedAt = this.#clock.monotonic()
+    return (answer) => {
+      this.note(node, fallbackFor, describe(answer), startedAt, isAccepted(answer) ? sent : null)
+      done(answer)
+    }
+  }
+
   get entries(): readonly ExplainEntry[] {
     return this.#entries
   }
+}
+
+function describe(answer: WriteAnswer): string {
+  if (answer.type === 'written') return answer.stored ? 'stored' : 'already'
+  return answer.type === 'refused' ? `refused:${answer.reason}` : answer.type
 }
 
 /** The fields with which an outcome reports how it was reached. */

@@ -3,8 +3,6 @@
 // timer. Each round ends on its own, so a slow replica delays only the rounds that need it. Requests to one peer in the
 // same turn of the event loop share a frame (`replica-batches.ts`).
 //
-// `FanOut` times all four write paths (`key-coordinator.ts`). `QuorumRound` is the base of the full rounds.
-//
 // Invariant: `judge` runs after each event and never during one, although an answer may arrive while its request is
 // still being sent. An answer that arrives after the round has ended is passed to `take`, but `judge` does not run.
 

@@ -1,8 +1,9 @@
-// The fast path of a read (`fast-path.ts`). It reads the local copy and asks as many other primaries as the quorum
-// needs. It succeeds if they all hold the same versions, none has expired, and the cluster has not changed.
-// `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
+// The fast path of a read, which costs one small object for each key. It reads the local copy and asks as many other
+// primaries as the quorum needs. It succeeds if they all hold the same versions, none has expired, and the cluster has
+// not changed. `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
+// Otherwise it hands over to the full round (`read-round.ts`), which adopts the requests that have been sent.
 //
-// Most GETs end here. It is also the first half of write path 2 (`key-coordinator.ts`).
+// Invariant: the fast path reaches only the result that the full round would reach from the same answers.
 
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../core/causality/key-state.ts'
@@ -11,15 +12,16 @@ import { policyOf } from '../../core/causality/merge-policy.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import type { LocalRead } from '../replica/replica.ts'
 import type { Reader } from '../replica/replica-service.ts'
+import { AdoptableRequests } from './adoptable-requests.ts'
 import type { RequestBatch } from './batch.ts'
 import { type Call, sizeOf } from './calls.ts'
 import type { Item } from '../../core/receiver.ts'
-import type { FanOut } from './fan-out.ts'
-import { type RequestsInFlight, type FastPath, FastOperation } from './fast-path.ts'
+import type { FanOut, Timed } from './fan-out.ts'
 import { type KeyPlan, nameOfOtherKey } from './plan.ts'
 import { asksAll, slowLast } from './read-targets.ts'
 import type { ReadingDeps } from './reading.ts'
 import { repairIfBehind } from './write-back.ts'
+import type { ReadsInFlight } from './read-round.ts'
 import type { Expectation, ReadAnswer, ReplicaRead } from './replica-answers.ts'
 import type { Queued } from './replica-batches.ts'
 
@@ -28,15 +30,14 @@ export interface ReadRules {
   readonly quorum: number
   /** Whether the replicas are read as the acceptors of an atomic bucket, so that only their votes count. */
   readonly ofVotes: boolean
-  onStart?(at: number): void
   /** Finishes from the agreed state, or returns false if a full round is needed. `latestMs` is the latest clock. */
   conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
   /** Continues the read in a full round, which adopts its requests. */
-  inFull(at: number, inFlight: RequestsInFlight<ReadAnswer>): void
+  inFull(at: number, inFlight: ReadsInFlight): void
 }
 
 /** State shared by the reads of one call. `plan` is the plan of an arbitrary one of its keys. */
-export class ReadFastPath implements FastPath<Item> {
+export class ReadFastPath {
   readonly deps: ReadingDeps
   readonly batch: RequestBatch
   readonly plan: KeyPlan
@@ -47,7 +48,7 @@ export class ReadFastPath implements FastPath<Item> {
   readonly withSeen: boolean
   readonly #local: Reader | null
 
-  constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: Call<'get' | 'put'>, rules: ReadRules) {
+  constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: Call<'get'>, rules: ReadRules) {
     const { ofVotes, quorum } = rules
     this.deps = deps
     this.batch = batch
@@ -66,6 +67,7 @@ export class ReadFastPath implements FastPath<Item> {
     })
   }
 
+  /** Starts the read of one item. Returns false, having done nothing, if it needs a full round anyway. */
   tryStart({ key }: Item, at: number): boolean {
     const { ring, self } = this.plan
     const name = nameOfOtherKey(this.plan, key)
@@ -73,20 +75,27 @@ export class ReadFastPath implements FastPath<Item> {
     if (others !== null || this.#local === null) return false
     const own = readers.includes(self) ? this.#local(name, null) : undefined
     if (own === null || own === true) return false
-    this.rules.onStart?.(at)
     this.batch.fanOutOf(this.plan).run(new FastRead(this, name, readers, at, own))
     return true
   }
 }
 
 /** One object is both the request and its expectation: each extra object that awaits a reply costs a cache miss. */
-class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expectation, Queued<ReplicaRead, ReadAnswer> {
+class FastRead
+  extends AdoptableRequests<ReadAnswer>
+  implements Timed, ReplicaRead, Expectation, Queued<ReplicaRead, ReadAnswer>
+{
+  readonly name: KeyName
   keyState: KeyState | null
   digest: string | null = null
   readonly expect: Expectation | null
   /** The local copy while its values are loaded from disk. */
   readonly #loading: Promise<LocalRead | null> | null
   readonly #fastPath: ReadFastPath
+  /** The index of this read's item in the call. */
+  readonly #at: number
+  /** Null once the read has ended or handed over. */
+  #fanOut: FanOut | null = null
   /** How many replicas, including the local one, are known to hold `keyState`. */
   #agreeing: number
   #hasConcluded = false
@@ -100,7 +109,9 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
     at: number,
     own?: LocalRead | Promise<LocalRead | null>,
   ) {
-    super(name, primaries, at)
+    super(primaries)
+    this.name = name
+    this.#at = at
     this.#fastPath = fastPath
     this.#loading = own instanceof Promise ? own : null
     this.keyState = own instanceof Promise ? null : (own?.keyState ?? null)
@@ -125,12 +136,12 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
   }
 
   begin(fanOut: FanOut): void {
-    this.fanOut = fanOut
+    this.#fanOut = fanOut
     if (this.#loading === null) return this.#askOthers()
     void this.#loading.then((own) => {
       this.keyState = own?.keyState ?? null
       if (own === null) this.#handOver()
-      else if (this.fanOut !== null) this.#askOthers()
+      else if (this.#fanOut !== null) this.#askOthers()
     })
   }
 
@@ -162,7 +173,7 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
     const held = this.keyState ?? EMPTY_KEY_STATE
     if (reply.type !== 'answered' || reply.bootstrapping) return this.#handOver()
     if (this.#hasConcluded) return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, held)
-    if (this.fanOut === null) return
+    if (this.#fanOut === null) return
     const theirs = reply.keyState ?? EMPTY_KEY_STATE
     const isFirst = this.#agreeing === 0
     const differs = !isFirst && !reply.same && !sameVersions(theirs, held)
@@ -179,13 +190,13 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
 
   #conclude(): void {
     const { deps, batch, plan, rules } = this.#fastPath
-    if (this.fanOut === null || !batch.isCurrent(plan)) return this.#handOver()
+    if (this.#fanOut === null || !batch.isCurrent(plan)) return this.#handOver()
     const keyState = this.keyState ?? EMPTY_KEY_STATE
     const nowMs = keyState.versions.some(mayExpire) ? msFromHybrid(deps.hybrid.read(deps.clock.now())) : batch.wallMs
     const latestMs = Math.max(nowMs, msFromHybrid(this.#latestTime))
-    if (!rules.conclude(this.at, keyState, nowMs, latestMs)) return this.#handOver()
+    if (!rules.conclude(this.#at, keyState, nowMs, latestMs)) return this.#handOver()
     this.#hasConcluded = true
-    this.end()
+    this.#end()
   }
 
   onTime(): void {
@@ -193,9 +204,14 @@ class FastRead extends FastOperation<ReadAnswer> implements ReplicaRead, Expecta
   }
 
   #handOver(): void {
-    if (this.fanOut === null) return
-    this.end()
-    this.#fastPath.rules.inFull(this.at, this)
+    if (this.#fanOut === null) return
+    this.#end()
+    this.#fastPath.rules.inFull(this.#at, this)
+  }
+
+  #end(): void {
+    this.#fanOut?.release()
+    this.#fanOut = null
   }
 }
 

@@ -1,7 +1,7 @@
 // Forwards an atomic command, an increment or a lease request to one of its key's primary replicas. The primaries are
 // asked one at a time and without hedging, because two of them could otherwise execute the request.
 //
-// A plain GET, PUT or DELETE is never forwarded: on all four write paths, the node that receives it coordinates it.
+// A plain GET, PUT or DELETE is never forwarded: the node that receives it coordinates it.
 //
 // Invariant: a request goes to a second primary only if the first certainly applied nothing, or if it is repeatable.
 

@@ -1,8 +1,6 @@
 // Remembers which members have no room for values. A write that one replica stores and another refuses has an unknown
 // outcome. So if a quorum needs a member that was full, that member is asked before the others, and they are asked only
 // if it accepts. The knowledge may be outdated without harm: it only decides the order.
-//
-// Only a full round asks in that order, so writes take path 3 or 4 (`key-coordinator.ts`) while a member is full.
 
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 

@@ -6,8 +6,6 @@
 // Such a write therefore reads a majority of the primary replicas again, and proceeds only if the key still remembers
 // every idempotent write since this one was sent. Atomic buckets need no such read: see `covers` in
 // core/atomic/result-window.ts.
-//
-// For a PUT, this is a step of write path 4 (`key-coordinator.ts`).
 
 import { IDEMPOTENCY_WINDOW_MS } from '../../core/causality/attempts.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'

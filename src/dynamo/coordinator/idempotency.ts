@@ -1,7 +1,5 @@
 // Derives the idempotency token of a write. Every attempt of the write gets the same token, whichever node coordinates
 // it.
-//
-// A PUT with an idempotency key takes write path 4 (`key-coordinator.ts`), whose read looks for this token.
 
 import { crc32 } from 'node:zlib'
 import type { CommandToken } from '../../core/atomic/result-window.ts'

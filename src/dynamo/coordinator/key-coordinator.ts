@@ -1,31 +1,14 @@
-// Coordinates a GET, PUT or DELETE of one key (Dynamo, section 4.5). `node/dispatch.ts` first asks `readFastPath` or
-// `writeFastPath`, and calls `get` or `put` for each operation that they decline.
+// Coordinates a GET, PUT or DELETE of one key (Dynamo, section 4.5). Each begins with a plan (`plan.ts`), and ends in
+// one of the outcomes of `operations.ts`.
 //
-// A write is planned, reads the key if it must, gets a dot, is sent to the replicas, and ends in one of the outcomes of
-// `operations.ts`. Two questions choose among the four write paths: whether the write must read the key first, and
-// whether it is usual enough for the fast path (`fast-path.ts`).
-//
-//   1. Fast write               A PUT with the client's context or none. `writeFastPath`, then `fast-write.ts`.
-//   2. Fast read, fast write    A PUT with `latest` or a precondition, unless the bucket is `lww`.
-//                               `#fastPathAfterRead`, then `fast-read.ts` and `fast-write.ts`.
-//   3. Full write               A PUT like that of path 1 which the fast path declines, as when a primary is
-//                               unreachable. `put`, then `new-version.ts`, `writing.ts` and `write-round.ts`.
-//   4. Full read, full write    Any other PUT, such as one with an idempotency key, and every DELETE. `#putAfterRead`
-//                               or `delete`, then `reading.ts`, and on as path 3. A touch (`touching.ts`) and a lease
-//                               write (`lease-writing.ts`) also go this way, with their own reads and versions.
-//
-// With `latest` in place of a context, a client asks to supersede whatever the key holds.
-//
-// Path 3 is the write of the paper, so read it first. Paths 1 and 2 are shortcuts for 3 and 4, and hand over to them
-// when a replica differs, refuses or is slow. A GET has two paths in the same way: `fast-read.ts`, and `get`.
+// A write finds the versions that it supersedes, becomes a version with a dot of its own (`new-version.ts`), and is
+// sent to the replicas (`writing.ts`). A read merges what the replicas hold (`reading.ts`).
 //
 // Invariant: the dot is allocated before anything is sent.
 
 import { contentEncodingOf } from '../../core/causality/content-encoding.ts'
-import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { Lease } from '../../core/causality/lease-token.ts'
-import { policyOf } from '../../core/causality/merge-policy.ts'
 import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import {
@@ -42,14 +25,12 @@ import {
 } from './answers.ts'
 import type { RequestBatch } from './batch.ts'
 import { type Call, optionsAt } from './calls.ts'
-import { answer, type Eventually, type Item } from '../../core/receiver.ts'
+import { answer } from '../../core/receiver.ts'
 import { alreadyDeleted, countSuperseded, givenContextOf, mayCoverUnread, tombstoneToReplicate } from './deleting.ts'
 import { ExpiryRecorder } from './expiry-recorder.ts'
 import { diagnosticsOf, Explanation } from './explanation.ts'
-import { idempotencyTokenOf } from './idempotency.ts'
 import { writeWithLease, writePlaceholder } from './lease-writing.ts'
-import { lifetimeOf, needsPreparing, writeAgain, writeNewVersion, type WrittenVersion } from './new-version.ts'
-import type { RequestsInFlight, FastPath } from './fast-path.ts'
+import { lifetimeOf, writeAgain, writeNewVersion } from './new-version.ts'
 import type {
   DeleteOptions,
   DeleteOutcome,
@@ -65,15 +46,14 @@ import type {
   TouchOutcome,
 } from './operations.ts'
 import { baseReadPlan, byPrimaries, type KeyPlan, startPlan } from './plan.ts'
-import { readBase } from './put-base.ts'
+import { givenBase, readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
 import { ReadFastPath } from './fast-read.ts'
+import type { ReadsInFlight } from './read-round.ts'
 import { agreedResult, readUnderCurrentSettings } from './reading.ts'
-import type { ReadAnswer } from './replica-answers.ts'
 import { salvage } from './salvage.ts'
 import type { TimestampDeps } from './timestamps.ts'
 import { type TouchDeps, Touching } from './touching.ts'
-import { WriteFastPath } from './fast-write.ts'
 import { deletedOutcome, storedOutcome } from './write-outcomes.ts'
 import { withUnknownOutcome } from './write-result.ts'
 import { type StartedRequest, write } from './writing.ts'
@@ -99,7 +79,7 @@ export class KeyCoordinator {
   }
 
   /** Returns the fast path for the call's reads, or null if they need full rounds. */
-  readFastPath(call: Call<'get'>, batch: RequestBatch): FastPath<Item> | null {
+  readFastPath(call: Call<'get'>, batch: RequestBatch): ReadFastPath | null {
     const deps = this.#deps
     const { options } = call
     if (options.explain || options.context || options.spread) return null
@@ -119,7 +99,7 @@ export class KeyCoordinator {
   }
 
   /** A GET in full rounds. `inFlight` are the requests of the fast path, if it has handed the read over. */
-  async get(options: GetOptions, inFlight: RequestsInFlight<ReadAnswer> | null = null): Promise<GetOutcome> {
+  async get(options: GetOptions, inFlight: ReadsInFlight | null = null): Promise<GetOutcome> {
     const started = this.#start(options, inFlight)
     if ('type' in started) return started
     if (options.salvage) return salvage(this.#deps, started.plan)
@@ -146,64 +126,29 @@ export class KeyCoordinator {
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 
-  /** Returns path 1 or 2 for the call's writes, or null if they need full rounds. */
-  writeFastPath(call: Call<'put'>, batch: RequestBatch): FastPath<Item> | null {
+  async put(options: PutOptions): Promise<PutOutcome> {
     const deps = this.#deps
-    const { options } = call
-    const { context = EMPTY_CONTEXT, precondition } = options
-    if (needsFullRound(options) || !deps.replicas.full.isEmpty) return null
-    const plan = batch.plan(options)
-    if ('type' in plan || plan.others !== null) return null
-    if (context === 'latest' || precondition) return this.#fastPathAfterRead(call, batch, plan)
-    if (needsPreparing(deps, context)) return null
-    return new WriteFastPath(deps, this.#reach, batch, plan, call, context)
-  }
-
-  /**
-   * Path 2: a fast-path read, then a fast-path write under its context. Not for `lww`, which must also check the order.
-   */
-  #fastPathAfterRead(call: Call<'put'>, batch: RequestBatch, plan: KeyPlan): FastPath<Item> | null {
-    const deps = this.#deps
-    const { options } = call
-    if (policyOf(plan.settings).ordersByTimestamp) return null
-    const arrivals: HybridTime[] = []
-    return new ReadFastPath(deps, batch, plan, call, {
-      onStart: (at) => {
-        arrivals[at] = this.#arrival()
-      },
-      quorum: plan.r,
-      ofVotes: false,
-      conclude: (at, keyState, nowMs, latestMs) => {
-        const found = agreedResult(deps, plan, batch.startedAt, keyState, nowMs, latestMs)
-        if (found === null || preconditionFails(options.precondition, shown(found), keyState.versions)) return false
-        const context = contextOf(keyState)
-        if (needsPreparing(deps, context) || !deps.replicas.full.isEmpty) return false
-        const writing = new WriteFastPath(deps, this.#reach, batch, plan, call, context)
-        return writing.tryStart(call.items?.[at] ?? options, at, arrivals[at])
-      },
-      inFull: (at, inFlight) => answer(call, this.put(optionsAt(call, at), inFlight, arrivals[at]), at),
-    })
-  }
-
-  /** Paths 3 and 4. If path 2 has handed its read over, it passes its requests and the write's arrival time. */
-  async put(
-    options: PutOptions,
-    inFlight: RequestsInFlight<ReadAnswer> | null = null,
-    arrivedEarlierAt?: HybridTime,
-  ): Promise<PutOutcome> {
-    const started = this.#start(options, inFlight)
-    if ('type' in started) return started
-    const { content, context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
-    const refusal = this.#encodingRefusal(started.plan, options)
+    const reach = this.#reach
+    const first = this.#start(options)
+    if ('type' in first) return first
+    const refusal = this.#encodingRefusal(first.plan, options)
     if (refusal) return refusal
-    if (options.lease) return this.#putWithLease(started, options, options.lease)
-    const arrivedAt = arrivedEarlierAt ?? this.#arrival()
-    const mustReadFirst = context === 'latest' || precondition !== undefined || idempotencyKey !== undefined
-    if (mustReadFirst) return this.#putAfterRead(started, options, arrivedAt, inFlight)
-    const lifetimeMs = this.#lifetimeMs(started.plan, options, arrivedAt)
-    const draft = { content, context, token: null, arrivedAt, lifetimeMs, read: null }
-    const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
-    return this.#stored(started, options, written)
+    if (options.lease) return this.#putWithLease(first, options, options.lease)
+    const arrivedAt = this.#arrival()
+
+    // 1. Find the context, which names the versions to supersede. The client gives it, or else the key is read.
+    const base = givenBase(first, options) ?? (await readBase(deps, first, options, reach, this.#expiries))
+    if ('type' in base) return base
+    const { started, attempt, context, token, read } = base
+    // The read may have found an earlier attempt of this very write, which then only has to reach a quorum.
+    if (attempt) return storedOutcome(deps, started, options, await writeAgain(deps, reach, started, attempt, context))
+
+    // 2. Write the new version.
+    const lifetimeMs = lifetimeOf(deps, started.plan.settings, options, arrivedAt)
+    const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read }
+    const written = await writeNewVersion(deps, reach, started, draft)
+    if (written === 'context-too-large') return { type: written, ...emptyResult(started.plan, started.plan.w) }
+    return storedOutcome(deps, started, options, written)
   }
 
   /** Refuses a value with a content encoding while some member could not store it. */
@@ -214,47 +159,13 @@ export class KeyCoordinator {
     return { type: 'upgrade-required', feature: 'storing a content encoding', members, ...emptyResult(plan, plan.w) }
   }
 
-  /** Path 4. The read determines which versions the PUT supersedes, or finds the earlier attempt that it retries. */
-  async #putAfterRead(
-    first: StartedRequest,
-    options: PutOptions,
-    arrivedAt: HybridTime,
-    inFlight: RequestsInFlight<ReadAnswer> | null,
-  ): Promise<PutOutcome> {
-    const { bucket, key, content, context: given, precondition, idempotencyKey } = options
-    const idempotencyToken =
-      idempotencyKey === undefined ? null : idempotencyTokenOf(bucket, key, idempotencyKey, content)
-    const request = { given, precondition, idempotencyToken, retry: options, inFlight }
-    const base = await readBase(this.#deps, first, request, this.#reach, this.#expiries)
-    if ('type' in base) return base
-    const { started, attempt, context, token, read } = base
-    if (attempt) {
-      const repeated = await writeAgain(this.#deps, this.#reach, started, attempt, context)
-      return this.#stored(started, options, repeated)
-    }
-    const lifetimeMs = this.#lifetimeMs(started.plan, options, arrivedAt)
-    const draft = { content, context, token, arrivedAt, lifetimeMs, read }
-    const written = await writeNewVersion(this.#deps, this.#reach, started, draft)
-    return this.#stored(started, options, written)
-  }
-
-  #stored(
-    started: StartedRequest,
-    options: PutOptions,
-    written: WrittenVersion | 'context-too-large',
-  ): Eventually<PutOutcome> {
-    return written === 'context-too-large'
-      ? { type: written, ...emptyResult(started.plan, started.plan.w) }
-      : storedOutcome(this.#deps, started, options, written)
-  }
-
   /** Stores the placeholder that protects a lease from eviction marks (`lease-writing.ts`). */
   reserve(plan: KeyPlan, lease: Lease): Promise<Lease | undefined> {
     return writePlaceholder(this.#deps, this.#reach, plan, lease)
   }
 
   async #putWithLease(started: StartedRequest, options: PutOptions, lease: Lease): Promise<PutOutcome> {
-    const lifetimeMs = this.#lifetimeMs(started.plan, options, this.#arrival())
+    const lifetimeMs = lifetimeOf(this.#deps, started.plan.settings, options, this.#arrival())
     const written = await writeWithLease(this.#deps, this.#reach, started, {
       lease,
       content: options.content,
@@ -269,7 +180,7 @@ export class KeyCoordinator {
     return 'type' in written ? written : deletedOutcome(started, written, written.hadLiveValue ? 1 : 0)
   }
 
-  /** Path 4: reads the key, and writes a tombstone if there is anything to supersede. */
+  /** Reads the key, and writes a tombstone if there is anything to supersede. */
   async delete(options: DeleteOptions): Promise<DeleteOutcome> {
     const deps = this.#deps
     const reach = this.#reach
@@ -331,7 +242,7 @@ export class KeyCoordinator {
 
   // ── steps ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #start(options: KeyOptions, inFlight: RequestsInFlight<ReadAnswer> | null = null): StartedRequest | Failure {
+  #start(options: KeyOptions, inFlight: ReadsInFlight | null = null): StartedRequest | Failure {
     const plan = inFlight?.batch.plan(options) ?? startPlan(this.#deps, options)
     if ('type' in plan) return plan
     const explanation = options.explain ? new Explanation(this.#deps.clock) : null
@@ -343,17 +254,6 @@ export class KeyCoordinator {
     const { clock, clockBoundMs, hybrid } = this.#deps
     return hybrid.tick(clock.now(), 0, clockBoundMs)
   }
-
-  #lifetimeMs({ settings }: KeyPlan, { ttlMs, expiresAtMs }: PutOptions, arrivedAt: HybridTime): number | null {
-    return lifetimeOf(this.#deps, settings, ttlMs, expiresAtMs, arrivedAt)
-  }
-}
-
-/** Whether the PUT uses a feature that the fast path lacks. */
-function needsFullRound(options: PutOptions): boolean {
-  const { idempotencyKey, lease, explain, returnRepresentation, relaxesLimits, content } = options
-  if (idempotencyKey !== undefined || lease || explain || returnRepresentation || relaxesLimits) return true
-  return contentEncodingOf(content) !== undefined
 }
 
 function unchanged(plan: KeyPlan): KeyPlan {

@@ -13,8 +13,7 @@
 // all the time, and would pass it during nearly every computation. If they may pass even the chosen timestamp, the
 // grant stores a placeholder, because a mark does not apply to a key that the replica holds.
 //
-// A lease write is a form of write path 4 (`key-coordinator.ts`). It reads with `read-primaries.ts`, makes its version
-// here, and sends it with `writing.ts`.
+// A lease write reads with `read-primaries.ts`, makes its version here, and sends it with `writing.ts`.
 
 import { parseStoredName } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'

@@ -1,5 +1,5 @@
 // Lists a bucket in (hash, key) order, or an ordered one in key order. One round (`scan-round.ts`) usually fills a
-// page. A key on which the replicas disagree is resolved by a quorum read. A listing is on none of the write paths.
+// page. A key on which the replicas disagree is resolved by a quorum read.
 //
 // A caller that needs only the number of keys lets the replicas count each partition. Only the partitions on which they
 // disagree are then listed, so the number is the one that a listing would give.

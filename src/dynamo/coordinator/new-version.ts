@@ -1,11 +1,8 @@
 // Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry,
 // and in `lww` buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
-//
-// Write paths 3 and 4 (`key-coordinator.ts`) enter at `writeNewVersion`. Paths 1 and 2 use only `allocate`, and enter
-// at `writeAllocated` if the fast path hands over.
 
 import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../core/causality/attempts.ts'
-import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
+import type { CausalContext } from '../../core/causality/context-token.ts'
 import { sameDot } from '../../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../../core/causality/hybrid-clock.ts'
 import { compareByTimestamp, type Content, type AttemptToken, type Version } from '../../core/causality/version.ts'
@@ -13,13 +10,11 @@ import { holds, type KeyState, writeKeyState } from '../../core/causality/key-st
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { answerContext, fits, isSmall } from './answers.ts'
-import type { Eventually } from '../../core/receiver.ts'
 import { invariant } from '../../errors.ts'
-import type { RequestsInFlight } from './fast-path.ts'
+import type { PutOptions } from './operations.ts'
 import { defaultLifetimeMs, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import type { ReadResult } from './reading.ts'
-import type { WriteAnswer } from './replica-answers.ts'
 import {
   checkOrder,
   followFutureContext,
@@ -68,70 +63,66 @@ export async function writeNewVersion(
   draft: VersionDraft,
 ): Promise<WrittenVersion | 'context-too-large'> {
   const { plan } = started
+  const { partition } = plan.name
   const { read } = draft
-  let { context } = draft
-  if (policyOf(plan.settings).ordersByTimestamp && read) context = following(context, latestKnown(read))
-  const isFuture = isInFuture(deps, latestTimestampIn(context))
-  const prepared = isFuture ? await followFutureContext(deps, reach, plan, context) : null
-  if (prepared) context = prepared.context
-  const attempt = allocate(deps, plan.name.partition, draft, context, prepared?.predecessor)
+  const isLww = policyOf(plan.settings).ordersByTimestamp
+
+  // 1. Find the timestamp that the write has to follow. Unless clocks are skewed, the context stays as it is.
+  const given = isLww && read ? following(draft.context, latestKnown(read)) : draft.context
+  const isFuture = isInFuture(deps, latestTimestampIn(given))
+  const prepared = isFuture ? await followFutureContext(deps, reach, plan, given) : null
+  const context = prepared?.context ?? given
+
+  // 2. Make the version. The client must be able to get a context that includes it.
+  const attempt = allocate(deps, partition, draft, context, prepared?.predecessor)
   if (!isSmall(context) && !fits(answerContext(context, attempt.version, null))) {
-    deps.dotAllocator.abandon(plan.name.partition, attempt.version.dot)
+    deps.dotAllocator.abandon(partition, attempt.version.dot)
     return 'context-too-large'
   }
+
+  // 3. Write it to W replicas.
   const sentAt = deps.clock.monotonic()
   const { result, effectivePlan, hadLiveValue } = await write(deps, reach, started, attempt)
   const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
-  const first = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
-  // No order check is needed after a strict read: it saw every earlier strict write, and the timestamp is above them.
-  if (read?.guarantee === 'strict' && !isFuture) return first
-  return inOrder(deps, reach, started, draft, first, sentAt)
+  const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
+  if (!isLww || result.verdict.state === 'lost') return written
+
+  // 4. In `lww`, make sure that it has not lost to an earlier write. A strict read saw every earlier strict write, and
+  // the timestamp is above them.
+  const followsStrictRead = read?.guarantee === 'strict' && !isFuture
+  if (followsStrictRead || isProvenLatest(effectivePlan, result)) return written
+  return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
 }
 
-/** Continues a write that began on the fast path (`fast-write.ts`) and needed no read or preparation. */
-export async function writeAllocated(
+/** Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. */
+function allocate(
   deps: TimestampDeps,
-  reach: QuorumReachability,
-  started: StartedRequest,
+  partition: PartitionId,
   draft: VersionDraft,
-  attempt: WriteAttempt,
-  inFlight: RequestsInFlight<WriteAnswer>,
-): Promise<WrittenVersion> {
-  const written = await write(deps, reach, started, attempt, inFlight)
-  const first = { ...written, attempt, context: draft.context, isUnproven: false }
-  return inOrder(deps, reach, started, draft, first, inFlight.batch.startedAt)
-}
-
-/** Whether a write under this context needs the checks of `writeNewVersion`, which the fast path lacks. */
-export function needsPreparing(deps: TimestampDeps, context: CausalContext): boolean {
-  return context !== EMPTY_CONTEXT && (!isSmall(context) || isInFuture(deps, latestTimestampIn(context)))
+  context: CausalContext,
+  predecessor: KeyState | undefined,
+): WriteAttempt {
+  const { clock, clockBoundMs, hybrid, dotAllocator } = deps
+  const { content, token, arrivedAt, lifetimeMs } = draft
+  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
+  const timestamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
+  // The lifetime counts from the clock, not from the timestamp, which may be far in the future.
+  const expiresAtMs =
+    lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
+  const version: Version = { dot: dotAllocator.next(partition), timestamp, expiresAtMs, token, content }
+  const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
+  return { version, keyState, intent: 'client', predecessor }
 }
 
 /** Null if the version never expires. */
 export function lifetimeOf(
   { random }: TimestampDeps,
   settings: KeyPlan['settings'],
-  ttlMs: number | null | undefined,
-  expiresAtMs: number | undefined,
+  { ttlMs, expiresAtMs }: Pick<PutOptions, 'ttlMs' | 'expiresAtMs'>,
   arrivedAt: HybridTime,
 ): number | null {
   if (expiresAtMs !== undefined) return expiresAtMs - msFromHybrid(arrivedAt)
   return ttlMs === undefined ? defaultLifetimeMs(settings, random) : ttlMs
-}
-
-/** In `lww`, makes sure that the write has not lost to an earlier one. */
-function inOrder(
-  deps: TimestampDeps,
-  reach: QuorumReachability,
-  started: StartedRequest,
-  draft: VersionDraft,
-  first: WrittenVersion,
-  sentAt: number,
-): Eventually<WrittenVersion> {
-  const { result, effectivePlan } = first
-  const isLww = policyOf(started.plan.settings).ordersByTimestamp
-  if (!isLww || result.verdict.state === 'lost' || isProvenLatest(effectivePlan, result)) return first
-  return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, first, sentAt)
 }
 
 /**
@@ -214,24 +205,4 @@ function hasOtherAttempt({ versions, tokenTombstones }: KeyState, version: Versi
 
 function following(context: CausalContext, timestamp: HybridTime): CausalContext {
   return timestamp > context.timestamp ? { ...context, timestamp } : context
-}
-
-/** Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. */
-export function allocate(
-  deps: TimestampDeps,
-  partition: PartitionId,
-  draft: VersionDraft,
-  context: CausalContext,
-  predecessor: KeyState | undefined,
-): WriteAttempt {
-  const { clock, clockBoundMs, hybrid, dotAllocator } = deps
-  const { content, token, arrivedAt, lifetimeMs } = draft
-  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
-  const timestamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
-  // The lifetime counts from the clock, not from the timestamp, which may be far in the future.
-  const expiresAtMs =
-    lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
-  const version: Version = { dot: dotAllocator.next(partition), timestamp, expiresAtMs, token, content }
-  const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
-  return { version, keyState, intent: 'client', predecessor }
 }

@@ -1,7 +1,5 @@
 // The coordinator's interface: the options and outcomes of every operation. The service layer and the simulator's
 // workload both use these types. Expected failures are returned as values and never thrown.
-//
-// They are the same whichever of the four paths a write takes (`key-coordinator.ts`).
 
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { Cells, Step, StepResult } from '../../core/atomic/steps.ts'

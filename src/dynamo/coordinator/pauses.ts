@@ -3,8 +3,6 @@
 //
 // A request that waited in a socket buffer shows no sign of it, and seems to arrive when the pause ends. So every
 // request that arrives while the backlog may still be draining counts as sent when the pause began.
-//
-// Write paths 3 and 4 (`key-coordinator.ts`) ask before they apply an idempotent write or reissue an `lww` write.
 
 import type { Clock, Timer } from '../../support/ports/clock.ts'
 

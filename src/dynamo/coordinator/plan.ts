@@ -1,7 +1,5 @@
 // Resolves a request against the current ring and bucket settings: primary replicas, fallbacks, R, W and deadline. The
 // functions are pure; the caller passes in the cluster view and the time.
-//
-// Every read and write starts with a plan. The fast path makes one for a whole call, and a full round one per key.
 
 import type { BucketSettings, Level } from '../../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
@@ -92,7 +90,7 @@ export function planIn(
   return 'badQuorum' in plan ? { type: 'bad-quorum', detail: plan.badQuorum, receipt: plan.receipt } : plan
 }
 
-/** The name of another key of the plan's bucket. The fast path uses it to share one plan among the keys of a call. */
+/** The name of another key of the plan's bucket, for a call whose keys share one plan. */
 export function nameOfOtherKey({ ring, settings, name: { bucket } }: KeyPlan, key: string): KeyName {
   return { partition: ring.partitionIdOf(bucket, key, settings.n), bucket, key }
 }

@@ -1,6 +1,6 @@
 // Sends a write whose timestamp is in the future to one replica. The replica refuses such a timestamp unless it stores
 // the state that the write directly follows (`timestamps.ts`). In that case it is sent this predecessor, and is then
-// asked again. Only a full round (write paths 3 and 4) sends such writes.
+// asked again.
 
 import type { KeyState } from '../../core/causality/key-state.ts'
 import { isAccepted, type OutgoingWrite, type WriteAnswer } from './replica-answers.ts'

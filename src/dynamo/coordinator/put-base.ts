@@ -1,7 +1,6 @@
-// The read that precedes a PUT with `latest`, a precondition or an idempotency key. It yields the PUT's base: either
-// the context that the new version supersedes, or an earlier attempt of the same write.
-//
-// This is the first half of write path 4 (`key-coordinator.ts`). `new-version.ts` goes on from the base.
+// Finds the base of a PUT: either the context that the new version supersedes, or an earlier attempt of the same write.
+// The key is read for that if the PUT has a precondition, an idempotency key, or `latest` in place of a context.
+// `latest` asks to supersede whatever the key holds.
 //
 // Invariant: an attempt never supersedes another attempt of the same write.
 
@@ -23,12 +22,11 @@ import { contextOf, preconditionFails, readReceipt, shown } from './answers.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
 import { diagnosticsOf, type Explanation } from './explanation.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './held-up.ts'
-import type { RequestsInFlight } from './fast-path.ts'
-import type { Failure, Precondition, RetryOptions } from './operations.ts'
+import { idempotencyTokenOf } from './idempotency.ts'
+import type { Failure, PutOptions } from './operations.ts'
 import { baseReadPlan, byPrimaries, withHalfTimeout, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadUnderSettings, readUnderCurrentSettings, type ReadingDeps, type ReadResult } from './reading.ts'
-import type { ReadAnswer } from './replica-answers.ts'
 import type { WriteAttempt, StartedRequest } from './writing.ts'
 
 export interface PutBase {
@@ -42,48 +40,50 @@ export interface PutBase {
   readonly read: ReadResult | null
 }
 
-export interface BaseRequest {
-  readonly given: CausalContext | 'latest' | undefined
-  readonly precondition: Precondition | undefined
-  readonly idempotencyToken: IdempotencyToken | null
-  readonly retry: RetryOptions
-  readonly inFlight?: RequestsInFlight<ReadAnswer> | null
+/** The base of a PUT that supersedes what the client's context has seen, or null if the key must be read first. */
+export function givenBase(started: StartedRequest, options: PutOptions): PutBase | null {
+  const { context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
+  if (context === 'latest' || precondition !== undefined || idempotencyKey !== undefined) return null
+  return { started, context, attempt: null, token: null, read: null }
 }
 
 export async function readBase(
   deps: HeldUpDeps,
   started: StartedRequest,
-  request: BaseRequest,
+  options: PutOptions,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
 ): Promise<PutBase | Failure> {
-  const { idempotencyToken, retry } = request
-  const base = await findBase(deps, started, request, reach, expiries)
+  const { bucket, key, content, idempotencyKey } = options
+  const idempotencyToken =
+    idempotencyKey === undefined ? null : idempotencyTokenOf(bucket, key, idempotencyKey, content)
+  const base = await findBase(deps, started, options, idempotencyToken, reach, expiries)
   if ('type' in base) return base
   const isNewIdempotentWrite = idempotencyToken !== null && base.attempt === null
-  if (!isNewIdempotentWrite || heldSince(deps.pauses, retry) === null) return base
+  if (!isNewIdempotentWrite || heldSince(deps.pauses, options) === null) return base
 
   // A pause may have delayed the write, and its client may have retried it elsewhere meanwhile (`held-up.ts`).
   const { plan } = base.started
-  const fresh = await reread(deps, reach, plan, [retry])
+  const fresh = await reread(deps, reach, plan, [options])
   const keyState = fresh?.found.keyState ?? EMPTY_KEY_STATE
   const earlier = attemptOf(keyState, { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) })
   if (fresh && earlier === 'mismatch') return { type: 'idempotency-mismatch', receipt: readReceipt(plan, fresh.found) }
   if (earlier && earlier !== 'mismatch')
-    return baseForRetry(base.started, keyState, earlier, clientContextOf(request.given))
+    return baseForRetry(base.started, keyState, earlier, clientContextOf(options.context))
   const timesMs = keyState.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp))
   const window = { timesMs, lengthMax: TOKEN_TOMBSTONES_MAX, endsWithValue: false }
-  return mayRepeat(deps, plan, retry, fresh, () => window) ? heldUpRefusal(plan) : base
+  return mayRepeat(deps, plan, options, fresh, () => window) ? heldUpRefusal(plan) : base
 }
 
-function clientContextOf(given: BaseRequest['given']): CausalContext {
+function clientContextOf(given: PutOptions['context']): CausalContext {
   return given === 'latest' || given === undefined ? EMPTY_CONTEXT : given
 }
 
 async function findBase(
   deps: ReadingDeps,
   { plan: first, explanation }: StartedRequest,
-  { given, precondition, idempotencyToken, inFlight }: BaseRequest,
+  { context: given, precondition }: PutOptions,
+  idempotencyToken: IdempotencyToken | null,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
 ): Promise<PutBase | Failure> {
@@ -100,7 +100,7 @@ async function findBase(
   const readPlanOf = (plan: KeyPlan): KeyPlan =>
     baseReadPlan(supersedesRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
   const { plan, found } = mustSucceed
-    ? await readUnderCurrentSettings(deps, reach, first, readPlanOf, mustInclude, explanation, inFlight)
+    ? await readUnderCurrentSettings(deps, reach, first, readPlanOf, mustInclude, explanation)
     : await readCurrent(deps, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')

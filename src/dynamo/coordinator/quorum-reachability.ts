@@ -1,7 +1,5 @@
 // Checks whether enough replicas are reachable to start an operation, and waits briefly for links that are still coming
 // up. It never waits longer than the grace period or past the request's deadline.
-//
-// Only full rounds wait, so write paths 3 and 4 (`key-coordinator.ts`). The fast path leaves such a request to them.
 
 import type { Clock } from '../../support/ports/clock.ts'
 import type { KeyPlan } from './plan.ts'

@@ -2,7 +2,7 @@
 // versions that another replica's eviction mark hides, and it repairs nothing. Leases are granted and checked against
 // the result.
 //
-// A lease write reads this way on write path 4 (`key-coordinator.ts`). `readEach` also serves `timestamps.ts`.
+// A lease write reads this way. `readEach` also serves `timestamps.ts`.
 
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../core/causality/key-state.ts'

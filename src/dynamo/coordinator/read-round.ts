@@ -1,9 +1,8 @@
 // One round of a quorum read. It chooses which replicas to ask, merges the key states of primaries and the hints of
 // fallbacks, and ends when the tally reaches a verdict. It never writes.
 //
-// This is the full round of a GET, and of the read that begins write path 4 (`key-coordinator.ts`). `fan-out.ts` drives
-// it: `start` runs first, then `take` for each answer, `hedge` when replicas are slow and `expire` at the deadline,
-// with `judge` after each of them.
+// `fan-out.ts` drives the round: `start` runs first, then `take` for each answer, `hedge` when replicas are slow and
+// `expire` at the deadline, with `judge` after each of them.
 //
 // Invariants: the key state of a bootstrapping replica is never merged. An answer that arrives after the round has
 // ended does not change the result; it is passed to `onLate`. A version is never returned if a primary may have evicted
@@ -27,9 +26,9 @@ import {
 import type { KeyName } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
+import type { RequestBatch } from './batch.ts'
 import type { Explanation } from './explanation.ts'
 import { QuorumRound } from './fan-out.ts'
-import type { RequestsInFlight } from './fast-path.ts'
 import { type Expectation, NOTHING_MISSING, type ReadAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
@@ -50,7 +49,15 @@ export interface ReadRoundParams extends ReadParams {
   /** Whether a key state has a live version. */
   readonly isLive: (keyState: KeyState) => boolean
   /** The requests that the fast path has already sent. Their members come first in `primaries`. */
-  readonly inFlight?: RequestsInFlight<ReadAnswer> | null
+  readonly inFlight?: ReadsInFlight | null
+}
+
+/** The requests that a fast read (`fast-read.ts`) sent before it handed over. */
+export interface ReadsInFlight {
+  readonly batch: RequestBatch
+  hasAsked(member: string): boolean
+  /** Passes the answer of a member that was asked to `done`, now or when it arrives. */
+  adopt(member: string, done: (answer: ReadAnswer) => void): void
 }
 
 export type Answered = Extract<ReadAnswer, { type: 'answered' }>

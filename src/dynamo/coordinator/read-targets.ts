@@ -1,7 +1,5 @@
 // Chooses the order in which a read asks the primary replicas, and whether it asks all of them. Reads that start in the
 // same turn of the event loop make the same choice where they can, so that they share one batch.
-//
-// It serves GETs, and the reads that begin write paths 2 and 4 (`key-coordinator.ts`).
 
 import type { Random } from '../../support/ports/random.ts'
 import type { KeyPlan } from './plan.ts'

@@ -3,8 +3,8 @@
 // result back until enough primary replicas hold it, and checks that a version reported as expired is expired for the
 // next reader too.
 //
-// A GET comes here unless the fast path (`fast-read.ts`) can answer it. So does the read that begins write path 4
-// (`key-coordinator.ts`), for a DELETE, a precondition, `latest` or an idempotency key.
+// A GET comes here unless the fast path (`fast-read.ts`) can answer it. So does the read before a DELETE, or before a
+// PUT with a precondition, `latest` or an idempotency key.
 //
 // Invariant: a result marked strict is held by at least the bucket's W primaries, and by at least N − R + 1.
 
@@ -20,13 +20,11 @@ import { readVerdict } from '../../core/quorum/read-tally.ts'
 import { invariant } from '../../errors.ts'
 import { diagnosticsOf, type Explanation } from './explanation.ts'
 import { FanOut } from './fan-out.ts'
-import type { RequestsInFlight } from './fast-path.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from './plan.ts'
-import { type OnLate, ReadRound, type ReadRoundParams, type ReadRoundResult } from './read-round.ts'
+import { type OnLate, ReadRound, type ReadRoundParams, type ReadRoundResult, type ReadsInFlight } from './read-round.ts'
 import { asksAll, readOrder, type ReadTargetDeps, slowLast } from './read-targets.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
-import type { ReadAnswer } from './replica-answers.ts'
 import {
   bypassingFull,
   repairIfBehind,
@@ -67,7 +65,7 @@ export async function read(
   plan: KeyPlan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
-  fromFastPath: RequestsInFlight<ReadAnswer> | null = null,
+  fromFastPath: ReadsInFlight | null = null,
 ): Promise<ReadResult | Failure> {
   for (let round = 1; ; round++) {
     // 1. Merge the key states of R replicas.
@@ -224,7 +222,7 @@ export async function readUnderCurrentSettings(
   readPlanOf: (plan: KeyPlan) => KeyPlan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
-  fromFastPath: RequestsInFlight<ReadAnswer> | null = null,
+  fromFastPath: ReadsInFlight | null = null,
 ): Promise<ReadUnderSettings> {
   let plan = first
   for (let round = 1; ; round++) {
@@ -251,7 +249,7 @@ function readRoundOf(
   mustInclude: DotSet | null,
   explanation: Explanation | null,
   round: number,
-  inFlight: RequestsInFlight<ReadAnswer> | null,
+  inFlight: ReadsInFlight | null,
   resolve: (result: ReadRoundResult) => void,
 ): ReadRound {
   const params: ReadRoundParams = {
@@ -276,18 +274,14 @@ function readRoundOf(
 }
 
 /** The members that the fast path has asked come first, so that the round adopts their requests. */
-function primariesInOrder(
-  deps: ReadingDeps,
-  plan: KeyPlan,
-  inFlight: RequestsInFlight<ReadAnswer> | null,
-): readonly string[] {
+function primariesInOrder(deps: ReadingDeps, plan: KeyPlan, inFlight: ReadsInFlight | null): readonly string[] {
   const { slow } = deps.replicas
   if (inFlight === null) return slowLast(readOrder(deps, plan), slow)
   return slowLast(plan.primaries, slow).toSorted((a, b) => Number(inFlight.hasAsked(b)) - Number(inFlight.hasAsked(a)))
 }
 
 /** A read that was handed over keeps the fast path's choice. */
-function asksAllAtFirst(deps: ReadingDeps, plan: KeyPlan, inFlight: RequestsInFlight<ReadAnswer> | null): boolean {
+function asksAllAtFirst(deps: ReadingDeps, plan: KeyPlan, inFlight: ReadsInFlight | null): boolean {
   if (inFlight === null) return asksAll(deps, plan)
   const asked = plan.primaries.filter((primary) => primary === plan.self || inFlight.hasAsked(primary))
   return asked.length > plan.r

@@ -1,8 +1,6 @@
 // The requests that a coordinator makes of one replica, local or remote, and the conversion of replies and errors into
 // answers.
 //
-// The fast path and the full rounds get the same answers, which lets a write change from one path to another.
-//
 // Invariant: a malformed reply becomes a `failed` answer and never throws.
 
 import { MalformedBytes } from '../../core/bytes.ts'

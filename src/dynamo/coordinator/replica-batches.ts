@@ -2,8 +2,6 @@
 // batch costs one frame, checksum, timeout and wait for the member's fsync, whatever its size. Links send nothing
 // before the end of the turn anyway, so collecting adds no delay.
 //
-// The fast path and the full rounds share these batches, on all four write paths (`key-coordinator.ts`).
-//
 // Invariant: every request gets exactly one answer, and it could have got the same answer without batching. In any
 // unusual case (a refusal, a stale member table, a bootstrapping replica), the request is sent again on its own.
 

@@ -1,8 +1,7 @@
-// The coordinator's only way to a replica, on both paths of a read and all four paths of a write
-// (`key-coordinator.ts`). It chooses how a request travels. Most join a batch (`replica-batches.ts`, `batch-kinds.ts`),
-// and the others go alone (`single-requests.ts`). Either way, a request to another member ends in `call`, which
-// synchronizes the member table or bucket settings after a refusal for stale ones, and counts a reply from a replaced
-// storage as a failure.
+// The coordinator's only way to a replica. It chooses how a request travels. Most join a batch (`replica-batches.ts`,
+// `batch-kinds.ts`), and the others go alone (`single-requests.ts`). Either way, a request to another member ends in
+// `call`, which synchronizes the member table or bucket settings after a refusal for stale ones, and counts a reply
+// from a replaced storage as a failure.
 //
 // Answers are delivered by callback, because a promise per replica costs more than the request itself. Every outcome,
 // including an error, is delivered as an answer.
@@ -109,12 +108,6 @@ export class Replicas implements Caller {
     const fitsBatch = hintFor === null && write.intent === 'client' && !write.mergedAway && !write.relaxesLimits
     if (!fitsBatch) this.#singles.write(member, write, hintFor, deadlineAt, done)
     else this.#writes.add(member, write.name.bucket, roughBytesOf(write), { question: write, deadlineAt, done })
-  }
-
-  /** Sends a client's write to primaries, batched with the other writes of this event loop turn. */
-  queueWrite(members: readonly string[], write: Queued<OutgoingWrite, WriteAnswer>): void {
-    const bytes = roughBytesOf(write.question)
-    for (const member of members) this.#writes.add(member, write.question.name.bucket, bytes, write)
   }
 
   /** Reads the key state from `member`. `done` runs once, possibly synchronously. */

@@ -2,8 +2,8 @@
 // over its link. After a refusal for a stale member table or bucket settings, which `Replicas.call` has synchronized by
 // then, it asks again.
 //
-// Hints, repairs and reads with a context always travel this way. So does a client's write on any of the four write
-// paths (`key-coordinator.ts`) if it is large, has no others to share a batch with, or was left out of its batch.
+// Hints, repairs and reads with a context always travel this way. So does a client's write if it is large, has no
+// others to share a batch with, or was left out of its batch.
 
 import { encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'

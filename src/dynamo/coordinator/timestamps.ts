@@ -9,9 +9,6 @@
 // go to other members than that copy did, so it takes this predecessor along for any that refuses it.
 //
 // An eviction mark counts as a stored version, since it stands for the versions that a replica has evicted.
-//
-// These steps belong to write paths 3 and 4 (`key-coordinator.ts`). The fast path declines a context from the future,
-// and hands over when a replica reports that the write has lost.
 
 import type { TokenTombstone } from '../../core/causality/attempts.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'

@@ -2,8 +2,6 @@
 // how touches are ordered). A primary accepts a touch only if it holds that value, or a later one, and it is live. If
 // too few accept, the value has expired, was deleted, or has not reached them yet, and another read tells which.
 //
-// A touch always takes write path 4 (`key-coordinator.ts`): a full read, and then a full write.
-//
 // Invariant: a touch goes to primary replicas only. A hint could be delivered long after the value is gone.
 
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'

@@ -1,7 +1,5 @@
 // Sends the result of a read to the primary replicas that lack it. A strict read waits until enough of them hold it
 // (write-back). The others are updated in the background (read repair).
-//
-// These writes belong to a read (`reading.ts`). They create no version, and take none of the four write paths.
 
 import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { sameDot } from '../../core/causality/dot.ts'

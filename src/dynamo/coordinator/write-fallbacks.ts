@@ -1,17 +1,14 @@
 // Chooses the fallbacks of one write round: which of them holds the hint for which slow or absent primary.
 //
-// Only a full round asks fallbacks, so this belongs to write paths 3 and 4 (`key-coordinator.ts`).
-//
 // Invariant: each fallback is asked at most once, in the order of `Ring.fallbacks`.
 
 import { neediestOf, type WriteTally } from '../../core/quorum/write-tally.ts'
+import type { WriteAnswers } from './write-answers.ts'
 
 export interface FallbackRound {
-  readonly tally: () => WriteTally
-  /** Whether the client still waits for the verdict. */
-  readonly isUndecided: () => boolean
-  /** Returns true, after telling the tally, if nothing can be sent to the fallback. */
-  readonly skips: (fallback: string) => boolean
+  readonly answers: WriteAnswers
+  readonly isCallerWaiting: () => boolean
+  readonly isReachable: (fallback: string) => boolean
   readonly ask: (fallback: string, primary: string) => void
 }
 
@@ -21,24 +18,25 @@ export class WriteFallbacks {
   #position = 0
   /** For each primary, the fallback that holds its hint or was last asked to. */
   readonly #byPrimary = new Map<string, string>()
-  /** While primaries move: the slow or absent ones that have been given no fallback yet. */
-  readonly #uncovered = new Set<string>()
+  /** While the partition moves: the slow or absent primaries that have been given no fallback yet. */
+  readonly #unassigned = new Set<string>()
 
   constructor(round: FallbackRound) {
     this.#round = round
   }
 
-  /** Finds a fallback for the primary. While primaries move, `coverQuorums` and `coverRest` decide when. */
-  cover(primary: string): void {
-    if (!this.#round.tally().params.moving || !this.#round.isUndecided()) this.#askNext(primary)
-    else if (!this.#byPrimary.has(primary)) this.#uncovered.add(primary)
+  /** Finds a fallback for the primary. While the partition moves, `assignToQuorums` and `assignToRest` decide when. */
+  replacePrimary(primary: string): void {
+    const { answers, isCallerWaiting } = this.#round
+    if (!answers.tally.params.moving || !isCallerWaiting()) this.#askNext(primary)
+    else if (!this.#byPrimary.has(primary)) this.#unassigned.add(primary)
   }
 
   /** Finds another fallback for the primary, unless this one has been replaced already. */
-  replace(fallback: string, primary: string): void {
+  replaceFallback(fallback: string, primary: string): void {
     if (this.#byPrimary.get(primary) !== fallback) return
     this.#byPrimary.delete(primary)
-    this.cover(primary)
+    this.replacePrimary(primary)
   }
 
   noteHinted(fallback: string, primary: string): void {
@@ -46,30 +44,33 @@ export class WriteFallbacks {
   }
 
   /** Fallbacks may be scarce, so until the verdict they go only to a set of primaries that would lack its quorum. */
-  coverQuorums(): void {
+  assignToQuorums(): void {
     for (;;) {
-      const primary = neediestOf(this.#round.tally(), this.#uncovered)
+      const primary = neediestOf(this.#round.answers.tally, this.#unassigned)
       if (primary === undefined) return
-      this.#uncovered.delete(primary)
+      this.#unassigned.delete(primary)
       this.#askNext(primary)
     }
   }
 
   /** Call once W is met. */
-  coverRest(): void {
-    for (const primary of this.#uncovered) this.#askNext(primary)
+  assignToRest(): void {
+    for (const primary of this.#unassigned) this.#askNext(primary)
   }
 
   #askNext(primary: string): void {
-    const tally = this.#round.tally()
+    const { answers, isReachable, ask } = this.#round
+    const { tally } = answers
     const { sloppy, fallbacks } = tally.params
     if (!sloppy || this.#byPrimary.has(primary) || tally.closed || hasAnswered(tally, primary)) return
     for (;;) {
       const fallback = fallbacks[this.#position++]
       if (fallback === undefined) return
-      if (this.#round.skips(fallback)) continue
-      this.#byPrimary.set(primary, fallback)
-      return this.#round.ask(fallback, primary)
+      if (isReachable(fallback)) {
+        this.#byPrimary.set(primary, fallback)
+        return ask(fallback, primary)
+      }
+      answers.note({ type: 'unreachable', replica: fallback })
     }
   }
 }

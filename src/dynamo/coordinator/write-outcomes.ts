@@ -1,9 +1,8 @@
-// Builds the outcome of a PUT or DELETE from the version that was written and the replicas' answers. This is the last
-// step of all four write paths (`key-coordinator.ts`).
+// Builds the outcome of a PUT or DELETE from the version that was written and the replicas' answers.
 //
 // Invariant: a returned context never covers a live version that the client was not shown.
 
-import type { CausalContext } from '../../core/causality/context-token.ts'
+import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { sameDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
@@ -23,7 +22,7 @@ import type { StartedRequest } from './writing.ts'
 export function storedOutcome(
   deps: ReadingDeps,
   { explanation }: StartedRequest,
-  options: Pick<PutOptions, 'returnRepresentation'>,
+  options: Pick<PutOptions, 'returnRepresentation' | 'ignoresContext'>,
   sent: WrittenVersion,
 ): PutOutcome | Promise<PutOutcome> {
   const { attempt, context, result, effectivePlan: plan, hadLiveValue } = sent
@@ -46,11 +45,11 @@ export function storedOutcome(
     type: 'stored',
     created: isCreation(version, hadLiveValue, context),
     // If the version is gone, the client has not seen its successors, so the replicas' contexts are left out.
-    context: contextAfter(context, version, isGone ? null : result),
+    context: options.ignoresContext ? EMPTY_CONTEXT : contextAfter(context, version, isGone ? null : result),
     version: version.dot,
     siblings,
     // If the one live version is not this write, the ETag matches nothing and a later If-Match fails, as it should.
-    etag: siblings === 1 ? entityTag([version]) : null,
+    etag: siblings === 1 && !options.ignoresContext ? entityTag([version]) : null,
     receipt,
   }
   if (!options.returnRepresentation) return explanation ? { ...stored, ...diagnostics } : stored

@@ -1,7 +1,5 @@
 // Counts the writes that this node is coordinating, per actor. A write counts from before its first request is sent
 // until every primary replica has answered or has a hint.
-//
-// Writes on all four paths (`key-coordinator.ts`) are counted.
 
 import type { Dot, Actor } from '../../core/causality/dot.ts'
 import { invariant } from '../../errors.ts'

@@ -3,9 +3,6 @@
 // as when it returns with an empty disk. Every round carries the same dot, so asking a replica again is harmless, and
 // cheap if it already holds the write.
 //
-// Write paths 3 and 4 (`key-coordinator.ts`) come here once `new-version.ts` has made the version. Paths 1 and 2 come
-// here only if the fast path hands over, and the first round then adopts the requests that are in flight.
-//
 // Invariant: a write is reported as "not applied" only if its first and only round proves that. Its dot is then
 // abandoned.
 
@@ -13,15 +10,15 @@ import type { Dot } from '../../core/causality/dot.ts'
 import type { Version } from '../../core/causality/version.ts'
 import { EMPTY_KEY_STATE, type KeyState } from '../../core/causality/key-state.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import { VOLATILE_QUORUM_MS_MAX } from '../../core/quorum/guarantee.ts'
 import { invariant } from '../../errors.ts'
 import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from './explanation.ts'
 import { FanOut } from './fan-out.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
-import type { RequestsInFlight } from './fast-path.ts'
 import { hasClusterChanged, type KeyPlan, planAgain } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
-import type { WriteAnswer } from './replica-answers.ts'
+import { WriteAnswers } from './write-answers.ts'
 import { isNotApplied, priorState, withUnknownOutcome, type WriteRoundResult } from './write-result.ts'
 import { type RoundDeps, WriteRound } from './write-round.ts'
 
@@ -47,8 +44,6 @@ export interface WritingDeps extends RoundDeps {
   readonly notServing: () => string | null
   readonly dotAllocator: DotAllocator
   readonly hedgeMs: number
-  /** Called when the last primary acknowledges a write, with the time since the write's verdict. */
-  readonly onFullyReplicated: (elapsedMs: number) => void
   /**
    * Counts a write as in progress, including its background work (stragglers, hints), until the returned function is
    * called.
@@ -72,84 +67,106 @@ const ROUNDS_MAX = 5
 /** The maximum number of retries after broken links. */
 const LINK_RETRIES_MAX = 2
 
-/** `fromFastPath` are the requests that the fast path has already sent, if it has handed the write over. */
-export function write(
+export async function write(
   deps: WritingDeps,
   reach: QuorumReachability,
   started: StartedRequest,
   attempt: WriteAttempt,
-  fromFastPath: RequestsInFlight<WriteAnswer> | null = null,
-): Promise<QuorumWriteResult> {
-  // Count the write before its first round and between rounds too.
-  const end = deps.inProgress(attempt.version.dot)
-  const written = writeInRounds(deps, reach, started, attempt, fromFastPath)
-  void written.then(end, end)
-  return written
-}
-
-/** Continues a fast-path write that has met W, so that primaries that do not acknowledge it get hints. */
-export function finishInBackground(
-  deps: WritingDeps,
-  started: StartedRequest,
-  attempt: WriteAttempt,
-  inFlight: RequestsInFlight<WriteAnswer>,
-): void {
-  const nothingToSend = false
-  void writeRound(deps, started, attempt, attempt.keyState, nothingToSend, inFlight)
-}
-
-async function writeInRounds(
-  deps: WritingDeps,
-  reach: QuorumReachability,
-  started: StartedRequest,
-  attempt: WriteAttempt,
-  fromFastPath: RequestsInFlight<WriteAnswer> | null,
 ): Promise<QuorumWriteResult> {
   let { plan } = started
-  let { keyState } = attempt
   const { partition } = plan.name
-  const linksComingUp = fromFastPath ? undefined : reach.enoughToWrite(plan)
-  if (linksComingUp) await linksComingUp
-  // If too few replicas are reachable after the wait, fail without sending anything instead of leaving a partial write.
-  const nothingToSend = linksComingUp !== undefined && !reach.canWrite(plan)
+  const { dot } = attempt.version
+  let sent = attempt
   let hadLiveValue: boolean | null = null
   const storedAt: string[] = []
+  // Count the write before its first round and between rounds too.
+  const end = deps.inProgress(dot)
+  try {
+    for (let round = 1; ; round++) {
+      invariant(round <= ROUNDS_MAX, 'a write has a limited number of rounds')
+      // 1. Wait briefly if too few replicas are reachable. If that does not help, send nothing instead of leaving a
+      // partial write.
+      const linksComingUp = reach.enoughToWrite(plan)
+      if (linksComingUp) await linksComingUp
+      const isHopeless = round === 1 && linksComingUp !== undefined && !reach.canWrite(plan)
 
-  for (let round = 1; ; round++) {
-    invariant(round <= ROUNDS_MAX, 'a write has a limited number of rounds')
-    if (round > 1) await reach.enoughToWrite(plan)
-    const inFlight = round === 1 ? fromFastPath : null
-    const viewAtStart = inFlight ? inFlight.batch.view : deps.clusterView()
-    const membersDigest = viewAtStart?.membersDigest
-    const result = await writeRound(deps, { ...started, plan }, attempt, keyState, nothingToSend, inFlight)
-    for (const { member, stored } of result.written) if (stored) storedAt.push(member)
-    if (hadLiveValue !== true) hadLiveValue = hadLiveValueIn(result, storedAt)
+      // 2. Send the write to the replicas, and wait for the verdict.
+      const membersDigest = deps.clusterView()?.membersDigest
+      const result = isHopeless ? unsent(deps, started) : await runRound(deps, plan, started.explanation, sent)
+      for (const { member, stored } of result.written) if (stored) storedAt.push(member)
+      if (hadLiveValue !== true) hadLiveValue = hadLiveValueIn(result, storedAt)
 
-    // If a storage was replaced meanwhile, its acknowledgement is void. If the bucket settings changed, W may differ.
-    const effectivePlan = plan
-    const view = deps.clusterView()
-    plan = planAgain(effectivePlan, view)
-    const isCurrent = plan === effectivePlan && !hasClusterChanged(effectivePlan, membersDigest, view)
-    // A bucket that is created with another n has other partitions, in which the dot may name a different write.
-    const mayRepeat = round < ROUNDS_MAX && plan.name.partition === partition
+      // 3. Check that the verdict still holds. If a storage was replaced meanwhile, its acknowledgement is void. If the
+      // bucket's settings changed, W may differ.
+      const effectivePlan = plan
+      const view = deps.clusterView()
+      plan = planAgain(effectivePlan, view)
+      const isCurrent = plan === effectivePlan && !hasClusterChanged(effectivePlan, membersDigest, view)
+      // A bucket that is created with another n has other partitions, in which the dot may name a different write.
+      const mayRepeat = round < ROUNDS_MAX && plan.name.partition === partition
 
-    const mayRetry = mayRepeat && round <= LINK_RETRIES_MAX && isInterrupted(result)
-    if (mayRetry && (await linksRecover(deps, reach, plan))) continue
-
-    switch (stepAfter(deps, attempt, round, result, isCurrent, mayRepeat)) {
-      case 'report':
-        invariant(round === 1 || !isNotApplied(result), 'only the first round can prove that a write was not applied')
-        if (attempt.intent === 'client' && isNotApplied(result))
-          deps.dotAllocator.abandon(partition, attempt.version.dot)
-        return { result, effectivePlan, hadLiveValue }
-      case 'report-unknown':
-        return { result: withUnknownOutcome(result), effectivePlan, hadLiveValue }
-      case 'repeat':
-        continue
-      case 'repeat-without-versions':
-        keyState = EMPTY_KEY_STATE
+      // 4. Report the verdict, or go round again.
+      const mayRetry = mayRepeat && round <= LINK_RETRIES_MAX && isInterrupted(result)
+      if (mayRetry && (await linksRecover(deps, reach, plan))) continue
+      switch (stepAfter(deps, attempt, round, result, isCurrent, mayRepeat)) {
+        case 'report':
+          invariant(round === 1 || !isNotApplied(result), 'only the first round can prove that a write was not applied')
+          if (attempt.intent === 'client' && isNotApplied(result)) deps.dotAllocator.abandon(partition, dot)
+          return { result, effectivePlan, hadLiveValue }
+        case 'report-unknown':
+          return { result: withUnknownOutcome(result), effectivePlan, hadLiveValue }
+        case 'repeat':
+          continue
+        case 'repeat-without-versions':
+          sent = { ...attempt, keyState: EMPTY_KEY_STATE }
+      }
     }
+  } finally {
+    end()
   }
+}
+
+function runRound(
+  deps: WritingDeps,
+  plan: KeyPlan,
+  explanation: Explanation | null,
+  { version, keyState, intent, predecessor }: WriteAttempt,
+): Promise<WriteRoundResult> {
+  const { clock, hedgeMs } = deps
+  const { name, settings, options, deadlineAt } = plan
+  const { trace = null, relaxesLimits } = options
+  const durable = settings.durability === 'durable'
+  const outgoing = { name, keyState, intent, durable, trace, relaxesLimits, predecessor, encoded: undefined }
+  const startedAt = clock.monotonic()
+  return new Promise((resolve) => {
+    const round = new WriteRound(deps, {
+      plan,
+      write: outgoing,
+      explanation,
+      onVerdict: durable ? resolve : (result) => resolve(doubtedIfSlow(result, clock.monotonic() - startedAt)),
+      onEnd: deps.inProgress(version.dot),
+    })
+    new FanOut(clock, deadlineAt, hedgeMs, startedAt).run(round)
+  })
+}
+
+/** In a memory-only bucket, a replica that acknowledged early in a slow round may since have crashed. */
+function doubtedIfSlow(result: WriteRoundResult, elapsedMs: number): WriteRoundResult {
+  if (elapsedMs <= VOLATILE_QUORUM_MS_MAX) return result
+  return { ...result, doubted: result.written.map(({ member }) => member) }
+}
+
+/** The result of a write that was sent to nobody, because too few replicas are reachable. */
+function unsent({ replicas, clock }: WritingDeps, { plan, explanation }: StartedRequest): WriteRoundResult {
+  const members = plan.sloppy ? [...plan.writeTargets, ...plan.fallbacks] : plan.writeTargets
+  const notAsked = members.filter((member) => replicas.reachable(member))
+  for (const primary of plan.writeTargets)
+    explanation?.note(primary, null, notAsked.includes(primary) ? 'not-asked' : 'unreachable', clock.monotonic())
+  const answers = new WriteAnswers(plan)
+  for (const replica of members) answers.note({ type: 'unreachable', replica })
+  const verdict = answers.verdict()
+  invariant(verdict.state === 'lost', 'a write that was sent to nobody has lost its quorum')
+  return { ...answers.result(verdict), notAsked }
 }
 
 type StepAfterRound = 'report' | 'report-unknown' | 'repeat' | 'repeat-without-versions'
@@ -176,29 +193,6 @@ function stepAfter(
   return round === 1 ? 'report' : 'report-unknown'
 }
 
-function writeRound(
-  deps: WritingDeps,
-  { plan, explanation }: StartedRequest,
-  { version, intent, predecessor }: WriteAttempt,
-  keyState: KeyState,
-  nothingToSend: boolean,
-  inFlight: RequestsInFlight<WriteAnswer> | null,
-): Promise<WriteRoundResult> {
-  const { name, settings, options, writeTargets: primaries, fallbacks, w: required, sloppy, others } = plan
-  const durable = settings.durability === 'durable'
-  const { trace = null, relaxesLimits } = options
-  const outgoing = { name, keyState, intent, durable, trace, relaxesLimits, predecessor, encoded: undefined }
-  const moving = others && { readers: plan.primaries, others: others.primaries, othersRequired: others.w }
-  const params = { primaries, fallbacks, required, sloppy, nothingToSend, moving, inFlight, silent: plan.silent }
-  const end = deps.inProgress(version.dot)
-  const onComplete = (fullyReplicatedMs: number | null): void => {
-    end()
-    if (fullyReplicatedMs !== null) deps.onFullyReplicated(fullyReplicatedMs)
-  }
-  const fanOut = new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, inFlight?.batch.startedAt)
-  return new Promise((resolve) => fanOut.run(new WriteRound(deps, outgoing, params, explanation, resolve, onComplete)))
-}
-
 /**
  * Computes `QuorumWriteResult.hadLiveValue`. Only a replica that received the write for the first time can report that
  * nothing preceded it. `storedAt` are those that did in any round so far.
@@ -212,7 +206,7 @@ function hadLiveValueIn(result: WriteRoundResult, storedAt: readonly string[]): 
 
 function isRefusedAs(reasons: ReadonlySet<RefusalReason>, { verdict, tally }: WriteRoundResult): boolean {
   if (verdict.state !== 'lost') return false
-  return tally.replicas.some((entry) => entry.state === 'refused' && reasons.has(entry.reason))
+  return tally().replicas.some((entry) => entry.state === 'refused' && reasons.has(entry.reason))
 }
 
 /** Refusals that mean the replica may no longer be a primary for the key. */
@@ -227,7 +221,7 @@ function isRetiredResend({ intent, version }: WriteAttempt, clusterView: Cluster
 /** Whether the round failed through broken links or timeouts, without any refusal. */
 function isInterrupted({ verdict, tally }: WriteRoundResult): boolean {
   if (verdict.state !== 'lost' || verdict.outcome !== 'unknown' || verdict.reasons.length > 0) return false
-  return tally.replicas.some(({ state }) => state === 'failed')
+  return tally().replicas.some(({ state }) => state === 'failed')
 }
 
 /**

@@ -5,7 +5,6 @@ import { emptyResult } from '../../dynamo/coordinator/answers.ts'
 import type { RequestBatch } from '../../dynamo/coordinator/batch.ts'
 import { type Call, optionsAt } from '../../dynamo/coordinator/calls.ts'
 import { answer, type Item, type Receiver } from '../../core/receiver.ts'
-import type { FastPath } from '../../dynamo/coordinator/fast-path.ts'
 import { ReadFastPath } from '../../dynamo/coordinator/fast-read.ts'
 import type { ReadingDeps } from '../../dynamo/coordinator/reading.ts'
 import { noReplica } from '../../dynamo/coordinator/salvage.ts'
@@ -32,7 +31,7 @@ import type {
 import { heldSince, heldUpRefusal } from '../../dynamo/coordinator/held-up.ts'
 import type { Pauses } from '../../dynamo/coordinator/pauses.ts'
 import { commandTokenOf } from '../../dynamo/coordinator/idempotency.ts'
-import { type KeyPlan, receiptOf, startPlan } from '../../dynamo/coordinator/plan.ts'
+import { type KeyPlan, nameOfOtherKey, receiptOf, startPlan } from '../../dynamo/coordinator/plan.ts'
 import { majorityOf, newestOf } from '../../core/atomic/paxos.ts'
 import { isReadOnly } from '../../core/atomic/proposal.ts'
 import type { Step, StepResult } from '../../core/atomic/steps.ts'
@@ -78,7 +77,7 @@ export class AtomicCoordinator {
    * Returns a fast path for the call's reads, which answers when a majority reports the same vote, since that proposal
    * is chosen. Returns null if the reads must take the general path.
    */
-  readFastPath(call: Call<'get'>, batch: RequestBatch): FastPath<Item> | null {
+  readFastPath(call: Call<'get'>, batch: RequestBatch): ReadFastPath | null {
     const { options } = call
     const plan = options.explain ? null : batch.plan(options)
     if (plan === null || 'type' in plan) return null
@@ -129,22 +128,15 @@ export class AtomicCoordinator {
     return { type: 'found', versions, context: EMPTY_CONTEXT, etag: etagOf(value), revision, receipt }
   }
 
-  /** The call's writes share its plan, and each is answered without a promise. */
-  writeFastPath(call: Call<'put'>, batch: RequestBatch): FastPath<Item> | null {
+  /** Returns a function that starts the PUT of one item. The items share a plan, and are answered without promises. */
+  putterOf(call: Call<'put'>, batch: RequestBatch): (item: Item, at: number) => void {
     const plan = batch.plan(call.options)
-    if ('type' in plan) return null
-    const { ring, settings, name } = plan
-    const { bucket } = name
-    return {
-      tryStart: (item, at) => {
-        const { key } = item
-        const own = key === name.key ? name : { partition: ring.partitionIdOf(bucket, key, settings.n), bucket, key }
-        const { precondition, expiresAtMs, ignoresContext, returnRepresentation } = call.options
-        const { content, ttlMs } = item
-        const fields = { key, content, ttlMs, precondition, expiresAtMs, ignoresContext, returnRepresentation }
-        this.#startOne(plan, own, 'put', fields, call, at)
-        return true
-      },
+    if ('type' in plan) return (_item, at) => call.resolve(plan, at)
+    const { precondition, expiresAtMs, ignoresContext, returnRepresentation } = call.options
+    return ({ key, content, ttlMs }, at) => {
+      const name = key === plan.name.key ? plan.name : nameOfOtherKey(plan, key)
+      const fields = { key, content, ttlMs, precondition, expiresAtMs, ignoresContext, returnRepresentation }
+      this.#startOne(plan, name, 'put', fields, call, at)
     }
   }
 

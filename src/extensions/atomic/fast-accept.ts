@@ -1,9 +1,9 @@
-// The fast path (`coordinator/fast-path.ts`) of an accept phase in which this node and any other acceptor are a quorum.
+// The fast path of an accept phase in which this node and any other acceptor are a quorum.
 // It only counts votes. At the first answer that is not a vote, the round adopts its requests and runs the full phase.
 //
 // Invariant: this node votes only after another acceptor has.
 
-import { AdoptableRequests } from '../../dynamo/coordinator/fast-path.ts'
+import { AdoptableRequests } from '../../dynamo/coordinator/adoptable-requests.ts'
 import type { Queued } from '../../dynamo/coordinator/replica-batches.ts'
 import type { AtomicQuestion } from '../../dynamo/coordinator/replicas.ts'
 import type { AcceptReply, AcceptRequest } from '../../support/protocol/atomic-messages.ts'

@@ -261,7 +261,7 @@ export class KeyWriter<State> {
   /** If only other replicas may have the write, this node's record lacks its actor's newest share, so the actor must end. */
   #renewActorIfMissedHere({ name }: KeyPlan, { dot }: Version, { tally }: QuorumWriteResult['result']): void {
     const { replica, dotAllocator } = this.#deps
-    const wasSent = tally.replicas.some((entry) => entry.state !== 'unreachable')
+    const wasSent = tally().replicas.some((entry) => entry.state !== 'unreachable')
     if (!wasSent || replica.missing(name, DotSet.of(dot)).isEmpty) return
     dotAllocator.renew(name.partition)
     this.#missedActors.set(name.partition, dot.actor)

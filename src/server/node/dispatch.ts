@@ -18,7 +18,7 @@ import {
 import { emptyReceipt } from '../../dynamo/coordinator/plan.ts'
 import { answer, type Item } from '../../core/receiver.ts'
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
-import type { FastPath } from '../../dynamo/coordinator/fast-path.ts'
+import type { ReadFastPath } from '../../dynamo/coordinator/fast-read.ts'
 import type { Failure, Operations } from '../../dynamo/coordinator/operations.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { bucketNameOf } from '../../core/bucket-generation.ts'
@@ -28,13 +28,9 @@ import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { hasMajorities } from '../../core/quorum/cover.ts'
 import type { DataTypeCoordinator } from '../../extensions/data-types/data-type-coordinator.ts'
 
-/**
- * Serves the keys of the buckets of one mode. Operations that have no fast path, or that it declines, run
- * one by one.
- */
+/** Serves the keys of the buckets of one mode. */
 export interface Engine extends Pick<Operations, 'get' | 'put' | 'delete' | 'touch' | 'increment'> {
-  readFastPath?(call: Call<'get'>, batch: RequestBatch): FastPath<Item> | null
-  writeFastPath?(call: Call<'put'>, batch: RequestBatch): FastPath<Item> | null
+  readFastPath?(call: Call<'get'>, batch: RequestBatch): ReadFastPath | null
 }
 
 export interface Engines extends Record<MergePolicy['servedBy'], Engine> {
@@ -55,7 +51,7 @@ export interface DispatchDeps extends RequestBatchDeps {
 type AnyCall = { [M in Method]: Call<M> }[Method]
 
 /** Undefined until the first key needs it, and null if the engine has none for the call. */
-type LazyFastPath = FastPath<Item> | null | undefined
+type LazyFastPath = ReadFastPath | null | undefined
 
 /** What a bucket in the default mode, `siblings`, refuses. */
 const NOT_FOR_SIBLINGS: ReadonlySet<Method> = new Set([
@@ -144,8 +140,7 @@ function startReads(
     const shared = hotKeys.share(options, item.key, isAlone, startedAt)
     if (shared !== null) return shared
     if (fastPath === undefined) fastPath = engine.readFastPath?.(call, batch) ?? null
-    if (fastPath?.tryStart(item, at)) return null
-    return engine.get(optionsAt(call, at))
+    return fastPath?.tryStart(item, at) ? undefined : engine.get(optionsAt(call, at))
   })
 }
 
@@ -157,12 +152,8 @@ function startWrites(deps: DispatchDeps, engine: Engine, call: Call<'put'>, batc
   // Only the `versions` engine checks leases. It gets every lease write, because the token may predate the bucket's
   // mode.
   if (lease) return each(writing, () => leases.ending(options, lease, engines.versions.put(options)))
-  let fastPath: LazyFastPath
-  each(writing, (item, at) => {
-    if (fastPath === undefined) fastPath = engine.writeFastPath?.(writing, batch) ?? null
-    if (fastPath?.tryStart(item, at)) return null
-    return engine.put(optionsAt(call, at))
-  })
+  if (engine === engines.registers) return each(writing, engines.registers.putterOf(writing, batch))
+  each(writing, (_item, at) => engine.put(optionsAt(call, at)))
 }
 
 function startDelete({ engines, hotKeys, leases }: DispatchDeps, engine: Engine, call: Call<'delete'>): void {
@@ -180,21 +171,18 @@ function startCommand(deps: DispatchDeps, call: Call<'execute'>, conflict: Confl
   const runsCommands = isAtomic || buckets.settingsOf(call.options.bucket).settings.eviction
   if (!runsCommands) return call.resolve({ type: 'not-atomic', conflict })
   const writing = hotKeys.writing(call)
-  each(writing, () => {
-    engines.registers.execute(writing, batch)
-    return null
-  })
+  each(writing, () => engines.registers.execute(writing, batch))
 }
 
-/** `startOne` returns null if the operation will answer the call itself. */
+/** `startOne` returns nothing if the operation will answer the call itself. */
 function each<M extends Method>(
   call: Call<M>,
-  startOne: (item: Item, at: number) => Promise<OutcomeOf<M>> | null,
+  startOne: (item: Item, at: number) => Promise<OutcomeOf<M>> | void,
 ): void {
   for (let at = 0; at < sizeOf(call); at++) {
     try {
       const outcome = startOne(call.items?.[at] ?? (call.options as Item), at)
-      if (outcome !== null) answer(call, outcome, at)
+      if (outcome !== undefined) answer(call, outcome, at)
     } catch (error) {
       call.reject(error, at)
     }

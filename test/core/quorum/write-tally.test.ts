@@ -14,7 +14,6 @@ const PARAMS: WriteParams = {
   fallbacks: ['d', 'e'],
   required: 2,
   sloppy: true,
-  durable: true,
 }
 const STRICT: WriteParams = { ...PARAMS, sloppy: false }
 
@@ -70,7 +69,7 @@ describe('a write', () => {
     ['a? d>a a+', 'pending'], // a replica and its hint are one copy
     ['a? d>a a+ b+', 'met'],
     ['a/ b/ d>a e>b', 'met'],
-    ['a~ b~', 'lost unknown'], // a durable write needs fsynced acknowledgements
+    ['a~ b~', 'met'], // a memory-only bucket acknowledges without an fsync
     ['a~ b~ a+ b+', 'met'],
     ['a? b? a+ b+', 'met'], // late acknowledgements
   ])('sloppy %j is %s', (transcript, expected) => expect(verdict(transcript)).toBe(expected))
@@ -109,8 +108,8 @@ describe('a write', () => {
 
   test('counts the replies for its receipt', () => {
     expect(writeCounts(played('a+ b? d>b c~'))).toEqual({
-      acknowledged: 2,
-      primaries: 1,
+      acknowledged: 3,
+      primaries: 2,
       fallbackCount: 1,
       replied: 3,
       hinted: 1,
@@ -123,7 +122,7 @@ describe('a write', () => {
       fallbackCount: 0,
       hinted: 1,
     })
-    expect(writeCounts(played('a~ b~', { ...PARAMS, durable: false }))).toMatchObject({ acknowledged: 2, durable: 0 })
+    expect(writeCounts(played('a~ b~'))).toMatchObject({ acknowledged: 2, durable: 0 })
   })
 })
 
@@ -139,7 +138,6 @@ const anyParams = fc.record({
   fallbacks: fc.constant(PARAMS.fallbacks),
   required: fc.integer({ min: 1, max: 3 }),
   sloppy: fc.boolean(),
-  durable: fc.boolean(),
 })
 
 describe('for any sequence of events', () => {
@@ -171,7 +169,7 @@ describe('for any sequence of events', () => {
         const holders = new Set<string>()
         for (const behaviour of script) {
           tally = tallyWrite(tally, event(behaviour))
-          if (behaviour[1] === '+' || (behaviour[1] === '~' && !params.durable)) {
+          if (behaviour[1] === '+' || behaviour[1] === '~') {
             if (params.primaries.includes(behaviour[0]!)) holders.add(behaviour[0]!)
           }
           if (behaviour[1] === '>' && params.sloppy) holders.add(behaviour[0]!)

@@ -7,7 +7,7 @@ import type { Receipt } from '../../../src/dynamo/coordinator/operations.ts'
 import type { KeyPlan } from '../../../src/dynamo/coordinator/plan.ts'
 import type { RefusalReason } from '../../../src/support/protocol/messages.ts'
 
-const PARAMS = { primaries: ['a', 'b', 'c'], fallbacks: ['d'], required: 2, sloppy: true, durable: false }
+const PARAMS = { primaries: ['a', 'b', 'c'], fallbacks: ['d'], required: 2, sloppy: true }
 
 function named(...events: WriteEvent<RefusalReason>[]): unknown {
   const tally = [...events, { type: 'deadline' } as const].reduce(tallyWrite<RefusalReason>, beginWrite(PARAMS))
@@ -16,7 +16,7 @@ function named(...events: WriteEvent<RefusalReason>[]): unknown {
   // `lost` reads only W from the plan, and passes the receipt through.
   const failure = lost(
     { w: 2 } as KeyPlan,
-    { verdict, written: [], hinted: [], tally, notAsked: new Set() },
+    { verdict, written: [], hinted: [], tally: () => tally, doubted: [], notAsked: [] },
     { receipt: {} as Receipt },
   )
   return 'outcome' in failure ? `${failure.type} ${failure.outcome}` : failure.type

@@ -1,5 +1,6 @@
-// The fast path concludes only what the full round would. Each generated script is played on the fast path, and with `explain`,
-// which skips the fast path: once in batches and once in single messages. Outcome, receipt and stored state must be equal.
+// Neither the fast path of reads nor batching changes a result. Each generated script is played as it is, and with
+// `explain`, which skips the fast path: once in batches and once in single messages. Outcome, receipt and stored state
+// must be equal.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -83,11 +84,7 @@ function comparable({ outcome, stored }: Played, ignoresContext: boolean, withSe
 }
 
 /** `isPipelined`: the key is the first of two items in a call that ignores contexts, as from the Redis port. */
-async function checkFastPath(
-  given: Script,
-  request: Parameters<typeof play>[1],
-  isPipelined: boolean,
-): Promise<Played> {
+async function playEveryWay(given: Script, request: Parameters<typeof play>[1], isPipelined: boolean): Promise<Played> {
   const ignoresContext = isPipelined && given.settings.conflict === 'lww'
   const items = ignoresContext && { items: [request.options, { ...request.options, key: 'k1' }] }
   const asked = (explain: boolean): typeof request =>
@@ -103,22 +100,21 @@ async function checkFastPath(
   return opened
 }
 
-/** The ends that operations on the fast path came to. */
 function endsOf(results: readonly Played[]): string[] {
-  const opened = results.filter(({ tookFastPath }) => tookFastPath)
-  expect(opened.length).toBeGreaterThan(results.length / 2)
-  return [...new Set(opened.map(({ outcome }) => `${outcome.type} ${outcome.receipt.guarantee}`))]
+  return [...new Set(results.map(({ outcome }) => `${outcome.type} ${outcome.receipt.guarantee}`))]
 }
 
 test('a read that begins on the fast path ends like a full round', { timeout: 120_000 }, async () => {
   const results: Played[] = []
   await fc.assert(
     fc.asyncProperty(script, fc.boolean(), async (given, isPipelined) => {
-      results.push(await checkFastPath(given, { method: 'get', options: OPTIONS }, isPipelined))
+      results.push(await playEveryWay(given, { method: 'get', options: OPTIONS }, isPipelined))
     }),
     { numRuns: RUNS },
   )
-  expect(endsOf(results)).toEqual(
+  const opened = results.filter(({ tookFastPath }) => tookFastPath)
+  expect(opened.length).toBeGreaterThan(results.length / 2)
+  expect(endsOf(opened)).toEqual(
     expect.arrayContaining(['found strict', 'found eventual', 'not-found strict', 'quorum-not-met eventual']),
   )
 })
@@ -127,10 +123,10 @@ test('a read of all replicas repairs a stale one after its hand-over, even if an
   const empty = { holds: [], behaviour: 'answers', readyMs: 10, level: 2 } as const
   const members = [{ ...empty, holds: [EXPIRED] }, empty, empty, { ...empty, behaviour: 'unreachable' }] as const
   const given = { settings: { ...DEFAULT_BUCKET, r: 1 }, members, self: 'w', readAllRate: 1 }
-  expect((await checkFastPath(given, { method: 'get', options: OPTIONS }, false)).tookFastPath).toBe(true)
+  expect((await playEveryWay(given, { method: 'get', options: OPTIONS }, false)).tookFastPath).toBe(true)
 })
 
-test('a write that reads first ends like two full rounds', { timeout: 120_000 }, async () => {
+test('a write that reads first ends the same in batches and alone', { timeout: 120_000 }, async () => {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
   const extras = fc.constantFrom({ context: 'latest' as const }, { precondition: { type: 'none' } as const })
   const results: Played[] = []
@@ -138,14 +134,14 @@ test('a write that reads first ends like two full rounds', { timeout: 120_000 },
     fc.asyncProperty(script, extras, async (given, extra) => {
       const settings = { ...given.settings, conflict: 'siblings' as const }
       const options = { ...OPTIONS, content, ...extra }
-      results.push(await checkFastPath({ ...given, settings }, { method: 'put', options }, false))
+      results.push(await playEveryWay({ ...given, settings }, { method: 'put', options }, false))
     }),
     { numRuns: RUNS },
   )
   expect(endsOf(results)).toEqual(expect.arrayContaining(['stored strict', 'precondition-failed strict']))
 })
 
-test('a write that begins on the fast path ends like a full round', { timeout: 120_000 }, async () => {
+test('a write ends the same in batches and alone', { timeout: 120_000 }, async () => {
   const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from('new') }
   const contexts = WRITES.map(({ seen, versions }) => ({ ...EMPTY_CONTEXT, seen, timestamp: versions[0]!.timestamp }))
   const extras = fc.record({ context: fc.constantFrom(...contexts), ttlMs: fc.constant(3000) }, { requiredKeys: [] })
@@ -153,7 +149,7 @@ test('a write that begins on the fast path ends like a full round', { timeout: 1
   await fc.assert(
     fc.asyncProperty(script, extras, fc.boolean(), async (given, extra, isPipelined) => {
       const options = { ...OPTIONS, content, ...extra }
-      results.push(await checkFastPath(given, { method: 'put', options }, isPipelined))
+      results.push(await playEveryWay(given, { method: 'put', options }, isPipelined))
     }),
     { numRuns: RUNS },
   )

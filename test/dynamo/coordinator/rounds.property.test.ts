@@ -150,22 +150,36 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
       }
       let reported: { readonly result: WriteRoundResult; readonly at: number } | null = null
       const { clock } = new SimulatedProcess(time, 'x')
+      let isFullyReplicated = false
       const round = new WriteRound(
-        { replicas: replicas as Replicas, clock, keepHint: (_write, target) => void kept.push(target) },
-        { name: NAME, keyState: write(version({ actor: A, counter: 1 }, 'v')), intent: 'client', durable: true },
         {
-          primaries: members.primaries,
-          fallbacks: members.fallbacks,
-          required,
-          sloppy,
-          nothingToSend: false,
-          moving: null,
+          replicas: replicas as Replicas,
+          clock,
+          keepHint: (_write, target) => void kept.push(target),
+          onFullyReplicated: () => (isFullyReplicated = true),
         },
-        null,
-        (result) => (reported = { result, at: time.now }),
-        (fullyReplicatedMs) => {
-          expect(finalized).toBeNull()
-          finalized = fullyReplicatedMs !== null
+        {
+          plan: {
+            primaries: members.primaries,
+            writeTargets: members.primaries,
+            fallbacks: members.fallbacks,
+            others: null,
+            w: required,
+            sloppy,
+            silent: new Set(),
+          },
+          write: {
+            name: NAME,
+            keyState: write(version({ actor: A, counter: 1 }, 'v')),
+            intent: 'client',
+            durable: true,
+          },
+          explanation: null,
+          onVerdict: (result) => (reported = { result, at: time.now }),
+          onEnd: () => {
+            expect(finalized).toBeNull()
+            finalized = isFullyReplicated
+          },
         },
       )
       new FanOut(clock, DEADLINE_MS, HEDGE_MS).run(round)

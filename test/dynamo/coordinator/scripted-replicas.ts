@@ -147,8 +147,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
 function start(deps: KeyCoordinatorDeps, call: Call<'get'> | Call<'put'>): boolean {
   const coordinator = new KeyCoordinator(deps)
   const batch = new RequestBatch(deps)
-  const fastPath =
-    call.method === 'get' ? coordinator.readFastPath(call, batch) : coordinator.writeFastPath(call, batch)
+  const fastPath = call.method === 'get' ? coordinator.readFastPath(call, batch) : null
   const opened = (call.items ?? [call.options]).map((item, at) => {
     if (fastPath?.tryStart(item, at)) return true
     if (call.method === 'get') answer(call, coordinator.get(optionsAt(call, at)), at)
