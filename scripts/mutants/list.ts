@@ -91,7 +91,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'local-cache-outlives-write',
     guarantee: 'G7',
     edits: [
-      edit('extensions/cache/hot-keys.ts', 'if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(this, at)))', ''),
+      edit('extensions/cache/hot-keys.ts', 'if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(call, at)))', ''),
     ],
   },
   {
@@ -654,7 +654,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('bucket-deletion'),
     edits: [
       edit(
-        'dynamo/coordinator/bucket-finalization.ts',
+        'server/node/bucket-finalization.ts',
         "const isForeign = typeof context === 'object' &&",
         'const isForeign = false &&',
       ),
@@ -664,7 +664,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'writes-follow-a-deletion',
     guarantee: 'G17',
     needs: fault('bucket-deletion'),
-    edits: [edit('dynamo/coordinator/bucket-finalization.ts', "return this.method === 'get' ||", 'return true ||')],
+    edits: [edit('server/node/bucket-finalization.ts', "return this.method === 'get' ||", 'return true ||')],
   },
   {
     name: 'deleted-records-stay',

@@ -18,6 +18,14 @@ export interface Call<M extends Method = Method> extends Receiver<OutcomeOf<M>> 
   readonly items?: readonly Item[] | undefined
 }
 
+export type WriteCall = Call<Exclude<Method, 'get' | 'list' | 'leaseRead' | 'renewLease'>>
+
+/** Whether the call may change the values of its keys. */
+export function isWrite(call: Pick<Call, 'method'>): call is WriteCall {
+  const { method } = call
+  return method !== 'get' && method !== 'list' && method !== 'leaseRead' && method !== 'renewLease'
+}
+
 export function optionsAt<M extends Method>({ options, items }: Call<M>, at: number): OptionsOf<M> {
   return items === undefined ? options : withItem(options, items[at] as Item)
 }

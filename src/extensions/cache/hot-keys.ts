@@ -2,7 +2,7 @@
 // requested key is answered from the local cache if the bucket allows it, or else shares a fan-out to randomly chosen
 // replicas with other reads. Reads of other keys pass through unchanged. Buckets are named by their stored names.
 
-import { type Call, type Method, type OptionsOf, optionsAt, type OutcomeOf } from '../../dynamo/coordinator/calls.ts'
+import { optionsAt, type WriteCall } from '../../dynamo/coordinator/calls.ts'
 import type { GetOptions, GetOutcome } from '../../dynamo/coordinator/operations.ts'
 import { planFor } from '../../dynamo/coordinator/plan.ts'
 import { bucketNameOf } from '../../core/bucket-generation.ts'
@@ -102,14 +102,13 @@ export class HotKeys {
     return Promise.resolve(answer)
   }
 
-  /**
-   * Counts a call that may change its keys. The caller must answer through the returned call, which invalidates the
-   * local cache.
-   */
-  writing<M extends Exclude<Method, 'list'>>(call: Call<M>, now?: number): Call<M> {
-    const { options, items } = call
+  countWrites({ options, items }: WriteCall, now: number): void {
     for (const { key } of items ?? [options]) this.#sketch.count(options.bucket, key, 'write', 1, now)
-    return new Writing(this.#cache, call)
+  }
+
+  /** Must be called before the writer is answered, so that its next read does not find the old value in the local cache. */
+  writeEnded(call: WriteCall, at: number): void {
+    if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(call, at)))
   }
 
   /** This only frees memory. The bucket's next generation has another stored name, so it could not see these entries anyway. */
@@ -171,35 +170,5 @@ export class HotKeys {
     const clusterView = this.#deps.clusterView()
     const plan = clusterView && planFor(clusterView, options, 0)
     return plan === null || 'badQuorum' in plan || (plan.r === 1 && plan.primaries.includes(plan.self))
-  }
-}
-
-class Writing<M extends Exclude<Method, 'list'>> implements Call<M> {
-  readonly method: M
-  readonly options: OptionsOf<M>
-  readonly items: Call['items']
-  readonly #cache: LocalCache
-  readonly #call: Call<M>
-
-  constructor(cache: LocalCache, call: Call<M>) {
-    this.method = call.method
-    this.options = call.options
-    this.items = call.items
-    this.#cache = cache
-    this.#call = call
-  }
-
-  resolve(outcome: OutcomeOf<M>, at: number = 0): void {
-    this.#drop(at)
-    this.#call.resolve(outcome, at)
-  }
-
-  reject(error: unknown, at: number = 0): void {
-    this.#drop(at)
-    this.#call.reject(error, at)
-  }
-
-  #drop(at: number): void {
-    if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(this, at)))
   }
 }

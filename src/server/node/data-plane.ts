@@ -10,7 +10,6 @@ import { KeyCoordinator, type KeyCoordinatorDeps } from '../../dynamo/coordinato
 import { list, type ListingDeps } from '../../dynamo/coordinator/listing.ts'
 import type { Operations } from '../../dynamo/coordinator/operations.ts'
 import { Replicas } from '../../dynamo/coordinator/replicas.ts'
-import { type FinalizingDeps, onceFinalized } from '../../dynamo/coordinator/bucket-finalization.ts'
 import { NONE_RETIRED } from '../../core/causality/actor.ts'
 import type { Actor } from '../../core/causality/dot.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
@@ -24,6 +23,7 @@ import { listKeys } from '../../dynamo/replica/list.ts'
 import { registerReplicaHandlers } from '../../dynamo/replica/peer-handlers.ts'
 import { ReplicaService } from '../../dynamo/replica/replica-service.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
+import { type FinalizingDeps, onceFinalized } from './bucket-finalization.ts'
 import { bucketsHeldHere } from './status/bucket-listing.ts'
 import { sizeHere } from './status/bucket-size.ts'
 import type { ControlPlane } from './control-plane.ts'
@@ -189,6 +189,7 @@ export function buildDataPlane(
     onInFlight: (change) => {
       lifecycle.inFlight += change
     },
+    onWriteEnded: (call, at) => hotKeys.writeEnded(call, at),
   }
   const snapshots = buildSnapshotPlane(options, lifecycle, below, replicas)
   const listPage: Operations['list'] = (asked) =>

@@ -1,5 +1,5 @@
 // Passes each call of a batch to the engine that serves its bucket's mode. Each call is already bound to one generation of
-// its bucket (coordinator/bucket-finalization.ts), so it cannot reach a bucket that is recreated after a deletion.
+// its bucket (`bucket-finalization.ts`), so it cannot reach a bucket that is recreated after a deletion.
 
 import type { AtomicCoordinator } from '../../extensions/atomic/atomic-coordinator.ts'
 import type { HotKeys } from '../../extensions/cache/hot-keys.ts'
@@ -8,6 +8,7 @@ import type { BucketRegistry } from '../../dynamo/cluster/bucket-registry.ts'
 import { RequestBatch, type RequestBatchDeps } from '../../dynamo/coordinator/batch.ts'
 import {
   type Call,
+  isWrite,
   type Method,
   optionsAt,
   type OutcomeOf,
@@ -93,6 +94,7 @@ function refuseForMode(deps: DispatchDeps, call: Call, conflict: ConflictMode, v
 function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch: RequestBatch, isAlone: boolean): void {
   const { engines, hotKeys, leases } = deps
   const engine: Engine = engines[MERGE_POLICIES[conflict].servedBy]
+  if (isWrite(call)) hotKeys.countWrites(call, batch.startedAt)
   switch (call.method) {
     case 'get':
       return startReads(deps, engine, call, batch, isAlone)
@@ -101,17 +103,17 @@ function start(deps: DispatchDeps, call: AnyCall, conflict: ConflictMode, batch:
     case 'delete':
       return startDelete(deps, engine, call)
     case 'touch':
-      return each(hotKeys.writing(call), () => engine.touch(call.options))
+      return each(call, () => engine.touch(call.options))
     case 'increment':
-      return each(hotKeys.writing(call), () => engine.increment(call.options))
+      return each(call, () => engine.increment(call.options))
     case 'update':
-      return each(hotKeys.writing(call), () => engines['data-types'].update(call.options))
+      return each(call, () => engines['data-types'].update(call.options))
     case 'execute':
       return startCommand(deps, call, conflict, batch)
     case 'transact':
       if (engine !== engines.registers)
         return call.resolve(wrongMode(deps.buckets, batch.view, call.options.bucket, 'atomic'))
-      return each(hotKeys.writing(call), () => engines.registers.transact(call.options))
+      return each(call, () => engines.registers.transact(call.options))
     case 'leaseRead':
       return each(call, () => leases.read(call.options))
     case 'renewLease':
@@ -145,33 +147,30 @@ function startReads(
 }
 
 function startWrites(deps: DispatchDeps, engine: Engine, call: Call<'put'>, batch: RequestBatch): void {
-  const { engines, hotKeys, leases } = deps
+  const { engines, leases } = deps
   const { options } = call
   const { lease } = options
-  const writing = hotKeys.writing(call, batch.startedAt)
   // Only the `versions` engine checks leases. It gets every lease write, because the token may predate the bucket's
   // mode.
-  if (lease) return each(writing, () => leases.ending(options, lease, engines.versions.put(options)))
-  if (engine === engines.registers) return each(writing, engines.registers.putterOf(writing, batch))
-  each(writing, (_item, at) => engine.put(optionsAt(call, at)))
+  if (lease) return each(call, () => leases.ending(options, lease, engines.versions.put(options)))
+  if (engine === engines.registers) return each(call, engines.registers.putterOf(call, batch))
+  each(call, (_item, at) => engine.put(optionsAt(call, at)))
 }
 
-function startDelete({ engines, hotKeys, leases }: DispatchDeps, engine: Engine, call: Call<'delete'>): void {
+function startDelete({ engines, leases }: DispatchDeps, engine: Engine, call: Call<'delete'>): void {
   const { options } = call
   const { lease } = options
-  const writing = hotKeys.writing(call)
-  if (lease) each(writing, () => leases.ending(options, lease, engines.versions.delete(options)))
-  else each(writing, () => engine.delete(options))
+  if (lease) each(call, () => leases.ending(options, lease, engines.versions.delete(options)))
+  else each(call, () => engine.delete(options))
 }
 
 /** A command is a list of steps on one key. Only atomic buckets and caches run them, and both take the same route. */
 function startCommand(deps: DispatchDeps, call: Call<'execute'>, conflict: ConflictMode, batch: RequestBatch): void {
-  const { buckets, engines, hotKeys } = deps
+  const { buckets, engines } = deps
   const isAtomic = MERGE_POLICIES[conflict].servedBy === 'registers'
   const runsCommands = isAtomic || buckets.settingsOf(call.options.bucket).settings.eviction
   if (!runsCommands) return call.resolve({ type: 'not-atomic', conflict })
-  const writing = hotKeys.writing(call)
-  each(writing, () => engines.registers.execute(writing, batch))
+  each(call, () => engines.registers.execute(call, batch))
 }
 
 /** `startOne` returns nothing if the operation will answer the call itself. */

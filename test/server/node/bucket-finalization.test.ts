@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { Failure } from '../../../src/dynamo/coordinator/operations.ts'
-import { onceFinalized } from '../../../src/dynamo/coordinator/bucket-finalization.ts'
+import { onceFinalized } from '../../../src/server/node/bucket-finalization.ts'
 import { coordinatorOf } from '../../../src/dynamo/coordinator/calls.ts'
 import type { Clock } from '../../../src/support/ports/clock.ts'
 
@@ -40,7 +40,13 @@ async function asked(
     },
   }
   const times: number[] = []
-  const finalizing = { clock, isFinalized: () => now >= finalizedAt, generationOf: () => 0, onInFlight: () => {} }
+  const finalizing = {
+    clock,
+    isFinalized: () => now >= finalizedAt,
+    generationOf: () => 0,
+    onInFlight: () => {},
+    onWriteEnded: () => {},
+  }
   const run = onceFinalized(finalizing, ([call]) => {
     times.push(call!.options.timeoutMs)
     call!.resolve((answers[times.length - 1] ?? refusal('not-applied')) as never)
@@ -77,7 +83,13 @@ test.each([
     return { cancel: () => {} }
   }
   const clock = { now: () => 0, monotonic: () => 0, after }
-  const finalizing = { clock, isFinalized: () => true, generationOf: () => generation, onInFlight: () => {} }
+  const finalizing = {
+    clock,
+    isFinalized: () => true,
+    generationOf: () => generation,
+    onInFlight: () => {},
+    onWriteEnded: () => {},
+  }
   const run = onceFinalized(finalizing, ([call]) => {
     generation = generationAfter
     if (!call!.items)

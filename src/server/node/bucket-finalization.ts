@@ -14,6 +14,7 @@ import { invariant } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import {
   type Call,
+  isWrite,
   type Method,
   type OptionsOf,
   type OutcomeOf,
@@ -21,8 +22,9 @@ import {
   singleAt,
   singlesOf,
   sizeOf,
-} from './calls.ts'
-import type { Failure, KeyOptions, RetryOptions } from './operations.ts'
+  type WriteCall,
+} from '../../dynamo/coordinator/calls.ts'
+import type { Failure, KeyOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 
 const PAUSE_MS = 10
 
@@ -33,6 +35,8 @@ export interface FinalizingDeps {
   readonly generationOf: (bucket: string) => number
   /** Reports a change in the number of calls that have not ended. */
   readonly onInFlight: (change: number) => void
+  /** Called when an attempt to change a key has ended, before its caller learns of it. */
+  readonly onWriteEnded: (call: WriteCall, at: number) => void
 }
 
 interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'>, RetryOptions {
@@ -116,14 +120,17 @@ class BoundCall implements Call {
 
   resolve(outcome: Outcome, at: number = 0): void {
     const { deps } = this.#arrival
+    if (isWrite(this)) deps.onWriteEnded(this, at)
     const isRetried = isUnanswered(outcome) && this.#mayRetry(outcome) && this.#pauseMs < this.#leftMs
     if (isRetried) return this.#retryLater(outcome, at)
     deps.onInFlight(-1)
     this.#call.resolve(fromGeneration(outcome, this.#generation), at)
   }
 
-  reject(error: unknown, at?: number): void {
-    this.#arrival.deps.onInFlight(-1)
+  reject(error: unknown, at: number = 0): void {
+    const { deps } = this.#arrival
+    if (isWrite(this)) deps.onWriteEnded(this, at)
+    deps.onInFlight(-1)
     this.#call.reject(error, at)
   }
 
