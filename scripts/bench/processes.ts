@@ -20,7 +20,7 @@ import { loadedStore, type Store } from './requests/store.ts'
 const USAGE = 'npm run bench -- processes [--rounds 7]'
 const options = { rounds: { type: 'string', default: '7' } } as const
 const { values: flags } = readArguments({ options }, USAGE)
-const schedule = { rounds: wholeNumber('rounds', flags.rounds, 1, USAGE), warmUp: { operations: 200_000, seconds: 20 } }
+const schedule = { rounds: wholeNumber('rounds', flags.rounds, 1, USAGE), warmUp: { operations: 50_000, seconds: 5 } }
 const SETTLED_WITHIN_MS = 60_000
 const LWW = { operations: ['get', 'put'], bucket: { conflict: 'lww' }, keys: 10_000, depth: 1, turnSeconds: 1 } as const
 const SCENARIOS: readonly Scenario[] = [

@@ -25,7 +25,7 @@ const ROWS = STAGES.flatMap((stage) => selected(stage, ['all']))
 const NAMES = [...Map.groupBy(ROWS, ({ scenario }) => scenario).values()].map(
   (rows) => `  ${rows.map(({ name }) => name).join(' ')}`,
 )
-const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 9] [--warm-up 20000] [--keys COUNT]
+const USAGE = `npm run bench -- requests [NAME…] [--against COMMIT|none] [--rounds 9] [--warm-up 10000] [--keys COUNT]
   [--earlier-writes 5000] [--profile DIRECTORY] [--write]
 
 A name is "all", "footprint", a row, or the first words of a row. The default is "resp http client". The rows are:
@@ -36,7 +36,7 @@ const { values: flags, positionals } = readArguments(
     options: {
       against: { type: 'string' },
       rounds: { type: 'string', default: '9' },
-      'warm-up': { type: 'string', default: '20000' },
+      'warm-up': { type: 'string', default: '10000' },
       /** An upper limit on each scenario's number of keys, which shortens their loading. */
       keys: { type: 'string', default: '1000000' },
       'earlier-writes': EARLIER_WRITES,
@@ -48,14 +48,14 @@ const { values: flags, positionals } = readArguments(
 )
 /** More than the writes that any scenario has in flight. */
 const KEYS_MIN = 2000
-const WARM_UP_SECONDS_MAX = 5
+const WARM_UP_STEP_SECONDS_MAX = 2
 const RIVALS = {
   etcd: { start: startEtcd, version: etcdVersion() },
   redis: { start: startRedis, version: redisName() },
 }
 
 const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
-const warmUp = { operations: wholeNumber('warm-up', flags['warm-up'], 0, USAGE), seconds: WARM_UP_SECONDS_MAX }
+const warmUp = { operations: wholeNumber('warm-up', flags['warm-up'], 0, USAGE), seconds: WARM_UP_STEP_SECONDS_MAX }
 const keysMax = wholeNumber('keys', flags.keys, KEYS_MIN, USAGE)
 const earlierWrites = wholeNumber('earlier-writes', flags['earlier-writes'], 0, USAGE)
 const names = positionals.length === 0 ? ['resp', 'http', 'client'] : positionals

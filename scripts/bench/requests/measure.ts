@@ -20,7 +20,7 @@ export interface Schedule {
   readonly rounds: number
   /** After `ROUNDS_MIN`, no round starts that would end later than this, as `performance.now()`. */
   readonly endAt?: number
-  /** V8 optimizes a function by the number of its calls, so the warm-up is counted in operations, within a time limit. */
+  /** One step of the warm-up. V8 optimizes a function by the number of its calls, so a step counts operations. */
   readonly warmUp: { readonly operations: number; readonly seconds: number }
 }
 
@@ -49,6 +49,12 @@ export interface Result {
 const ROUNDS_MIN = 3
 /** A turn is charged for the work of replicas that its last operations did not wait for. */
 const SETTLE_MS = 25
+/** The warm-up ends with the first step that costs at least this share of the one before. */
+const STEADY_SHARE = 0.95
+const WARM_UP_STEPS_MAX = 8
+/** Servers are idle when they use less than this share of a core. */
+const IDLE_CORE_SHARE = 0.25
+const IDLE_WAIT_MS_MAX = 2000
 const UNCOUNTED: Traffic = { clientBytes: Number.NaN, peerBytes: Number.NaN }
 const PROFILE_SECONDS = 3
 const PROFILE_LINES = 40
@@ -59,12 +65,12 @@ export async function measure(contests: readonly Contest[], schedule: Schedule):
     row,
     sides: stores.map((store): Side => ({ store, turns: [], failures: [] })),
   }))
-  // Rows that run the same code share the warm-up of the first.
-  for (const [first] of Map.groupBy(results, ({ row }) => codePathOf(row)).values()) {
+  // Rows that differ only in their callers or their rate share a warm-up.
+  for (const [first] of Map.groupBy(results, ({ row }) => `${row.scenario.name} ${row.operation}`).values()) {
     if (first === undefined || warmUp.operations === 0) continue
     const { row, sides } = first
     const busiest = { ...row, callers: Math.max(...row.scenario.callers), ratePerSecond: undefined }
-    for (const side of sides) noteFailures(side, await side.store.run(busiest, warmUp.seconds, warmUp.operations))
+    for (const side of sides) await warmUntilSteady(side, busiest, warmUp)
   }
   for (let round = 1; round <= rounds; round++) {
     const from = performance.now()
@@ -77,13 +83,33 @@ export async function measure(contests: readonly Contest[], schedule: Schedule):
   return results
 }
 
-function codePathOf({ operation, scenario: { via, depth, bucket } }: Row): string {
-  return [operation, via, depth, bucket.conflict === 'atomic'].join()
+async function warmUntilSteady(side: Side, row: Row, { operations, seconds }: Schedule['warmUp']): Promise<void> {
+  const { store } = side
+  let lastCost = Infinity
+  for (let step = 1; step <= WARM_UP_STEPS_MAX; step++) {
+    const cpuBefore = threadCpuSeconds(store.pids)
+    const run = await store.run(row, seconds, operations)
+    noteFailures(side, run)
+    const cost = (threadCpuSeconds(store.pids) - cpuBefore) / run.operations
+    if (cost >= STEADY_SHARE * lastCost) return
+    lastCost = cost
+  }
+}
+
+/** A turn of one caller has so few operations that the work left over from a busy turn would multiply their cost. */
+async function untilIdle({ pids }: Store): Promise<void> {
+  for (let waitedMs = 0; waitedMs < IDLE_WAIT_MS_MAX; waitedMs += SETTLE_MS) {
+    const cpuBefore = threadCpuSeconds(pids)
+    await delay(SETTLE_MS)
+    const cpuMs = 1000 * (threadCpuSeconds(pids) - cpuBefore)
+    if (cpuMs < IDLE_CORE_SHARE * SETTLE_MS) return
+  }
 }
 
 async function turnOf(side: Side, row: Row): Promise<Turn> {
   const { store } = side
   const traffic = async (): Promise<Traffic> => (row.name in MEASURED_TRAFFIC && (await store.traffic?.())) || UNCOUNTED
+  await untilIdle(store)
   const before = await traffic()
   const cpuBefore = threadCpuSeconds(store.pids)
   const run = await store.run(row, row.scenario.turnSeconds)
@@ -93,7 +119,10 @@ async function turnOf(side: Side, row: Row): Promise<Turn> {
   noteFailures(side, run)
   const { operations, seconds, p50Ms, p99Ms } = run
   return {
-    ...{ cpuMicroseconds: (cpu * 1e6) / operations, perSecond: operations / seconds, p50Ms, p99Ms },
+    cpuMicroseconds: (cpu * 1e6) / operations,
+    perSecond: operations / seconds,
+    p50Ms,
+    p99Ms,
     clientBytes: (after.clientBytes - before.clientBytes) / operations,
     peerBytes: (after.peerBytes - before.peerBytes) / operations,
   }

@@ -10,7 +10,14 @@ import { PROJECT_ROOT } from '../../release/checkout.ts'
 import { latencyChart } from './chart.ts'
 import type { Footprint } from './footprint.ts'
 import type { Result, Turn } from './measure.ts'
-import { footprintTable, headlineTable, roundedMedian, trafficTable, valuesOf } from './tables.ts'
+import {
+  footprintTable,
+  headlineTable,
+  roundedMedian,
+  trafficTable,
+  valuesOf,
+  withoutUnsteadyFigures,
+} from './tables.ts'
 
 const PAGES = ['docs/reference/performance.md', 'README.md']
 const CHART = 'docs/reference/latency.svg'
@@ -28,7 +35,7 @@ export function withBlock(page: string, name: string, content: string): string {
 }
 
 export function publishBlock(name: string, content: string): void {
-  for (const page of PAGES) rewrite(page, (text) => withBlock(text, name, content))
+  for (const page of PAGES) rewrite(page, (text) => withBlock(text, name, withoutUnsteadyFigures(content)))
 }
 
 /** Publishes a table of rows, and whatever else is derived from them. */

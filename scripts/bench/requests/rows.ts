@@ -58,7 +58,7 @@ const RATES = { get: [500, 1000, 2000, 4000, 8000], put: [250, 500, 1000, 2000, 
 export const STAGES: readonly Stage[] = [
   {
     nodes: 3,
-    secondsMax: 300,
+    secondsMax: 480,
     hasBaseline: true,
     // The planner subtracts some of these rows from others, so the machine must be as fast for all of them.
     scenarios: [
@@ -75,14 +75,14 @@ export const STAGES: readonly Stage[] = [
   },
   {
     nodes: 5,
-    secondsMax: 200,
+    secondsMax: 240,
     hasBaseline: true,
     scenarios: EVERYDAY.map((one) => ({ ...one, name: `five-${one.name}`, table: `five-${one.table}` })),
   },
   {
     // The background work of a release's nodes would show in the others' latency.
     nodes: 3,
-    secondsMax: 105,
+    secondsMax: 130,
     hasBaseline: false,
     scenarios: [{ ...RESP, name: 'latency', table: 'latency', callers: [64], rates: RATES, turnSeconds: 0.6 }],
   },

@@ -13,6 +13,9 @@ const RATE: Column = ['Per second', 'perSecond']
 const COLUMNS: readonly Column[] = [CPU, RATE, ['p50 ms', 'p50Ms'], ['p99 ms', 'p99Ms']]
 /** Two runs of the same code differ by up to this ratio. */
 const NOISE = 1.1
+/** The manual has the word `UNSTEADY` in place of a figure whose spread is larger. */
+const SPREAD_PERCENT_MAX = 33
+const UNSTEADY = 'varies'
 
 export function valuesOf(side: Side | undefined, field: keyof Turn): number[] {
   return side?.turns.map((turn) => turn[field]) ?? []
@@ -29,6 +32,17 @@ function figure(values: readonly number[]): string {
   if (Number.isNaN(middle)) return ''
   const text = middle < 100 ? middle.toFixed(middle < 10 ? 2 : 1) : whole(middle)
   return values.length < 2 ? text : `${text} ±${whole(100 * spreadOf(values))}%`
+}
+
+export function withoutUnsteadyFigures(table: string): string {
+  return table.replace(/\**[\d.,]+ ±([\d,]+)%\**/g, (cell, percent: string) =>
+    Number(percent.replaceAll(',', '')) > SPREAD_PERCENT_MAX ? UNSTEADY : cell,
+  )
+}
+
+function headlineFigure(values: readonly number[]): string {
+  if (Math.round(100 * spreadOf(values)) > SPREAD_PERCENT_MAX) return UNSTEADY
+  return Number(median(values).toPrecision(2)).toLocaleString('en')
 }
 
 /** How many times better `value` is than `other`. */
@@ -77,7 +91,7 @@ export function headlineTable(results: readonly Result[], release: string): stri
     const { own, rival } = sidesOf(result, release)
     const { operation, callers } = result.row
     const pair = ([, field]: Column): string =>
-      [own, rival].map((side) => Number(median(valuesOf(side, field)).toPrecision(2)).toLocaleString('en')).join(' / ')
+      [own, rival].map((side) => headlineFigure(valuesOf(side, field))).join(' / ')
     return [`${operation === 'get' ? 'Reads' : 'Writes'}, ${callers} in flight`, ...COLUMNS.map(pair)]
   })
   return markdown(['Quorate / etcd', ...COLUMNS.map(([title]) => title)], lines)

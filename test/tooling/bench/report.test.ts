@@ -7,7 +7,7 @@ import type { Result, Side, Turn } from '../../../scripts/bench/requests/measure
 import { excerptsOf, withBlock } from '../../../scripts/bench/requests/publish.ts'
 import { type Row, selected, STAGES } from '../../../scripts/bench/requests/rows.ts'
 import { loadedStore } from '../../../scripts/bench/requests/store.ts'
-import { rowsTable } from '../../../scripts/bench/requests/tables.ts'
+import { headlineTable, rowsTable, withoutUnsteadyFigures } from '../../../scripts/bench/requests/tables.ts'
 import { MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts'
 
 const rowsNamed = (name: string): Row[] => STAGES.flatMap((stage) => selected(stage, [name]))
@@ -31,6 +31,14 @@ test('a table has spreads, gains over the release, and the clearly better figure
     '| `resp-put-1` | 100 ±10% | **1,000 ±0%** | 1.00 ±0% | 10.0 ±0% | 2.00 ±0% | 1.25 ±0% |',
     '| ↳ etcd | **50.0 ±0%** | 500 ±0% | 1.05 ±0% | 10.0 ±0% |  |  |',
   ])
+})
+
+test('the manual gets no figure whose spread is over a third of it', () => {
+  const own = sideOf('Quorate', { cpuMicroseconds: 10 }, { cpuMicroseconds: 50 }, { cpuMicroseconds: 90 })
+  const results = [{ row: rowsNamed('resp-put-1')[0]!, sides: [own, sideOf('etcd', {}, {}, {})] }]
+  expect(rowsTable(results, 'none')).toContain('| **50.0 ±40%** |')
+  expect(withoutUnsteadyFigures(rowsTable(results, 'none'))).toContain('| `resp-put-1` | varies | 1,000 ±0% |')
+  expect(headlineTable(results, 'none')).toContain('| varies / 100 | 1,000 / 1,000 |')
 })
 
 test('a row in which an operation failed is marked', () => {
