@@ -67,14 +67,13 @@ export function writeBack(
   // A version known only from a hint may have been superseded long ago. A primary's stripped record no longer shows
   // that, but the primary will refuse the write-back.
   const hasHintOnlyVersion = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
-  const mustWait = (aimsAtStrict || hasHintOnlyVersion) && agreeing < needed
+  // No further replica is contacted only to make the result strict.
+  const canBeStrict = aimsAtStrict && result.primaries.length >= needed
+  const mustWait = agreeing < needed && (canBeStrict || hasHintOnlyVersion)
   if (!mustWait) {
     if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
     return heldBy(agreeing)
   }
-  // Too few primaries answered for a strict result. Additional replicas are not contacted just to upgrade the
-  // guarantee.
-  if (result.primaries.length < needed && !hasHintOnlyVersion) return heldBy(agreeing)
   const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
   const soFar = (answers: ReadonlyMap<string, WriteAnswer>): WrittenBack =>
     tallyWriteBack(keyState, agreeing, differing, answers, nowMs)

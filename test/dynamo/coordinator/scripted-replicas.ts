@@ -50,7 +50,7 @@ export interface Played {
   readonly outcome: GetOutcome | PutOutcome
   readonly tookFastPath: boolean
   /** What each member holds of `k0` once all background work has ended. */
-  readonly stored: unknown
+  readonly stored: { readonly held: readonly { keyState: KeyState | null }[]; readonly keptHints: readonly string[] }
 }
 
 type Request =
