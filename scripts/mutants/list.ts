@@ -394,8 +394,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'dynamo/coordinator/read-round.ts',
-        'this.#missing = params.mustInclude ?? NOTHING_MISSING',
-        'this.#missing = NOTHING_MISSING',
+        'this.#mustIncludeLeft = params.mustInclude ?? NOTHING_MISSING',
+        'this.#mustIncludeLeft = NOTHING_MISSING',
       ),
     ],
   },

@@ -3,8 +3,11 @@
 // them. So a record keeps only what K does not say:
 // - Its versions, S.
 // - Its past: the dots of the key's history that K lacks.
-// - Its span: for each actor, the highest counter in the key's history. The key's context is K cut off there, which
-//   keeps the context small. A record is *stripped* if the dots of its versions imply the span.
+// - Its span: for each actor, the highest counter in the key's history. A record is *stripped* if the dots of its
+//   versions imply the span.
+//
+// The key's seen dots, which a client gets as its context, are K up to the counters of the span, and the past. Cutting
+// K off there keeps the context small.
 //
 // For example, let K be a:1-9, and let this key have been written at a:3 and overwritten at a:7. The record holds the
 // version a:7, and its context is a:1-7. If a write arrives that has also seen b:2, which K lacks, b:2 goes into the past.

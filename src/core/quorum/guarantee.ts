@@ -3,16 +3,17 @@
 // Invariant: a strict read gets a reply from a primary replica that holds the result of each earlier strict read or
 // write of the key, and so includes that result.
 //
-// R + W > N is not enough, because each request chooses its own R and W. A strict read cannot know the writer's W and
-// relies on the bucket's, so every strict result must be on W(bucket) primary replicas. A write relies on R(bucket) in
-// the same way.
+// R + W > N is not enough, because each request chooses its own R and W. A strict read cannot know the writer's W, so
+// both rely on the bucket's:
 //
-//   a strict result is held by   h ≥ max(N − R + 1, W(bucket)) replicas   (R: the bucket's, or the read's own)
-//   a strict read counts         R(request) > N − W(bucket) replicas
-//   so h + R(request) > N, and the two sets overlap.
+//   every strict result is on at least W(bucket) primaries,
+//   every strict read hears from more than N − W(bucket) primaries,
+//   so the two sets overlap.
 //
-// That proof needs only h ≥ W(bucket). The term N − R + 1 adds that a later read at that R overlaps the result too, even
-// in a bucket whose own R + W ≤ N.
+// With N=3 and W(bucket)=2, two primaries hold the result and two answer the read.
+//
+// A strict result must also be on N − R + 1 primaries, where R is the bucket's for a write, and a read's own for a
+// read. A later read at that R then finds the result too, even in a bucket whose R + W ≤ N.
 //
 // The overlap is worthless on a replica that may have lost the result in a crash, so a resyncing replica
 // (replica/resync-state.ts) is not counted.

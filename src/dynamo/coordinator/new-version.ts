@@ -73,9 +73,10 @@ export async function writeNewVersion(
   const prepared = isFuture ? await followFutureContext(deps, reach, plan, given) : null
   const context = prepared?.context ?? given
 
-  // 2. Make the version. The client must be able to get a context that includes it.
+  // 2. Make the version. Refuse it if the context, with the new dot, would be too large to return.
   const attempt = allocate(deps, partition, draft, context, prepared?.predecessor)
-  if (!isSmall(context) && !fits(answerContext(context, attempt.version, null))) {
+  const isContextTooLarge = !isSmall(context) && !fits(answerContext(context, attempt.version, null))
+  if (isContextTooLarge) {
     deps.dotAllocator.abandon(partition, attempt.version.dot)
     return 'context-too-large'
   }
@@ -102,16 +103,24 @@ function allocate(
   context: CausalContext,
   predecessor: KeyState | undefined,
 ): WriteAttempt {
-  const { clock, clockBoundMs, hybrid, dotAllocator } = deps
-  const { content, token, arrivedAt, lifetimeMs } = draft
-  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
-  const timestamp = isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
-  // The lifetime counts from the clock, not from the timestamp, which may be far in the future.
-  const expiresAtMs =
-    lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
-  const version: Version = { dot: dotAllocator.next(partition), timestamp, expiresAtMs, token, content }
+  const { content, token } = draft
+  const timestamp = timestampOf(deps, draft, context)
+  const dot = deps.dotAllocator.next(partition)
+  const version: Version = { dot, timestamp, expiresAtMs: expiryOf(draft), token, content }
   const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
   return { version, keyState, intent: 'client', predecessor }
+}
+
+/** The write's arrival time, unless that is not later than what it supersedes. */
+function timestampOf(deps: TimestampDeps, { arrivedAt, token }: VersionDraft, context: CausalContext): HybridTime {
+  const { clock, clockBoundMs, hybrid } = deps
+  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
+  return isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
+}
+
+/** The lifetime counts from the clock, not from the timestamp, which may be far in the future. */
+function expiryOf({ arrivedAt, lifetimeMs }: VersionDraft): number | null {
+  return lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
 }
 
 /** Null if the version never expires. */

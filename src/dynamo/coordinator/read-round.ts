@@ -109,7 +109,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   #keyState: KeyState = EMPTY_KEY_STATE
   #evictedUpTo: HybridTime = 0
   /** The part of `mustInclude` that no answer has covered yet. */
-  #missing: DotSet
+  #mustIncludeLeft: DotSet
   /**
    * The first complete primary's answer. Later requests carry its digest, so that replicas in the same state omit the
    * value.
@@ -135,7 +135,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     this.#explanation = explanation
     this.#onLate = onLate
     this.#resolve = resolve
-    this.#missing = params.mustInclude ?? NOTHING_MISSING
+    this.#mustIncludeLeft = params.mustInclude ?? NOTHING_MISSING
     this.#isPrimary = params.primaries.includes(params.self)
     this.#awaitsOwn = this.#isPrimary
     this.#tally = beginRead(params)
@@ -179,14 +179,14 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
 
   /** Keeps as many requests in flight as the quorum still needs. */
   #askMore(): void {
-    while (Math.max(this.#wanted(), this.#overlapMissing()) > this.open) {
+    while (Math.max(this.#repliesWanted(), this.#neededForResyncing()) > this.open) {
       const primary = this.#nextPrimary()
       if (primary !== undefined) {
         this.#ask(primary, 'primary')
         continue
       }
       // A fallback counts towards R, but adds nothing to the overlap.
-      const fallback = this.#wanted() > this.open ? this.#nextFallback() : undefined
+      const fallback = this.#repliesWanted() > this.open ? this.#nextFallback() : undefined
       if (fallback === undefined) return
       this.#ask(fallback, 'fallback')
     }
@@ -195,13 +195,13 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   /**
    * How many more answers the read needs. Once R is met, it asks one replica at a time until the context is covered.
    */
-  #wanted(): number {
+  #repliesWanted(): number {
     const missing = repliesMissing(this.#tally, this.#isLive())
-    return missing === 0 && !this.#missing.isEmpty ? 1 : missing
+    return missing === 0 && !this.#mustIncludeLeft.isEmpty ? 1 : missing
   }
 
   /** How many more primaries must answer in place of resyncing ones. */
-  #overlapMissing(): number {
+  #neededForResyncing(): number {
     if (this.#resyncing === 0) return 0
     const upToDate = this.#primaries.length - this.#resyncing
     return (this.#params.overlap ?? 0) - upToDate
@@ -287,13 +287,13 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     if (answer.keyState && !answer.same) this.#keyState = union(this.#keyState, answer.keyState, this.#params.conflict)
     const mayBeOutdated = this.#evictedUpTo > 0 && greatestTimestamp(this.#keyState.versions) <= this.#evictedUpTo
     if (mayBeOutdated) this.#keyState = EMPTY_KEY_STATE
-    if (!this.#missing.isEmpty) this.#missing = this.#missing.intersect(answer.missing)
+    if (!this.#mustIncludeLeft.isEmpty) this.#mustIncludeLeft = this.#mustIncludeLeft.intersect(answer.missing)
     if (answer.resyncing) this.#resyncing++
   }
 
   /**
-   * Whether the merged state has a live version. This only affects how fallbacks count, so it is skipped until one
-   * answers.
+   * A fallback counts towards R only if the merged state has a live version, because hints cannot prove that a key is
+   * absent. Until a fallback has answered, the state need not be looked at.
    */
   #isLive(): boolean {
     return this.#fallbackAnswered && this.#params.isLive(this.#keyState)
@@ -323,7 +323,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   /** Whether a request in flight may still cover the client's context, or make up for a resyncing replica. */
   #awaitsBetterResult(): boolean {
     if (this.open === 0 || this.#tally.closed) return false
-    return !this.#missing.isEmpty || (this.#overlapMissing() > 0 && !this.#hasHedged)
+    return !this.#mustIncludeLeft.isEmpty || (this.#neededForResyncing() > 0 && !this.#hasHedged)
   }
 
   #finish(verdict: ReadRoundResult['verdict']): void {
@@ -341,9 +341,9 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
       verdict,
       keyState: this.#keyState,
       evictedUpTo: this.#evictedUpTo,
-      contextReached: this.#missing.isEmpty,
+      contextReached: this.#mustIncludeLeft.isEmpty,
       primaries: this.#primaries,
-      mayMissWrites: this.#overlapMissing() > 0,
+      mayMissWrites: this.#neededForResyncing() > 0,
       knownTime,
       latestTime,
       tally: this.#tally,

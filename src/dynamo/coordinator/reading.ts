@@ -31,7 +31,7 @@ import {
   wantsStrict,
   writeBack,
   type WriteBackDeps,
-  writeBackTo,
+  writeBackToOthers,
   type WrittenBack,
 } from './write-back.ts'
 
@@ -108,7 +108,7 @@ export async function read(
     const isStable = !isExpiryDisputed && refusal !== 'overtaken'
     let mayBeStrict = aimsAtStrict && isStable && !hasClusterChanged(plan, membersDigest, deps.clusterView())
     if (mayBeStrict && plan.others !== null)
-      mayBeStrict = plan.isBinding && (await writeBackTo(deps, plan, plan.others, merged, keyState, nowMs))
+      mayBeStrict = plan.isBinding && (await writeBackToOthers(deps, plan, plan.others, merged, keyState, nowMs))
     const primariesHolding = mayBeStrict && isPrompt(deps, plan, startedAt) ? back.holding : 0
     return readResultOf(plan, result, nowMs, primariesHolding)
   }

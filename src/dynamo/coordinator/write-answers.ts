@@ -73,6 +73,11 @@ export class WriteAnswers {
     this.#hinted = [...this.#hinted, answer]
   }
 
+  /** From now on, the verdict does not count on further answers. */
+  close(): void {
+    this.note({ type: 'deadline' })
+  }
+
   verdict(): WriteVerdict<RefusalReason> {
     return this.#tally === null ? verdictOfAcknowledgements(this.#written, this.#quorum.w) : writeVerdict(this.#tally)
   }
@@ -89,7 +94,7 @@ export class WriteAnswers {
   }
 
   /** Whether W is met only with a doubted replica, and the primaries that have not answered could make up for it. */
-  mayBecomeStrict(): boolean {
+  mayReplaceDoubted(): boolean {
     if (this.#doubted.length === 0 || this.tally.closed) return false
     const missing = this.#quorum.w - (this.#written.length - this.#doubted.length)
     return missing > 0 && missing <= this.unanswered().length

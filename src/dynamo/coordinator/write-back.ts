@@ -1,5 +1,5 @@
-// Sends the result of a read to the primary replicas that lack it. A strict read waits until enough of them hold it
-// (write-back). The others are updated in the background (read repair).
+// Sends the result of a read to the primary replicas that answered without it. A strict read waits until enough of
+// them hold it (write-back). The others are updated in the background (read repair).
 
 import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { sameDot } from '../../core/causality/dot.ts'
@@ -54,18 +54,18 @@ export function writeBack(
   aimsAtStrict: boolean,
 ): WrittenBack | Promise<WrittenBack> {
   const { keyState } = result
-  // A miss promises nothing about later reads, so it needs no write-back.
-  const isMiss = result.evictedUpTo > 0 && keyState.versions.length === 0
+  // A cache miss promises nothing about later reads, so it needs no write-back.
+  const isCacheMiss = result.evictedUpTo > 0 && keyState.versions.length === 0
   // Usually all primaries answered with the same state.
-  if (isMiss || result.primaries.every(({ answer }) => answer.keyState === keyState))
+  if (isCacheMiss || result.primaries.every(({ answer }) => answer.keyState === keyState))
     return heldBy(result.primaries.length)
   const differing = result.primaries.filter(
     ({ answer }) => answer.keyState !== keyState && !sameVersions(answer.keyState ?? EMPTY_KEY_STATE, keyState),
   )
   const agreeing = result.primaries.length - differing.length
   const needed = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW)
-  // A version known only from a hint may have been superseded long ago. A primary's stripped record no longer shows
-  // that, but the primary will refuse the write-back.
+  // A hint may hold a version that was superseded long ago. A primary's answer may omit that dot, but its partition
+  // clock has it, so it refuses the write-back. The read waits in order to learn that.
   const hasHintOnlyVersion = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
   // No further replica is contacted only to make the result strict.
   const canBeStrict = aimsAtStrict && result.primaries.length >= needed
@@ -133,7 +133,7 @@ export async function bypassingFull(
  * must also hold a strict result. Writes to as few as needed, this node first, and to the rest if one fails or is slow.
  * Most reads send nothing, because streaming delivers whatever predates the change.
  */
-export function writeBackTo(
+export function writeBackToOthers(
   deps: WriteBackDeps,
   plan: KeyPlan,
   { primaries, r, bucketW }: OtherPrimaries,

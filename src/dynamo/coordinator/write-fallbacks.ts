@@ -25,7 +25,7 @@ export class WriteFallbacks {
     this.#round = round
   }
 
-  /** Finds a fallback for the primary. While the partition moves, `assignToQuorums` and `assignToRest` decide when. */
+  /** Finds a fallback for the primary. While the partition moves, the two `assign` methods decide when. */
   replacePrimary(primary: string): void {
     const { answers, isCallerWaiting } = this.#round
     if (!answers.tally.params.moving || !isCallerWaiting()) this.#askNext(primary)
@@ -44,7 +44,7 @@ export class WriteFallbacks {
   }
 
   /** Fallbacks may be scarce, so until the verdict they go only to a set of primaries that would lack its quorum. */
-  assignToQuorums(): void {
+  assignForMovingQuorums(): void {
     for (;;) {
       const primary = neediestOf(this.#round.answers.tally, this.#unassigned)
       if (primary === undefined) return
@@ -54,7 +54,7 @@ export class WriteFallbacks {
   }
 
   /** Call once W is met. */
-  assignToRest(): void {
+  assignRestIfMoving(): void {
     for (const primary of this.#unassigned) this.#askNext(primary)
   }
 

@@ -43,11 +43,12 @@ export interface WriteRoundParams {
 }
 
 /**
- * - `awaiting-w`: the caller waits for W to be met or lost.
- * - `awaiting-strict`: W is met, but only with a doubted replica. The other primaries get one hedge delay to answer.
+ * - `awaiting-w`: the caller waits until W is met, or cannot be met any more.
+ * - `awaiting-undoubted`: W is met, but only with a doubted replica. The other primaries get one hedge delay to answer.
  * - `met`, `lost`: the caller has the verdict. The round collects the remaining answers, to know who needs a hint.
+ *   What is `lost` is the quorum: some replicas may still hold the write.
  */
-type WriteState = 'awaiting-w' | 'awaiting-strict' | 'met' | 'lost'
+type WriteState = 'awaiting-w' | 'awaiting-undoubted' | 'met' | 'lost'
 
 /** The primary that a fallback stands in for, or null in a request to a primary. */
 type HintFor = string | null
@@ -147,21 +148,21 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
 
   protected judge(): void {
     if (this.#isCallerWaiting) {
-      this.#fallbacksInUse?.assignToQuorums()
+      this.#fallbacksInUse?.assignForMovingQuorums()
       this.#decide()
     }
     if (!this.#isCallerWaiting && this.open === 0) this.#finish()
   }
 
   get #isCallerWaiting(): boolean {
-    return this.#state === 'awaiting-w' || this.#state === 'awaiting-strict'
+    return this.#state === 'awaiting-w' || this.#state === 'awaiting-undoubted'
   }
 
   #decide(): void {
     const answers = this.#answers
     switch (answers.verdict().state) {
       case 'met':
-        return answers.mayBecomeStrict() ? this.#awaitStrict() : this.#report()
+        return answers.mayReplaceDoubted() ? this.#awaitUndoubted() : this.#report()
       case 'lost':
         // The first refusals may already lose the quorum, but a 4xx promises "not applied", which only the last answer
         // can prove.
@@ -170,7 +171,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
       case 'pending':
         if (this.open > 0) return
         // No further answer will come, so the round is judged as at its deadline.
-        this.expire()
+        answers.close()
         return this.#report()
     }
   }
@@ -181,7 +182,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     this.#state = verdict.state
     this.#reportedAt = this.#deps.clock.monotonic()
     this.#params.onVerdict(this.#answers.result(verdict))
-    if (verdict.state === 'met') this.#fallbacksInUse?.assignToRest()
+    if (verdict.state === 'met') this.#fallbacksInUse?.assignRestIfMoving()
   }
 
   #finish(): void {
@@ -202,7 +203,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   protected expire(): void {
-    this.#answers.note({ type: 'deadline' })
+    this.#answers.close()
   }
 
   #giveUpOn(member: string, hintFor: HintFor, why: 'failed' | 'unreachable'): void {
@@ -257,7 +258,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     const { write } = this.#params
     const isTouch = write.keyState.versions.some(({ touch }) => touch !== undefined)
     if (isTouch) return
-    this.expire()
+    this.#answers.close()
     const verdict = this.#answers.verdict()
     invariant(this.#state === 'lost' || verdict.state === 'met', 'no later answer takes back a write that has met W')
     if (verdict.state === 'lost' && verdict.outcome === 'not-applied') return
@@ -266,9 +267,9 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
 
   // ── beyond the paper: doubted replicas, full send queues and full disks ──────────────────────────────────────────
 
-  #awaitStrict(): void {
-    if (this.#state === 'awaiting-strict') return
-    this.#state = 'awaiting-strict'
+  #awaitUndoubted(): void {
+    if (this.#state === 'awaiting-undoubted') return
+    this.#state = 'awaiting-undoubted'
     this.after(this.fanOut.hedgeDelayMs(), () => {
       if (this.#isCallerWaiting) this.#report()
     })

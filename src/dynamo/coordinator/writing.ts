@@ -4,7 +4,7 @@
 // cheap if it already holds the write.
 //
 // Invariant: a write is reported as "not applied" only if its first and only round proves that. Its dot is then
-// abandoned.
+// abandoned: it is never reused, and leaves a gap in the clocks.
 
 import type { Dot } from '../../core/causality/dot.ts'
 import type { Version } from '../../core/causality/version.ts'
@@ -62,7 +62,7 @@ export interface QuorumWriteResult {
   readonly hadLiveValue: boolean | null
 }
 
-/** Nearly every write needs one round. `stepAfter` has the reasons for another. */
+/** Nearly every write needs one round. Broken links are one reason for another, and `stepAfter` has the rest. */
 const ROUNDS_MAX = 5
 /** The maximum number of retries after broken links. */
 const LINK_RETRIES_MAX = 2
@@ -98,23 +98,23 @@ export async function write(
 
       // 3. Check that the verdict still holds. If a storage was replaced meanwhile, its acknowledgement is void. If the
       // bucket's settings changed, W may differ.
-      const effectivePlan = plan
+      const roundPlan = plan
       const view = deps.clusterView()
-      plan = planAgain(effectivePlan, view)
-      const isCurrent = plan === effectivePlan && !hasClusterChanged(effectivePlan, membersDigest, view)
+      plan = planAgain(roundPlan, view)
+      const isCurrent = plan === roundPlan && !hasClusterChanged(roundPlan, membersDigest, view)
       // A bucket that is created with another n has other partitions, in which the dot may name a different write.
       const mayRepeat = round < ROUNDS_MAX && plan.name.partition === partition
 
       // 4. Report the verdict, or go round again.
-      const mayRetry = mayRepeat && round <= LINK_RETRIES_MAX && isInterrupted(result)
-      if (mayRetry && (await linksRecover(deps, reach, plan))) continue
+      const mayRepeatAfterReconnect = mayRepeat && round <= LINK_RETRIES_MAX && isInterrupted(result)
+      if (mayRepeatAfterReconnect && (await linksRecover(deps, reach, plan))) continue
       switch (stepAfter(deps, attempt, round, result, isCurrent, mayRepeat)) {
         case 'report':
           invariant(round === 1 || !isNotApplied(result), 'only the first round can prove that a write was not applied')
           if (attempt.intent === 'client' && isNotApplied(result)) deps.dotAllocator.abandon(partition, dot)
-          return { result, effectivePlan, hadLiveValue }
+          return { result, effectivePlan: roundPlan, hadLiveValue }
         case 'report-unknown':
-          return { result: withUnknownOutcome(result), effectivePlan, hadLiveValue }
+          return { result: withUnknownOutcome(result), effectivePlan: roundPlan, hadLiveValue }
         case 'repeat':
           continue
         case 'repeat-without-versions':

@@ -21,14 +21,14 @@ export interface RoundOutcome extends FinishedRound {
 }
 
 /** Follows a round that has skipped records. */
-interface Pause {
+interface WaitForSpace {
   readonly shortage: Shortage
   /** The monotonic time until which the next round is postponed, unless there is room earlier. */
   readonly until: number
 }
 
 /** A round on a full node fetches records only to skip them, so the next one waits this many times its duration. */
-const FULL_PAUSE_RATIO = 4
+const FULL_WAIT_RATIO = 4
 /** Each sync waits for the network and for both disks, and holds one page of records in memory. */
 const CONCURRENT_SYNCS = 3
 
@@ -47,7 +47,7 @@ export class AntiEntropy {
   /** What the latest round has skipped for lack of room. */
   #skips = new Skips()
   /** For each peer whose last round skipped records. */
-  readonly #pauses = new Map<string, Pause>()
+  readonly #waitsForSpace = new Map<string, WaitForSpace>()
 
   constructor(deps: AntiEntropyDeps) {
     this.#deps = deps
@@ -57,8 +57,8 @@ export class AntiEntropy {
 
   /** What this node lacks for records that it needs from a member; null if it has room for all. */
   get shortage(): Shortage | null {
-    const paused = this.#pauses.entries().find(([peer]) => this.#deps.peers.reachable(peer))
-    return this.#skips.shortage ?? paused?.[1].shortage ?? null
+    const waiting = this.#waitsForSpace.entries().find(([peer]) => this.#deps.peers.reachable(peer))
+    return this.#skips.shortage ?? waiting?.[1].shortage ?? null
   }
 
   /** The monotonic time at which the last successful round with this peer began. */
@@ -75,9 +75,7 @@ export class AntiEntropy {
     rebuildTracker.resetIfRestarted()
     const { syncDigest, membersDigest } = requireClusterView(this.#deps)
     const startedAt = clock.monotonic()
-    for (const [member, { shortage }] of this.#pauses) if (!this.#isStillShort(shortage)) this.#pauses.delete(member)
-    const pause = this.#pauses.get(peer)
-    if (pause !== undefined && startedAt < pause.until) throw noRoomError(pause.shortage)
+    this.#refuseIfWaitingForSpace(peer, startedAt)
 
     this.#throttle.notePeerLoad(0)
     this.#skips = new Skips()
@@ -90,21 +88,29 @@ export class AntiEntropy {
     }
     const partitions = await this.#comparison.partitionsToSync(round.requests)
     const keysMerged = await this.#syncAll(round, partitions)
+
     const { shortage } = round.skips
     if (shortage !== null) {
       const now = clock.monotonic()
-      this.#pauses.set(peer, { shortage, until: now + FULL_PAUSE_RATIO * (now - startedAt) })
+      this.#waitsForSpace.set(peer, { shortage, until: now + FULL_WAIT_RATIO * (now - startedAt) })
       // Moving partitions takes disk space even on a node that gives them up, so a full disk holds up all of a change.
       if (shortage === 'memory') await rebuildTracker.noteCompared(peer, round.skips.partitions)
       throw noRoomError(shortage)
     }
 
-    this.#pauses.delete(peer)
+    this.#waitsForSpace.delete(peer)
     this.#syncedAt.set(peer, startedAt)
     const isWhole = !round.isPartial
     if (isWhole && requireClusterView(this.#deps).syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
     await rebuildTracker.noteCompared(peer)
     return { differing: partitions.length, keysMerged, startedAt, membersDigest, isWhole }
+  }
+
+  #refuseIfWaitingForSpace(peer: string, now: number): void {
+    for (const [member, { shortage }] of this.#waitsForSpace)
+      if (!this.#isStillShort(shortage)) this.#waitsForSpace.delete(member)
+    const wait = this.#waitsForSpace.get(peer)
+    if (wait !== undefined && now < wait.until) throw noRoomError(wait.shortage)
   }
 
   /** A single record of a cache keeps a storage from being full, so memory is judged by the live data too. */
