@@ -296,7 +296,7 @@ export const MUTANTS: readonly Mutant[] = [
         'if (counts.acknowledged >= tally.params.required) return',
         'if (counts.acknowledged >= Math.max(1, tally.params.required - 1)) return',
       ),
-      edit('core/quorum/write-tally.ts', 'replied >= required ?', 'replied >= Math.max(1, required - 1) ?'),
+      edit('dynamo/coordinator/write-answers.ts', '#required = quorum.w', '#required = Math.max(1, quorum.w - 1)'),
     ],
   },
   {

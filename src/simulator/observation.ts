@@ -126,9 +126,9 @@ export class Observation {
       } else if (intent === 'repair') noteExpiryTombstones(history.of(name.bucket, name.key), keyState)
     }
     const write = replicas.write.bind(replicas)
-    replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
-      note(member, outgoing, hintFor)
-      write(member, outgoing, hintFor, deadlineAt, done)
+    replicas.write = (member, hintFor, request) => {
+      note(member, request.question, hintFor)
+      write(member, hintFor, request)
     }
   }
 

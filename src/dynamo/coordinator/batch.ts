@@ -1,14 +1,9 @@
-// State shared by operations that start together: one reading of the cluster view and the clocks, and a fan-out.
-// Fast reads (`fast-read.ts`) and the operations of atomic buckets use it.
+// State shared by operations that start together: one reading of the cluster view and of the clocks. Operations with the
+// same timeout therefore get the same deadline, and their rounds can share a timer (`fan-out.ts`).
 
 import type { ClusterView, SettingsInForce } from '../../core/membership/cluster-view.ts'
-import { FanOut } from './fan-out.ts'
 import type { Failure, KeyOptions } from './operations.ts'
 import { type KeyPlan, planAgain, planIn, type StartDeps } from './plan.ts'
-
-export interface RequestBatchDeps extends StartDeps {
-  readonly hedgeMs: number
-}
 
 /** All operations of a batch are on one bucket, and must start synchronously, before anything is awaited. */
 export class RequestBatch {
@@ -16,12 +11,11 @@ export class RequestBatch {
   readonly startedAt: number
   readonly wallMs: number
   readonly view: ClusterView | null
-  readonly #deps: RequestBatchDeps
+  readonly #deps: StartDeps
   readonly #notServing: string | null
   #inForce: SettingsInForce | undefined
-  #fanOut: FanOut | null = null
 
-  constructor(deps: RequestBatchDeps) {
+  constructor(deps: StartDeps) {
     this.#deps = deps
     this.#notServing = deps.notServing()
     this.startedAt = deps.clock.monotonic()
@@ -45,12 +39,5 @@ export class RequestBatch {
   /** Whether the members, the ring and the bucket's settings are unchanged since this batch made `plan`. */
   isCurrent(plan: KeyPlan): boolean {
     return this.#deps.clusterView() === this.view && planAgain(plan, this.view) === plan
-  }
-
-  /** Consecutive operations with the same deadline get the same fan-out. */
-  fanOutOf({ deadlineAt }: KeyPlan): FanOut {
-    const { clock, hedgeMs } = this.#deps
-    if (this.#fanOut?.deadlineAt !== deadlineAt) this.#fanOut = new FanOut(clock, deadlineAt, hedgeMs, this.startedAt)
-    return this.#fanOut
   }
 }

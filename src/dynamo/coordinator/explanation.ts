@@ -5,6 +5,7 @@ import type { KeyState } from '../../core/causality/key-state.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { ExplainEntry, Receipt } from './operations.ts'
 import { isAccepted, type WriteAnswer } from './replica-answers.ts'
+import type { PendingWrite } from './replicas.ts'
 
 export class Explanation {
   readonly #clock: Clock
@@ -31,18 +32,14 @@ export class Explanation {
     })
   }
 
-  /** For a write that is about to be sent: returns a function that notes the answer and passes it on to `done`. */
-  notingWrite(
-    node: string,
-    fallbackFor: string | null,
-    sent: KeyState,
-    done: (answer: WriteAnswer) => void,
-  ): (answer: WriteAnswer) => void {
+  /** For a write that is about to be sent: returns the same request, which also notes its answer. */
+  noting(request: PendingWrite, fallbackFor: string | null): PendingWrite {
     const startedAt = this.#clock.monotonic()
-    return (answer) => {
-      this.note(node, fallbackFor, describe(answer), startedAt, isAccepted(answer) ? sent : null)
-      done(answer)
+    const done = (answer: WriteAnswer, node: string): void => {
+      this.note(node, fallbackFor, describe(answer), startedAt, isAccepted(answer) ? request.question.keyState : null)
+      request.done(answer, node)
     }
+    return { ...request, done }
   }
 
   get entries(): readonly ExplainEntry[] {

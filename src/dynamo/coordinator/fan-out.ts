@@ -74,6 +74,29 @@ export class FanOut {
   }
 }
 
+/** A fan-out is shared with the rounds that start within this time after its first. */
+const SHARED_MS_MAX = 1
+
+/** Gives rounds that start together and have the same deadline one fan-out, and so one timer. */
+export class SharedFanOuts {
+  readonly #clock: Clock
+  readonly #hedgeMs: number
+  #latest: FanOut | null = null
+  #sharedUntil = -Infinity
+
+  constructor(clock: Clock, hedgeMs: number) {
+    this.#clock = clock
+    this.#hedgeMs = hedgeMs
+  }
+
+  get(deadlineAt: number, now: number): FanOut {
+    if (this.#latest?.deadlineAt === deadlineAt && now < this.#sharedUntil) return this.#latest
+    this.#latest = new FanOut(this.#clock, deadlineAt, this.#hedgeMs, now)
+    this.#sharedUntil = now + Math.min(SHARED_MS_MAX, this.#latest.hedgeDelayMs(now))
+    return this.#latest
+  }
+}
+
 /** `Role` is the data that a round keeps with each request, such as the primary that a fallback stands in for. */
 export abstract class QuorumRound<Answer, Role = void> implements Timed {
   /** The number of requests that have not been answered. */
@@ -86,8 +109,8 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
 
   /** Asks the first replicas. */
   protected abstract start(): void
-  /** Sends one request. `done` must run once, and may do so synchronously. */
-  protected abstract send(member: string, role: Role, done: (answer: Answer) => void): void
+  /** Sends one request. Its answer must be passed to `receive` once, which may happen synchronously. */
+  protected abstract send(member: string, role: Role): void
   protected abstract take(member: string, role: Role, answer: Answer): void
   /** Called when the hedge delay has passed, so the replicas that were asked count as slow. */
   protected abstract hedge(): void
@@ -98,13 +121,15 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
 
   protected ask(member: string, role: Role): void {
     this.open++
-    this.send(member, role, (answer) => {
-      this.#depth++
-      invariant(this.open > 0, 'a request is answered once')
-      this.open--
-      this.take(member, role, answer)
-      this.#leave()
-    })
+    this.send(member, role)
+  }
+
+  protected receive(member: string, role: Role, answer: Answer): void {
+    this.#depth++
+    invariant(this.open > 0, 'a request is answered once')
+    this.open--
+    this.take(member, role, answer)
+    this.#leave()
   }
 
   /** Runs `event` after a delay, unless the round has ended. */

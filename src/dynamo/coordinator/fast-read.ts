@@ -75,7 +75,8 @@ export class ReadFastPath {
     if (others !== null || this.#local === null) return false
     const own = readers.includes(self) ? this.#local(name, null) : undefined
     if (own === null || own === true) return false
-    this.batch.fanOutOf(this.plan).run(new FastRead(this, name, readers, at, own))
+    const fanOut = this.deps.fanOuts.get(this.plan.deadlineAt, this.batch.startedAt)
+    fanOut.run(new FastRead(this, name, readers, at, own))
     return true
   }
 }

@@ -100,7 +100,7 @@ export class KeyCoordinator {
 
   /** A GET in full rounds. `inFlight` are the requests of the fast path, if it has handed the read over. */
   async get(options: GetOptions, inFlight: ReadsInFlight | null = null): Promise<GetOutcome> {
-    const started = this.#start(options, inFlight)
+    const started = this.#start(options, inFlight?.batch)
     if ('type' in started) return started
     if (options.salvage) return salvage(this.#deps, started.plan)
     const { explanation } = started
@@ -126,10 +126,10 @@ export class KeyCoordinator {
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 
-  async put(options: PutOptions): Promise<PutOutcome> {
+  async put(options: PutOptions, batch?: RequestBatch): Promise<PutOutcome> {
     const deps = this.#deps
     const reach = this.#reach
-    const first = this.#start(options)
+    const first = this.#start(options, batch)
     if ('type' in first) return first
     const refusal = this.#encodingRefusal(first.plan, options)
     if (refusal) return refusal
@@ -242,8 +242,8 @@ export class KeyCoordinator {
 
   // ── steps ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #start(options: KeyOptions, inFlight: ReadsInFlight | null = null): StartedRequest | Failure {
-    const plan = inFlight?.batch.plan(options) ?? startPlan(this.#deps, options)
+  #start(options: KeyOptions, batch?: RequestBatch): StartedRequest | Failure {
+    const plan = batch?.plan(options) ?? startPlan(this.#deps, options)
     if ('type' in plan) return plan
     const explanation = options.explain ? new Explanation(this.#deps.clock) : null
     return { plan, explanation }

@@ -4,19 +4,19 @@
 
 import type { KeyState } from '../../core/causality/key-state.ts'
 import { isAccepted, type OutgoingWrite, type WriteAnswer } from './replica-answers.ts'
-import type { Replicas } from './replicas.ts'
+import type { PendingWrite, Replicas } from './replicas.ts'
 
 export function writeWithPredecessor(
   replicas: Replicas,
   member: string,
-  write: OutgoingWrite,
-  predecessor: KeyState,
   hintFor: string | null,
-  deadlineAt: number,
-  done: (answer: WriteAnswer) => void,
+  request: PendingWrite,
+  predecessor: KeyState,
 ): void {
-  const send = (outgoing: OutgoingWrite, take: (answer: WriteAnswer) => void): void =>
-    replicas.write(member, outgoing, hintFor, deadlineAt, take)
+  const { question: write, deadlineAt } = request
+  const done = (answer: WriteAnswer): void => request.done(answer, member)
+  const send = (question: OutgoingWrite, take: (answer: WriteAnswer) => void): void =>
+    replicas.write(member, hintFor, { question, deadlineAt, done: take })
   send(write, (first) => {
     if (!isClockAhead(first)) return done(first)
     // Both are sent at once, because a fallback could otherwise deliver and drop the first hint between them.

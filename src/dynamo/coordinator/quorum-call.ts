@@ -57,8 +57,8 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
     for (const member of this.#call.first) this.ask(member)
   }
 
-  protected send(member: string, _role: void, done: (answer: Answer) => void): void {
-    this.#call.ask(member, done)
+  protected send(member: string): void {
+    this.#call.ask(member, (answer) => this.receive(member, undefined, answer))
   }
 
   protected take(member: string, _role: void, answer: Answer): void {

@@ -234,7 +234,8 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     this.#note({ type: 'unreachable', replica: member })
   }
 
-  protected send(member: string, role: ReadRole, done: (answer: ReadAnswer) => void): void {
+  protected send(member: string, role: ReadRole): void {
+    const done = (answer: ReadAnswer): void => this.receive(member, role, answer)
     const explanation = this.#explanation
     this.#note({ type: 'sent', replica: member })
     const { name, mustInclude, trace, inFlight } = this.#params

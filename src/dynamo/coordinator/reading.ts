@@ -19,7 +19,7 @@ import { readGuarantee, readOverlapNeeded, VOLATILE_QUORUM_MS_MAX } from '../../
 import { readVerdict } from '../../core/quorum/read-tally.ts'
 import { invariant } from '../../errors.ts'
 import { diagnosticsOf, type Explanation } from './explanation.ts'
-import { FanOut } from './fan-out.ts'
+import { FanOut, type SharedFanOuts } from './fan-out.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from './plan.ts'
 import { type OnLate, ReadRound, type ReadRoundParams, type ReadRoundResult, type ReadsInFlight } from './read-round.ts'
@@ -37,6 +37,7 @@ import {
 
 export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps {
   readonly clusterView: () => ClusterView | null
+  readonly fanOuts: SharedFanOuts
 }
 
 export interface ReadResult {
@@ -74,7 +75,10 @@ export async function read(
     const membersDigest = viewAtStart?.membersDigest
     const startedAt = inFlight?.batch.startedAt ?? deps.clock.monotonic()
     const merged = await new Promise<ReadRoundResult>((resolve) => {
-      const fanOut = new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, startedAt)
+      // A read that was handed over needs a timer of its own, because its hedge delay may have passed.
+      const fanOut = inFlight
+        ? new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, startedAt)
+        : deps.fanOuts.get(plan.deadlineAt, startedAt)
       fanOut.run(readRoundOf(deps, plan, mustInclude, explanation, round, inFlight, resolve))
     })
     const failure = failureOf(plan, merged, explanation)
@@ -227,9 +231,14 @@ export async function readUnderCurrentSettings(
   let plan = first
   for (let round = 1; ; round++) {
     const inFlight = round === 1 ? fromFastPath : null
-    const linksComingUp = reach?.enough(readPlanOf(plan), plan.r)
-    if (linksComingUp) await linksComingUp
-    const found = await read(deps, readPlanOf(plan), mustInclude, explanation, inFlight)
+    let readPlan = readPlanOf(plan)
+    const linksComingUp = reach?.enough(readPlan, plan.r)
+    if (linksComingUp) {
+      await linksComingUp
+      // A read before a write gets a share of the time that is left.
+      readPlan = readPlanOf(plan)
+    }
+    const found = await read(deps, readPlan, mustInclude, explanation, inFlight)
     const again = planAgain(plan, deps.clusterView())
     if (again === plan || round === CHANGES_MAX) return { plan, found }
     const isOutOfTime = deps.clock.monotonic() + ROUND_MS_MIN >= plan.deadlineAt

@@ -45,6 +45,8 @@ export interface AtomicQuestion {
   readonly trace: string | null
 }
 
+export type PendingWrite = Queued<OutgoingWrite, WriteAnswer>
+
 const TOO_LARGE_FOR_BATCH = Infinity
 
 export class Replicas implements Caller {
@@ -98,16 +100,11 @@ export class Replicas implements Caller {
    * Merges the key state at `member`, or stores it there as a hint for `hintFor`. `done` runs once, possibly
    * synchronously.
    */
-  write(
-    member: string,
-    write: OutgoingWrite,
-    hintFor: string | null,
-    deadlineAt: number,
-    done: (answer: WriteAnswer) => void,
-  ): void {
+  write(member: string, hintFor: string | null, request: PendingWrite): void {
+    const write = request.question
     const fitsBatch = hintFor === null && write.intent === 'client' && !write.mergedAway && !write.relaxesLimits
-    if (!fitsBatch) this.#singles.write(member, write, hintFor, deadlineAt, done)
-    else this.#writes.add(member, write.name.bucket, roughBytesOf(write), { question: write, deadlineAt, done })
+    if (fitsBatch) this.#writes.add(member, write.name.bucket, roughBytesOf(write), request)
+    else this.#singles.write(member, write, hintFor, request.deadlineAt, (answer) => request.done(answer, member))
   }
 
   /** Reads the key state from `member`. `done` runs once, possibly synchronously. */

@@ -196,7 +196,8 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     })
   }
 
-  protected send(member: string, ask: OpenScan, done: (answer: ScanReply | Loss) => void): void {
+  protected send(member: string, ask: OpenScan): void {
+    const done = (answer: ScanReply | Loss): void => this.receive(member, ask, answer)
     const { replicas, listHere } = this.#deps
     const { request } = ask
     const budgetMs = this.fanOut.leftMs

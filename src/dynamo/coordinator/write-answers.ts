@@ -32,6 +32,7 @@ const NONE: readonly never[] = []
 
 export class WriteAnswers {
   readonly #quorum: WriteQuorum
+  readonly #required: number
   readonly #written: Acknowledgement[] = []
   #hinted: readonly PriorState[] = NONE
   /** See `WriteRoundResult.doubted`. */
@@ -42,6 +43,7 @@ export class WriteAnswers {
 
   constructor(quorum: WriteQuorum) {
     this.#quorum = quorum
+    this.#required = quorum.w
     // A partition that is moving has two quorums, which one count cannot judge.
     this.#tally = quorum.others === null ? null : tallyOf(quorum, 0, NONE)
   }
@@ -78,8 +80,13 @@ export class WriteAnswers {
     this.note({ type: 'deadline' })
   }
 
+  /** The state of `verdict`, without its counts. */
+  get state(): WriteVerdict['state'] {
+    return this.#tally === null && this.#written.length < this.#required ? 'pending' : this.verdict().state
+  }
+
   verdict(): WriteVerdict<RefusalReason> {
-    return this.#tally === null ? verdictOfAcknowledgements(this.#written, this.#quorum.w) : writeVerdict(this.#tally)
+    return this.#tally === null ? verdictOfAcknowledgements(this.#written, this.#required) : writeVerdict(this.#tally)
   }
 
   get isOnAllPrimaries(): boolean {
@@ -96,7 +103,7 @@ export class WriteAnswers {
   /** Whether W is met only with a doubted replica, and the primaries that have not answered could make up for it. */
   mayReplaceDoubted(): boolean {
     if (this.#doubted.length === 0 || this.tally.closed) return false
-    const missing = this.#quorum.w - (this.#written.length - this.#doubted.length)
+    const missing = this.#required - (this.#written.length - this.#doubted.length)
     return missing > 0 && missing <= this.unanswered().length
   }
 

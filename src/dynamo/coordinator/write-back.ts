@@ -204,7 +204,7 @@ function repair(
   deps.onReadRepair()
   const durable = plan.settings.durability === 'durable'
   const write = { name: plan.name, keyState, intent: 'repair', durable, trace: plan.options.trace ?? null } as const
-  deps.replicas.write(member, write, null, plan.deadlineAt, done)
+  deps.replicas.write(member, null, { question: write, deadlineAt: plan.deadlineAt, done })
 }
 
 /** Read repair for a primary that answered after the read had its result, `keyState`. */

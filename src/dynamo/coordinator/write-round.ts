@@ -19,7 +19,7 @@ import { QuorumRound } from './fan-out.ts'
 import type { KeyPlan } from './plan.ts'
 import { writeWithPredecessor } from './predecessor.ts'
 import { isAccepted, type OutgoingWrite, type WriteAnswer } from './replica-answers.ts'
-import type { Replicas } from './replicas.ts'
+import type { PendingWrite, Replicas } from './replicas.ts'
 import { WriteAnswers, type WriteQuorum } from './write-answers.ts'
 import { WriteFallbacks } from './write-fallbacks.ts'
 import type { WriteRoundResult } from './write-result.ts'
@@ -33,13 +33,14 @@ export interface RoundDeps {
   readonly onFullyReplicated: (elapsedMs: number) => void
 }
 
-export interface WriteRoundParams {
-  readonly plan: WriteQuorum & Pick<KeyPlan, 'silent'>
-  readonly write: OutgoingWrite
+type WritePlan = WriteQuorum & Pick<KeyPlan, 'deadlineAt' | 'silent'>
+
+/** The write that a round belongs to. */
+export interface RoundOwner {
   readonly explanation: Explanation | null
-  readonly onVerdict: (result: WriteRoundResult) => void
-  /** Called when all requests have ended and the hints are stored. */
-  readonly onEnd: () => void
+  onVerdict(result: WriteRoundResult): void
+  /** Called when all of the round's requests have ended and the hints are stored. */
+  onRoundEnd(): void
 }
 
 /**
@@ -52,8 +53,6 @@ type WriteState = 'awaiting-w' | 'awaiting-undoubted' | 'met' | 'lost'
 
 /** The primary that a fallback stands in for, or null in a request to a primary. */
 type HintFor = string | null
-
-type OnAnswer = (answer: WriteAnswer) => void
 
 /** How often a write tries again to enter the full send queue of a primary. */
 const RESEND_MS = 50
@@ -69,8 +68,14 @@ const FINAL_REFUSALS: ReadonlySet<RefusalReason> = new Set([
 
 export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   readonly #deps: RoundDeps
-  readonly #params: WriteRoundParams
+  readonly #plan: WritePlan
+  readonly #write: OutgoingWrite
+  readonly #owner: RoundOwner
+  /** One request serves all primaries. */
+  readonly #request: PendingWrite
   readonly #answers: WriteAnswers
+  /** Whether a full replica would refuse the write. */
+  readonly #needsRoom: boolean
   #state: WriteState = 'awaiting-w'
   /** When the caller got the verdict, in monotonic time. */
   #reportedAt = 0
@@ -79,17 +84,25 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   /** The requests that wait until a replica that was full has accepted the write. Null if requests need not wait. */
   #deferred: { readonly member: string; readonly hintFor: HintFor }[] | null = null
 
-  constructor(deps: RoundDeps, params: WriteRoundParams) {
+  constructor(deps: RoundDeps, plan: WritePlan, write: OutgoingWrite, owner: RoundOwner) {
     super()
     this.#deps = deps
-    this.#params = params
-    this.#answers = new WriteAnswers(params.plan)
+    this.#plan = plan
+    this.#write = write
+    this.#owner = owner
+    this.#answers = new WriteAnswers(plan)
+    this.#needsRoom = write.intent === 'client' && bringsValue(write.keyState)
+    this.#request = {
+      question: write,
+      deadlineAt: plan.deadlineAt,
+      done: (answer, primary) => this.receive(primary, null, answer),
+    }
   }
 
   // ── asking and counting ──────────────────────────────────────────────────────────────────────────────────────────
 
   protected start(): void {
-    const { plan } = this.#params
+    const plan = this.#plan
     if (this.#needsFullReplica()) this.#deferred = []
     for (const primary of plan.writeTargets) this.#offer(primary, null)
     // A primary that was slow in an earlier round of this request gets a fallback without another wait.
@@ -100,7 +113,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   #offer(member: string, hintFor: HintFor): void {
     const { replicas, clock } = this.#deps
     if (!replicas.reachable(member)) {
-      this.#params.explanation?.note(member, hintFor, 'unreachable', clock.monotonic())
+      this.#owner.explanation?.note(member, hintFor, 'unreachable', clock.monotonic())
       this.#giveUpOn(member, hintFor, 'unreachable')
     } else if (this.#deferred !== null && !replicas.full.has(member)) {
       this.#deferred.push({ member, hintFor })
@@ -109,26 +122,24 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     }
   }
 
-  protected send(member: string, hintFor: HintFor, done: OnAnswer): void {
+  protected send(member: string, hintFor: HintFor): void {
     const { replicas } = this.#deps
-    const { plan, write, explanation } = this.#params
-    const { deadlineAt } = this.fanOut
-    invariant(hintFor === null || plan.sloppy, 'only a sloppy write goes to a fallback')
+    const { explanation } = this.#owner
+    const { predecessor } = this.#write
     this.#answers.noteSent(member)
-    let onAnswer = hintFor === null ? done : this.#watchFallback(member, hintFor, done)
-    if (explanation !== null) onAnswer = explanation.notingWrite(member, hintFor, write.keyState, onAnswer)
-    if (write.predecessor === undefined) replicas.write(member, write, hintFor, deadlineAt, onAnswer)
-    else writeWithPredecessor(replicas, member, write, write.predecessor, hintFor, deadlineAt, onAnswer)
+    let request = hintFor === null ? this.#request : this.#requestToFallback(member, hintFor)
+    if (explanation !== null) request = explanation.noting(request, hintFor)
+    if (predecessor === undefined) replicas.write(member, hintFor, request)
+    else writeWithPredecessor(replicas, member, hintFor, request, predecessor)
   }
 
   protected take(member: string, hintFor: HintFor, answer: WriteAnswer): void {
-    const { plan, write } = this.#params
-    if (isAccepted(answer)) plan.silent.delete(member)
+    if (this.#fallbacksInUse !== null && isAccepted(answer)) this.#plan.silent.delete(member)
     this.#noteRoom(member, answer)
     switch (answer.type) {
       case 'written': {
         // An empty state stands for a retired actor's write (`writing.ts`), which only complete replicas surely have.
-        const mayLackWrite = answer.bootstrapping && write.keyState === EMPTY_KEY_STATE
+        const mayLackWrite = answer.bootstrapping && this.#write.keyState === EMPTY_KEY_STATE
         return this.#answers.noteWritten(member, answer, mayLackWrite)
       }
       case 'hinted':
@@ -160,7 +171,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
 
   #decide(): void {
     const answers = this.#answers
-    switch (answers.verdict().state) {
+    switch (answers.state) {
       case 'met':
         return answers.mayReplaceDoubted() ? this.#awaitUndoubted() : this.#report()
       case 'lost':
@@ -181,7 +192,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     invariant(verdict.state !== 'pending', 'a write is reported only when it is decided')
     this.#state = verdict.state
     this.#reportedAt = this.#deps.clock.monotonic()
-    this.#params.onVerdict(this.#answers.result(verdict))
+    this.#owner.onVerdict(this.#answers.result(verdict))
     if (verdict.state === 'met') this.#fallbacksInUse?.assignRestIfMoving()
   }
 
@@ -190,14 +201,16 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     this.end()
     if (this.#answers.isOnAllPrimaries) onFullyReplicated(clock.monotonic() - this.#reportedAt)
     else this.#keepHints()
-    this.#params.onEnd()
+    this.#owner.onRoundEnd()
   }
 
   // ── a replica is slow, absent or refuses ─────────────────────────────────────────────────────────────────────────
 
   protected hedge(): void {
+    const { sloppy, fallbacks, silent } = this.#plan
+    if (!sloppy || fallbacks.length === 0) return
     for (const primary of this.#answers.unanswered()) {
-      this.#params.plan.silent.add(primary)
+      silent.add(primary)
       this.#fallbacks.replacePrimary(primary)
     }
   }
@@ -238,24 +251,26 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   /**
-   * Replaces the fallback if the returned function has not got its answer within a hedge delay. That helps only a
-   * caller that still waits. Afterwards this node stores the hint if the fallback fails.
+   * The fallback is replaced unless it answers within a hedge delay. That helps only a caller that still waits.
+   * Afterwards this node stores the hint if the fallback fails.
    */
-  #watchFallback(fallback: string, primary: string, done: OnAnswer): OnAnswer {
-    const { silent } = this.#params.plan
+  #requestToFallback(fallback: string, primary: string): PendingWrite {
+    const { sloppy, silent } = this.#plan
+    invariant(sloppy, 'only a sloppy write goes to a fallback')
     const timeout = this.after(silent.has(fallback) ? 0 : this.fanOut.hedgeDelayMs(), () => {
       silent.add(fallback)
       if (this.#isCallerWaiting) this.#replace(fallback, primary)
     })
-    return (answer) => {
+    const done = (answer: WriteAnswer): void => {
       timeout.cancel()
-      done(answer)
+      this.receive(fallback, primary, answer)
     }
+    return { ...this.#request, done }
   }
 
   /** Stores a hint on this node for each primary that has neither the write nor a hint on a fallback. */
   #keepHints(): void {
-    const { write } = this.#params
+    const write = this.#write
     const isTouch = write.keyState.versions.some(({ touch }) => touch !== undefined)
     if (isTouch) return
     this.#answers.close()
@@ -296,8 +311,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   /** Whether W can be met, but only with a replica that was full. It is then asked first (`full-replicas.ts`). */
   #needsFullReplica(): boolean {
     const { replicas } = this.#deps
-    const { plan, write } = this.#params
-    if (replicas.full.isEmpty || !needsRoom(write)) return false
+    const plan = this.#plan
+    if (!this.#needsRoom || replicas.full.isEmpty) return false
     const candidates = plan.sloppy ? [...plan.writeTargets, ...plan.fallbacks] : plan.writeTargets
     const reachable = candidates.filter((member) => replicas.reachable(member))
     const withRoom = reachable.filter((member) => !replicas.full.has(member))
@@ -306,15 +321,10 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
 
   /** Learns from the answer whether the member is full. If it is not, the deferred requests go out. */
   #noteRoom(member: string, answer: WriteAnswer): void {
-    if (needsRoom(this.#params.write)) this.#deps.replicas.full.note(member, answer)
+    if (this.#needsRoom) this.#deps.replicas.full.note(member, answer)
     const deferred = this.#deferred
     if (deferred === null || !isAccepted(answer)) return
     this.#deferred = null
     for (const request of deferred) this.#offer(request.member, request.hintFor)
   }
-}
-
-/** Whether a full replica would refuse the write. */
-function needsRoom({ intent, keyState }: OutgoingWrite): boolean {
-  return intent === 'client' && bringsValue(keyState)
 }

@@ -14,13 +14,14 @@ import { VOLATILE_QUORUM_MS_MAX } from '../../core/quorum/guarantee.ts'
 import { invariant } from '../../errors.ts'
 import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from './explanation.ts'
-import { FanOut } from './fan-out.ts'
+import type { SharedFanOuts } from './fan-out.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import { hasClusterChanged, type KeyPlan, planAgain } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
+import type { OutgoingWrite } from './replica-answers.ts'
 import { WriteAnswers } from './write-answers.ts'
 import { isNotApplied, priorState, withUnknownOutcome, type WriteRoundResult } from './write-result.ts'
-import { type RoundDeps, WriteRound } from './write-round.ts'
+import { type RoundDeps, type RoundOwner, WriteRound } from './write-round.ts'
 
 /** A request that has its plan. */
 export interface StartedRequest {
@@ -43,7 +44,7 @@ export interface WritingDeps extends RoundDeps {
   /** Returns the reason why this node is not serving, or null if it is. */
   readonly notServing: () => string | null
   readonly dotAllocator: DotAllocator
-  readonly hedgeMs: number
+  readonly fanOuts: SharedFanOuts
   /**
    * Counts a write as in progress, including its background work (stragglers, hints), until the returned function is
    * called.
@@ -62,92 +63,147 @@ export interface QuorumWriteResult {
   readonly hadLiveValue: boolean | null
 }
 
-/** Nearly every write needs one round. Broken links are one reason for another, and `stepAfter` has the rest. */
+/** Nearly every write needs one round. `#attemptAfter` has the reasons for another. */
 const ROUNDS_MAX = 5
 /** The maximum number of retries after broken links. */
 const LINK_RETRIES_MAX = 2
+const NO_RESULTS: readonly WriteRoundResult[] = []
 
-export async function write(
+export function write(
   deps: WritingDeps,
   reach: QuorumReachability,
   started: StartedRequest,
   attempt: WriteAttempt,
 ): Promise<QuorumWriteResult> {
-  let { plan } = started
-  const { partition } = plan.name
-  const { dot } = attempt.version
-  let sent = attempt
-  let hadLiveValue: boolean | null = null
-  const storedAt: string[] = []
-  // Count the write before its first round and between rounds too.
-  const end = deps.inProgress(dot)
-  try {
-    for (let round = 1; ; round++) {
-      invariant(round <= ROUNDS_MAX, 'a write has a limited number of rounds')
-      // 1. Wait briefly if too few replicas are reachable. If that does not help, send nothing instead of leaving a
-      // partial write.
-      const linksComingUp = reach.enoughToWrite(plan)
-      if (linksComingUp) await linksComingUp
-      const isHopeless = round === 1 && linksComingUp !== undefined && !reach.canWrite(plan)
+  return new Promise((resolve) => new QuorumWrite(deps, reach, started, attempt, resolve).nextRound())
+}
 
-      // 2. Send the write to the replicas, and wait for the verdict.
-      const membersDigest = deps.clusterView()?.membersDigest
-      const result = isHopeless ? unsent(deps, started) : await runRound(deps, plan, started.explanation, sent)
-      for (const { member, stored } of result.written) if (stored) storedAt.push(member)
-      if (hadLiveValue !== true) hadLiveValue = hadLiveValueIn(result, storedAt)
+/** The usual write goes through `nextRound`, `#runRound`, `onVerdict` and `#report`, once each. */
+class QuorumWrite implements RoundOwner {
+  readonly explanation: Explanation | null
+  readonly #deps: WritingDeps
+  readonly #reach: QuorumReachability
+  readonly #resolve: (result: QuorumWriteResult) => void
+  readonly #endProgress: () => void
+  #plan: KeyPlan
+  #attempt: WriteAttempt
+  #round = 0
+  /** The monotonic time and the members when the latest round began. */
+  #roundStartedAt = 0
+  #membersDigest: string | undefined
+  /** The results of all rounds so far. */
+  #results: readonly WriteRoundResult[] = NO_RESULTS
+  /** The write is in progress while its caller waits, and until each of its rounds has ended. This counts those. */
+  #unfinished = 1
 
-      // 3. Check that the verdict still holds. If a storage was replaced meanwhile, its acknowledgement is void. If the
-      // bucket's settings changed, W may differ.
-      const roundPlan = plan
-      const view = deps.clusterView()
-      plan = planAgain(roundPlan, view)
-      const isCurrent = plan === roundPlan && !hasClusterChanged(roundPlan, membersDigest, view)
-      // A bucket that is created with another n has other partitions, in which the dot may name a different write.
-      const mayRepeat = round < ROUNDS_MAX && plan.name.partition === partition
+  constructor(
+    deps: WritingDeps,
+    reach: QuorumReachability,
+    { plan, explanation }: StartedRequest,
+    attempt: WriteAttempt,
+    resolve: (result: QuorumWriteResult) => void,
+  ) {
+    this.explanation = explanation
+    this.#deps = deps
+    this.#reach = reach
+    this.#resolve = resolve
+    this.#endProgress = deps.inProgress(attempt.version.dot)
+    this.#plan = plan
+    this.#attempt = attempt
+  }
 
-      // 4. Report the verdict, or go round again.
-      const mayRepeatAfterReconnect = mayRepeat && round <= LINK_RETRIES_MAX && isInterrupted(result)
-      if (mayRepeatAfterReconnect && (await linksRecover(deps, reach, plan))) continue
-      switch (stepAfter(deps, attempt, round, result, isCurrent, mayRepeat)) {
-        case 'report':
-          invariant(round === 1 || !isNotApplied(result), 'only the first round can prove that a write was not applied')
-          if (attempt.intent === 'client' && isNotApplied(result)) deps.dotAllocator.abandon(partition, dot)
-          return { result, effectivePlan: roundPlan, hadLiveValue }
-        case 'report-unknown':
-          return { result: withUnknownOutcome(result), effectivePlan: roundPlan, hadLiveValue }
-        case 'repeat':
-          continue
-        case 'repeat-without-versions':
-          sent = { ...attempt, keyState: EMPTY_KEY_STATE }
-      }
+  /** Waits briefly if too few replicas are reachable. If that does not help, a first round sends nothing at all. */
+  nextRound(): void {
+    this.#round++
+    invariant(this.#round <= ROUNDS_MAX, 'a write has a limited number of rounds')
+    const linksComingUp = this.#reach.enoughToWrite(this.#plan)
+    if (linksComingUp === undefined) return this.#runRound()
+    void linksComingUp.then(() => {
+      if (this.#round > 1 || this.#reach.canWrite(this.#plan)) this.#runRound()
+      else this.#report(unsent(this.#deps, this.#plan, this.explanation))
+    })
+  }
+
+  #runRound(): void {
+    const { clock, clusterView, fanOuts } = this.#deps
+    const plan = this.#plan
+    this.#roundStartedAt = clock.monotonic()
+    this.#membersDigest = clusterView()?.membersDigest
+    this.#unfinished++
+    const round = new WriteRound(this.#deps, plan, outgoingOf(plan, this.#attempt), this)
+    fanOuts.get(plan.deadlineAt, this.#roundStartedAt).run(round)
+  }
+
+  /**
+   * Checks that the verdict still holds. If a storage was replaced during the round, its acknowledgement is void. If
+   * the bucket's settings have changed, W may differ.
+   */
+  onVerdict(answered: WriteRoundResult): void {
+    const { clock, clusterView } = this.#deps
+    const plan = this.#plan
+    const isDurable = plan.settings.durability === 'durable'
+    const result = isDurable ? answered : doubtedIfSlow(answered, clock.monotonic() - this.#roundStartedAt)
+    this.#results = [...this.#results, result]
+    const view = clusterView()
+    const nextPlan = planAgain(plan, view)
+    const isCurrent = nextPlan === plan && !hasClusterChanged(plan, this.#membersDigest, view)
+    if (isCurrent && result.verdict.state === 'met') this.#report(result)
+    else void this.#repeatOrGiveUp(result, nextPlan, isCurrent)
+  }
+
+  async #repeatOrGiveUp(result: WriteRoundResult, nextPlan: KeyPlan, isCurrent: boolean): Promise<void> {
+    // A bucket that is created with another n has other partitions, in which the dot may name a different write.
+    const mayRepeat = this.#round < ROUNDS_MAX && nextPlan.name.partition === this.#plan.name.partition
+    const nextAttempt = mayRepeat ? await this.#attemptAfter(result, nextPlan, isCurrent) : null
+    if (nextAttempt === null) {
+      // A later round cannot rule out that an earlier one stored the write, and an outdated W proves nothing.
+      const isConclusive = this.#round === 1 && result.verdict.state === 'lost'
+      return this.#report(isConclusive ? result : withUnknownOutcome(result))
     }
-  } finally {
-    end()
+    this.#plan = nextPlan
+    this.#attempt = nextAttempt
+    this.nextRound()
+  }
+
+  /** What to send in another round, or null if that would end like this one. */
+  async #attemptAfter(result: WriteRoundResult, nextPlan: KeyPlan, isCurrent: boolean): Promise<WriteAttempt | null> {
+    const attempt = this.#attempt
+    if (!isCurrent && (result.verdict.state === 'met' || isRefusedAs(MISDIRECTED, result))) return attempt
+    const mayReconnect = this.#round <= LINK_RETRIES_MAX && isInterrupted(result)
+    if (mayReconnect && (await linksRecover(this.#deps, this.#reach, nextPlan))) return attempt
+    // Every primary already knows the retried write, so the refusal concerns other versions in the key state.
+    // Anti-entropy delivers those, and an empty state is enough to collect the acknowledgements.
+    if (isRefusedAs(TOO_LATE, result) && isRetiredResend(attempt, this.#deps.clusterView()))
+      return { ...attempt, keyState: EMPTY_KEY_STATE }
+    return null
+  }
+
+  #report(result: WriteRoundResult): void {
+    const plan = this.#plan
+    if (isNotApplied(result)) {
+      invariant(this.#round === 1, 'only the first round can prove that a write was not applied')
+      const { intent, version } = this.#attempt
+      if (intent === 'client') this.#deps.dotAllocator.abandon(plan.name.partition, version.dot)
+    }
+    this.#resolve({ result, effectivePlan: plan, hadLiveValue: hadLiveValueIn(this.#results) })
+    this.#finishOne()
+  }
+
+  onRoundEnd(): void {
+    this.#finishOne()
+  }
+
+  #finishOne(): void {
+    this.#unfinished--
+    if (this.#unfinished === 0) this.#endProgress()
   }
 }
 
-function runRound(
-  deps: WritingDeps,
-  plan: KeyPlan,
-  explanation: Explanation | null,
-  { version, keyState, intent, predecessor }: WriteAttempt,
-): Promise<WriteRoundResult> {
-  const { clock, hedgeMs } = deps
-  const { name, settings, options, deadlineAt } = plan
+function outgoingOf({ name, settings, options }: KeyPlan, attempt: WriteAttempt): OutgoingWrite {
+  const { keyState, intent, predecessor } = attempt
   const { trace = null, relaxesLimits } = options
   const durable = settings.durability === 'durable'
-  const outgoing = { name, keyState, intent, durable, trace, relaxesLimits, predecessor, encoded: undefined }
-  const startedAt = clock.monotonic()
-  return new Promise((resolve) => {
-    const round = new WriteRound(deps, {
-      plan,
-      write: outgoing,
-      explanation,
-      onVerdict: durable ? resolve : (result) => resolve(doubtedIfSlow(result, clock.monotonic() - startedAt)),
-      onEnd: deps.inProgress(version.dot),
-    })
-    new FanOut(clock, deadlineAt, hedgeMs, startedAt).run(round)
-  })
+  return { name, keyState, intent, durable, trace, relaxesLimits, predecessor, encoded: undefined }
 }
 
 /** In a memory-only bucket, a replica that acknowledged early in a slow round may since have crashed. */
@@ -157,7 +213,7 @@ function doubtedIfSlow(result: WriteRoundResult, elapsedMs: number): WriteRoundR
 }
 
 /** The result of a write that was sent to nobody, because too few replicas are reachable. */
-function unsent({ replicas, clock }: WritingDeps, { plan, explanation }: StartedRequest): WriteRoundResult {
+function unsent({ replicas, clock }: WritingDeps, plan: KeyPlan, explanation: Explanation | null): WriteRoundResult {
   const members = plan.sloppy ? [...plan.writeTargets, ...plan.fallbacks] : plan.writeTargets
   const notAsked = members.filter((member) => replicas.reachable(member))
   for (const primary of plan.writeTargets)
@@ -169,37 +225,17 @@ function unsent({ replicas, clock }: WritingDeps, { plan, explanation }: Started
   return { ...answers.result(verdict), notAsked }
 }
 
-type StepAfterRound = 'report' | 'report-unknown' | 'repeat' | 'repeat-without-versions'
-
-/** `isCurrent` says that the members, the ring and the bucket's settings did not change during the round. */
-function stepAfter(
-  deps: WritingDeps,
-  attempt: WriteAttempt,
-  round: number,
-  result: WriteRoundResult,
-  isCurrent: boolean,
-  mayRepeat: boolean,
-): StepAfterRound {
-  if (result.verdict.state === 'met') {
-    if (isCurrent) return 'report'
-    return mayRepeat ? 'repeat' : 'report-unknown'
-  }
-  if (mayRepeat && !isCurrent && isRefusedAs(MISDIRECTED, result)) return 'repeat'
-  // Every primary already knows the retried write, so the refusal concerns other versions in the key state.
-  // Anti-entropy delivers those, and an empty state is enough to collect the acknowledgements.
-  if (mayRepeat && isRefusedAs(TOO_LATE, result) && isRetiredResend(attempt, deps.clusterView()))
-    return 'repeat-without-versions'
-  // A later round cannot rule out that an earlier one stored the write.
-  return round === 1 ? 'report' : 'report-unknown'
-}
-
 /**
- * Computes `QuorumWriteResult.hadLiveValue`. Only a replica that received the write for the first time can report that
- * nothing preceded it. `storedAt` are those that did in any round so far.
+ * Computes `QuorumWriteResult.hadLiveValue`. Only a replica that received the write for the first time, in any of the
+ * rounds, can report that nothing preceded it.
  */
-function hadLiveValueIn(result: WriteRoundResult, storedAt: readonly string[]): boolean | null {
-  if (priorState(result).some((answer) => answer.hadLiveValue)) return true
-  const { written } = result
+function hadLiveValueIn(results: readonly WriteRoundResult[]): boolean | null {
+  const storedAt: string[] = []
+  for (const result of results) {
+    if (priorState(result).some((answer) => answer.hadLiveValue)) return true
+    for (const { member, stored } of result.written) if (stored) storedAt.push(member)
+  }
+  const written = results.at(-1)?.written ?? []
   const isKnown = written.length > 0 && written.every(({ member }) => storedAt.includes(member))
   return isKnown ? false : null
 }

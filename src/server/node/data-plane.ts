@@ -6,6 +6,7 @@ import { LeaseTable } from '../../extensions/cache/lease-table.ts'
 import { Leases } from '../../extensions/cache/leases.ts'
 import { type Coordinator, coordinatorOf } from '../../dynamo/coordinator/calls.ts'
 import { DotAllocator } from '../../dynamo/coordinator/dot-allocator.ts'
+import { SharedFanOuts } from '../../dynamo/coordinator/fan-out.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
 import { list, type ListingDeps } from '../../dynamo/coordinator/listing.ts'
 import type { Operations } from '../../dynamo/coordinator/operations.ts'
@@ -92,12 +93,14 @@ export function buildDataPlane(
   })
   const hintWrites = { ...below, clock, replicas }
   let readRepairs = 0
+  const coarseClock = new CoarseClock(clock)
   const deps: KeyCoordinatorDeps = {
     clusterView: clusterViewCache.current,
     notServing: lifecycle.whyNotServing,
     membersBelow: below.featureLevels.membersBelow,
     replicas,
-    clock: new CoarseClock(clock),
+    clock: coarseClock,
+    fanOuts: new SharedFanOuts(coarseClock, timings.hedgeMs),
     hybrid,
     pauses: lifecycle.pauses,
     random,

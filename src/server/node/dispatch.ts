@@ -5,7 +5,7 @@ import type { AtomicCoordinator } from '../../extensions/atomic/atomic-coordinat
 import type { HotKeys } from '../../extensions/cache/hot-keys.ts'
 import type { Leases } from '../../extensions/cache/leases.ts'
 import type { BucketRegistry } from '../../dynamo/cluster/bucket-registry.ts'
-import { RequestBatch, type RequestBatchDeps } from '../../dynamo/coordinator/batch.ts'
+import { RequestBatch } from '../../dynamo/coordinator/batch.ts'
 import {
   type Call,
   isWrite,
@@ -16,11 +16,11 @@ import {
   singlesOf,
   sizeOf,
 } from '../../dynamo/coordinator/calls.ts'
-import { emptyReceipt } from '../../dynamo/coordinator/plan.ts'
+import { emptyReceipt, type StartDeps } from '../../dynamo/coordinator/plan.ts'
 import { answer, type Item } from '../../core/receiver.ts'
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
 import type { ReadFastPath } from '../../dynamo/coordinator/fast-read.ts'
-import type { Failure, Operations } from '../../dynamo/coordinator/operations.ts'
+import type { Failure, Operations, PutOptions, PutOutcome } from '../../dynamo/coordinator/operations.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { bucketNameOf } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
@@ -30,7 +30,8 @@ import { hasMajorities } from '../../core/quorum/cover.ts'
 import type { DataTypeCoordinator } from '../../extensions/data-types/data-type-coordinator.ts'
 
 /** Serves the keys of the buckets of one mode. */
-export interface Engine extends Pick<Operations, 'get' | 'put' | 'delete' | 'touch' | 'increment'> {
+export interface Engine extends Pick<Operations, 'get' | 'delete' | 'touch' | 'increment'> {
+  put(options: PutOptions, batch: RequestBatch): Promise<PutOutcome>
   readFastPath?(call: Call<'get'>, batch: RequestBatch): ReadFastPath | null
 }
 
@@ -40,7 +41,7 @@ export interface Engines extends Record<MergePolicy['servedBy'], Engine> {
   readonly 'data-types': DataTypeCoordinator
 }
 
-export interface DispatchDeps extends RequestBatchDeps {
+export interface DispatchDeps extends StartDeps {
   readonly buckets: BucketRegistry
   readonly replicas: Replicas
   readonly engines: Engines
@@ -154,7 +155,7 @@ function startWrites(deps: DispatchDeps, engine: Engine, call: Call<'put'>, batc
   // mode.
   if (lease) return each(call, () => leases.ending(options, lease, engines.versions.put(options)))
   if (engine === engines.registers) return each(call, engines.registers.putterOf(call, batch))
-  each(call, (_item, at) => engine.put(optionsAt(call, at)))
+  each(call, (_item, at) => engine.put(optionsAt(call, at), batch))
 }
 
 function startDelete({ engines, leases }: DispatchDeps, engine: Engine, call: Call<'delete'>): void {

@@ -66,7 +66,11 @@ export function sendHint(deps: HintWriteDeps, hint: Hint, budgetMs: number): Pro
   const write = { name: { partition, bucket, key }, keyState, intent: 'handoff', durable, mergedAway } as const
   return deliverToPrimaries(deps, hint, (primary) => {
     const { promise, resolve } = Promise.withResolvers<boolean>()
-    replicas.write(primary, write, null, clock.monotonic() + budgetMs, ({ type }) => resolve(type === 'written'))
+    replicas.write(primary, null, {
+      question: write,
+      deadlineAt: clock.monotonic() + budgetMs,
+      done: ({ type }) => resolve(type === 'written'),
+    })
     return promise
   })
 }

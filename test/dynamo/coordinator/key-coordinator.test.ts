@@ -10,6 +10,7 @@ import type { Content, Version } from '../../../src/core/causality/version.ts'
 import { mergeKeyStates } from '../../../src/core/causality/key-state.ts'
 import { epochBoundsIn } from '../../../src/core/membership/actor-epochs.ts'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
+import { SharedFanOuts } from '../../../src/dynamo/coordinator/fan-out.ts'
 import { DotAllocator } from '../../../src/dynamo/coordinator/dot-allocator.ts'
 import { idempotencyTokenOf } from '../../../src/dynamo/coordinator/idempotency.ts'
 import { FullReplicas } from '../../../src/dynamo/coordinator/full-replicas.ts'
@@ -66,13 +67,13 @@ async function putWhile(
     reachable: () => true,
     slow: new Set(),
     onChange: () => () => {},
-    write: (member, _write, _hintFor, _deadlineAt, done) => {
+    write: (member, _hintFor, request) => {
       reported.push(member)
       const round = Math.floor(asked++ / 3) + 1
       if (replacedIn(round)) primaries[1]!.storageId = `storage of y in round ${round}`
       const reply = answer(round, member)
-      if (reply.type === 'unreachable') done(reply)
-      else void Promise.resolve().then(() => done(reply))
+      if (reply.type === 'unreachable') request.done(reply, member)
+      else void Promise.resolve().then(() => request.done(reply, member))
     },
   }
   const coordinator = new KeyCoordinator({
@@ -85,6 +86,7 @@ async function putWhile(
     dotAllocator: new DotAllocator(new SeededRandom(1), () => 1),
     clockBoundMs: 500,
     hedgeMs: 100,
+    fanOuts: new SharedFanOuts(STILL_CLOCK, 100),
     reachGraceMs: 100,
     membersBelow: () => [],
     readAllRate: 0,
@@ -206,8 +208,13 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
       reachable: () => true,
       slow: new Set(),
       onChange: () => () => {},
-      write: (member, { keyState }, _hintFor, _deadlineAt, done) =>
-        done(keyState.versions.length > 0 && member !== 'x' ? { type: 'refused', reason: 'too-late' } : WRITTEN),
+      write: (member, _hintFor, request) =>
+        request.done(
+          request.question.keyState.versions.length > 0 && member !== 'x'
+            ? { type: 'refused', reason: 'too-late' }
+            : WRITTEN,
+          member,
+        ),
     }
     const deps = {
       replicas: replicas as Replicas,
@@ -216,6 +223,7 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
       notServing: () => null,
       dotAllocator: new DotAllocator(new SeededRandom(1), () => 9),
       hedgeMs: 100,
+      fanOuts: new SharedFanOuts(STILL_CLOCK, 100),
       keepHint: () => {},
       onFullyReplicated: () => {},
       inProgress: () => () => {},

@@ -2,6 +2,7 @@
 
 import fc from 'fast-check'
 import { assert, expect, test } from 'vitest'
+import { SharedFanOuts } from '../../../src/dynamo/coordinator/fan-out.ts'
 import { list, type ListingDeps } from '../../../src/dynamo/coordinator/listing.ts'
 import type { ListOptions, ListOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Loss } from '../../../src/dynamo/coordinator/replica-answers.ts'
@@ -59,6 +60,7 @@ function depsOf(answer: Answer, older: readonly string[] = [], keysHere = 0): Li
     notServing: () => null,
     clock: STILL_CLOCK,
     hedgeMs: 250,
+    fanOuts: new SharedFanOuts(STILL_CLOCK, 250),
     recordsHere: () => keysHere,
     membersBelow: () => older,
     replicas: { reachable: () => true, slow: new Set(), call } as unknown as Replicas,

@@ -5,6 +5,7 @@ import type { Dot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { HybridClock } from '../../../src/core/causality/hybrid-clock.ts'
 import { Ring } from '../../../src/core/ring/ring.ts'
+import { SharedFanOuts } from '../../../src/dynamo/coordinator/fan-out.ts'
 import { type KeyPlan, planFor } from '../../../src/dynamo/coordinator/plan.ts'
 import { readCurrent } from '../../../src/dynamo/coordinator/put-base.ts'
 import { read } from '../../../src/dynamo/coordinator/reading.ts'
@@ -26,7 +27,13 @@ async function stage() {
   const plan = planFor(clusterView, { bucket: 'b', key: 'k', timeoutMs: 4000, r: 2 }, clock.monotonic())
   invariant(!('badQuorum' in plan), 'the plan has a valid quorum')
   const deps = { clusterView: () => clusterView, clock, hybrid: new HybridClock(), random: new SeededRandom(1) }
-  const how = { hedgeMs: 100, readAllRate: 0, readRepair: true, onReadRepair: () => {} }
+  const how = {
+    hedgeMs: 100,
+    fanOuts: new SharedFanOuts(clock, 100),
+    readAllRate: 0,
+    readRepair: true,
+    onReadRepair: () => {},
+  }
   const readFrom = (replicas: Played, by: KeyPlan, mustInclude: DotSet | null = null): ReturnType<typeof read> =>
     time.runToCompletion(read({ ...deps, ...how, replicas: replicas as Replicas }, by, mustInclude, null))
   return { time, plan, readFrom, deps: { ...deps, ...how } }
@@ -57,7 +64,7 @@ test('a read is repeated as soon as one primary refuses the write-back, without 
       }
       void Promise.resolve().then(() => done(answer))
     },
-    write: (member, _write, _hintFor, _deadlineAt, done) => {
+    write: (member, _hintFor, request) => {
       if (member === plan.self) return
       hasMovedOn = true
       const facts = {
@@ -69,7 +76,7 @@ test('a read is repeated as soon as one primary refuses the write-back, without 
         bootstrapping: false,
       }
       const answer: WriteAnswer = { type: 'written', refused: dots, ...facts }
-      void Promise.resolve().then(() => done(answer))
+      void Promise.resolve().then(() => request.done(answer, member))
     },
   }
   const result = await readFrom(replicas, plan)
@@ -93,7 +100,7 @@ test('a fallback that holds only purged versions does not count towards the answ
         done({ type: 'answered', keyState, same: false, missing, bootstrapping: false, predatesMove: false, time: 1 }),
       )
     },
-    write: (_member, _write, _hintFor, _deadlineAt, done) => {
+    write: (member, _hintFor, request) => {
       const facts = {
         stored: false,
         durable: true,
@@ -102,7 +109,7 @@ test('a fallback that holds only purged versions does not count towards the answ
         context: null,
         bootstrapping: false,
       }
-      time.after(1, () => done({ type: 'written', refused: [dot], ...facts }))
+      time.after(1, () => request.done({ type: 'written', refused: [dot], ...facts }, member))
     },
   }
   const result = await readFrom(replicas, { ...plan, fallbacks: ['fallback'] }, wanted)
@@ -126,7 +133,7 @@ test('a read is repeated if a fallback answers before a primary, with a version 
       const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }
       time.after(member === 'z' ? 2 : 1, () => done({ type: 'answered', keyState, ...facts }))
     },
-    write: (_member, _write, _hintFor, _deadlineAt, done) => {
+    write: (member, _hintFor, request) => {
       const facts = {
         stored: false,
         durable: true,
@@ -135,7 +142,7 @@ test('a read is repeated if a fallback answers before a primary, with a version 
         context: null,
         bootstrapping: false,
       }
-      done({ type: 'written', refused: [second], ...facts })
+      request.done({ type: 'written', refused: [second], ...facts }, member)
     },
   }
   const result = await readFrom(replicas, { ...plan, primaries: ['x', 'y', 'z'], fallbacks: ['fallback'] })
@@ -165,7 +172,7 @@ test.each([
           ...{ type: 'answered', missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 },
           ...(known ? { keyState: known.keyState, same: true } : { keyState, same: false }),
         }),
-      write: (member, _write, _hintFor, _deadlineAt, done) => {
+      write: (member, _hintFor, request) => {
         reported.push(member)
         const facts = {
           stored: true,
@@ -175,7 +182,7 @@ test.each([
           context: null,
           bootstrapping: true,
         }
-        const report = (): void => done({ type: 'written', refused: [], ...facts })
+        const report = (): void => request.done({ type: 'written', refused: [], ...facts }, member)
         if (member === 'x') report()
         else if (!silent.includes(member)) time.after(1, report)
       },

@@ -83,7 +83,7 @@ async function written(reply: WriteReply | Refusal, settingsVersion?: number): P
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { replicas } = await replicasWith(reply, settingsVersion)
   const outgoing = { name: keyIn(primary!.clusterView, 1), keyState, intent: 'client', durable: true } as const
-  return new Promise((resolve) => replicas.write('y', outgoing, null, 1000, resolve))
+  return new Promise((resolve) => replicas.write('y', null, { question: outgoing, deadlineAt: 1000, done: resolve }))
 }
 
 test('an acknowledgement becomes a written answer', async () =>
@@ -111,7 +111,9 @@ test('nothing is sent while the bucket is being finalized', async () => {
   const { replicas, asked } = await replicasWith(WRITTEN, NOT_FINALIZED)
   const outgoing = { name: keyIn(primary!.clusterView, 1), keyState, intent: 'client', durable: true } as const
   for (const member of ['x', 'y']) {
-    const answer = await new Promise((resolve) => replicas.write(member, outgoing, null, 1000, resolve))
+    const answer = await new Promise((resolve) =>
+      replicas.write(member, null, { question: outgoing, deadlineAt: 1000, done: resolve }),
+    )
     expect(answer).toEqual({ type: 'refused', reason: 'stale-settings' })
   }
   expect(asked).toEqual([])
@@ -145,6 +147,12 @@ test('local reads and repairs wait for the disk until their deadline, and client
     expect(answer).toEqual({ type: 'failed' })
   }
   for (const intent of ['repair', 'client'] as const)
-    await new Promise((resolve) => replicas.write('x', { name, keyState, intent, durable: true }, null, 1000, resolve))
+    await new Promise((resolve) =>
+      replicas.write('x', null, {
+        question: { name, keyState, intent, durable: true },
+        deadlineAt: 1000,
+        done: resolve,
+      }),
+    )
   expect(budgets).toEqual([1000, 1000, 1000, Infinity])
 })

@@ -129,7 +129,7 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
           () => false,
         ),
         reachable: (member) => members.of(member).reachable,
-        write: (member, _write, hintFor, _deadlineAt, done) => {
+        write: (member, hintFor, request) => {
           // Only a primary whose send queue was full is asked again. Its earlier answer was not final.
           if (asked.has(member)) expect([hintFor, members.of(member).behaviour]).toEqual([null, 'unreachable'])
           asked.set(member, hintFor)
@@ -144,7 +144,7 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
           time.after(members.after(member), () => {
             const answer = writeAnswer(member, members.of(member).behaviour)
             heard.push({ at: time.now, from: member, hintFor, answer })
-            done(answer)
+            request.done(answer, member)
           })
         },
       }
@@ -159,24 +159,25 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
           onFullyReplicated: () => (isFullyReplicated = true),
         },
         {
-          plan: {
-            primaries: members.primaries,
-            writeTargets: members.primaries,
-            fallbacks: members.fallbacks,
-            others: null,
-            w: required,
-            sloppy,
-            silent: new Set(),
-          },
-          write: {
-            name: NAME,
-            keyState: write(version({ actor: A, counter: 1 }, 'v')),
-            intent: 'client',
-            durable: true,
-          },
+          primaries: members.primaries,
+          writeTargets: members.primaries,
+          fallbacks: members.fallbacks,
+          others: null,
+          w: required,
+          sloppy,
+          silent: new Set(),
+          deadlineAt: DEADLINE_MS,
+        },
+        {
+          name: NAME,
+          keyState: write(version({ actor: A, counter: 1 }, 'v')),
+          intent: 'client',
+          durable: true,
+        },
+        {
           explanation: null,
           onVerdict: (result) => (reported = { result, at: time.now }),
-          onEnd: () => {
+          onRoundEnd: () => {
             expect(finalized).toBeNull()
             finalized = isFullyReplicated
           },

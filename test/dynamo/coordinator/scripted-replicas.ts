@@ -5,6 +5,7 @@
 import { RequestBatch } from '../../../src/dynamo/coordinator/batch.ts'
 import { type Call, optionsAt } from '../../../src/dynamo/coordinator/calls.ts'
 import { DotAllocator } from '../../../src/dynamo/coordinator/dot-allocator.ts'
+import { SharedFanOuts } from '../../../src/dynamo/coordinator/fan-out.ts'
 import { KeyCoordinator, type KeyCoordinatorDeps } from '../../../src/dynamo/coordinator/key-coordinator.ts'
 import type { GetOptions, GetOutcome, PutOptions, PutOutcome } from '../../../src/dynamo/coordinator/operations.ts'
 import type { Pauses } from '../../../src/dynamo/coordinator/pauses.ts'
@@ -118,6 +119,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
   const deps: KeyCoordinatorDeps = {
     ...{ clock, replicas, readAllRate, clockBoundMs: 500, hedgeMs: 100, reachGraceMs: 0, readRepair: true },
     clusterView: () => clusterView,
+    fanOuts: new SharedFanOuts(clock, 100),
     notServing: () => null,
     membersBelow: () => [],
     hybrid: new HybridClock(),
@@ -151,7 +153,7 @@ function start(deps: KeyCoordinatorDeps, call: Call<'get'> | Call<'put'>): boole
   const opened = (call.items ?? [call.options]).map((item, at) => {
     if (fastPath?.tryStart(item, at)) return true
     if (call.method === 'get') answer(call, coordinator.get(optionsAt(call, at)), at)
-    else answer(call, coordinator.put(optionsAt(call, at)), at)
+    else answer(call, coordinator.put(optionsAt(call, at), batch), at)
     return false
   })
   return opened[0]!

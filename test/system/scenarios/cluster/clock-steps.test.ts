@@ -303,10 +303,10 @@ describe.for(['siblings', 'lww'] as const)('in %s, a write that follows a future
     const { replicas } = r0.node!.components!
     const write = replicas.write.bind(replicas)
     let isLosing = true
-    replicas.write = (member, outgoing, hintFor, deadlineAt, done) => {
-      isLosing &&= outgoing.intent === 'repair'
-      if (isLosing && member === r2.name) done({ type: 'unreachable' })
-      else write(member, outgoing, hintFor, deadlineAt, done)
+    replicas.write = (member, hintFor, request) => {
+      isLosing &&= request.question.intent === 'repair'
+      if (isLosing && member === r2.name) request.done({ type: 'unreachable' }, member)
+      else write(member, hintFor, request)
     }
     expect((await scenario.put(r0, 'later', { context, w: 'all' })).type).toBe('stored')
   })
@@ -328,8 +328,8 @@ describe('an idempotent lww write that loses to a future timestamp', () => {
   function filterWrites(host: Host, intercept: (member: string, write: OutgoingWrite) => boolean): void {
     const { replicas } = host.node!.components!
     const write = replicas.write.bind(replicas)
-    replicas.write = (member, outgoing, hintFor, deadlineAt, done) =>
-      intercept(member, outgoing) ? write(member, outgoing, hintFor, deadlineAt, done) : done({ type: 'failed' })
+    replicas.write = (member, hintFor, request) =>
+      intercept(member, request.question) ? write(member, hintFor, request) : request.done({ type: 'failed' }, member)
   }
 
   test('is not acknowledged on the strength of another attempt that reached one replica', async () => {
