@@ -1,0 +1,42 @@
+# Runs every workload of the simulator on fresh seeds. It is apart from ci.yml, whose verdict on a commit never changes.
+name: Nightly seeds
+
+on:
+  schedule:
+    - cron: '23 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  simulate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        workload: [ordinary, atomic, data-types, buckets, transactions, operator]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: npm ci --no-audit --no-fund
+      - name: Run fresh seeds
+        # Naming the shell turns on pipefail, without which tee would hide a failure.
+        shell: bash
+        env:
+          WORKLOAD: ${{ matrix.workload }}
+          SEED_COUNT: 1000
+        run: |
+          first=$(shuf -i 1000000-2000000000 -n 1)
+          options=(--seeds "$first..$((first + SEED_COUNT - 1))" --stop-first)
+          if [ "$WORKLOAD" != ordinary ]; then options+=("--$WORKLOAD"); fi
+          echo "At commit $GITHUB_SHA: npm run simulate -- ${options[*]}" | tee -a "$GITHUB_STEP_SUMMARY"
+          if ! npm run -s simulate -- "${options[@]}" --jobs "$(nproc)" | tee "$RUNNER_TEMP/report.txt"; then
+            sed -n '/; replay: /s/^ */::error::/p' "$RUNNER_TEMP/report.txt"
+            exit 1
+          fi
