@@ -1,10 +1,10 @@
-// Reads the commands and flags of the upgrade procedure from docs/operations/upgrading.md, so that the scenario does what the guide
-// tells an operator to do.
+// Reads the commands and flags that secure a running cluster from docs/operations/security.md, so that the scenario
+// does what the guide tells an operator to do.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-const GUIDE = new URL('../../../docs/operations/upgrading.md', import.meta.url)
+const GUIDE = new URL('../../../docs/operations/security.md', import.meta.url)
 const HEADING = '## Securing a running cluster'
 
 export interface Guide {
@@ -30,6 +30,6 @@ export function readGuide(folder: string, newSecret: string | null): Guide {
     }),
   }
   if (guide.tokenCommands.length === 0 || guide.rounds.length < 2)
-    throw new Error(`docs/operations/upgrading.md lacks the token commands or the table of rounds under "${HEADING}"`)
+    throw new Error(`docs/operations/security.md lacks the token commands or the table of rounds under "${HEADING}"`)
   return guide
 }
