@@ -3,28 +3,18 @@
 import { invalid, millisecondsOf, shown } from './arguments.ts'
 import { ConflictError } from './errors.ts'
 import { type Fields, isRecord } from './operations.ts'
+import type { BucketSettings } from './types.ts'
 
-const FIXED = ['n', 'conflict', 'durability', 'eviction']
-export const SETTING_NAMES: readonly string[] = [
-  ...FIXED,
-  ...['r', 'w', 'sloppy', 'ttlSeconds', 'ttlJitter', 'maxBytes'],
-  ...[
-    'staleWhileRevalidateSeconds',
-    'negativeTtlSeconds',
-    'localCacheMs',
-    'values',
-    'ordered',
-    'changesSeconds',
-    'preset',
-  ],
-]
-export const SETTINGS_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
-  ['sessions', { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' }],
-  ['cache', { conflict: 'lww', durability: 'memory', eviction: true, r: 1, ttlJitter: 0.1 }],
-  ['locks', { conflict: 'atomic', durability: 'durable', r: 'quorum', w: 'quorum', sloppy: false }],
-])
-/** A node leaves these out while they have their defaults. */
-export const OMITTED_SETTINGS: Fields = {
+/** A node leaves some settings out of its answer while they have their defaults. */
+export const DEFAULT_SETTINGS: Required<BucketSettings> & Fields = {
+  n: 3,
+  r: 'quorum',
+  w: 'quorum',
+  sloppy: true,
+  conflict: 'siblings',
+  durability: 'durable',
+  ttlSeconds: null,
+  ttlJitter: 0,
   eviction: false,
   maxBytes: null,
   staleWhileRevalidateSeconds: 0,
@@ -34,6 +24,14 @@ export const OMITTED_SETTINGS: Fields = {
   ordered: false,
   changesSeconds: 0,
 }
+export const FIXED: readonly string[] = ['n', 'conflict', 'durability', 'eviction']
+const FREE = Object.keys(DEFAULT_SETTINGS).filter((name) => !FIXED.includes(name))
+export const SETTING_NAMES: readonly string[] = [...FIXED, ...FREE, 'preset']
+export const SETTINGS_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
+  ['sessions', { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' }],
+  ['cache', { conflict: 'lww', durability: 'memory', eviction: true, r: 1, ttlJitter: 0.1 }],
+  ['locks', { conflict: 'atomic', durability: 'durable', r: 'quorum', w: 'quorum', sloppy: false }],
+])
 
 /** Converts the spellings of `quorate bucket` to those that every release reads. Nodes refuse what remains invalid. */
 export function canonicalSettings(given: unknown): Fields {
@@ -50,11 +48,11 @@ export function canonicalSettings(given: unknown): Fields {
 }
 
 function valueOf(name: string, text: string): unknown {
-  if (name === 'sloppy' || name === 'eviction' || name === 'ordered')
+  if (typeof DEFAULT_SETTINGS[name] === 'boolean')
     return /^(true|\??1|yes|on)$/.test(text) || (/^(false|\??0|no|off)$/.test(text) ? false : text)
   if (/^(\d+|\d*\.\d+)$/.test(text)) return Number(text)
   const isNone = text === 'none' || text === 'null'
-  if (isNone && (name === 'ttlSeconds' || name === 'maxBytes')) return null
+  if (isNone && DEFAULT_SETTINGS[name] === null) return null
   if (!/(Seconds|Ms)$/.test(name)) return text
   const ms = isNone ? 0 : Math.round(millisecondsOf(text, 1))
   if (Number.isNaN(ms)) return text
@@ -79,7 +77,7 @@ export function checkAgainstExisting(bucket: string, settings: Fields, existing:
   checkSettingNames(settings, existing)
   const { preset } = settings
   const wanted = { ...SETTINGS_BY_PRESET.get(preset), ...settings }
-  const actual = { ...OMITTED_SETTINGS, ...existing }
+  const actual = { ...DEFAULT_SETTINGS, ...existing }
   const name = FIXED.find((one) => one in wanted && wanted[one] !== actual[one])
   if (name === undefined) return
   const found = `bucket ${shown(bucket)} has ${name}=${String(actual[name])}, not ${String(wanted[name])}`
@@ -89,7 +87,7 @@ export function checkAgainstExisting(bucket: string, settings: Fields, existing:
 
 /** Describes each requested setting that the existing bucket does not have. */
 export function unappliedSettings({ preset, ...settings }: Fields, existing: Fields): string[] {
-  const actual = { ...OMITTED_SETTINGS, ...existing }
+  const actual = { ...DEFAULT_SETTINGS, ...existing }
   return Object.entries({ ...SETTINGS_BY_PRESET.get(preset), ...settings })
     .filter(([name, wanted]) => comparable(wanted) !== comparable(actual[name]))
     .map(([name, wanted]) => `${name} at ${shown(actual[name])} instead of ${shown(wanted)}`)

@@ -4,21 +4,20 @@
 // compare tables by their bytes, so the fields have a fixed order and newer ones are written only where they are in use.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
-import { CONFLICT_MODES, type ConflictMode } from '../causality/merge-policy.ts'
+import { NO_FEATURE_LEVEL } from '../feature-levels.ts'
 import {
   type BucketSettings,
   DEFAULT_BUCKET,
-  DEFAULT_CACHE,
-  DEFAULT_LEVEL_2,
   externalSettings,
   FREE_SETTINGS,
   type FreeSetting,
-  type Level,
-  level2SettingIn,
-  VALUE_PLACES,
-  type ValuePlace,
+  SETTING_NAMES,
+  SETTINGS,
+  settingsAtLevel,
+  settingsFrom,
 } from './bucket-settings.ts'
 import { sortedByName } from './identity.ts'
+import { type Guard, isCount } from './setting-types.ts'
 
 export interface BucketEntry {
   readonly settings: BucketSettings
@@ -46,10 +45,14 @@ export function editsAfter(entry: BucketEntry, changes: Partial<BucketSettings>,
   return edits
 }
 
-/** The entry as a node of feature level 1 holds it. */
-export function atLevel1({ edits: _, ...entry }: BucketEntry): BucketEntry {
-  const { settings } = entry
-  return level2SettingIn(settings) === undefined ? entry : { ...entry, settings: { ...settings, ...DEFAULT_LEVEL_2 } }
+export function withoutEdits(entry: BucketEntry): BucketEntry {
+  const { edits, ...rest } = entry
+  return edits ? rest : entry
+}
+
+/** Resets the settings that a node of this feature level does not know. */
+export function withoutSettingsAbove(entry: BucketEntry, level: number): BucketEntry {
+  return { ...entry, settings: settingsAtLevel(entry.settings, level) }
 }
 
 export function isReserved({ reservation = 0 }: BucketEntry): boolean {
@@ -68,17 +71,20 @@ export function rankOf({ generation, revision }: BucketEntry): number {
   return generation * REVISIONS_PER_GENERATION + revision
 }
 
+const SETTING_FIELDS = SETTING_NAMES.toSorted()
+const ENTRY_FIELDS = [...SETTING_FIELDS, 'reservation', 'reserved', 'edits', 'base']
+
 /** Caches encodings, because there may be many entries of deleted buckets and they share a few settings objects. */
 const texts = new WeakMap<BucketSettings, string>()
 
 export function settingsJson(settings: BucketSettings): string {
   let text = texts.get(settings)
-  if (text === undefined)
-    texts.set(settings, (text = JSON.stringify(externalSettings(settings), Object.keys(DEFAULT_BUCKET).sort())))
+  if (text === undefined) {
+    text = JSON.stringify(externalSettings(settings), SETTING_FIELDS)
+    texts.set(settings, text)
+  }
   return text
 }
-
-const ENTRY_FIELDS = [...Object.keys(DEFAULT_BUCKET).sort(), 'reservation', 'reserved', 'edits', 'base']
 
 export function encodeEntry(entry: BucketEntry): Buffer {
   const writer = new ByteWriter()
@@ -136,38 +142,19 @@ function parseSettings(text: string): Parsed {
   } catch {
     throw new MalformedBytes('bucket settings are not JSON')
   }
-  const given = new Map<string, unknown>([DEFAULT_CACHE, DEFAULT_LEVEL_2, parsed ?? {}].flatMap(Object.entries))
-  const count = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 1
-  const level = (value: unknown): value is Level =>
-    value === 'one' || value === 'quorum' || value === 'all' || (Number.isInteger(value) && (value as number) >= 1)
-  const amount = (value: unknown): value is number => typeof value === 'number' && value >= 0
-  const read = <T>(name: keyof BucketSettings | 'reservation' | 'reserved', ok: (value: unknown) => value is T): T => {
-    const value = given.get(name)
-    if (!ok(value)) throw new MalformedBytes(`invalid bucket setting ${name}`)
+  const given = new Map<string, unknown>(Object.entries(parsed ?? {}))
+  const read = <T>(field: string, accepts: Guard<T>): T => {
+    const value = given.get(field)
+    if (!accepts(value)) throw new MalformedBytes(`invalid bucket setting ${field}`)
     return value
   }
-  const boolean = (value: unknown): value is boolean => typeof value === 'boolean'
-  const limit = (value: unknown): value is number | null => value === null || amount(value)
-  const mode = (value: unknown): value is ConflictMode => CONFLICT_MODES.some((one) => one === value)
-  const settings: BucketSettings = {
-    n: read('n', (value): value is number => count(value) && value <= 15),
-    r: read('r', level),
-    w: read('w', level),
-    sloppy: read('sloppy', boolean),
-    conflict: read(given.has('reservation') ? 'reserved' : 'conflict', mode),
-    durability: read('durability', (value): value is 'durable' | 'memory' => value === 'durable' || value === 'memory'),
-    ttlSeconds: read('ttlSeconds', limit),
-    ttlJitter: read('ttlJitter', (value): value is number => amount(value) && value <= 1),
-    eviction: read('eviction', boolean),
-    maxBytes: read('maxBytes', limit),
-    staleWhileRevalidateSeconds: read('staleWhileRevalidateSeconds', amount),
-    negativeTtlSeconds: read('negativeTtlSeconds', amount),
-    localCacheMs: read('localCacheMs', amount),
-    values: read('values', (value): value is ValuePlace => VALUE_PLACES.some((one) => one === value)),
-    ordered: read('ordered', boolean),
-    changesSeconds: read('changesSeconds', amount),
-  }
-  if (given.has('reservation')) return { settings, reservation: read('reservation', count) }
+  const settings = settingsFrom((name) => {
+    const setting = SETTINGS[name]
+    if (setting.level > NO_FEATURE_LEVEL && !given.has(name)) return setting.default
+    const field = name === 'conflict' && given.has('reservation') ? 'reserved' : name
+    return read<unknown>(field, setting.accepts)
+  })
+  if (given.has('reservation')) return { settings, reservation: read('reservation', isCount) }
   return given.has('edits') ? { settings, edits: parseEdits(given.get('edits')) } : { settings }
 }
 

@@ -7,8 +7,17 @@
 // In every other case one entry wins as a whole, as it does on nodes below feature level 3: the one with the higher
 // generation, then the higher revision, then the later reservation, and then the greater encoding.
 
-import { atLevel1, type BucketEntry, type BucketTable, encodeEntry, rankOf, settingsJson } from './bucket-entries.ts'
-import { cacheSettingIn, fixedSettingChanged, FREE_SETTINGS, level2SettingIn } from './bucket-settings.ts'
+import { LEVEL_OF } from '../feature-levels.ts'
+import {
+  type BucketEntry,
+  type BucketTable,
+  encodeEntry,
+  rankOf,
+  settingsJson,
+  withoutEdits,
+  withoutSettingsAbove,
+} from './bucket-entries.ts'
+import { cacheSettingIn, fixedSettingChanged, FREE_SETTINGS, usesSettingAbove } from './bucket-settings.ts'
 
 /** Returns `a` itself if `b` adds nothing to it. */
 function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
@@ -35,11 +44,6 @@ function mergeBySetting(a: BucketEntry, b: BucketEntry): BucketEntry | null {
   return { settings, edits, generation: a.generation, revision: Math.max(a.revision, b.revision) }
 }
 
-function withoutEdits(entry: BucketEntry): BucketEntry {
-  const { edits, ...rest } = entry
-  return edits ? rest : entry
-}
-
 /** Chooses between two entries of one generation and revision. */
 function breakTie(a: BucketEntry, b: BucketEntry): BucketEntry {
   if (a.reservation !== b.reservation) return (a.reservation ?? 0) > (b.reservation ?? 0) ? a : b
@@ -47,12 +51,13 @@ function breakTie(a: BucketEntry, b: BucketEntry): BucketEntry {
   // A member that was rolled back to level 0 returns the same revision without its cache settings.
   const hasCacheSettings = cacheSettingIn(a.settings) !== undefined
   if (hasCacheSettings !== (cacheSettingIn(b.settings) !== undefined)) return hasCacheSettings ? a : b
-  // Members of level 1 must pick the same winner, so compare the settings that they know first.
-  const order = Buffer.compare(encodeEntry(atLevel1(a)), encodeEntry(atLevel1(b)))
+  // Members that know nothing newer than the cache settings must pick the same winner, so compare what they know first.
+  const level = LEVEL_OF.bucketModes
+  const order = Buffer.compare(encodeEntry(withoutSettingsAbove(a, level)), encodeEntry(withoutSettingsAbove(b, level)))
   if (order !== 0) return order > 0 ? a : b
-  // A member of level 1 returns the same revision without the settings of level 2.
-  const hasLevel2Settings = level2SettingIn(a.settings) !== undefined
-  if (hasLevel2Settings !== (level2SettingIn(b.settings) !== undefined)) return hasLevel2Settings ? a : b
+  // Such a member returns the same revision without the newer settings.
+  const hasNewerSettings = usesSettingAbove(a.settings, level)
+  if (hasNewerSettings !== usesSettingAbove(b.settings, level)) return hasNewerSettings ? a : b
   return Buffer.compare(encodeEntry(a), encodeEntry(b)) >= 0 ? a : b
 }
 

@@ -1,85 +1,98 @@
-// The settings of one bucket: their defaults and presets, which of them are fixed, and which contradict each other.
-// `bucket-entries.ts` versions and encodes them, and `bucket-merge.ts` merges the versions of two members.
+// The settings of one bucket. Each is one row of `SETTINGS`, from which its type, its encoding (`bucket-entries.ts`),
+// its merging (`bucket-merge.ts`) and its check during an upgrade follow. The presets and the rules on which settings
+// contradict each other are here too.
 
-import type { ConflictMode } from '../causality/merge-policy.ts'
+import { CONFLICT_MODES, MERGE_POLICIES } from '../causality/merge-policy.ts'
+import { LEVEL_OF, NO_FEATURE_LEVEL } from '../feature-levels.ts'
+import {
+  type Guard,
+  isAmount,
+  isAmountOrNull,
+  isBoolean,
+  isFraction,
+  isOneOf,
+  isQuorum,
+  isReplicationFactor,
+  type LEVEL_NAMES,
+} from './setting-types.ts'
 
 /** A replica count: a number, or a name that is resolved against the effective N. */
-export type Level = number | 'one' | 'quorum' | 'all'
+export type Level = number | (typeof LEVEL_NAMES)[number]
 
-/** The settings of feature level 1. Nodes of level 0 drop them, so they are encoded only where they are in use. */
-export interface CacheSettings {
-  /** Whether replicas may drop values to stay within their memory budget. Needs `lww`. */
-  readonly eviction: boolean
-  /** The bucket's memory budget on each node; null for whatever the other buckets leave. */
-  readonly maxBytes: number | null
-  /** How long after its expiry a value may still be served to lease reads. */
-  readonly staleWhileRevalidateSeconds: number
-  /** How long a lease holder's "does not exist" is remembered. */
-  readonly negativeTtlSeconds: number
-  /** How old a hot key's R=1 answer from the coordinator's memory may be. */
-  readonly localCacheMs: number
-}
+export const DURABILITIES = ['durable', 'memory'] as const
 
 export const VALUE_PLACES = ['auto', 'disk', 'memory'] as const
 export type ValuePlace = (typeof VALUE_PLACES)[number]
 
-/** The settings of feature level 2. Older nodes drop them, so each is encoded only where it differs from its default. */
-export interface Level2Settings {
-  /** When values move to disk: once memory runs short, soon after they are written, or never. See `placeOfValues`. */
-  readonly values: ValuePlace
-  /** Whether replicas keep an index of the keys in byte order, which ordered listings need. */
-  readonly ordered: boolean
-  /** How far a consumer of the change feed may fall behind; 0 for no feed. Tombstones are kept at least this long. */
-  readonly changesSeconds: number
-}
-
 /** Thirty days. Tombstones stay in memory for up to twice as long. */
 export const CHANGES_SECONDS_MAX = 2_592_000
 
-export interface BucketSettings extends CacheSettings, Level2Settings {
-  /** Replication factor, 1..15. The effective N is the smaller of this and the number of members. */
-  readonly n: number
-  readonly r: Level
-  readonly w: Level
-  readonly sloppy: boolean
-  readonly conflict: ConflictMode
-  readonly durability: 'durable' | 'memory'
+interface Setting {
+  readonly accepts: Guard<unknown>
+  readonly default: unknown
+  /** The feature level that introduced the setting. A node below it drops the setting. */
+  readonly level: number
+  /**
+   * False for a setting that determines where and how existing data is stored. It is fixed once the bucket is
+   * configured or holds keys.
+   */
+  readonly canChange: boolean
+}
+
+/** The HTTP API shows the settings in this order. */
+export const SETTINGS = {
+  /** The replication factor. The effective N is the smaller of this and the number of members. */
+  n: { accepts: isReplicationFactor, default: 3, level: NO_FEATURE_LEVEL, canChange: false },
+  r: { accepts: isQuorum, default: 'quorum', level: NO_FEATURE_LEVEL, canChange: true },
+  w: { accepts: isQuorum, default: 'quorum', level: NO_FEATURE_LEVEL, canChange: true },
+  sloppy: { accepts: isBoolean, default: true, level: NO_FEATURE_LEVEL, canChange: true },
+  conflict: { accepts: isOneOf(CONFLICT_MODES), default: 'siblings', level: NO_FEATURE_LEVEL, canChange: false },
+  durability: { accepts: isOneOf(DURABILITIES), default: 'durable', level: NO_FEATURE_LEVEL, canChange: false },
   /** Expiry in seconds of a PUT without Quorate-TTL; null for none. */
-  readonly ttlSeconds: number | null
-  /** The default TTL is shortened by a random fraction up to this (0..1), which spreads the expiry of keys. */
-  readonly ttlJitter: number
+  ttlSeconds: { accepts: isAmountOrNull, default: null, level: NO_FEATURE_LEVEL, canChange: true },
+  /** The default TTL is shortened by a random fraction up to this, which spreads the expiry of keys. */
+  ttlJitter: { accepts: isFraction, default: 0, level: NO_FEATURE_LEVEL, canChange: true },
+  /** Whether replicas may drop values to stay within their memory budget. Needs `lww`. */
+  eviction: { accepts: isBoolean, default: false, level: LEVEL_OF.bucketModes, canChange: false },
+  /** The bucket's memory budget on each node; null for whatever the other buckets leave. */
+  maxBytes: { accepts: isAmountOrNull, default: null, level: LEVEL_OF.bucketModes, canChange: true },
+  /** How long after its expiry a value may still be served to lease reads. */
+  staleWhileRevalidateSeconds: { accepts: isAmount, default: 0, level: LEVEL_OF.bucketModes, canChange: true },
+  /** How long a lease holder's "does not exist" is remembered. */
+  negativeTtlSeconds: { accepts: isAmount, default: 0, level: LEVEL_OF.bucketModes, canChange: true },
+  /** How old a hot key's R=1 answer from the coordinator's memory may be. */
+  localCacheMs: { accepts: isAmount, default: 0, level: LEVEL_OF.bucketModes, canChange: true },
+  /** When values move to disk: once memory runs short, soon after they are written, or never. See `placeOfValues`. */
+  values: { accepts: isOneOf(VALUE_PLACES), default: 'auto', level: LEVEL_OF.storageSettings, canChange: true },
+  /** Whether replicas keep an index of the keys in byte order, which ordered listings need. */
+  ordered: { accepts: isBoolean, default: false, level: LEVEL_OF.storageSettings, canChange: true },
+  /** How far a consumer of the change feed may fall behind; 0 for no feed. Tombstones are kept at least this long. */
+  changesSeconds: { accepts: isAmount, default: 0, level: LEVEL_OF.storageSettings, canChange: true },
+} as const satisfies Record<string, Setting>
+
+type Rows = typeof SETTINGS
+type SettingName = keyof Rows
+/** The names of the settings whose rows have these fields. */
+type NamesWith<Fields> = { [Name in SettingName]: Rows[Name] extends Fields ? Name : never }[SettingName]
+
+export type BucketSettings = {
+  readonly [Name in keyof Rows]: Rows[Name]['accepts'] extends Guard<infer Value> ? Value : never
+}
+export type FreeSetting = NamesWith<{ canChange: true }>
+
+export const SETTING_NAMES = Object.keys(SETTINGS) as readonly SettingName[]
+export const FIXED_SETTINGS: readonly SettingName[] = SETTING_NAMES.filter((name) => !SETTINGS[name].canChange)
+export const FREE_SETTINGS: readonly FreeSetting[] = SETTING_NAMES.filter(
+  (name): name is FreeSetting => SETTINGS[name].canChange,
+)
+const CACHE_SETTINGS = SETTING_NAMES.filter((name) => SETTINGS[name].level === LEVEL_OF.bucketModes)
+
+/** `valueOf` must return a value that the setting accepts. */
+export function settingsFrom(valueOf: (name: SettingName) => unknown): BucketSettings {
+  return Object.fromEntries(SETTING_NAMES.map((name) => [name, valueOf(name)])) as BucketSettings
 }
 
-export const DEFAULT_CACHE: CacheSettings = {
-  eviction: false,
-  maxBytes: null,
-  staleWhileRevalidateSeconds: 0,
-  negativeTtlSeconds: 0,
-  localCacheMs: 0,
-}
-
-const CACHE_SETTINGS = Object.keys(DEFAULT_CACHE) as readonly (keyof CacheSettings)[]
-
-export const DEFAULT_LEVEL_2: Level2Settings = {
-  values: 'auto',
-  ordered: false,
-  changesSeconds: 0,
-}
-
-const LEVEL_2_SETTINGS = Object.keys(DEFAULT_LEVEL_2) as readonly (keyof Level2Settings)[]
-
-export const DEFAULT_BUCKET: BucketSettings = {
-  n: 3,
-  r: 'quorum',
-  w: 'quorum',
-  sloppy: true,
-  conflict: 'siblings',
-  durability: 'durable',
-  ttlSeconds: null,
-  ttlJitter: 0,
-  ...DEFAULT_CACHE,
-  ...DEFAULT_LEVEL_2,
-}
+export const DEFAULT_BUCKET: BucketSettings = settingsFrom((name) => SETTINGS[name].default)
 
 export type Preset = 'sessions' | 'cache' | 'locks'
 
@@ -90,54 +103,58 @@ export const PRESETS: Readonly<Record<Preset, Partial<BucketSettings>>> = {
   locks: { conflict: 'atomic', durability: 'durable', r: 'quorum', w: 'quorum', sloppy: false },
 }
 
-/** Fixed once the bucket is configured or holds keys, because they determine where and how existing data is stored. */
-export const FIXED_SETTINGS = ['n', 'conflict', 'durability', 'eviction'] as const
-/** These may change at any time. */
-export const FREE_SETTINGS = [
-  'r',
-  'w',
-  'sloppy',
-  'ttlSeconds',
-  'ttlJitter',
-  'maxBytes',
-  'staleWhileRevalidateSeconds',
-  'negativeTtlSeconds',
-  'localCacheMs',
-  'values',
-  'ordered',
-  'changesSeconds',
-] as const
-
-export type FreeSetting = (typeof FREE_SETTINGS)[number]
-
 /** The first fixed setting in which the two differ, if there is one. */
 export function fixedSettingChanged(a: BucketSettings, b: BucketSettings): keyof BucketSettings | undefined {
   return FIXED_SETTINGS.find((name) => a[name] !== b[name])
 }
 
-/** The first cache setting that differs from its default, if there is one. */
-export function cacheSettingIn(settings: Partial<CacheSettings>): keyof CacheSettings | undefined {
-  return CACHE_SETTINGS.find((name) => settings[name] !== undefined && settings[name] !== DEFAULT_CACHE[name])
+/** A setting is in use if it differs from its default. */
+function isInUse(settings: Partial<BucketSettings>, name: SettingName): boolean {
+  return settings[name] !== undefined && settings[name] !== DEFAULT_BUCKET[name]
 }
 
-/** The first setting of feature level 2 that differs from its default, if there is one. */
-export function level2SettingIn(settings: Partial<Level2Settings>): keyof Level2Settings | undefined {
-  return LEVEL_2_SETTINGS.find((name) => settings[name] !== undefined && settings[name] !== DEFAULT_LEVEL_2[name])
+/** The first cache setting that is in use, if there is one. */
+export function cacheSettingIn(settings: BucketSettings): SettingName | undefined {
+  return CACHE_SETTINGS.find((name) => isInUse(settings, name))
 }
 
-type NewerSettings = CacheSettings & Level2Settings
+/** Whether a node of this feature level would drop a setting that is in use. */
+export function usesSettingAbove(settings: BucketSettings, level: number): boolean {
+  return SETTING_NAMES.some((name) => SETTINGS[name].level > level && isInUse(settings, name))
+}
+
+/** What is left of the settings after they have passed through a node of this feature level. */
+export function settingsAtLevel(settings: BucketSettings, level: number): BucketSettings {
+  if (!usesSettingAbove(settings, level)) return settings
+  return settingsFrom((name) => (SETTINGS[name].level > level ? DEFAULT_BUCKET[name] : settings[name]))
+}
+
+/** The mode or setting in `changes` that needs the highest feature level; null if every node understands them all. */
+export function newestFeatureIn(changes: Partial<BucketSettings>): { feature: string; level: number } | null {
+  let feature = changes.conflict === undefined ? null : MERGE_POLICIES[changes.conflict].feature
+  let level: number = feature === null ? NO_FEATURE_LEVEL : LEVEL_OF.bucketModes
+  for (const name of SETTING_NAMES) {
+    if (SETTINGS[name].level <= level || !isInUse(changes, name)) continue
+    feature = name
+    level = SETTINGS[name].level
+  }
+  return feature === null ? null : { feature, level }
+}
+
+type ExternalSettings = Partial<BucketSettings> & Pick<BucketSettings, NamesWith<{ level: typeof NO_FEATURE_LEVEL }>>
 
 /**
- * The settings as they are stored, sent and shown. Newer settings are left out unless they are in use, because older
- * nodes compare settings by their bytes.
+ * The settings as they are stored, sent and shown. Those with a feature level are left out unless they are in use,
+ * because older nodes compare settings by their bytes. The cache settings appear together if one of them is in use.
  */
-export function externalSettings(
-  settings: BucketSettings,
-): Omit<BucketSettings, keyof NewerSettings> & Partial<NewerSettings> {
+export function externalSettings(settings: BucketSettings): ExternalSettings {
+  const hasCacheSettings = cacheSettingIn(settings) !== undefined
   const external = { ...settings }
-  if (cacheSettingIn(settings) === undefined) for (const name of CACHE_SETTINGS) Reflect.deleteProperty(external, name)
-  for (const name of LEVEL_2_SETTINGS)
-    if (settings[name] === DEFAULT_LEVEL_2[name]) Reflect.deleteProperty(external, name)
+  for (const name of SETTING_NAMES) {
+    if (SETTINGS[name].level === NO_FEATURE_LEVEL) continue
+    const isKept = CACHE_SETTINGS.includes(name) ? hasCacheSettings : isInUse(settings, name)
+    if (!isKept) Reflect.deleteProperty(external, name)
+  }
   return external
 }
 
@@ -170,7 +187,7 @@ export function whyContradictory(settings: BucketSettings): string | null {
     return 'changesSeconds needs eviction to be false: a cache drops keys without a tombstone, so a feed would miss that'
   if (settings.eviction)
     return settings.conflict === 'lww' ? null : `eviction needs conflict to be lww (got "${settings.conflict}")`
-  const orphan = cacheSettingIn({ ...settings, localCacheMs: DEFAULT_CACHE.localCacheMs })
+  const orphan = cacheSettingIn({ ...settings, localCacheMs: DEFAULT_BUCKET.localCacheMs })
   return orphan === undefined ? null : `${orphan} needs eviction to be true; the preset "cache" turns it on`
 }
 

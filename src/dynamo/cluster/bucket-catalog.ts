@@ -4,14 +4,16 @@
 // Invariant: a bucket's generation never decreases, so a generation that is deleted here stays deleted.
 
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
+import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'
 import {
-  atLevel1,
   type BucketEntry,
   type BucketTable,
   decodeBucketTable,
   encodeBucketTable,
   isReserved,
+  withoutEdits,
+  withoutSettingsAbove,
 } from '../../core/membership/bucket-entries.ts'
 import { mergeBucketTables } from '../../core/membership/bucket-merge.ts'
 import { type BucketSettings, fixedSettingChanged } from '../../core/membership/bucket-settings.ts'
@@ -271,8 +273,9 @@ export function wasDeleted({ generation, revision }: BucketEntry): boolean {
   return generation > (revision > 0 ? 1 : 0)
 }
 
-/** Ignores the settings of feature level 2, so that a member that was rolled back still serves the bucket. */
+/** Ignores what is newer than the cache settings, so that a member that was rolled back still serves the bucket. */
 function versionOf(bucket: string, entry: BucketEntry): number {
   if (entry.revision === 0 && !isReserved(entry)) return 0
-  return hash64(encodeBucketTable(new Map([[bucket, atLevel1(entry)]])).toString('latin1')).hi
+  const compared = withoutSettingsAbove(withoutEdits(entry), LEVEL_OF.bucketModes)
+  return hash64(encodeBucketTable(new Map([[bucket, compared]])).toString('latin1')).hi
 }

@@ -2,9 +2,11 @@
 // request body allows unknown properties.
 
 import { type Static, type TSchema, Type } from 'typebox'
+import { CONFLICT_MODES } from '../../core/causality/merge-policy.ts'
 import {
   type BucketSettings,
   CHANGES_SECONDS_MAX,
+  DURABILITIES,
   type Preset,
   PRESETS,
   VALUE_PLACES,
@@ -56,11 +58,11 @@ export const BucketJson = only({
   w: LevelJson,
   sloppy: flag('Whether fallbacks may replace unreachable primary replicas (sloppy quorum).'),
   conflict: oneOf(
-    ['siblings', 'lww', 'atomic', 'counter', 'set', 'map'],
+    CONFLICT_MODES,
     'How concurrent writes are resolved: kept as siblings, last write wins, ordered by a majority of the primary replicas (`atomic`, which is linearizable), or merged as a `counter`, `set` or `map`. Fixed under the same conditions as `n`.',
   ),
   durability: oneOf(
-    ['durable', 'memory'],
+    DURABILITIES,
     'Whether a write waits until it is on disk (`durable`) or only until it is in memory. Fixed under the same conditions as `n`.',
   ),
   ttlSeconds: orNull(Type.Number({ exclusiveMinimum: 0, maximum: TTL_SECONDS_MAX })),
@@ -112,7 +114,7 @@ export const BucketJson = only({
         'How long a consumer of the change feed may be away. With 0 (the default, which is not shown) there is no feed. Not with `eviction`.',
     }),
   ),
-})
+} satisfies Record<keyof BucketSettings, TSchema>)
 
 const bucketChanges = Type.Partial(BucketJson, { additionalProperties: false })
 

@@ -6,12 +6,7 @@
 import type { BucketPrecondition } from '../../dynamo/cluster/bucket-catalog.ts'
 import type { DeletionOptions } from '../../dynamo/cluster/bucket-deletion.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
-import {
-  type BucketSettings,
-  cacheSettingIn,
-  changesNothing,
-  level2SettingIn,
-} from '../../core/membership/bucket-settings.ts'
+import { type BucketSettings, changesNothing, newestFeatureIn } from '../../core/membership/bucket-settings.ts'
 import type { Change } from '../../core/membership/changes.ts'
 import { TAIL_BYTES_MIN } from '../../core/bytes.ts'
 import { afterMicrotasks } from '../../dynamo/link/outbox.ts'
@@ -54,7 +49,6 @@ import { askAboutScript } from './status/member-poll.ts'
 import { NodeStatus } from './status/node-status.ts'
 import type { ScriptRequest } from '../../support/protocol/messages.ts'
 import type { Components } from './components.ts'
-import { MERGE_POLICIES } from '../../core/causality/merge-policy.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 
 /** How long an operator's request waits for this node to become eligible to propose a membership change. */
@@ -172,11 +166,9 @@ export class QuorateNode implements NodeApi {
     const { settings, configured, reserved = false } = buckets.stateOf(bucket)
     const isInForce = changesNothing({ settings, configured: configured || reserved }, changes)
     if (isInForce) return null
-    const storageSetting = level2SettingIn(changes)
-    const mode = changes.conflict === undefined ? undefined : MERGE_POLICIES[changes.conflict].feature
-    const feature = storageSetting ?? mode ?? cacheSettingIn(changes)
-    if (feature === undefined) return null
-    const level = storageSetting === undefined ? LEVEL_OF.bucketModes : LEVEL_OF.storageSettings
+    const newest = newestFeatureIn(changes)
+    if (newest === null) return null
+    const { feature, level } = newest
     const members = featureLevels.membersBelow(level)
     return members.length > 0 ? { type: 'upgrade-required', feature, members } : null
   }

@@ -1,13 +1,21 @@
 // The `property=value` arguments of `quorate bucket`: their names, spellings and completions.
 
 import type { Command } from 'commander'
-import { type BucketSettings, DEFAULT_BUCKET, PRESETS, VALUE_PLACES } from '../../core/membership/bucket-settings.ts'
+import {
+  type BucketSettings,
+  DEFAULT_BUCKET,
+  DURABILITIES,
+  PRESETS,
+  SETTING_NAMES,
+  VALUE_PLACES,
+} from '../../core/membership/bucket-settings.ts'
+import { LEVEL_NAMES } from '../../core/membership/setting-types.ts'
 import { parseBoolean, parseDuration, parseSize, unquote } from '../../support/config/units.ts'
 import { UsageError } from '../command/exit-status.ts'
 import { quote } from '../command/text.ts'
 import { type CommandIo, warn } from './command-io.ts'
 
-export const PROPERTIES: readonly string[] = [...Object.keys(DEFAULT_BUCKET), 'preset']
+export const PROPERTIES: readonly string[] = [...SETTING_NAMES, 'preset']
 
 const ALIASES: ReadonlyMap<string, string> = new Map([
   ['ttl', 'ttlSeconds'],
@@ -29,19 +37,16 @@ export const MODES_HELP: string = [
   '\nExample: quorate bucket prefs mode=lww ttl=30d',
 ].join('\n')
 
-const LEVELS = ['one', 'quorum', 'all']
-const SWITCH = ['true', 'false']
+const SWITCHES: readonly string[] = SETTING_NAMES.filter((name) => typeof DEFAULT_BUCKET[name] === 'boolean')
 const CHOICES = {
   conflict: Object.keys(MODES),
   mode: Object.keys(MODES),
   preset: Object.keys(PRESETS),
-  durability: ['durable', 'memory'],
+  durability: DURABILITIES,
   values: VALUE_PLACES,
-  r: LEVELS,
-  w: LEVELS,
-  sloppy: SWITCH,
-  eviction: SWITCH,
-  ordered: SWITCH,
+  r: LEVEL_NAMES,
+  w: LEVEL_NAMES,
+  ...Object.fromEntries(SWITCHES.map((name) => [name, ['true', 'false']])),
 }
 
 /** Every `property=value` whose value is one of a few words. */
@@ -86,7 +91,7 @@ export function parseChanges(pairs: readonly string[], io: CommandIo): Record<st
 
 /** Converts known spellings. Other text is passed on for the node to validate. */
 function parseProperty(name: string, text: string): unknown {
-  if (name === 'sloppy' || name === 'eviction' || name === 'ordered') return parseBoolean(text) ?? text
+  if (SWITCHES.includes(name)) return parseBoolean(text) ?? text
   if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)
   const isNone = text === 'none' || text === 'null'
   if (name === 'maxBytes') {

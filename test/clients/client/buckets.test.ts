@@ -6,8 +6,8 @@ import { releases } from '../../../scripts/release/releases.ts'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { type BucketChanges, type Client, connect } from '../../../src/clients/client/index.ts'
-import { OMITTED_SETTINGS, SETTING_NAMES, SETTINGS_BY_PRESET } from '../../../src/clients/client/settings.ts'
-import { DEFAULT_BUCKET, externalSettings, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
+import { DEFAULT_SETTINGS, FIXED, SETTING_NAMES, SETTINGS_BY_PRESET } from '../../../src/clients/client/settings.ts'
+import { DEFAULT_BUCKET, FIXED_SETTINGS, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
 import { startCluster } from '../../../src/tools/testing/index.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 120_000 })
@@ -74,7 +74,8 @@ describe('settings', () => {
   test('are known to the client as the server defines them', () => {
     expect(SETTING_NAMES.toSorted()).toEqual([...Object.keys(DEFAULT_BUCKET), 'preset'].sort())
     expect([...SETTINGS_BY_PRESET]).toEqual(Object.entries(PRESETS))
-    expect({ ...OMITTED_SETTINGS, ...externalSettings(DEFAULT_BUCKET) }).toEqual(DEFAULT_BUCKET)
+    expect(DEFAULT_SETTINGS).toEqual(DEFAULT_BUCKET)
+    expect(FIXED).toEqual(FIXED_SETTINGS)
   })
 })
 

@@ -1,17 +1,42 @@
 // Settings of later feature levels must be invisible to older nodes wherever they are not in use.
 
 import { expect, test } from 'vitest'
+import { MERGE_POLICIES } from '../../../src/core/causality/merge-policy.ts'
 import { type BucketTable, decodeBucketTable, encodeBucketTable } from '../../../src/core/membership/bucket-entries.ts'
 import { mergeBucketTables } from '../../../src/core/membership/bucket-merge.ts'
 import {
   type BucketSettings,
   DEFAULT_BUCKET,
+  newestFeatureIn,
   placeOfValues,
   PRESETS,
+  SETTINGS,
 } from '../../../src/core/membership/bucket-settings.ts'
 
 const tableOf = (changes: Partial<BucketSettings>): BucketTable =>
   new Map([['b', { generation: 0, revision: 1, settings: { ...DEFAULT_BUCKET, ...changes } }]])
+
+test('every setting accepts its default', () => {
+  for (const [name, setting] of Object.entries(SETTINGS)) expect(setting.accepts(setting.default), name).toBe(true)
+})
+
+test.each([
+  [{ n: 5, conflict: 'lww', eviction: false, ordered: false }, null],
+  [
+    { localCacheMs: 5, eviction: true },
+    { feature: 'eviction', level: 1 },
+  ],
+  [
+    { conflict: 'set', localCacheMs: 5 },
+    { feature: MERGE_POLICIES.set.feature, level: 1 },
+  ],
+  [
+    { conflict: 'set', localCacheMs: 5, ordered: true },
+    { feature: 'ordered', level: 2 },
+  ],
+] as const)('the change %j needs the feature %j', (changes, needed) => {
+  expect(newestFeatureIn(changes)).toEqual(needed)
+})
 
 test('a bucket without cache settings has the encoding of level 0', () => {
   const json =
