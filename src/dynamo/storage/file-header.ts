@@ -12,9 +12,7 @@ export const HEADER_BYTES = 72
 /** Format 6 adds references to value files. Until the first one, format 5 is written, so rollback works. */
 export const FORMAT_VERSION = 6
 export const FORMAT_WITHOUT_REFS = 5
-/** Format 4 differs only in that its record entries have no `seen` field. */
-const OLDEST_READ = 4
-/** The header size up to format 3. */
+/** The header size up to format 3. Such a header is recognized so that it is refused, and not taken for corruption. */
 const OLD_HEADER_BYTES = 64
 
 /**
@@ -90,10 +88,10 @@ function decodeHeader(kind: FileKind, input: Uint8Array): FileHeader | null {
   const version = bytes.readUInt32LE(8)
   const length = version < 4 ? OLD_HEADER_BYTES : HEADER_BYTES
   if (bytes.length < length || bytes.readUInt32LE(length - 4) !== headerChecksum(bytes, length)) return null
-  if (version < OLDEST_READ || version > FORMAT_VERSION) {
+  if (version < FORMAT_WITHOUT_REFS || version > FORMAT_VERSION) {
     throw new QuorateError(
       'config',
-      `the data directory has format ${version}; this version of Quorate reads formats ${OLDEST_READ} to ${FORMAT_VERSION}`,
+      `the data directory has format ${version}; this version of Quorate reads formats ${FORMAT_WITHOUT_REFS} to ${FORMAT_VERSION}`,
     )
   }
   const number = Number(bytes.readBigUInt64LE(36))

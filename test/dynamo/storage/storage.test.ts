@@ -264,22 +264,19 @@ describe('storage', () => {
   })
 
   it.each([
-    ['a later', FORMAT_VERSION + 1, HEADER_BYTES],
-    ['an earlier', 3, 64],
-  ])('refuses a directory that %s version wrote', async (_which, version, bytes) => {
+    [FORMAT_VERSION + 1, HEADER_BYTES],
+    [4, HEADER_BYTES],
+    [3, 64],
+  ])('refuses a directory of format %i, and leaves it as it is', async (version, headerBytes) => {
     const disk = new CrashDisk()
     await (await openStorage(disk)).close()
-    await expect(openStorage(inFormat(disk, version, bytes))).rejects.toMatchObject({ code: 'config' })
-  })
-
-  it('reads a directory of format 4, which allows rolling upgrades', async () => {
-    const disk = new CrashDisk()
-    const before = await openStorage(disk)
-    before.putRecord(0, 'b', 'k', Buffer.from('kept'), [])
-    await before.close()
-    const after = await openStorage(inFormat(disk, 4, HEADER_BYTES))
-    expect(after.recovery).toMatchObject({ corrupted: [], wasClean: true, keys: 1 })
-    await after.close()
+    const unsupported = inFormat(disk, version, headerBytes)
+    const before = unsupported.image()
+    await expect(openStorage(unsupported)).rejects.toMatchObject({
+      code: 'config',
+      message: `the data directory has format ${version}; this version of Quorate reads formats 5 to 6`,
+    })
+    expect(unsupported.image()).toEqual(before)
   })
 })
 
