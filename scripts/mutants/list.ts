@@ -482,8 +482,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'dynamo/replica/replica.ts',
-        '    const merged = this.#merge(name, before, clock, keyState, options.conflict, cache)',
-        "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.#clock.now()) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const merged = this.#merge(name, before, clock, keyState, options.conflict, cache)",
+        '    const merged = this.#merge(name, before, partitionClock, keyState, options.conflict, cache)',
+        "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.#clock.now()) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const merged = this.#merge(name, before, partitionClock, keyState, options.conflict, cache)",
       ),
     ],
   },
@@ -578,7 +578,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'dynamo/replica/replica.ts',
-        'if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => clock.has(dot))) return false',
+        'if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => partitionClock.has(dot))) return false',
         '',
       ),
     ],

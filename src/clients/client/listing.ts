@@ -120,15 +120,21 @@ export function orderCheck({
   start = '',
   end,
 }: { order?: string | undefined } & Pick<ListOptions, 'start' | 'end'>): (keys: readonly string[]) => boolean {
-  const [low, high] = [Buffer.from(start), end ? Buffer.from(end) : null]
-  let last: Buffer | null = null
-  const follows = (key: string): boolean => {
-    const bytes = Buffer.from(key)
-    const isNext = last === null || bytes.compare(last) === (order === 'desc' ? -1 : 1)
-    last = bytes
-    return isNext && bytes.compare(low) >= 0 && (high === null || bytes.compare(high) < 0)
+  if (order === undefined) return () => true
+  const direction = order === 'desc' ? -1 : 1
+  const low = Buffer.from(start)
+  const high = end ? Buffer.from(end) : null
+  let previous: Buffer | null = null
+  return (keys) => {
+    for (const key of keys) {
+      const bytes = Buffer.from(key)
+      const isInOrder = previous === null || bytes.compare(previous) === direction
+      const isInRange = bytes.compare(low) >= 0 && (high === null || bytes.compare(high) < 0)
+      previous = bytes
+      if (!isInOrder || !isInRange) return false
+    }
+    return true
   }
-  return (keys) => order === undefined || keys.every(follows)
 }
 
 export function itemsOf(listed: unknown): Map<string, ListedItem> {

@@ -149,11 +149,16 @@ export class Ring {
     // Processes of a node always have a zone. Without one, a name that looks like theirs is a node of its own.
     const hostOf = ({ name, zone }: RingMember): string => (zone === '' ? name : nodeNameOf(name))
     const hosts = new Set(used.map(hostOf))
-    const fallbacks = staying
+    const candidates = staying
       .map((member) => ({ member, isNear: zones.has(member.zone), rank: hash64(member.name, BigInt(partitionOf(id))) }))
       .sort((a, b) => Number(a.isNear) - Number(b.isNear) || compareHash64(a.rank, b.rank))
-      .filter(({ member }) => !hosts.has(hostOf(member)) && hosts.add(hostOf(member)))
-      .map(({ member }) => member.name)
+    const fallbacks: string[] = []
+    for (const { member } of candidates) {
+      const host = hostOf(member)
+      if (hosts.has(host)) continue
+      hosts.add(host)
+      fallbacks.push(member.name)
+    }
     this.#fallbacks.set(id, fallbacks)
     return fallbacks
   }

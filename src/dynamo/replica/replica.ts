@@ -171,7 +171,7 @@ export class Replica {
     limits: ReplicaLimits
     /** The latest wall-clock time that this node has trusted. It is ahead of the clock after a backward step. */
     peakTimeMs?: () => number
-    /** Whether this node's clock disagrees with its peers'. */
+    /** Whether this node's wall clock disagrees with its peers'. */
     isClockOff?: () => boolean
   }) {
     this.#storage = deps.storage
@@ -221,8 +221,8 @@ export class Replica {
     const cache = this.#prepareFor(name, keyState, options.intent)
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
-    const clock = this.#storage.clockOf(name.partition)
-    const merged = this.#merge(name, before, clock, keyState, options.conflict, cache)
+    const partitionClock = this.#storage.clockOf(name.partition)
+    const merged = this.#merge(name, before, partitionClock, keyState, options.conflict, cache)
 
     const moment = options.batch ?? this.moment()
     const evictedUpTo = cache?.marks.timestampOf(name.partition)
@@ -245,7 +245,7 @@ export class Replica {
     const bootstrapping = this.isBootstrapping(name.partition)
     const durable = options.durable && this.#storage.durable
     const result = writtenOf(
-      { before, merged, keyState, clock, nowMs, bootstrapping },
+      { before, merged, keyState, clock: partitionClock, nowMs, bootstrapping },
       { returnContext: options.returnContext, durable },
     )
     return options.batch ? result : this.whenWritten(name.bucket, lsn, result, options)
@@ -267,14 +267,14 @@ export class Replica {
   #merge(
     { partition }: KeyName,
     before: KeyRecord | undefined,
-    clock: DotSet,
+    partitionClock: DotSet,
     keyState: KeyState,
     conflict: Conflict,
     cache: CacheBucket | undefined,
     peerClock?: DotSet,
   ): Merged {
     const arriving = this.#withoutOldTokens(keyState)
-    if (cache === undefined) return mergeIntoRecord(before, clock, arriving, conflict, peerClock)
+    if (cache === undefined) return mergeIntoRecord(before, partitionClock, arriving, conflict, peerClock)
     return cache.merge(partition, before, arriving, peerClock)
   }
 
@@ -312,7 +312,7 @@ export class Replica {
   #whyNotClientWrite(proposed: Proposed, moment: Moment, isOverQuota: boolean): RefusalReason | null {
     const reason = reasonToRefuse(this.#limits, isOverQuota, proposed, moment)
     if (reason !== 'clock-ahead' || !this.#isClockOff()) return reason
-    // A replica whose own clock is wrong cannot judge timestamps, so only the other limits apply.
+    // A replica whose wall clock is wrong cannot judge timestamps, so only the other limits apply.
     return reasonToRefuse(this.#limits, isOverQuota, proposed, { wallMs: Infinity, time: moment.time })
   }
 
@@ -499,9 +499,9 @@ export class Replica {
 
   /** Returns a copy of the partition clock once all of its dots are durable. Only such a clock may be sent to peers. */
   async syncedClock(partition: PartitionId): Promise<DotSet> {
-    const clock = this.#storage.clockOf(partition).clone()
+    const partitionClock = this.#storage.clockOf(partition).clone()
     await this.#storage.synced(this.#storage.lastLsn)
-    return clock
+    return partitionClock
   }
 
   /**
@@ -519,8 +519,8 @@ export class Replica {
     const cache = this.#prepareFor(name, keyState, 'repair')
     const entry = this.#entry(name)
     const before = entry ? decodeRecord(entry.bytes) : undefined
-    const clock = this.#storage.clockOf(name.partition)
-    const merged = this.#merge(name, before, clock, keyState, conflict, cache, peerClock)
+    const partitionClock = this.#storage.clockOf(name.partition)
+    const merged = this.#merge(name, before, partitionClock, keyState, conflict, cache, peerClock)
     const isFromFullSync = peerClock !== undefined
     if (!mergeFitsOnDisk(space, before, merged, mayUseReserve, isFromFullSync)) return 'disk'
     // A peer may hold any number of tombstones, and those of keys that this replica lacks free nothing here.
@@ -537,9 +537,9 @@ export class Replica {
    */
   storeIfNew({ partition, bucket, key }: KeyName, record: KeyRecord, bytes: Buffer): boolean {
     const storage = this.#storage
-    const clock = storage.clockOf(partition)
+    const partitionClock = storage.clockOf(partition)
     const dots = record.versions.map(({ dot }) => dot)
-    if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => clock.has(dot))) return false
+    if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => partitionClock.has(dot))) return false
     if (this.evictor.of(bucket) !== undefined || bytes.length > storage.space.diskRoomBytes) return false
     this.evictor.makeRoom(undefined, key, record)
     if (!storage.space.hasMemoryForRepair()) return false
@@ -589,10 +589,10 @@ export class Replica {
     if (bootstrapping) return isChangedBy(this.mergeSynced(name, keyState, peerClock, conflict))
     const entry = this.#entry(name)
     const record = entry && decodeRecord(entry.bytes)
-    // A value that expired and was purged before the clocks stepped back must not be mistaken for a lost one.
+    // A value that expired and was purged before the wall clocks stepped back must not be mistaken for a lost one.
     const nowMs = Math.max(this.#nowMs(), this.#peakTimeMs(), this.#purgeHorizon.ms)
     const skewMs = 2 * this.#limits.clockBoundMs
-    // If this node's clock is known to be wrong, it cannot tell which timestamps are in the future.
+    // If this node's wall clock is known to be wrong, it cannot tell which timestamps are in the future.
     const futureMs = this.#isClockOff() ? Infinity : this.#nowMs() + skewMs
     if (record && keyState.versions.length === 0) {
       const mayAllBePurged = record.versions.every(mayBePurgedBy(nowMs, futureMs))
@@ -603,22 +603,24 @@ export class Replica {
       return isChangedBy(this.mergeSynced(name, keyState, peerClock, conflict))
     }
 
-    const clock = this.#storage.clockOf(name.partition)
+    const partitionClock = this.#storage.clockOf(name.partition)
     // This replica may have purged an expired version slightly before the peer, so allow for clock skew.
     const mayBePurged = mayBePurgedBy(nowMs + skewMs, futureMs)
     const isPurgedThere =
       MERGE_POLICIES[conflict].ordersByTimestamp && isPurgedAtPeer(record, keyState, peerClock, mayBePurged)
-    const isLost = keyState.versions.some((version) => isLostHere(record, clock, version, conflict, mayBePurged))
+    const isLost = keyState.versions.some((version) =>
+      isLostHere(record, partitionClock, version, conflict, mayBePurged),
+    )
     if (!isLost && !isPurgedThere) {
       if (record) return isChangedBy(this.mergeSynced(name, keyState, undefined, conflict))
       return this.#learnTokenTombstones(name, keyState, conflict)
     }
 
-    const isAheadOfPeer = !clock.isSubsetOf(peerClock)
+    const isAheadOfPeer = !partitionClock.isSubsetOf(peerClock)
     if (isAheadOfPeer) return false
     const kept = record && isPurgedThere ? { ...record, versions: NO_VERSIONS, past: DotSet.empty() } : record
     // The clock covers the peer's versions, so the merge would refuse them as superseded if it saw the whole clock.
-    const clockWithoutKey = clock.subtract(keyState.seen)
+    const clockWithoutKey = partitionClock.subtract(keyState.seen)
     const merged = mergeIntoRecord(kept, clockWithoutKey, keyState, conflict)
     if (!mergeFitsOnDisk(this.#storage.space, record, merged)) return 'disk'
     if (!mergeFitsInMemory(this.#storage.space, record, merged, false)) return 'memory'
@@ -632,16 +634,16 @@ export class Replica {
    */
   #learnTokenTombstones(name: KeyName, keyState: KeyState, conflict: Conflict): boolean {
     const { tokenTombstones } = this.#withoutOldTokens(keyState)
-    const clock = this.#storage.clockOf(name.partition)
-    if (tokenTombstones.length === 0 || !keyState.versions.every(({ dot }) => clock.has(dot))) return false
+    const partitionClock = this.#storage.clockOf(name.partition)
+    if (tokenTombstones.length === 0 || !keyState.versions.every(({ dot }) => partitionClock.has(dot))) return false
     const stub = { versions: NO_VERSIONS, seen: keyState.seen, tokenTombstones }
     return isChangedBy(this.mergeSynced(name, stub, undefined, conflict)) === true
   }
 
   /** Ends a full sync by adopting the peer's clock. This is valid only after every differing record has been merged. */
-  joinClock(partition: PartitionId, clock: DotSet): Lsn {
-    if (clock.isSubsetOf(this.#storage.clockOf(partition))) return this.#storage.lastLsn
-    return this.#storage.joinClock(partition, clock)
+  joinClock(partition: PartitionId, dots: DotSet): Lsn {
+    if (dots.isSubsetOf(this.#storage.clockOf(partition))) return this.#storage.lastLsn
+    return this.#storage.joinClock(partition, dots)
   }
 
   // ── maintenance ────────────────────────────────────────────────────────────────────────────────────────────
@@ -649,9 +651,11 @@ export class Replica {
   /** See `pruning.ts`. */
   prune(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
     const record = decodeRecord(entry.bytes)
-    const clock = this.#storage.clockOf(partition)
+    const partitionClock = this.#storage.clockOf(partition)
     const isCache = this.evictor.of(entry.bucket) !== undefined
-    const pruned = isCache ? stripRecord(record, clock, criteria) : pruneRecord(record, clock, criteria)
+    const pruned = isCache
+      ? stripRecord(record, partitionClock, criteria)
+      : pruneRecord(record, partitionClock, criteria)
     const { next } = pruned
     if (next === record) return pruned
     if (next && isOnlyStripped(record, next)) {
@@ -742,16 +746,16 @@ export class Replica {
     const bytes = after && splitRecord(after)
     const dueAtMs = pruningDueAtMsOf(bytes)
     const { partition, bucket, key } = name
-    const clock = this.#storage.clockOf(partition)
+    const partitionClock = this.#storage.clockOf(partition)
     // A key's first record has no causal history that is implied by the clock.
-    const seen = entry && after && this.#storage.durable ? contextFromClock(after, clock) : null
+    const seen = entry && after && this.#storage.durable ? contextFromClock(after, partitionClock) : null
     const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen, isDeferred)
     if (entry || after) {
       const position = entry ?? { bucket, key, hash: keyHash(bucket, key) }
       this.#indexes.update(partition, position, before, after, dueAtMs)
     }
     for (const { dot } of after?.versions ?? NO_VERSIONS)
-      invariant(clock.has(dot) || holds(before.versions, dot), 'a newly stored dot is in the partition clock')
+      invariant(partitionClock.has(dot) || holds(before.versions, dot), 'a newly stored dot is in the partition clock')
     return lsn
   }
 }

@@ -4,6 +4,9 @@
 // collection can take a tenth of a second, and the reads of a pipeline or of many connections end in the same turn. A
 // limit on each command therefore does not limit the turn. So costly work starts only during one slice of each turn, and
 // the rest waits in a queue. Other commands, heartbeats and peers' requests never enter that queue.
+//
+// Two kinds of work have slices of their own. A watchdog may end a slice of `program-queue.ts` at any point, which the
+// work here would not survive. `http/decoder.ts` counts only the time spent on decoding, and takes small bodies first.
 
 import { LONG_SLICE_MS, REST_SHARE, SLICE_MS } from './limits.ts'
 
