@@ -12,7 +12,7 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
   server: ['http', 'resp', 'service', 'node', 'io'],
   extensions: ['snapshots', 'atomic', 'data-types', 'cache', 'watch', 'key-commands'],
   dynamo: ['coordinator', 'repair', 'cluster', 'replica', 'storage', 'link'],
-  support: ['protocol', 'ports', 'schemas', 'config', 'telemetry', 'message-pack', 'key-record', 'duration'],
+  support: ['protocol', 'ports', 'schemas', 'config', 'telemetry', 'message-pack', 'export-record', 'duration'],
   core: null,
   errors: null,
 }
@@ -55,7 +55,7 @@ const ENGINE = [
 export const MODULES: Readonly<Record<string, AllowedImports>> = {
   errors: { values: [], packages: [], nodeModules: false },
   'message-pack': { values: [], packages: ['msgpackr'], nodeModules: false },
-  'key-record': { values: [], packages: [] },
+  'export-record': { values: [], packages: [] },
   duration: { values: [], packages: [], nodeModules: false },
   main: { values: ['cli'], packages: [], nodeModules: false },
   core: { values: [], packages: ['xxhash-wasm'], nodeModules: false },
@@ -76,7 +76,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   'data-types': { values: ['coordinator', ...LOWER], types: ['replica'] },
   cache: { values: ['key-commands', 'coordinator', ...LOWER], types: ['link'] },
   watch: { values: ['coordinator', ...LOWER] },
-  repair: { values: ['replica', 'storage', 'link', 'key-record', ...LOWER] },
+  repair: { values: ['replica', 'storage', 'link', 'export-record', ...LOWER] },
   node: { values: ENGINE, types: ['schemas'] },
   service: {
     values: ['protocol', 'core'],
@@ -104,7 +104,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   },
   command: { values: ['client', 'io'], packages: ['undici'] },
   transfer: {
-    values: ['command', 'client', 'resp', 'service', 'io', 'config', 'core', 'key-record'],
+    values: ['command', 'client', 'resp', 'service', 'io', 'config', 'core', 'export-record'],
     packages: ['csv-parse'],
   },
   cli: {

@@ -20,7 +20,7 @@ import { gunzip, toUtf8 } from './input/decoding.ts'
 import { BrokenInput, TOO_LARGE } from './input/item.ts'
 import { readJson } from './input/json-reader.ts'
 import { hasKey, isMarked, ItemError, toRecord } from './input/to-record.ts'
-import type { KeyRecord } from '../../support/key-record.ts'
+import type { ExportRecord } from '../../support/export-record.ts'
 
 const VERSION = 1
 
@@ -60,7 +60,7 @@ export type BackupPart =
   | { readonly type: 'header'; readonly header: BackupHeader }
   /** The records up to the next such part belong to this bucket. */
   | { readonly type: 'bucket'; readonly name: string }
-  | { readonly type: 'record'; readonly record: KeyRecord }
+  | { readonly type: 'record'; readonly record: ExportRecord }
   /** The next record is marked: from there on, the backup holds live data instead of its snapshot. */
   | { readonly type: 'left-snapshot' }
   /** An intact record that no request can carry. */

@@ -14,7 +14,7 @@ import { keyHash } from '../../core/ring/key-hash.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { concernsKey, type Found, KeyStore, readInGroups, valuesIn } from './key-store.ts'
-import { type KeyRecord, sizeOf } from '../../support/key-record.ts'
+import { type ExportRecord, sizeOf } from '../../support/export-record.ts'
 
 export interface ReaderOptions {
   readonly bucket: string
@@ -27,7 +27,7 @@ export interface ReaderOptions {
 
 interface Records {
   readonly type: 'records'
-  readonly records: readonly KeyRecord[]
+  readonly records: readonly ExportRecord[]
   /** The keys that cannot be read, such as those whose value is lost. */
   readonly lost: readonly (readonly [key: string, reason: string])[]
 }
@@ -183,7 +183,7 @@ export async function* readKeys(
     return results
   }
   for await (const group of readInGroups(keys, { read })) {
-    const records: KeyRecord[] = []
+    const records: ExportRecord[] = []
     const lost: [string, string][] = []
     for (const [key, result] of group) {
       if (!result.ok) lost.push([key, result.message])

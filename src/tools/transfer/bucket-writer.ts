@@ -18,7 +18,7 @@ import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { areEqual, changesOf, exportedTypeOf, plainValueOf, whyNotOfType } from './data-types.ts'
 import { concernsKey, type Found, isBatchable, KeyStore, type Put, readInGroups } from './key-store.ts'
-import { type KeyRecord, mayNotFitHeaders, sizeOf, type Value } from '../../support/key-record.ts'
+import { type ExportRecord, mayNotFitHeaders, sizeOf, type Value } from '../../support/export-record.ts'
 import { planWrite, type Policy, wantedValues } from './write-plan.ts'
 
 export interface WriterOptions {
@@ -105,7 +105,7 @@ export class BucketWriter {
   }
 
   /** Resolves when there is room for the next record. `label` comes back with the outcome. */
-  async add(record: KeyRecord, label: string): Promise<void> {
+  async add(record: ExportRecord, label: string): Promise<void> {
     const { key } = record
     const values = wantedValues(record.values, this.#bucket.hasSiblings).map((value) => this.#converted(value))
     if (values.length === 0) return this.#options.onOutcome({ type: 'expired' }, key, label)

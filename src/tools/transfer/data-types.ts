@@ -8,7 +8,7 @@ import { isInt64 } from '../../core/atomic/steps.ts'
 import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../core/data-types/collection.ts'
 import { parseKeepingDigits } from '../../core/exact-json.ts'
 import { GROWTH_MAX } from '../../server/service/limits.ts'
-import type { Value } from '../../support/key-record.ts'
+import type { Value } from '../../support/export-record.ts'
 
 export type DataType = 'counter' | 'set' | 'map'
 

@@ -2,7 +2,7 @@
 // asks the cluster only for the bucket's settings and the size limit, so it does not know which keys exist.
 
 import { SERVICE_LIMITS } from '../../server/service/limits.ts'
-import { sizeOf, type Value } from '../../support/key-record.ts'
+import { sizeOf, type Value } from '../../support/export-record.ts'
 import { jsonBody } from '../command/answers.ts'
 import { CommandError, UsageError } from '../command/exit-status.ts'
 import { jsonObject, numberAt } from '../command/json-object.ts'

@@ -1,11 +1,11 @@
 // What an import or its dry run reads: the items of a file or of a Redis database.
 
-import type { KeyRecord } from '../../support/key-record.ts'
+import type { ExportRecord } from '../../support/export-record.ts'
 import type { Notify } from './input/item.ts'
 
 /** `label` says where the item is. Duplicate keys are reported for the items that have a `line`. */
 export type InputItem = { readonly label: string } & (
-  | { readonly type: 'record'; readonly record: KeyRecord; readonly line?: number }
+  | { readonly type: 'record'; readonly record: ExportRecord; readonly line?: number }
   | { readonly type: 'bad'; readonly reason: string }
 )
 

@@ -1,6 +1,6 @@
 // Warns about the records of an import that are valid but probably not what their author meant.
 
-import type { KeyRecord } from '../../support/key-record.ts'
+import type { ExportRecord } from '../../support/export-record.ts'
 import { counted, quote } from '../command/text.ts'
 import type { Bucket } from './buckets.ts'
 import type { Warn } from './environment.ts'
@@ -32,7 +32,7 @@ export class InputWarnings {
     if (this.#notices++ < NOTICES_MAX) this.#warn(notice)
   }
 
-  inspect(record: KeyRecord, line: number): void {
+  inspect(record: ExportRecord, line: number): void {
     if (record.values.length > 1) this.#withSiblings++
     this.#checkExpiry(record, line)
     this.#checkDuplicate(record, line)
@@ -46,7 +46,7 @@ export class InputWarnings {
     this.#warn(`${quote(this.#bucket.name)} keeps no siblings, so ${keys} got only the newest one`)
   }
 
-  #checkExpiry({ values }: KeyRecord, line: number): void {
+  #checkExpiry({ values }: ExportRecord, line: number): void {
     if (this.#hasSeen1970 || !values.some(({ expiresAtMs }) => isIn1970(expiresAtMs))) return
     this.#hasSeen1970 = true
     this.#warn(
@@ -54,7 +54,7 @@ export class InputWarnings {
     )
   }
 
-  #checkDuplicate({ key }: KeyRecord, line: number): void {
+  #checkDuplicate({ key }: ExportRecord, line: number): void {
     const wasFull = this.#seen.isFull
     const earlier = this.#seen.add(key, line)
     if (this.#seen.isFull && !wasFull)

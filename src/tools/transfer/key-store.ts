@@ -12,7 +12,7 @@ import { textOfHeader } from '../command/header-text.ts'
 import { jsonObject, type JsonObject, objectsAt, textAt } from '../command/json-object.ts'
 import { type Attempt, explain } from './attempt.ts'
 import type { Change } from './data-types.ts'
-import type { Value } from '../../support/key-record.ts'
+import type { Value } from '../../support/export-record.ts'
 
 /** Whether the cause lies in the key or its values, so that other keys may still succeed. */
 export function concernsKey({ status = 0, code, fault }: Failure): boolean {

@@ -23,7 +23,7 @@ import type { Warn } from './environment.ts'
 import { valuesIn } from './key-store.ts'
 import type { MirrorState, StateStore } from './mirror-state.ts'
 import { generationOf, type MirrorTarget } from './mirror-target.ts'
-import type { KeyRecord } from '../../support/key-record.ts'
+import type { ExportRecord } from '../../support/export-record.ts'
 
 export interface Side {
   readonly connection: Connection
@@ -252,7 +252,7 @@ export class MirrorLoop {
       if (absent.size > 0) await from.ask(from.connection.confirm())
       await to.ask(
         target.apply(
-          [...absent].map((key): KeyRecord => ({ key, values: [] })),
+          [...absent].map((key): ExportRecord => ({ key, values: [] })),
           level,
         ),
       )

@@ -17,7 +17,7 @@ import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 import { concernsKey, type Deletion, KeyStore, readInGroups } from './key-store.ts'
 import { lookUpTarget } from './new-bucket.ts'
-import type { KeyRecord } from '../../support/key-record.ts'
+import type { ExportRecord } from '../../support/export-record.ts'
 
 /** Gives a bucket that is not configured the source's settings, and refuses one of another mode. */
 export async function prepareTarget(connection: Connection, { name, settings }: Bucket, warn: Warn): Promise<Bucket> {
@@ -95,7 +95,7 @@ export class MirrorTarget {
    * Writes at most 1000 records; one without values deletes its key. Resolves once all writes are acknowledged. With
    * `all`, a read that cannot reach every replica falls back to a quorum, and `connection.retries` grows.
    */
-  async apply(records: readonly KeyRecord[], level: 'quorum' | 'all'): Promise<void> {
+  async apply(records: readonly ExportRecord[], level: 'quorum' | 'all'): Promise<void> {
     const writer = this.#writers[level]
     for (const record of records) await writer.add(record, '')
     await writer.finish()

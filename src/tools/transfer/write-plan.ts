@@ -1,7 +1,7 @@
 // Decides what must be written to bring a record into a key, given what the key holds. A value that is stored already
 // is never written again, which is what makes an import or a restore safe to repeat.
 
-import type { Value } from '../../support/key-record.ts'
+import type { Value } from '../../support/export-record.ts'
 
 /** What happens to a key that holds a value which the record lacks: it gets siblings, is replaced or is left alone. */
 export type Policy = 'add' | 'replace' | 'keep'

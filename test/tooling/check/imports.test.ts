@@ -154,7 +154,7 @@ describe('the import check', () => {
 
   test('modules are the folders and files of the parts of src', () => {
     expect(moduleOf('src/dynamo/replica/eviction/marks.ts')).toBe('replica')
-    expect(moduleOf('src/support/key-record.ts')).toBe('key-record')
+    expect(moduleOf('src/support/export-record.ts')).toBe('export-record')
     expect(moduleOf('src/core/ring/partition.ts')).toBe('core')
     expect(moduleOf('src/errors.ts')).toBe('errors')
     expect(moduleOf('scripts/check/run.ts')).toBeNull()

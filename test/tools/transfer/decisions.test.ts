@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { strictPrimariesNeeded } from '../../../src/core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../../src/core/quorum/level.ts'
 import { readLevelsOf } from '../../../src/tools/transfer/buckets.ts'
-import type { Value } from '../../../src/support/key-record.ts'
+import type { Value } from '../../../src/support/export-record.ts'
 import { planWrite, type Policy } from '../../../src/tools/transfer/write-plan.ts'
 
 /** Each letter is a value. An upper-case one has another expiry. */

@@ -7,12 +7,12 @@ import { describe, expect, test } from 'vitest'
 import { type InputOptions, readRecords } from '../../../src/tools/transfer/input/read-records.ts'
 import { SeenKeys } from '../../../src/tools/transfer/input/seen-keys.ts'
 import { ruleOfFields, ruleOfTemplate } from '../../../src/tools/transfer/input/to-record.ts'
-import { type KeyRecord, lineOf } from '../../../src/support/key-record.ts'
+import { type ExportRecord, lineOf } from '../../../src/support/export-record.ts'
 
 interface Read {
   /** `key=value` of each record. */
   readonly items: string[]
-  readonly records: KeyRecord[]
+  readonly records: ExportRecord[]
   /** `line: reason` of each bad item. */
   readonly bad: string[]
   readonly notices: string[]

@@ -5,7 +5,7 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { markedBackupLineOf } from '../../../src/support/key-record.ts'
+import { markedBackupLineOf } from '../../../src/support/export-record.ts'
 import { bucketLine, compress, headerLine, trailer } from '../../../src/tools/transfer/backup-format.ts'
 import {
   fakeNode,

@@ -1,7 +1,7 @@
 // Copies the records of the buckets to the output, with a checkpoint at the end of each page.
 
 import { counted, escapeText, quote } from '../../command/text.ts'
-import { type KeyRecord, lineOf } from '../../../support/key-record.ts'
+import { type ExportRecord, lineOf } from '../../../support/export-record.ts'
 import { SALVAGED } from '../backup-format.ts'
 import { readBucket, type ReaderEvent, salvageBucket } from '../bucket-reader.ts'
 import { lookUpBucket, seesStrictWrites } from '../buckets.ts'
@@ -75,7 +75,7 @@ async function readerOf(run: Run, position: Position, bucket: string): Promise<A
 }
 
 /** Marks the first record after a snapshot was abandoned. */
-function linesOf(records: readonly KeyRecord[], layout: Layout, position: Position): string {
+function linesOf(records: readonly ExportRecord[], layout: Layout, position: Position): string {
   const { snapshot } = position
   const [first] = records
   if (snapshot.type !== 'abandoned' || snapshot.isMarked || first === undefined) return records.map(lineOf).join('')

@@ -1,7 +1,7 @@
 // What sets a backup apart from an export. Both write the records of some buckets as lines. A backup adds a header, a line
 // before each bucket and a checksum, and is always compressed.
 
-import { type KeyRecord, markedBackupLineOf, markedExportLineOf } from '../../../support/key-record.ts'
+import { type ExportRecord, markedBackupLineOf, markedExportLineOf } from '../../../support/export-record.ts'
 import { bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
 import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
@@ -29,7 +29,7 @@ export interface Layout {
   /** What precedes the records of a bucket. */
   bucketLine(name: string): string
   /** The line of the first record that is live data, after a snapshot was abandoned. */
-  markedLine(record: KeyRecord): string
+  markedLine(record: ExportRecord): string
   encode(lines: string): Promise<Buffer>
   /** Writes what follows the last bucket. */
   end(output: Output, position: Position): Promise<void>

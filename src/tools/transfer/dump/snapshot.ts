@@ -6,7 +6,7 @@ import { type Answer, failure, isFromNode, jsonBody } from '../../command/answer
 import { CommandError } from '../../command/exit-status.ts'
 import { flagAt, jsonObject, type JsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
 import { escapeText, quote } from '../../command/text.ts'
-import type { KeyRecord } from '../../../support/key-record.ts'
+import type { ExportRecord } from '../../../support/export-record.ts'
 import { explain } from '../attempt.ts'
 import { fractionAt, inBackground, PAGE_KEYS_MAX, type ReaderEvent, type ReaderOptions } from '../bucket-reader.ts'
 import type { Connection } from '../connection.ts'
@@ -155,7 +155,7 @@ export async function* readSnapshot(
   }
 }
 
-function recordOf(item: JsonObject, bucket: string): KeyRecord {
+function recordOf(item: JsonObject, bucket: string): ExportRecord {
   const key = textAt(item, 'key') ?? ''
   const values = valuesIn(item)
   if (values === null) throw new SnapshotLost(`it lists ${quote(key)} in ${quote(bucket)} without its value`)

@@ -2,7 +2,7 @@
 
 import { jsonObject, parseJson } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
-import type { KeyRecord } from '../../../support/key-record.ts'
+import type { ExportRecord } from '../../../support/export-record.ts'
 import { ByteWindow } from './byte-window.ts'
 import { toUtf8 } from './decoding.ts'
 import { type BadItem, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
@@ -32,7 +32,7 @@ export interface InputOptions {
 }
 
 export type Entry = { readonly position: number } & (
-  | { readonly type: 'record'; readonly line: number; readonly record: KeyRecord }
+  | { readonly type: 'record'; readonly line: number; readonly record: ExportRecord }
   | BadItem
 )
 

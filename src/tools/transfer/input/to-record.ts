@@ -6,7 +6,7 @@ import { isHeaderText } from '../../command/header-text.ts'
 import { jsonObject, type JsonObject } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
 import { KEY_BYTES_MAX } from '../../../server/service/limits.ts'
-import type { KeyRecord, Value } from '../../../support/key-record.ts'
+import type { ExportRecord, Value } from '../../../support/export-record.ts'
 import { type Item, TOO_LARGE, VALUE_BYTES_MAX } from './item.ts'
 import { memberOf } from './json-scanner.ts'
 import { columnOf } from './table-layout.ts'
@@ -41,7 +41,7 @@ export function hasKey(item: Item, rule: KeyRule): boolean {
 }
 
 /** Throws an ItemError. */
-export function toRecord(item: Item, position: number, rule: KeyRule, allowsEmptyCells: boolean = false): KeyRecord {
+export function toRecord(item: Item, position: number, rule: KeyRule, allowsEmptyCells: boolean = false): ExportRecord {
   const key = keyOf(item, position, rule)
   const fields = fieldsOfRule(rule) ?? []
   const empty = fields.filter((name) => fieldOf(item, name)?.value === '')

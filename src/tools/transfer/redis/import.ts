@@ -3,7 +3,7 @@
 
 import { CommandError } from '../../command/exit-status.ts'
 import { counted, escapeText } from '../../command/text.ts'
-import { sizeOf } from '../../../support/key-record.ts'
+import { sizeOf } from '../../../support/export-record.ts'
 import { isSupported } from '../../../server/resp/commands/table.ts'
 import { SERVICE_LIMITS } from '../../../server/service/limits.ts'
 import { connectIfReachable } from '../dry-run.ts'

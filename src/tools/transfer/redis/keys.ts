@@ -7,7 +7,7 @@
 
 import { encodeHash, encodeSet, encodeSortedSet } from '../../../core/atomic/collections.ts'
 import type { Content } from '../../../core/causality/version.ts'
-import type { KeyRecord } from '../../../support/key-record.ts'
+import type { ExportRecord } from '../../../support/export-record.ts'
 import { nameOfKey } from '../../../server/resp/binary-keys.ts'
 import { checkKey } from '../../../server/service/checks.ts'
 import { TTL_SECONDS_MAX } from '../../../server/service/limits.ts'
@@ -19,7 +19,7 @@ export type KeyOutcome = { readonly key: string } & (
   | {
       readonly type: 'record'
       readonly kind: string
-      readonly record: KeyRecord
+      readonly record: ExportRecord
       /** What the key has and the record lacks. Each completes "the key has". */
       readonly differences: readonly string[]
     }

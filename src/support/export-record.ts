@@ -12,19 +12,19 @@ export interface Value {
   readonly expiresAtMs: number | null | undefined
 }
 
-export interface KeyRecord {
+export interface ExportRecord {
   readonly key: string
   /** At least one, except for a key that a mirror deletes. Siblings are ordered from oldest to newest. */
   readonly values: readonly Value[]
 }
 
 /** `transfer/input/to-record.ts` reads it back. */
-export function lineOf({ key, values }: KeyRecord): string {
+export function lineOf({ key, values }: ExportRecord): string {
   return lineOfFields(key, values.map(fieldsOf))
 }
 
 /** The line of the first record that is live data, in an export that began with a snapshot. */
-export function markedExportLineOf({ key, values }: KeyRecord): string {
+export function markedExportLineOf({ key, values }: ExportRecord): string {
   return lineOfFields(key, values.map(fieldsOf), { snapshot: false })
 }
 
@@ -32,7 +32,7 @@ export function markedExportLineOf({ key, values }: KeyRecord): string {
  * The same for a backup. Release 0.4.0 must restore it, and refuses a record with an unknown field anywhere but inside
  * its content type. So the mark is there.
  */
-export function markedBackupLineOf({ key, values }: KeyRecord): string {
+export function markedBackupLineOf({ key, values }: ExportRecord): string {
   const fields = values.map((value, at) => {
     if (at > 0) return fieldsOf(value)
     const base64 = Buffer.from(value.contentType, 'latin1').toString('base64')
@@ -72,7 +72,7 @@ function headerJson(value: string): string | { readonly base64: string } {
   return isUtf8(bytes) ? bytes.toString() : { base64: bytes.toString('base64') }
 }
 
-export function sizeOf({ key, values }: KeyRecord): number {
+export function sizeOf({ key, values }: ExportRecord): number {
   return values.reduce(
     (sum, { bytes, meta }) => sum + bytes.length + (meta.length && meta.flat().join('').length),
     key.length,
