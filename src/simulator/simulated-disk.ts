@@ -166,7 +166,8 @@ export class SimulatedDisk {
     this.#trace('disk wipe')
   }
 
-  snapshot(): DiskImage {
+  /** A copy of all files, with their unsynced data. */
+  image(): DiskImage {
     return new Map([...this.#names].map(([name, file]) => [name, Buffer.from(file.content())]))
   }
 

@@ -191,10 +191,10 @@ describe('a failing disk', () => {
     }
   })
 
-  test('restoring a snapshot brings back exactly its files', async () => {
+  test('restoring an image brings back exactly its files', async () => {
     const machine = new Machine(7)
     await machine.run((disk) => written(disk, 'log', 'first'))
-    const image = machine.disk.snapshot()
+    const image = machine.disk.image()
     await machine.run((disk) => written(disk, 'more', 'second'))
     machine.disk.wipe()
     expect(await machine.run((disk) => disk.list())).toEqual([])

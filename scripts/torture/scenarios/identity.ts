@@ -45,7 +45,7 @@ async function startImpostors(client: AuditedClient, node: NodeProcess): Promise
   const { cluster, verdict } = client
   using folder = scratchFolder()
   const dir = (name: string): string => join(folder.path, name)
-  // Stop the node during the copies, so that they are consistent like a file system snapshot.
+  // Stop the node during the copies, so that they are consistent like an image of the disk.
   node.signal('SIGSTOP')
   for (const name of ['clone', 'renamed']) copyOf(node, dir(name))
   node.signal('SIGCONT')

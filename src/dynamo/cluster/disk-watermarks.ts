@@ -1,11 +1,11 @@
-// Detects a member that runs on an older copy of its disk, such as a restored snapshot. It must be refused: it would
+// Detects a member that runs on an older copy of its disk, such as a restored image. It must be refused: it would
 // resurrect deleted values, and strict reads would miss writes that it acknowledged.
 //
 // The length of a log does not show that, because a copy's log grows with every start. So a member's *watermark* is the
 // last run of it that this node has seen, with the highest durable LSN that the run reported. A directory descends from
 // the watermark only if its history (`disk-history.ts`) has that run, ending no earlier. That needs no clock.
 //
-// Watermarks are kept in memory, so that a cluster whose nodes are all restored from snapshots can start. But a
+// Watermarks are kept in memory, so that a cluster whose nodes are all restored from disk images can start. But a
 // watermark that has refused a directory becomes a *verdict*. It is stored and told to all members, because a
 // supervisor may restore the same copy again, at a time when its first judge has restarted or is down.
 //

@@ -106,7 +106,7 @@ export class ScenarioRun {
     )
     host.disk.beforeOperation = null
     host.disk.afterOperation = null
-    const odd = [...host.disk.snapshot().keys()].filter((name) => name.startsWith('quarantine-'))
+    const odd = [...host.disk.image().keys()].filter((name) => name.startsWith('quarantine-'))
     if (odd.length > 0) this.wrong.push(`${odd.join()} left over`)
   }
 }

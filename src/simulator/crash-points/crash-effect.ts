@@ -48,7 +48,7 @@ export function crashEffectOf(variant: string): CrashEffect {
  */
 function cutWrite(disk: SimulatedDisk, random: SeededRandom, operation: string): void {
   const [, length = '0', name = ''] = WRITE.exec(operation) ?? []
-  const image = new Map(disk.snapshot())
+  const image = new Map(disk.image())
   const bytes = image.get(name)
   if (!bytes) return
   const before = bytes.length - Number(length)

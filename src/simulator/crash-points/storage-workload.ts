@@ -104,7 +104,7 @@ export class StorageWorkload implements Workload {
 
   async #resume(stage: ScriptStage, contents: readonly string[]): Promise<string | null> {
     const { time } = stage
-    const image = stage.disk.snapshot()
+    const image = stage.disk.image()
     const storage = await time.runToCompletion(stage.start(), TIMEOUT_MS)
     const found = contentOf(storage)
     // The last change may have been made and not been counted yet.
@@ -138,7 +138,7 @@ export class StorageWorkload implements Workload {
 function recoveryProblem({ disk }: ScriptStage, { recovery }: Storage): string | null {
   const [corruption] = recovery.corrupted
   if (corruption) return `corruption is reported: ${corruption.file} at ${corruption.offset}: ${corruption.what}`
-  const odd = [...disk.snapshot().keys()].filter((name) => name.endsWith('.tmp') || name.startsWith('quarantine-'))
+  const odd = [...disk.image().keys()].filter((name) => name.endsWith('.tmp') || name.startsWith('quarantine-'))
   return odd.length > 0 ? `${odd.join()} left over` : null
 }
 

@@ -1,4 +1,4 @@
-// Starts a copy of a member's disk on another machine, as when a snapshot is restored while the original still runs.
+// Starts a copy of a member's disk on another machine, as when an image is restored while the original still runs.
 // The clone must refuse to serve. This is guaranteed only while the other nodes can reach the original, because
 // otherwise they cannot detect the clone. The clone is stopped when the fault ends or another fault disturbs the
 // cluster.

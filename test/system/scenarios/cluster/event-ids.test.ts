@@ -1,4 +1,4 @@
-// Resuming a change feed from the ids of its stream, and after a return to snapshots.
+// Resuming a change feed from the ids of its stream, and after a return to older disk images.
 
 import { expect, test } from 'vitest'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
@@ -147,16 +147,16 @@ test('below feature level 3, the cursor is the id', async () => {
   expect([page.type, 'eventId' in page]).toEqual(['changes', false])
 })
 
-test('a new feed epoch expires all cursors and ids after a return to snapshots', async () => {
+test('a new feed epoch expires all cursors and ids after a return to older disk images', async () => {
   const { scenario, hosts, ask, put, stream, resume } = await begin()
   await put('kept')
   const id = await stream(scenario.r0)()
-  const snapshots = hosts.map(({ disk }) => disk.syncedImage())
+  const images = hosts.map(({ disk }) => disk.syncedImage())
   await put('undone')
   const page = await ask(scenario.r0, {})
   await scenario.kill(...hosts)
   for (const [at, host] of hosts.entries()) {
-    host.disk.restore(snapshots[at]!)
+    host.disk.restore(images[at]!)
     configure(host, { feedEpoch: 1 })
   }
   await scenario.restart(...hosts)
