@@ -7,7 +7,7 @@
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { IntentRequest } from '../../support/protocol/messages.ts'
+import type { IntentRequest } from '../../support/protocol/cluster-messages.ts'
 import type { BucketPeersDeps } from './bucket-peers.ts'
 
 const KEPT_MS = 30_000

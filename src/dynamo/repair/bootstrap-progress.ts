@@ -1,7 +1,7 @@
 // Counts the partitions, keys and bytes received during a bootstrap, and estimates its pace. The counts stay readable
 // until the next bootstrap begins.
 
-import type { ProgressReply } from '../../support/protocol/messages.ts'
+import type { ProgressReply } from '../../support/protocol/status-messages.ts'
 
 type Pace = NonNullable<ProgressReply['pace']>
 

@@ -5,7 +5,7 @@ import { type Conflict, decodeKeyState, type KeyState } from '../../core/causali
 import { keyStateOf } from '../../core/causality/record.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { SyncReply } from '../../support/protocol/messages.ts'
+import type { SyncReply } from '../../support/protocol/repair-messages.ts'
 import type { Replica } from '../replica/replica.ts'
 import { bringsValue } from '../replica/write-limits.ts'
 import type { Storage } from '../storage/storage.ts'

@@ -1,6 +1,6 @@
 // Answers the anti-entropy, hinted handoff and progress requests of peers.
 
-import type { ProgressReply } from '../../support/protocol/messages.ts'
+import type { ProgressReply } from '../../support/protocol/status-messages.ts'
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { DigestComparisonDeps } from './digest-comparison.ts'

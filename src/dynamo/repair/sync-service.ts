@@ -20,7 +20,7 @@ import type {
   SyncRequest,
   TreeReply,
   TreeRequest,
-} from '../../support/protocol/messages.ts'
+} from '../../support/protocol/repair-messages.ts'
 import type { Sender } from '../../support/protocol/peer-requests.ts'
 import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'

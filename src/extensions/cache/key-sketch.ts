@@ -11,7 +11,7 @@
 import { bucketNameOf } from '../../core/bucket-generation.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { KeyRate } from '../../support/protocol/messages.ts'
+import type { KeyRate } from '../../support/protocol/status-messages.ts'
 
 const SETS = 4096
 const WAYS = 8

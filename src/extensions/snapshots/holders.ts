@@ -3,8 +3,9 @@
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
-import type { ReplyOf } from '../../support/protocol/messages.ts'
-import type { SnapshotRequest } from '../../support/protocol/snapshot-messages.ts'
+import type { ReplyOf, Request } from '../../support/protocol/messages.ts'
+
+type SnapshotRequest = Extract<Request, { readonly type: `snapshot-${string}` }>
 
 export interface HoldersDeps {
   readonly clusterView: () => ClusterView

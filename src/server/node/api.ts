@@ -10,7 +10,7 @@ import type { BucketPrecondition, BucketState } from '../../dynamo/cluster/bucke
 import type { BucketDeletion, DeletionOptions } from '../../dynamo/cluster/bucket-deletion.ts'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { UpgradeRequired } from '../../dynamo/coordinator/operations.ts'
-import type { ScriptRequest } from '../../support/protocol/messages.ts'
+import type { ScriptRequest } from '../../support/protocol/redis-messages.ts'
 import type {
   BucketSize,
   ClusterStatus,

@@ -47,7 +47,7 @@ import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
 import { askAboutScript } from './status/member-poll.ts'
 import { NodeStatus } from './status/node-status.ts'
-import type { ScriptRequest } from '../../support/protocol/messages.ts'
+import type { ScriptRequest } from '../../support/protocol/redis-messages.ts'
 import type { Components } from './components.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 

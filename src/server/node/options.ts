@@ -2,7 +2,7 @@
 // these.
 
 import type { Programs } from '../../extensions/key-commands/serial-batch.ts'
-import type { SentinelRequest, ScriptRequest } from '../../support/protocol/messages.ts'
+import type { SentinelRequest, ScriptRequest } from '../../support/protocol/redis-messages.ts'
 import type { ReservedMode } from '../../dynamo/cluster/bucket-reservation.ts'
 import type { Schedule } from '../../dynamo/link/outbox.ts'
 import { DEFAULT_LINK_SETTINGS } from '../../dynamo/link/settings.ts'

@@ -10,7 +10,7 @@
 // the clients of the members that it cannot reach.
 
 import { LEVEL_OF } from '../../core/feature-levels.ts'
-import type { SentinelRequest } from '../../support/protocol/messages.ts'
+import type { SentinelRequest } from '../../support/protocol/redis-messages.ts'
 import type { Components } from './components.ts'
 import type { NodeLifecycle } from './lifecycle.ts'
 import type { NodeOptions } from './options.ts'

@@ -14,8 +14,6 @@ import type {
   AtomicAddress,
   CommandReply,
   CommandRequest,
-  FloorReply,
-  FloorRequest,
   PrepareReply,
   PrepareRequest,
 } from './atomic-messages.ts'
@@ -41,7 +39,7 @@ import {
   tupleAt,
 } from './fields.ts'
 import { packName } from './key-formats.ts'
-import { BOOLEAN, type Field, type Formats, type Layouts, nullable, optional, OPTIONAL_FLAG } from './layout.ts'
+import type { Formats } from './layout.ts'
 
 // Enumerations travel as their position in these lists: append only.
 const PURPOSES: readonly PrepareRequest['purpose'][] = ['read', 'propose', 'sweep', 'stamped-read']
@@ -56,14 +54,6 @@ const VERDICTS: readonly CommandReply['verdict'][] = [
 
 /** The service has stricter limits. */
 const TEXT_BYTES_MAX = 2 ** 24
-
-const WHOLE: Field<number> = { parse: whole }
-export const OPTIONAL_BALLOT: Field<number | undefined> = optional(WHOLE)
-
-export const FLOOR: Layouts<FloorRequest, FloorReply> = {
-  request: { bucket: nullable({ parse: bucket }), floor: nullable(WHOLE) },
-  reply: { highest: WHOLE, isKnown: BOOLEAN, isRebuilding: OPTIONAL_FLAG },
-}
 
 export const PREPARE: Formats<PrepareRequest, PrepareReply> = {
   request: {

@@ -1,9 +1,12 @@
-// The requests and replies of atomic buckets (atomic/README.md). They need feature level 1, and `floor` level 2.
+// The requests and replies of atomic buckets (atomic/README.md). `atomic-formats.ts` packs and parses those that have
+// no layout here.
 
-import type { Ballot } from '../../core/atomic/paxos.ts'
+import { type Ballot, BALLOT_MAX } from '../../core/atomic/paxos.ts'
 import type { Command } from '../../core/atomic/proposal.ts'
 import type { StepResult } from '../../core/atomic/steps.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import { integer } from './fields.ts'
+import { BOOLEAN, BUCKET, type Field, LABEL, type Message, nullable, OPTIONAL_FLAG } from './layout.ts'
 
 export interface AtomicAddress {
   readonly bucket: string
@@ -84,37 +87,35 @@ export interface CommandReply {
   readonly durable: number
 }
 
-/** Asks a transaction's coordinator whether it will still remove the locks of this attempt. Feature level 3. */
-export interface AttemptRequest {
-  readonly type: 'attempt'
-  readonly attempt: string
+/** Asks a transaction's coordinator whether it will still remove the locks of this attempt. */
+export const ATTEMPT = {
+  request: { attempt: LABEL },
+  reply: { isRunning: BOOLEAN },
 }
 
-export interface AttemptReply {
-  readonly type: 'attempt'
-  readonly isRunning: boolean
-}
+export const BALLOT: Field<Ballot> = { parse: (fields, at) => integer(fields, at, BALLOT_MAX) }
 
 /**
  * Asks for the receiver's highest ballot. The receiver refuses until it knows the bucket's generation
  * (atomic/generation-floors.ts).
  */
-export interface FloorRequest {
-  readonly type: 'floor'
-  /** The stored name. Null for a backup or a restore, which concern no generation. */
-  readonly bucket: string | null
-  /**
-   * A floor for the receiver to adopt: that of the generation, once the sender has collected it, or that of a restored
-   * backup.
-   */
-  readonly floor: Ballot | null
+export const FLOOR = {
+  request: {
+    /** The stored name. Null for a backup or a restore, which concern no generation. */
+    bucket: nullable(BUCKET),
+    /**
+     * A floor for the receiver to adopt: that of the generation, once the sender has collected it, or that of a
+     * restored backup.
+     */
+    floor: nullable(BALLOT),
+  },
+  reply: {
+    highest: BALLOT,
+    /** Whether `highest` includes the generation's floor. */
+    isKnown: BOOLEAN,
+    /** Whether the replying node may have lost higher ballots with a disk. It tells only members of feature level 3. */
+    isRebuilding: OPTIONAL_FLAG,
+  },
 }
-
-export interface FloorReply {
-  readonly type: 'floor'
-  readonly highest: Ballot
-  /** Whether `highest` includes the generation's floor. */
-  readonly isKnown: boolean
-  /** Whether the replying node may have lost higher ballots with a disk. It tells only members of feature level 3. */
-  readonly isRebuilding: boolean
-}
+export type FloorRequest = Message<'floor', typeof FLOOR.request>
+export type FloorReply = Message<'floor', typeof FLOOR.reply>

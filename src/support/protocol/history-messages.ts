@@ -1,50 +1,38 @@
-// What members tell each other in order to detect old copies of a data directory (cluster/disk-watermarks.ts). Feature
-// level 4.
+// What members tell each other in order to detect old copies of a data directory (cluster/disk-watermarks.ts).
 
-import { LABEL_BYTES_MAX, NAME_BYTES_MAX } from './fields.ts'
-import { AMOUNT, BOOLEAN, type Field, INTEGER, type Layouts, listOf, textOf, tuple } from './layout.ts'
+import { LABEL_BYTES_MAX } from './fields.ts'
+import { AMOUNT, BOOLEAN, INTEGER, listOf, NAME, type ObjectOf, textOf, tuple, type ValueOf } from './layout.ts'
+
+const IDENTITY = textOf(LABEL_BYTES_MAX, 1)
 
 /** How far one run of a data directory has written its log. */
-export interface RunPosition {
+const RUN_POSITION = {
   /** Counts the directory's runs, from 1. Number 0 stands for any run that kept no history. */
-  readonly number: number
+  number: INTEGER,
   /** The incarnation of the process. */
-  readonly run: string
-  readonly lsn: number
+  run: IDENTITY,
+  lsn: AMOUNT,
 }
+export type RunPosition = ObjectOf<typeof RUN_POSITION>
+
+export const ENDED_RUNS = listOf(tuple(RUN_POSITION))
 
 /** A directory of this storage was found to be an old copy, because it lacked this position. */
-export interface DiskVerdict extends RunPosition {
-  readonly member: string
-  readonly storage: string
+const DISK_VERDICT = tuple({
+  member: NAME,
+  storage: IDENTITY,
+  ...RUN_POSITION,
   /**
-   * False from the refusal of a process without a history, whose starts lengthen the copy's log unnoticed, until the true
-   * directory runs again.
+   * False from the refusal of a process without a history, whose starts lengthen the copy's log unnoticed, until the
+   * true directory runs again.
    */
-  readonly isLengthTrusted: boolean
-  /** Counts the changes of `isLengthTrusted`. */
-  readonly revision: number
-}
-
-export interface VerdictsRequest {
-  readonly type: 'verdicts'
-  readonly verdicts: readonly DiskVerdict[]
-}
-
-export interface VerdictsReply {
-  readonly type: 'verdicts'
-}
-
-const LABEL = textOf(LABEL_BYTES_MAX, 1)
-const POSITION = { number: INTEGER, run: LABEL, lsn: AMOUNT }
-const VERDICT = tuple<DiskVerdict>({
-  member: textOf(NAME_BYTES_MAX, 1),
-  storage: LABEL,
-  ...POSITION,
   isLengthTrusted: BOOLEAN,
+  /** Counts the changes of `isLengthTrusted`. */
   revision: INTEGER,
 })
+export type DiskVerdict = ValueOf<typeof DISK_VERDICT>
 
-export const ENDED_RUNS: Field<readonly RunPosition[]> = listOf(tuple<RunPosition>(POSITION))
-
-export const VERDICTS: Layouts<VerdictsRequest, VerdictsReply> = { request: { verdicts: listOf(VERDICT) }, reply: {} }
+export const VERDICTS = {
+  request: { verdicts: listOf(DISK_VERDICT) },
+  reply: {},
+}

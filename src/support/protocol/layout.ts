@@ -1,19 +1,24 @@
 // The two ways to describe a message for `message-table.ts`. All checks are those of `fields.ts`.
 //
-// A `Layout` lists field types, and two loops map any such object to a positional array and back. V8 cannot specialize
-// a loop that sees every message's shape, so the messages that each client operation causes have a `Format` instead: a
-// pair of functions that see one shape.
+// A `Layout` lists the fields of a message. The message's type follows from it, and two loops map any such message to a
+// positional array and back. V8 cannot specialize a loop that sees every message's shape, so the messages that each
+// client operation causes have an interface and a `Format` instead: a pair of functions that see one shape.
 
 import {
   amount,
   arrayOf,
   binary,
   boolean,
+  bucket,
   exactly,
   type Fields,
   hash,
   integer,
+  key,
+  KEY_BYTES_MAX,
+  label,
   listAt,
+  NAME_BYTES_MAX,
   text,
   enumValue,
 } from './fields.ts'
@@ -37,8 +42,23 @@ export interface Field<T> {
   readonly optional?: { readonly isPresent: (fields: Fields, at: number) => boolean; readonly otherwise?: T }
 }
 
-/** One field for every property of `T` except its `type`. The order of the keys is the order on the wire. */
-export type Layout<T> = { readonly [Key in keyof Required<Omit<T, 'type'>>]: Field<T[Key]> }
+/** Fields by their names. The order of the keys is the order on the wire. */
+export type Layout = Readonly<Record<string, Pick<Field<unknown>, 'parse'>>>
+
+/** The type of a field's values. */
+export type ValueOf<F> = F extends Pick<Field<infer T>, 'parse'> ? T : never
+
+type Values<L> = { readonly [Name in keyof L]: ValueOf<L[Name]> }
+type OptionalNames<L> = { [Name in keyof L]: undefined extends ValueOf<L[Name]> ? Name : never }[keyof L]
+/** Merges an intersection into one object type, which is easier to read in the compiler's messages. */
+type Merged<T> = { [Name in keyof T]: T[Name] } & {}
+
+/** The object that a layout describes. It may leave out the fields that are `optional`. */
+export type ObjectOf<L> = Merged<Omit<Values<L>, OptionalNames<L>> & Partial<Pick<Values<L>, OptionalNames<L>>>>
+
+/** The message that a layout or a format describes. */
+export type Message<Type, Description> =
+  Description extends Format<infer T> ? T : Merged<{ readonly type: Type } & ObjectOf<Description>>
 
 type Slots = readonly Slot[]
 
@@ -52,8 +72,14 @@ interface Slot {
 
 export const BOOLEAN: Field<boolean> = { parse: boolean }
 export const INTEGER: Field<number> = { parse: integer }
+export const SAFE_INTEGER: Field<number> = { parse: (fields, at) => integer(fields, at, Number.MAX_SAFE_INTEGER) }
 export const AMOUNT: Field<number> = { parse: amount }
 export const HASH: Field<string> = { parse: hash }
+export const BUCKET: Field<string> = { parse: bucket }
+export const KEY: Field<string> = { parse: key }
+export const KEY_OR_EMPTY: Field<string> = textOf(KEY_BYTES_MAX)
+export const LABEL: Field<string> = { parse: label }
+export const NAME: Field<string> = textOf(NAME_BYTES_MAX, 1)
 export const BINARY: Field<Uint8Array> = { parse: binary }
 export const OPTIONAL_BINARY: Field<Uint8Array | undefined> = optional(BINARY)
 export const OPTIONAL_FLAG: Field<boolean> = {
@@ -65,7 +91,7 @@ export function textOf(bytesMax: number, bytesMin: number = 0): Field<string> {
   return { parse: (fields, at) => text(fields, at, bytesMax, bytesMin) }
 }
 
-export function oneOf<Name extends string | number>(names: readonly Name[]): Field<Name> {
+export function oneOf<const Name extends string | number>(names: readonly Name[]): Field<Name> {
   return { parse: (fields, at) => enumValue(fields, at, names), pack: (name) => integer([names.indexOf(name)], 0) }
 }
 
@@ -88,21 +114,30 @@ export function listOf<T>({ parse, pack }: Field<T>): Field<readonly T[]> {
 }
 
 /** An object as a nested positional array. */
-export function tuple<T extends object>(layout: Layout<T>): Field<T> {
+export function tuple<L extends Layout>(layout: L): Field<ObjectOf<L>> {
+  return nestedArray(layout)
+}
+
+/** Like `tuple`, for a type that another module declares. The layout must have a field for each of its properties. */
+export function tupleFor<T extends object>(layout: { readonly [Name in keyof Required<T>]: Field<T[Name]> }): Field<T> {
+  return nestedArray(layout)
+}
+
+function nestedArray<T>(layout: object): Field<T> {
   const slots = slotsOf(layout)
   return {
     parse: (fields, at) => parseFields(slots, arrayOf(fields, at), 0, {}) as T,
-    pack: (value) => packFields(slots, value, []),
+    pack: (value) => packFields(slots, value as object, []),
   }
 }
 
 /** `description` is the layout of a message of this type, or already its format. */
-export function formatOf<Message>(type: string, description: object): Format<Message> {
-  if ('parse' in description) return description as Format<Message>
+export function formatOf<T>(type: string, description: object): Format<T> {
+  if ('parse' in description) return description as Format<T>
   const slots = slotsOf(description)
   return {
     pack: (message, to) => packFields(slots, message as object, to),
-    parse: (fields, at) => parseFields(slots, fields, at, { type }) as Message,
+    parse: (fields, at) => parseFields(slots, fields, at, { type }) as T,
   }
 }
 
@@ -140,5 +175,4 @@ function parseFields(slots: Slots, fields: Fields, first: number, target: Record
   return target
 }
 
-export type Layouts<Request, Reply> = { readonly request: Layout<Request>; readonly reply: Layout<Reply> }
 export type Formats<Request, Reply> = { readonly request: Format<Request>; readonly reply: Format<Reply> }

@@ -1,88 +1,108 @@
-// The messages with which a coordinator lists a replica's keys. `scan` covers many partitions. Members below `LEVEL_OF.scans`
-// know only `list`, which covers one, so both ends convert between a `list` and a `scan` of one partition.
+// The messages with which a coordinator lists a replica's keys. `scan` covers many partitions. Older members know only
+// `list`, which covers one, so both ends convert between a `list` and a `scan` of one partition.
 
 import type { PartitionId } from '../../core/ring/partition.ts'
-import type { Bootstrapping } from './key-messages.ts'
+import { BOOTSTRAPPING } from './key-formats.ts'
+import {
+  AMOUNT,
+  BOOLEAN,
+  BUCKET,
+  HASH,
+  INTEGER,
+  KEY,
+  KEY_OR_EMPTY,
+  LABEL,
+  listOf,
+  type Message,
+  nullable,
+  optional,
+  tuple,
+  type ValueOf,
+} from './layout.ts'
 
 /** A place in the (hash, key) order of a bucket. The hash is 16 hex digits, and the empty key precedes all others. */
-export interface ListPosition {
-  readonly hash: string
-  readonly key: string
-}
+export const LIST_POSITION = tuple({ hash: HASH, key: KEY_OR_EMPTY })
+export type ListPosition = ValueOf<typeof LIST_POSITION>
 
 /** `digest` is the same on replicas that hold the same versions, so keys on which they agree need no further read. */
-export interface ListedKey extends ListPosition {
-  readonly digest: string
+const LISTED_KEY = tuple({
+  hash: HASH,
+  key: KEY,
+  digest: LABEL,
   /** Null if a transaction has locked the key, so that only a read can tell. */
-  readonly live: boolean | null
-}
+  live: nullable(BOOLEAN),
+})
+export type ListedKey = ValueOf<typeof LISTED_KEY>
 
 /** Keys in UTF-8 byte order, from `start` up to, but not including, `end`. */
-export interface KeyRange {
-  readonly start: string
-  readonly end: string | null
-  readonly isDescending: boolean
-}
-
-export interface ScanRequest {
-  readonly type: 'scan'
-  readonly bucket: string
-  /** Ascending. */
-  readonly partitions: readonly PartitionId[]
-  readonly prefix: string
-  /** A position in the first partition, after which the scan begins. */
-  readonly after: ListPosition | null
-  readonly limit: number
-  readonly membersDigest: string
-  readonly settingsVersion: number
-  /**
-   * If set, the keys of all the partitions are listed together in key order. Only the key of a position then matters,
-   * and `end` may be any key.
-   */
-  readonly range?: KeyRange | undefined
-  /** Bootstrapping partitions are listed too. Feature level 3. */
-  readonly salvage?: boolean
-  /** The reply has `counts` instead of keys, and `limit` does not apply. Only in hash order. Feature level 5. */
-  readonly wantsCounts?: boolean
-}
+const KEY_RANGE = tuple({ start: KEY_OR_EMPTY, end: nullable(KEY_OR_EMPTY), isDescending: BOOLEAN })
+export type KeyRange = ValueOf<typeof KEY_RANGE>
 
 /** What a replica would list of one partition. */
-export interface PartitionCount {
-  readonly partition: PartitionId
+const PARTITION_COUNT = tuple({
+  partition: INTEGER,
   /** The number of live keys. Null if a transaction has locked a key. */
-  readonly live: number | null
+  live: nullable(INTEGER),
   /** 53 bits that are the same on replicas that would list the same keys in the same states. */
-  readonly digest: number
+  digest: AMOUNT,
+})
+export type PartitionCount = ValueOf<typeof PARTITION_COUNT>
+
+/** The fields that both requests have. */
+const LISTING = {
+  prefix: KEY_OR_EMPTY,
+  /** A position in the first partition, after which the scan begins. */
+  after: nullable(LIST_POSITION),
+  limit: INTEGER,
+  membersDigest: LABEL,
+  settingsVersion: AMOUNT,
 }
 
-export interface ScanReply {
-  readonly type: 'scan'
-  /** In order. */
-  readonly keys: readonly ListedKey[]
-  /**
-   * The position up to which the reply is complete: its last key, or the start of a partition. Null if it covers
-   * everything.
-   */
-  readonly end: ListPosition | null
-  /** The partitions that were left out, because the replica does not have all of their data yet. */
-  readonly bootstrapping: readonly PartitionId[]
-  readonly resyncing: readonly PartitionId[]
-  /** In order, and without the partitions that have nothing to list. */
-  readonly counts?: readonly PartitionCount[] | undefined
+export const SCAN = {
+  request: {
+    bucket: BUCKET,
+    /** Ascending. */
+    partitions: listOf(INTEGER),
+    ...LISTING,
+    /**
+     * If set, the keys of all the partitions are listed together in key order. Only the key of a position then matters,
+     * and `end` may be any key.
+     */
+    range: optional(KEY_RANGE),
+    /** Bootstrapping partitions are listed too. Feature level 3. */
+    salvage: optional(BOOLEAN),
+    /** The reply has `counts` instead of keys, and `limit` does not apply. Only in hash order. Feature level 5. */
+    wantsCounts: optional(BOOLEAN),
+  },
+  reply: {
+    /** In order. */
+    keys: listOf(LISTED_KEY),
+    /**
+     * The position up to which the reply is complete: its last key, or the start of a partition. Null if it covers
+     * everything.
+     */
+    end: nullable(LIST_POSITION),
+    /** The partitions that were left out, because the replica does not have all of their data yet. */
+    bootstrapping: listOf(INTEGER),
+    resyncing: listOf(INTEGER),
+    /** In order, and without the partitions that have nothing to list. */
+    counts: optional(listOf(PARTITION_COUNT)),
+  },
 }
+export type ScanRequest = Message<'scan', typeof SCAN.request>
+export type ScanReply = Message<'scan', typeof SCAN.reply>
 
-export interface ListRequest extends Omit<ScanRequest, 'type' | 'partitions' | 'range' | 'salvage' | 'wantsCounts'> {
-  readonly type: 'list'
-  readonly partition: PartitionId
+export const LIST = {
+  request: { bucket: BUCKET, partition: INTEGER, ...LISTING },
+  reply: {
+    bootstrapping: BOOTSTRAPPING,
+    keys: listOf(LISTED_KEY),
+    /** Whether more keys may follow the last one. */
+    more: BOOLEAN,
+  },
 }
-
-export interface ListReply {
-  readonly type: 'list'
-  readonly bootstrapping: Bootstrapping
-  readonly keys: readonly ListedKey[]
-  /** Whether more keys may follow the last one. */
-  readonly more: boolean
-}
+export type ListRequest = Message<'list', typeof LIST.request>
+export type ListReply = Message<'list', typeof LIST.reply>
 
 /** For a scan of one partition. */
 export function listRequestOf({ partitions: [partition = 0], ...scan }: ScanRequest): ListRequest {

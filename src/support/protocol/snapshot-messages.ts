@@ -1,24 +1,29 @@
-// The messages that take, read and end a snapshot (snapshots/README.md). Feature level 4, and 5 for
-// `snapshot-take`. The others name the snapshot by its nonce.
+// The messages that take, read and end a snapshot (snapshots/README.md). All but `snapshot-take` name the snapshot by
+// its nonce.
 
-import type { Ballot } from '../../core/atomic/paxos.ts'
 import { NONCE_BYTES, type SnapshotId } from '../../core/atomic/snapshot.ts'
-import { bucket, key, KEY_BYTES_MAX, label, NAME_BYTES_MAX, reject } from './fields.ts'
+import { label, NAME_BYTES_MAX, reject } from './fields.ts'
 import {
   AMOUNT,
   BINARY,
   BOOLEAN,
+  BUCKET,
   type Field,
-  HASH,
   INTEGER,
-  type Layouts,
+  KEY,
+  KEY_OR_EMPTY,
+  LABEL,
   listOf,
+  type Message,
   nullable,
+  type ObjectOf,
   oneOf,
   textOf,
   tuple,
+  tupleFor,
+  type ValueOf,
 } from './layout.ts'
-import type { ListPosition } from './listing-messages.ts'
+import { LIST_POSITION } from './listing-messages.ts'
 
 /** Why a member does not hold. These travel as their position in the list, so it is append-only. */
 const HOLD_REFUSALS = ['membership-change', 'rebuilding', 'too-many', 'too-frequent'] as const
@@ -41,146 +46,6 @@ export type SnapshotObstacle = (typeof OBSTACLES)[number]
 const END_CAUSES = ['unknown', 'released', 'unused', 'budget', 'memory', 'members', 'generation'] as const
 export type EndCause = (typeof END_CAUSES)[number]
 
-/** Asks the receiver to make one try at a snapshot, in its next round that has room. */
-export interface TakeRequest {
-  readonly type: 'snapshot-take'
-  readonly membersDigest: string
-  /** The names without a generation. */
-  readonly buckets: readonly string[]
-  /** How long the try may wait for its round. */
-  readonly waitMs: number
-}
-
-export interface TakeReply {
-  readonly type: 'snapshot-take'
-  readonly id: SnapshotId | null
-  /** Null if there is an id. */
-  readonly obstacle: SnapshotObstacle | null
-  /** The members that are in the way. */
-  readonly members: readonly string[]
-}
-
-export interface HeldBucket {
-  /** The stored name. */
-  readonly bucket: string
-  readonly settingsVersion: number
-}
-
-export interface HoldRequest {
-  readonly type: 'snapshot-hold'
-  readonly nonce: string
-  readonly membersDigest: string
-  readonly buckets: readonly HeldBucket[]
-}
-
-export interface HoldReply {
-  readonly type: 'snapshot-hold'
-  /** Null if the member holds. */
-  readonly refusal: HoldRefusal | null
-  /** A random number that names this mark. A duplicate of the request that comes after the hold makes another mark. */
-  readonly mark: number
-}
-
-export interface ResumeRequest {
-  readonly type: 'snapshot-resume'
-  readonly nonce: string
-  readonly mark: number
-}
-
-export interface ResumeReply {
-  readonly type: 'snapshot-resume'
-  /** Whether the member had held without a break since that mark. It then keeps its part. */
-  readonly wasHolding: boolean
-}
-
-/** Drops the member's part, and ends its hold if it still has one. */
-export interface ReleaseRequest {
-  readonly type: 'snapshot-release'
-  readonly nonce: string
-}
-
-export interface ReleaseReply {
-  readonly type: 'snapshot-release'
-}
-
-export interface CoverageRequest {
-  readonly type: 'snapshot-coverage'
-  readonly nonce: string
-}
-
-export interface CoverageReply {
-  readonly type: 'snapshot-coverage'
-  /** The names of the snapshot's buckets. Empty if the member has no part. */
-  readonly buckets: readonly string[]
-}
-
-/** The proposal that a holder had for a key at its mark. */
-export interface MarkedRecord {
-  readonly key: string
-  readonly ballot: Ballot
-  /** Null for a tombstone. */
-  readonly register: Uint8Array | null
-}
-
-/** Asks for records in (hash, key) order, from those partitions of which the holder is a primary replica. */
-export interface SnapshotScanRequest {
-  readonly type: 'snapshot-scan'
-  readonly nonce: string
-  /** The name without a generation. */
-  readonly bucket: string
-  readonly prefix: string
-  readonly after: ListPosition
-  /** The scan ends with this partition. */
-  readonly lastPartition: number
-  readonly limit: number
-}
-
-export interface SnapshotGetRequest {
-  readonly type: 'snapshot-get'
-  readonly nonce: string
-  readonly bucket: string
-  readonly key: string
-}
-
-export interface MarkedRecords {
-  /** Null while the holder has its part. */
-  readonly ended: EndCause | null
-  /** False if the snapshot does not have the bucket. */
-  readonly isCovered: boolean
-  readonly records: readonly MarkedRecord[]
-  /** The position up to which `records` are complete. Null if they are all that was asked for. */
-  readonly end: ListPosition | null
-}
-
-export interface SnapshotScanReply extends MarkedRecords {
-  readonly type: 'snapshot-scan'
-}
-
-export interface SnapshotGetReply extends MarkedRecords {
-  readonly type: 'snapshot-get'
-}
-
-export type SnapshotRequest =
-  | TakeRequest
-  | HoldRequest
-  | ResumeRequest
-  | ReleaseRequest
-  | CoverageRequest
-  | SnapshotScanRequest
-  | SnapshotGetRequest
-
-export type SnapshotReply =
-  | TakeReply
-  | HoldReply
-  | ResumeReply
-  | ReleaseReply
-  | CoverageReply
-  | SnapshotScanReply
-  | SnapshotGetReply
-
-const LABEL: Field<string> = { parse: label }
-const BUCKET: Field<string> = { parse: bucket }
-const KEY: Field<string> = { parse: key }
 const NONCE_TEXT = new RegExp(`^[0-9a-f]{${2 * NONCE_BYTES}}$`)
 /** The receiver packs this nonce into an id, so a label is not strict enough. */
 const NONCE: Field<string> = {
@@ -189,60 +54,116 @@ const NONCE: Field<string> = {
     return NONCE_TEXT.test(nonce) ? nonce : reject(at, 'a nonce')
   },
 }
-const KEY_OR_EMPTY = textOf(KEY_BYTES_MAX)
-const POSITION = tuple<ListPosition>({ hash: HASH, key: KEY_OR_EMPTY })
-const RECORDS = {
-  ended: nullable(oneOf(END_CAUSES)),
-  isCovered: BOOLEAN,
-  records: listOf(tuple<MarkedRecord>({ key: KEY, ballot: AMOUNT, register: nullable(BINARY) })),
-  end: nullable(POSITION),
-}
 
-export const SNAPSHOT_TAKE: Layouts<TakeRequest, TakeReply> = {
-  request: { membersDigest: LABEL, buckets: listOf(BUCKET), waitMs: INTEGER },
+const SNAPSHOT_ID = tupleFor<SnapshotId>({
+  nonce: NONCE,
+  takenAtMs: AMOUNT,
+  membersDigest: LABEL,
+  holders: listOf(INTEGER),
+})
+
+/** Asks the receiver to make one try at a snapshot, in its next round that has room. */
+export const SNAPSHOT_TAKE = {
+  request: {
+    membersDigest: LABEL,
+    /** The names without a generation. */
+    buckets: listOf(BUCKET),
+    /** How long the try may wait for its round. */
+    waitMs: INTEGER,
+  },
   reply: {
-    id: nullable(
-      tuple<SnapshotId>({ nonce: NONCE, takenAtMs: AMOUNT, membersDigest: LABEL, holders: listOf(INTEGER) }),
-    ),
+    id: nullable(SNAPSHOT_ID),
+    /** Null if there is an id. */
     obstacle: nullable(oneOf(OBSTACLES)),
+    /** The members that are in the way. */
     members: listOf(textOf(NAME_BYTES_MAX)),
   },
 }
+export type TakeRequest = Message<'snapshot-take', typeof SNAPSHOT_TAKE.request>
+export type TakeReply = Message<'snapshot-take', typeof SNAPSHOT_TAKE.reply>
 
-export const SNAPSHOT_HOLD: Layouts<HoldRequest, HoldReply> = {
-  request: {
-    nonce: LABEL,
-    membersDigest: LABEL,
-    buckets: listOf(tuple<HeldBucket>({ bucket: BUCKET, settingsVersion: AMOUNT })),
+const HELD_BUCKET = tuple({
+  /** The stored name. */
+  bucket: BUCKET,
+  settingsVersion: AMOUNT,
+})
+
+export const SNAPSHOT_HOLD = {
+  request: { nonce: LABEL, membersDigest: LABEL, buckets: listOf(HELD_BUCKET) },
+  reply: {
+    /** Null if the member holds. */
+    refusal: nullable(oneOf(HOLD_REFUSALS)),
+    /**
+     * A random number that names this mark. A duplicate of the request that comes after the hold makes another mark.
+     */
+    mark: AMOUNT,
   },
-  reply: { refusal: nullable(oneOf(HOLD_REFUSALS)), mark: AMOUNT },
 }
+export type HoldRequest = Message<'snapshot-hold', typeof SNAPSHOT_HOLD.request>
+export type HoldReply = Message<'snapshot-hold', typeof SNAPSHOT_HOLD.reply>
 
-export const SNAPSHOT_RESUME: Layouts<ResumeRequest, ResumeReply> = {
+export const SNAPSHOT_RESUME = {
   request: { nonce: LABEL, mark: AMOUNT },
-  reply: { wasHolding: BOOLEAN },
+  reply: {
+    /** Whether the member had held without a break since that mark. It then keeps its part. */
+    wasHolding: BOOLEAN,
+  },
 }
+export type ResumeRequest = Message<'snapshot-resume', typeof SNAPSHOT_RESUME.request>
+export type ResumeReply = Message<'snapshot-resume', typeof SNAPSHOT_RESUME.reply>
 
-export const SNAPSHOT_RELEASE: Layouts<ReleaseRequest, ReleaseReply> = { request: { nonce: LABEL }, reply: {} }
-
-export const SNAPSHOT_COVERAGE: Layouts<CoverageRequest, CoverageReply> = {
+/** Drops the member's part, and ends its hold if it still has one. */
+export const SNAPSHOT_RELEASE = {
   request: { nonce: LABEL },
-  reply: { buckets: listOf(BUCKET) },
+  reply: {},
 }
 
-export const SNAPSHOT_SCAN: Layouts<SnapshotScanRequest, SnapshotScanReply> = {
+export const SNAPSHOT_COVERAGE = {
+  request: { nonce: LABEL },
+  reply: {
+    /** The names of the snapshot's buckets. Empty if the member has no part. */
+    buckets: listOf(BUCKET),
+  },
+}
+
+/** The proposal that a holder had for a key at its mark. */
+const MARKED_RECORD = tuple({
+  key: KEY,
+  ballot: AMOUNT,
+  /** Null for a tombstone. */
+  register: nullable(BINARY),
+})
+export type MarkedRecord = ValueOf<typeof MARKED_RECORD>
+
+const MARKED_RECORDS = {
+  /** Null while the holder has its part. */
+  ended: nullable(oneOf(END_CAUSES)),
+  /** False if the snapshot does not have the bucket. */
+  isCovered: BOOLEAN,
+  records: listOf(MARKED_RECORD),
+  /** The position up to which `records` are complete. Null if they are all that was asked for. */
+  end: nullable(LIST_POSITION),
+}
+export type MarkedRecords = ObjectOf<typeof MARKED_RECORDS>
+
+/** Asks for records in (hash, key) order, from those partitions of which the holder is a primary replica. */
+export const SNAPSHOT_SCAN = {
   request: {
     nonce: LABEL,
+    /** The name without a generation. */
     bucket: BUCKET,
     prefix: KEY_OR_EMPTY,
-    after: POSITION,
+    after: LIST_POSITION,
+    /** The scan ends with this partition. */
     lastPartition: INTEGER,
     limit: INTEGER,
   },
-  reply: RECORDS,
+  reply: MARKED_RECORDS,
 }
+export type SnapshotScanRequest = Message<'snapshot-scan', typeof SNAPSHOT_SCAN.request>
 
-export const SNAPSHOT_GET: Layouts<SnapshotGetRequest, SnapshotGetReply> = {
+export const SNAPSHOT_GET = {
   request: { nonce: LABEL, bucket: BUCKET, key: KEY },
-  reply: RECORDS,
+  reply: MARKED_RECORDS,
 }
+export type SnapshotGetRequest = Message<'snapshot-get', typeof SNAPSHOT_GET.request>

@@ -1,208 +1,153 @@
-// The messages of watches and the change feed. They need feature level 2, `cursor` needs level 3, and `clocks` 5.
+// The messages of watches and the change feed.
 
-import type { PartitionId } from '../../core/ring/partition.ts'
-import { integer, KEY_BYTES_MAX, LABEL_BYTES_MAX, STORED_NAME_BYTES_MAX } from './fields.ts'
+import { STORED_NAME_BYTES_MAX } from './fields.ts'
 import {
   AMOUNT,
   BINARY,
   BOOLEAN,
-  type Field,
+  BUCKET,
   INTEGER,
-  type Layouts,
+  KEY,
+  KEY_OR_EMPTY,
+  LABEL,
   listOf,
+  type Message,
   nullable,
   optional,
+  SAFE_INTEGER,
   textOf,
   tuple,
+  type ValueOf,
 } from './layout.ts'
 
 /** What is watched. The bucket has its plain name, without a generation, and the empty key stands for all keys. */
-export interface Subject {
-  readonly bucket: string
-  readonly key: string
+const SUBJECT = tuple({
+  bucket: textOf(STORED_NAME_BYTES_MAX, 1),
+  key: KEY_OR_EMPTY,
   /** Whether `key` stands for all keys that begin with it. Needs feature level 5. */
-  readonly isPrefix?: boolean | undefined
-}
+  isPrefix: optional(BOOLEAN),
+})
+export type Subject = ValueOf<typeof SUBJECT>
 
 /** Asks the receiver to send a `nudge` whenever one of the subjects changes, for the next `leaseMs`. */
-export interface WatchRequest {
-  readonly type: 'watch'
-  readonly subjects: readonly Subject[]
-  readonly leaseMs: number
+export const WATCH = {
+  request: { subjects: listOf(SUBJECT), leaseMs: INTEGER },
+  reply: {
+    /** For each subject: whether the receiver had no lease for it, so that the sender may have missed a change. */
+    areNew: listOf(BOOLEAN),
+  },
 }
+export type WatchRequest = Message<'watch', typeof WATCH.request>
+export type WatchReply = Message<'watch', typeof WATCH.reply>
 
-export interface WatchReply {
-  readonly type: 'watch'
-  /** For each subject: whether the receiver had no lease for it, so that the sender may have missed a change. */
-  readonly areNew: readonly boolean[]
-}
-
-export interface NudgeRequest {
-  readonly type: 'nudge'
-  readonly subjects: readonly Subject[]
-}
-
-export interface NudgeReply {
-  readonly type: 'nudge'
+export const NUDGE = {
+  request: { subjects: listOf(SUBJECT) },
+  reply: {},
 }
 
 /** Where a consumer is in one partition. */
-export interface FeedPosition {
-  readonly partition: PartitionId
+const FEED_POSITION = tuple({
+  partition: INTEGER,
   /**
    * The encoded dots whose changes the consumer has received, or null if it has not finished its first pass over the
    * partition.
    */
-  readonly seen: Uint8Array | null
+  seen: nullable(BINARY),
   /** The current pass continues after this key in (hash, key) order. Empty at the start of a pass. */
-  readonly after: string
-}
+  after: KEY_OR_EMPTY,
+})
 
-/** Asks for up to `limit` keys that have changed, partition by partition. With a limit of 0, it asks only for the clocks. */
-export interface ChangesRequest {
-  readonly type: 'changes'
-  readonly bucket: string
-  readonly prefix: string
-  readonly positions: readonly FeedPosition[]
-  readonly limit: number
-  readonly membersDigest: string
-  readonly settingsVersion: number
-}
-
-export interface ChangedKey {
-  readonly key: string
+const CHANGED_KEY = tuple({
+  key: KEY,
   /** The encoded dots that a read of the key must include. */
-  readonly dots: Uint8Array
-  /** In an atomic bucket: the revision that the replica holds, and whether it has a value. Otherwise 0 and false. */
-  readonly revision: number
-  readonly isLive: boolean
-}
-
-export interface ChangedPartition {
-  readonly partition: PartitionId
-  /** The replica's durable clock, taken before any record was read. */
-  readonly clock: Uint8Array
-  /** In (hash, key) order. */
-  readonly keys: readonly ChangedKey[]
-  readonly isComplete: boolean
-}
-
-export interface ChangesReply {
-  readonly type: 'changes'
-  /** How many of the request's positions the reply covers. A covered partition that is in neither list has no changes. */
-  readonly examined: number
-  readonly changed: readonly ChangedPartition[]
-  /** The partitions of which the receiver is not a complete replica. */
-  readonly unavailable: readonly PartitionId[]
-  /** The replica may have purged a change that the consumer lacks. */
-  readonly isExpired: boolean
-}
-
-/** Asks which of the bucket's partition clocks have changed since an earlier reply. */
-export interface ClocksRequest {
-  readonly type: 'clocks'
-  readonly bucket: string
-  /** The `series` and `sequence` of that reply. If the receiver has another series by now, it sends all its clocks. */
-  readonly series: string
-  readonly since: number
-  readonly membersDigest: string
-  readonly settingsVersion: number
-}
-
-export interface ReportedClock {
-  readonly partition: PartitionId
-  /** Null if the receiver is no longer a complete replica. A partition that it has never served is left out. */
-  readonly clock: Uint8Array | null
-}
-
-export interface ClocksReply {
-  readonly type: 'clocks'
-  readonly series: string
-  readonly sequence: number
-  readonly changed: readonly ReportedClock[]
-}
-
-/** A cursor that event ids name. */
-export interface StoredCursor {
-  readonly bytes: Uint8Array
-  readonly savedAtMs: number
-  /** The wall time at which it is dropped. */
-  readonly untilMs: number
-  /** Whether many streams may rely on it. */
-  readonly isShared: boolean
-}
-
-/** Asks about a stored cursor, after storing `save` under that name. */
-export interface CursorRequest {
-  readonly type: 'cursor'
-  readonly name: string
-  readonly save: StoredCursor | null
-  readonly wantsBytes: boolean
-}
-
-export interface CursorReply {
-  readonly type: 'cursor'
-  /** 0 if the receiver does not hold the cursor. */
-  readonly untilMs: number
-  readonly bytes: Uint8Array | null
-}
-
-const [BUCKET, KEY] = [textOf(STORED_NAME_BYTES_MAX, 1), textOf(KEY_BYTES_MAX)]
-const TIME: Field<number> = { parse: (fields, at) => integer(fields, at, Number.MAX_SAFE_INTEGER) }
-const SUBJECTS = listOf(tuple<Subject>({ bucket: BUCKET, key: KEY, isPrefix: optional(BOOLEAN) }))
-const CHANGED_KEY = tuple<ChangedKey>({
-  key: textOf(KEY_BYTES_MAX, 1),
   dots: BINARY,
+  /** In an atomic bucket: the revision that the replica holds, and whether it has a value. Otherwise 0 and false. */
   revision: AMOUNT,
   isLive: BOOLEAN,
 })
+export type ChangedKey = ValueOf<typeof CHANGED_KEY>
 
-export const WATCH: Layouts<WatchRequest, WatchReply> = {
-  request: { subjects: SUBJECTS, leaseMs: INTEGER },
-  reply: { areNew: listOf(BOOLEAN) },
-}
+const CHANGED_PARTITION = tuple({
+  partition: INTEGER,
+  /** The replica's durable clock, taken before any record was read. */
+  clock: BINARY,
+  /** In (hash, key) order. */
+  keys: listOf(CHANGED_KEY),
+  isComplete: BOOLEAN,
+})
+export type ChangedPartition = ValueOf<typeof CHANGED_PARTITION>
 
-export const NUDGE: Layouts<NudgeRequest, NudgeReply> = { request: { subjects: SUBJECTS }, reply: {} }
-
-export const CHANGES: Layouts<ChangesRequest, ChangesReply> = {
+/**
+ * Asks for up to `limit` keys that have changed, partition by partition. With a limit of 0, it asks only for the
+ * clocks.
+ */
+export const CHANGES = {
   request: {
     bucket: BUCKET,
-    prefix: KEY,
-    positions: listOf(tuple<FeedPosition>({ partition: INTEGER, seen: nullable(BINARY), after: KEY })),
+    prefix: KEY_OR_EMPTY,
+    positions: listOf(FEED_POSITION),
     limit: INTEGER,
-    membersDigest: textOf(LABEL_BYTES_MAX),
+    membersDigest: LABEL,
     settingsVersion: AMOUNT,
   },
   reply: {
+    /**
+     * How many of the request's positions the reply covers. A covered partition that is in neither list has no changes.
+     */
     examined: INTEGER,
-    changed: listOf(
-      tuple<ChangedPartition>({ partition: INTEGER, clock: BINARY, keys: listOf(CHANGED_KEY), isComplete: BOOLEAN }),
-    ),
+    changed: listOf(CHANGED_PARTITION),
+    /** The partitions of which the receiver is not a complete replica. */
     unavailable: listOf(INTEGER),
+    /** The replica may have purged a change that the consumer lacks. */
     isExpired: BOOLEAN,
   },
 }
+export type ChangesRequest = Message<'changes', typeof CHANGES.request>
+export type ChangesReply = Message<'changes', typeof CHANGES.reply>
 
-export const CLOCKS: Layouts<ClocksRequest, ClocksReply> = {
+const REPORTED_CLOCK = tuple({
+  partition: INTEGER,
+  /** Null if the receiver is no longer a complete replica. A partition that it has never served is left out. */
+  clock: nullable(BINARY),
+})
+export type ReportedClock = ValueOf<typeof REPORTED_CLOCK>
+
+/** Asks which of the bucket's partition clocks have changed since an earlier reply. */
+export const CLOCKS = {
   request: {
     bucket: BUCKET,
-    series: textOf(LABEL_BYTES_MAX),
+    /**
+     * The `series` and `sequence` of that reply. If the receiver has another series by now, it sends all its clocks.
+     */
+    series: LABEL,
     since: AMOUNT,
-    membersDigest: textOf(LABEL_BYTES_MAX),
+    membersDigest: LABEL,
     settingsVersion: AMOUNT,
   },
-  reply: {
-    series: textOf(LABEL_BYTES_MAX),
-    sequence: AMOUNT,
-    changed: listOf(tuple<ReportedClock>({ partition: INTEGER, clock: nullable(BINARY) })),
-  },
+  reply: { series: LABEL, sequence: AMOUNT, changed: listOf(REPORTED_CLOCK) },
 }
+export type ClocksRequest = Message<'clocks', typeof CLOCKS.request>
+export type ClocksReply = Message<'clocks', typeof CLOCKS.reply>
 
-export const CURSOR: Layouts<CursorRequest, CursorReply> = {
-  request: {
-    name: textOf(LABEL_BYTES_MAX),
-    save: nullable(tuple<StoredCursor>({ bytes: BINARY, savedAtMs: TIME, untilMs: TIME, isShared: BOOLEAN })),
-    wantsBytes: BOOLEAN,
+/** A cursor that event ids name. */
+const STORED_CURSOR = tuple({
+  bytes: BINARY,
+  savedAtMs: SAFE_INTEGER,
+  /** The wall time at which it is dropped. */
+  untilMs: SAFE_INTEGER,
+  /** Whether many streams may rely on it. */
+  isShared: BOOLEAN,
+})
+export type StoredCursor = ValueOf<typeof STORED_CURSOR>
+
+/** Asks about a stored cursor, after storing `save` under that name. */
+export const CURSOR = {
+  request: { name: LABEL, save: nullable(STORED_CURSOR), wantsBytes: BOOLEAN },
+  reply: {
+    /** 0 if the receiver does not hold the cursor. */
+    untilMs: SAFE_INTEGER,
+    bytes: nullable(BINARY),
   },
-  reply: { untilMs: TIME, bytes: nullable(BINARY) },
 }
+export type CursorRequest = Message<'cursor', typeof CURSOR.request>
+export type CursorReply = Message<'cursor', typeof CURSOR.reply>

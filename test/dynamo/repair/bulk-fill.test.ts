@@ -7,7 +7,7 @@ import { decodeRecord, EMPTY_RECORD, encodeRecord } from '../../../src/core/caus
 import { ReferencedContent } from '../../../src/core/causality/value-ref.ts'
 import type { KeyName } from '../../../src/core/ring/partition.ts'
 import { QuorateError } from '../../../src/errors.ts'
-import type { SyncReply } from '../../../src/support/protocol/messages.ts'
+import type { SyncReply } from '../../../src/support/protocol/repair-messages.ts'
 import { unpackRecords } from '../../../src/dynamo/repair/packed-records.ts'
 import { SyncService } from '../../../src/dynamo/repair/sync-service.ts'
 import { A, B, keyIn, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'

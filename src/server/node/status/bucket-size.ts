@@ -2,7 +2,7 @@
 // scaled to one copy of the whole ring. A member that cannot report is named, and the others stand in for it.
 
 import { LEVEL_OF } from '../../../core/feature-levels.ts'
-import type { SizeReply } from '../../../support/protocol/messages.ts'
+import type { SizeReply } from '../../../support/protocol/status-messages.ts'
 import type { BucketSize } from '../../../support/schemas/status.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import { estimateHeld } from './key-estimate.ts'

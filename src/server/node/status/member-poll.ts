@@ -6,7 +6,7 @@ import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
 import { QuorateError, reportIfBug } from '../../../errors.ts'
 import type { PeerLinks } from '../../../dynamo/link/links.ts'
-import type { ScriptRequest } from '../../../support/protocol/messages.ts'
+import type { ScriptRequest } from '../../../support/protocol/redis-messages.ts'
 import type { ClusterStatus, KeyPlacement, Progress } from '../../../support/schemas/status.ts'
 import type { Components } from '../components.ts'
 import { poll } from './poll.ts'
@@ -19,8 +19,8 @@ export async function progressOf(
   if (member === clusterView().self) return repairScheduler.progress
   const reply = await poll(links, member, { type: 'progress' }, budgetMs)
   if (!reply) return null
-  const { type: _, ...progress } = reply
-  return progress
+  const { type: _, pace, ...progress } = reply
+  return pace ? { ...progress, pace } : progress
 }
 
 /** What this node and the reachable members cannot finish for lack of space or of a member. */

@@ -23,7 +23,8 @@ export async function overviewOf(
 
 export async function reportOf(components: Components, name: string): Promise<MemberReport> {
   const { links, featureLevels } = components
-  const reported = ({ type: _, ...report }: VitalsReply): MemberReport => ({ name, ...report })
+  const reported = ({ type: _, refused, ...report }: VitalsReply): MemberReport =>
+    refused ? { name, ...report, refused } : { name, ...report }
   if (name === components.clusterView().self) return reported(components.vitals(true))
   if (!links.reachable(name)) return { name, vitals: null, progress: null }
   if (featureLevels.of(name) < LEVEL_OF.vitals)

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { DEFAULT_TIMINGS } from '../../../../src/server/node/options.ts'
 import { Sentinels } from '../../../../src/server/node/sentinels.ts'
-import type { SentinelRequest } from '../../../../src/support/protocol/messages.ts'
+import type { SentinelRequest } from '../../../../src/support/protocol/redis-messages.ts'
 import { type Host, SimulatedCluster } from '../../../../src/simulator/simulated-cluster.ts'
 
 const SETTLE_MS = 3000

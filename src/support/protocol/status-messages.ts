@@ -1,0 +1,66 @@
+// The messages with which a node collects reports for operators from the other members.
+
+import { AMOUNT, BOOLEAN, BUCKET, INTEGER, KEY, listOf, type Message, tuple, type ValueOf } from './layout.ts'
+import { PACE, REASON } from './vitals-messages.ts'
+
+/** Asks for the receiver's streaming and rebuild progress, for display to operators. */
+export const PROGRESS = {
+  request: {},
+  reply: {
+    /** Partitions that this node is to hold and has not completely received. */
+    open: INTEGER,
+    /** Partitions completed since the latest membership change began, or since this storage joined. */
+    done: INTEGER,
+    /** The keys and bytes received for them. */
+    keys: AMOUNT,
+    bytes: AMOUNT,
+    /** Partitions that have moved elsewhere and are being removed from this node. */
+    leaving: INTEGER,
+    /** From feature level 4 on, while partitions are open. */
+    pace: PACE,
+  },
+}
+export type ProgressReply = Message<'progress', typeof PROGRESS.reply>
+
+/** Asks for the unconfigured buckets that the receiver holds records or hints of. */
+export const BUCKETS = {
+  request: {},
+  reply: {
+    /** Stored names, in order. A node that has too many sends only the first (node/status/bucket-listing.ts). */
+    names: listOf(BUCKET),
+    /** Whether the replying node is still rebuilding the data of the storage that it replaced. */
+    bootstrapping: BOOLEAN,
+  },
+}
+export type BucketsReply = Message<'buckets', typeof BUCKETS.reply>
+
+/** Asks how much the receiver holds of a bucket, by its plain name. */
+export const SIZE = {
+  request: { bucket: BUCKET },
+  reply: {
+    /** An estimate of the keys that have a value. */
+    keys: AMOUNT,
+    bytes: AMOUNT,
+    /** The number of partitions that these are spread over. */
+    partitions: INTEGER,
+  },
+}
+export type SizeReply = Message<'size', typeof SIZE.reply>
+
+const KEY_RATE = tuple({ bucket: BUCKET, key: KEY, readsPerSecond: AMOUNT, writesPerSecond: AMOUNT })
+export type KeyRate = ValueOf<typeof KEY_RATE>
+
+/** Asks for the keys that were requested most through the receiver. */
+export const RATES = {
+  request: {},
+  reply: {
+    /** Hottest first. Buckets have their plain names, without a generation. */
+    keys: listOf(KEY_RATE),
+  },
+}
+
+/** Asks what a member cannot finish for lack of space or of another member. */
+export const STALLS = {
+  request: {},
+  reply: { warnings: listOf(REASON) },
+}
