@@ -39,9 +39,6 @@ const DOWNGRADED =
   'both nodes encrypt, but the connection is plain text: something between them altered the HTTP upgrade'
 export const CLUSTER_IDS_DIFFER = 'the cluster ids differ'
 
-/** The oldest protocol version that this build supports. */
-const VERSION_MIN = 8
-
 export class Handshake {
   readonly #role: Role
   readonly hello: HelloFrame
@@ -110,7 +107,7 @@ export class Handshake {
     const sent = this.#sent ?? this.#sendHello(isForeign(hello, mine))
     if (Buffer.compare(hello.nonce, mine.nonce) === 0)
       return refuse('protocol', "the hello repeats the receiver's own nonce")
-    if (Math.min(hello.version, PROTOCOL_VERSION) < VERSION_MIN)
+    if (hello.version < PROTOCOL_VERSION)
       return refuse('protocol', `protocol version ${hello.version} is no longer supported`)
     if (hello.clusterName !== mine.clusterName) return refuse('wrong-cluster', clusterNamesDiffer(mine, hello))
     this.#transcript = this.#role === 'initiator' ? transcriptOf(sent, body) : transcriptOf(body, sent)

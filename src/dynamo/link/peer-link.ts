@@ -59,7 +59,7 @@ export class PeerLink {
   openedAt: number = Infinity
   #peer: HelloFrame | null = null
   /** The sender that is passed to the request handler. */
-  #from: Parameters<RequestHandler>[0] = { name: '', storage: '', version: 0 }
+  #from: Parameters<RequestHandler>[0] = { name: '', storage: '' }
   readonly #inboundRequests: InboundRequests
   readonly #heartbeats: Heartbeats
   #paused = false
@@ -336,7 +336,7 @@ export class PeerLink {
   #admit(hello: HelloFrame): void {
     const { hooks, settings, impairment } = this.#environment
     this.#peer = hello
-    this.#from = { name: hello.name, storage: hello.storage, version: hello.version }
+    this.#from = { name: hello.name, storage: hello.storage }
     // The peer is cut off by fault injection: send nothing more, so that the handshake times out as on a silent
     // network.
     if (impairment.isCut(hello.name)) return

@@ -37,11 +37,9 @@ export interface SyncServiceDeps extends EvictedWritesDeps {
   readonly floors?: PurgeFloors
 }
 
-type Requester = Pick<Sender, 'name' | 'storage'>
-
 /** A request for a page, and what this node has found out about it. */
 interface Pull {
-  readonly from: Requester
+  readonly from: Sender
   readonly request: SyncRequest
   /** The requester's partition clock. */
   readonly theirs: DotSet
@@ -62,7 +60,7 @@ export class SyncService {
     this.#load = new ClientLoad(deps)
   }
 
-  async compare(from: Requester, request: CompareRequest, budgetMs?: number): Promise<CompareReply> {
+  async compare(from: Sender, request: CompareRequest, budgetMs?: number): Promise<CompareReply> {
     const { storage, replica } = this.#deps
     // The peer takes "equal" as proof of what this replica holds, so a bootstrapping partition is always reported as
     // different.
@@ -87,7 +85,7 @@ export class SyncService {
   }
 
   /** Answers a request for one page of a partition's records. */
-  async sync(from: Requester, request: SyncRequest, budgetMs?: number): Promise<SyncReply> {
+  async sync(from: Sender, request: SyncRequest, budgetMs?: number): Promise<SyncReply> {
     const { storage, replica, indexes } = this.#deps
     const { partition } = request
     this.#checkShared(partition, from)
@@ -130,7 +128,7 @@ export class SyncService {
   }
 
   /** The clock of a bootstrapping replica proves nothing, and its earlier report no longer holds. */
-  #noteReport(from: Requester, { partition, bootstrapping }: SyncRequest, theirs: DotSet): void {
+  #noteReport(from: Sender, { partition, bootstrapping }: SyncRequest, theirs: DotSet): void {
     const { reported } = this.#deps
     if (bootstrapping) reported.retract(partition, from.name)
     else reported.report(partition, from.name, from.storage, theirs)
@@ -178,7 +176,7 @@ export class SyncService {
     return marksMissedBy(this.#deps.replica.evictor, request.partition, theirs, isRequesterComplete)
   }
 
-  tree(from: Requester, request: TreeRequest): TreeReply {
+  tree(from: Sender, request: TreeRequest): TreeReply {
     this.#checkShared(request.partition, from)
     return {
       type: 'tree',
@@ -191,7 +189,7 @@ export class SyncService {
    * writes built on the member's previous storage. Otherwise an acknowledgement from that storage could form a quorum
    * for a write that this snapshot does not include.
    */
-  #clusterViewWith(from: Requester): ClusterView {
+  #clusterViewWith(from: Sender): ClusterView {
     const clusterView = this.#deps.clusterView()
     if (clusterView?.storageOf(from.name) !== from.storage) {
       throw new QuorateError('refused', `${from.name} is not a member, or is known here with another storage`)
@@ -199,7 +197,7 @@ export class SyncService {
     return clusterView
   }
 
-  #checkShared(partition: PartitionId, from: Requester): void {
+  #checkShared(partition: PartitionId, from: Sender): void {
     const { ring, self } = this.#clusterViewWith(from)
     if (!ring.isPrimary(partition, self) || !ring.isPrimary(partition, from.name)) {
       throw new QuorateError('refused', `partition ${partition} is not shared with ${from.name}`)

@@ -7,7 +7,7 @@ import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.t
 import { decodeKeyState, splitKeyState, type KeyState } from '../../core/causality/key-state.ts'
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from '../../support/protocol/key-messages.ts'
 import type { ScanRequest } from '../../support/protocol/listing-messages.ts'
-import { PREDATES_MOVE_SINCE, type Refusal } from '../../support/protocol/messages.ts'
+import type { Refusal } from '../../support/protocol/messages.ts'
 import { type PeerRequests, refusalFor } from '../../support/protocol/peer-requests.ts'
 import { registerBatchHandlers } from './batch-handlers.ts'
 import type { ScanResult } from './list.ts'
@@ -39,14 +39,14 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
       : writeReply(requests, result, knows)
   })
 
-  requests.registerDirect('read', ({ name, version }, request, budgetMs) => {
+  requests.registerDirect('read', (from, request, budgetMs) => {
     const mustInclude = request.mustInclude === null ? null : decodeDotSet(request.mustInclude)
     const localRead = request.fallback
       ? service.readHints(request, request, mustInclude, budgetMs)
       : service.localRead(request, request, mustInclude, budgetMs, request)
-    const knows = (): boolean => knowsResync(name)
-    if (!(localRead instanceof Promise)) return readReply(requests, version, request, localRead, knows)
-    return localRead.then((seen) => readReply(requests, version, request, seen, knows)).catch(refusalFor)
+    const knows = (): boolean => knowsResync(from.name)
+    if (!(localRead instanceof Promise)) return readReply(requests, request, localRead, knows)
+    return localRead.then((seen) => readReply(requests, request, seen, knows)).catch(refusalFor)
   })
 
   requests.registerGuarded('scan', async (_from, request, budgetMs) => {
@@ -81,10 +81,8 @@ function writeReply(requests: PeerRequests, result: WriteResult, knowsResync: ()
   return result.type === 'refused' ? requests.refuse(result.reason) : acknowledgementOf(result, knowsResync)
 }
 
-/** `version` is the protocol version of the requester. */
 function readReply(
   requests: PeerRequests,
-  version: number,
   request: ReadRequest,
   localRead: LocalReadResult,
   knowsResync: () => boolean,
@@ -98,7 +96,7 @@ function readReply(
     keyState: keyState === null || digest === request.expectDigest ? null : splitKeyState(keyState),
     missing: missing.isEmpty ? null : encodeDotSet(missing),
     bootstrapping: bootstrappingFor(localRead, knowsResync),
-    predatesMove: localRead.predatesMove && version >= PREDATES_MOVE_SINCE,
+    predatesMove: localRead.predatesMove,
   }
 }
 

@@ -14,7 +14,7 @@ import { listSnapshot } from '../../extensions/snapshots/listing.ts'
 import { getMarked, type PartReaderDeps, scanMarked } from '../../extensions/snapshots/part-reader.ts'
 import { answerTake, takeSnapshot } from '../../extensions/snapshots/requesting.ts'
 import { Rounds } from '../../extensions/snapshots/rounds.ts'
-import { PROTOCOL_VERSION, type ReplyOf } from '../../support/protocol/messages.ts'
+import type { ReplyOf } from '../../support/protocol/messages.ts'
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import type { SnapshotsApi } from './api.ts'
 import type { ControlPlane } from './control-plane.ts'
@@ -41,7 +41,7 @@ export function buildSnapshotPlane(
   lifecycle.background.signal.addEventListener('abort', () => holder.endAll(), { once: true })
   registerHandlers(requests, { clock, holder, clusterView }, lifecycle.background.signal)
 
-  const self = { name, storage: below.identity, version: PROTOCOL_VERSION }
+  const self = { name, storage: below.identity }
   const ask: HoldersDeps['ask'] = async (member, request, budgetMs) => {
     if (member !== name) return replicas.request(member, request, { budgetMs })
     const reply = await Promise.try(requests.handle, self, request, { budgetMs, time: 0 }).catch(lossOf)

@@ -6,10 +6,8 @@ import type { BatchType } from './batch-messages.ts'
 import type { RunPosition } from './history-messages.ts'
 import type { AnyMessage } from './message-table.ts'
 
-/** Both sides of a link use the lower of their two protocol versions. */
+/** Every release speaks this version. A peer that announces a higher one must fall back to it. */
 export const PROTOCOL_VERSION = 9
-/** The first protocol version that understands `ReadReply.predatesMove`. */
-export const PREDATES_MOVE_SINCE = 9
 
 /** The bit in a length prefix that marks one part of a large frame. */
 export const PART = 0x8000_0000

@@ -10,8 +10,6 @@ import type { Refusal, RefusalReason, Reply, ReplyOf, Request, RequestOf } from 
 export interface Sender {
   readonly name: string
   readonly storage: string
-  /** The protocol version of the link. */
-  readonly version: number
 }
 
 /** `sentAt` is the sender's HLC time. */

@@ -74,6 +74,19 @@ const HEARTBEAT: Frame = {
 }
 
 describe('an unknown peer', () => {
+  test.each([
+    [8, { type: 'goodbye', reason: 'protocol' }],
+    [9, { type: 'proof' }],
+    [10, { type: 'proof' }],
+  ])('of protocol version %i is answered with %o', async (version, answer) => {
+    const world = new World()
+    await alone(world)
+    const peer = await unknownPeer(world, 'a')
+    peer.send(hello({ version }))
+    await world.time.runUntilCondition(() => peer.heard.length >= 2, 500)
+    expect(peer.heard).toMatchObject([{ type: 'hello', version: 9 }, answer])
+  })
+
   test.each(['replaced', 'unknown-member', 'name-taken'] as const)(
     'is ignored when it sends the goodbye reason %s without authenticating',
     async (reason) => {

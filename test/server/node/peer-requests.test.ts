@@ -6,7 +6,7 @@ import { encodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
 import { encodeKeyState } from '../../../src/core/causality/key-state.ts'
 import { QuorateError } from '../../../src/errors.ts'
 import type { WriteRequest } from '../../../src/support/protocol/key-messages.ts'
-import { PROTOCOL_VERSION, type Request } from '../../../src/support/protocol/messages.ts'
+import type { Request } from '../../../src/support/protocol/messages.ts'
 import { PeerRequests } from '../../../src/support/protocol/peer-requests.ts'
 import type { SyncService } from '../../../src/dynamo/repair/sync-service.ts'
 import { registerRepairHandlers, type RepairHandlerDeps } from '../../../src/dynamo/repair/peer-handlers.ts'
@@ -15,7 +15,7 @@ import type { ReplicaService } from '../../../src/dynamo/replica/replica-service
 import { A, version, write } from '../../dynamo/replica/memory-primary.ts'
 
 const FAILED = new QuorateError('storage-failed', 'cannot write the WAL')
-const FROM = { name: 'x', storage: 'storage of x', version: PROTOCOL_VERSION }
+const FROM = { name: 'x', storage: 'storage of x' }
 const CONTEXT = { budgetMs: 100, time: 1, trace: null }
 
 function requestFor(hintFor: string | null): WriteRequest {
@@ -122,7 +122,7 @@ test.each(['list', 'scan'])('a %s that is refused for its bucket settings gets t
   expect(answer).toEqual({ type: 'refused', reason: 'stale-settings', correction: Buffer.from('table') })
 })
 
-test('a peer on the previous protocol version is not sent a field that would make it close the link', () => {
+test('the reply to a read says that its state predates a move', () => {
   const found = {
     type: 'local-read',
     keyState: null,
@@ -133,7 +133,6 @@ test('a peer on the previous protocol version is not sent a field that would mak
   const { handle } = routerOver({ localRead: () => found })
   const request = { type: 'read', mustInclude: null, fallback: false } as Request
   expect(handle(FROM, request, CONTEXT)).toMatchObject({ predatesMove: true })
-  expect(handle({ ...FROM, version: 8 }, request, CONTEXT)).toMatchObject({ predatesMove: false })
 })
 
 test('a second handler for a request type, or none, is a bug', () => {
