@@ -6,6 +6,7 @@
 import { isUtf8 } from 'node:buffer'
 import { REPLICAS_MAX } from '../../core/ring/partition.ts'
 import { QuorateError } from '../../errors.ts'
+import { FIXED_BYTES_OF, LENGTH_BYTES_OF } from '../message-pack.ts'
 
 /**
  * Hints may grow a key on a primary replica to this multiple of the sibling size limit. The replica enforces it, and
@@ -53,9 +54,9 @@ export function assertBounded(bytes: Uint8Array): void {
       text = true
     } else if (tag >= 0x90 && tag < 0xa0) items = tag & 0x0f
     else {
-      const width = LENGTH_WIDTH[tag] as number
-      if (width === 0) throw malformed(`type 0x${tag.toString(16)} is not allowed`)
-      if (width > 8) skip = width - 8
+      if (IS_ALLOWED[tag] === 0) throw malformed(`type 0x${tag.toString(16)} is not allowed`)
+      const width = LENGTH_BYTES_OF[tag] as number
+      if (width === 0) skip = FIXED_BYTES_OF[tag] as number
       else {
         if (at + width > end) throw malformed('truncated')
         let length = 0
@@ -82,28 +83,17 @@ export function assertBounded(bytes: Uint8Array): void {
   }
 }
 
-// For each tag, the size of the length that follows it, or 8 + n for a fixed payload of n bytes. Tags that are not
-// allowed have 0: maps, extensions, float32 and 64-bit integers, which the encoder never writes.
-const LENGTH_WIDTH: Uint8Array = new Uint8Array(256)
-for (const [tag, width] of [
-  [0xc4, 1],
-  [0xc5, 2],
-  [0xc6, 4], // bin
-  [0xd9, 1],
-  [0xda, 2],
-  [0xdb, 4], // str
-  [0xdc, 2],
-  [0xdd, 4], // array
-  [0xcc, 9],
-  [0xcd, 10],
-  [0xce, 12], // uint
-  [0xd0, 9],
-  [0xd1, 10],
-  [0xd2, 12], // int
-  [0xcb, 16], // float64
-] as const) {
-  LENGTH_WIDTH[tag] = width
-}
+/** Maps, extensions, float32 and 64-bit integers are left out, because the encoder never writes them. */
+const ALLOWED_TAGS = [
+  [0xc4, 0xc5, 0xc6], // bin
+  [0xcb], // float64
+  [0xcc, 0xcd, 0xce], // uint
+  [0xd0, 0xd1, 0xd2], // int
+  [0xd9, 0xda, 0xdb], // str
+  [0xdc, 0xdd], // array
+]
+const IS_ALLOWED = new Uint8Array(256)
+for (const tag of ALLOWED_TAGS.flat()) IS_ALLOWED[tag] = 1
 
 function validText(bytes: Uint8Array, from: number, to: number): boolean {
   for (let i = from; i < to; i++) if ((bytes[i] as number) >= 0x80) return isUtf8(bytes.subarray(from, to))

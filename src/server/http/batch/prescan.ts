@@ -4,6 +4,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { exceededLimit } from '../../../core/json-shape.ts'
+import { FIXED_BYTES_OF, LENGTH_BYTES_OF } from '../../../support/message-pack.ts'
 import { Refusal } from '../problems.ts'
 import { BATCH_DEPTH_MAX, BATCH_ITEMS_MAX, BATCH_OPERATIONS_MAX } from './limits.ts'
 
@@ -25,8 +26,6 @@ export function prescanJson(body: Buffer): void {
 
 const PROTO = Buffer.from('__proto__')
 
-/** The payload sizes of 0xca to 0xd3: floats, unsigned integers, signed integers. */
-const NUMBER_BYTES = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8]
 const TIMESTAMP = 0xff
 
 /**
@@ -49,6 +48,7 @@ export function prescanMessagePack(body: Buffer): { readonly hasProtoKey: boolea
     return at - bytes
   }
   const uint = (bytes: number): number => body.readUIntBE(skip(bytes), bytes)
+  const lengthAfter = (tag: number): number => uint(LENGTH_BYTES_OF[tag] as number)
   const open = (count: number, opensMap: boolean): void => {
     if (count > body.length - at) throw malformed('it declares more items than it has bytes')
     if ((items += count) > BATCH_ITEMS_MAX) throw tooManyItems()
@@ -70,7 +70,7 @@ export function prescanMessagePack(body: Buffer): { readonly hasProtoKey: boolea
     left--
     const tag = body[skip(1)] ?? 0
     if ((tag >= 0xa0 && tag <= 0xbf) || (tag >= 0xd9 && tag <= 0xdb)) {
-      const start = skip(tag <= 0xbf ? tag & 0x1f : uint(1 << (tag - 0xd9)))
+      const start = skip(tag <= 0xbf ? tag & 0x1f : lengthAfter(tag))
       // A decoder would replace invalid bytes, which changes a key or a value.
       if (!isShortAscii(body, start, at) && !isUtf8(body.subarray(start, at))) throw malformed('a string is not UTF-8')
       if (isKey && at - start === PROTO.length && body[start] === PROTO[0] && PROTO.compare(body, start, at) === 0)
@@ -78,12 +78,12 @@ export function prescanMessagePack(body: Buffer): { readonly hasProtoKey: boolea
     } else if (isKey) throw malformed('a map key is not a string')
     else if (tag <= 0x7f || tag >= 0xe0 || tag === 0xc0 || tag === 0xc2 || tag === 0xc3) continue
     else if (tag <= 0x9f) open(tag & 0x0f, tag <= 0x8f)
-    else if (tag >= 0xdc) open(uint(tag & 1 ? 4 : 2), tag >= 0xde)
-    else if (tag >= 0xc4 && tag <= 0xc6) skip(uint(1 << (tag - 0xc4)))
-    else if (tag >= 0xca && tag <= 0xd3) skip(NUMBER_BYTES[tag - 0xca] ?? 0)
+    else if (tag >= 0xdc) open(lengthAfter(tag), tag >= 0xde)
+    else if (tag >= 0xc4 && tag <= 0xc6) skip(lengthAfter(tag))
+    else if (tag >= 0xca && tag <= 0xd3) skip(FIXED_BYTES_OF[tag] as number)
     else if (tag === 0xc1) throw malformed('0xc1 is not a type')
     else {
-      const bytes = tag >= 0xd4 ? 1 << (tag - 0xd4) : uint(1 << (tag - 0xc7))
+      const bytes = tag >= 0xd4 ? (FIXED_BYTES_OF[tag] as number) : lengthAfter(tag)
       const type = uint(1)
       const isTimestamp = type === TIMESTAMP && (bytes === 4 || bytes === 8 || bytes === 12)
       if (!isTimestamp && !(tag === 0xd4 && type === 0))
