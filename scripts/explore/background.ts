@@ -18,6 +18,7 @@ import { membersToSyncWith, passNote, removalsToCheck } from '../../src/dynamo/c
 import { SystemClock } from '../../src/server/io/system-clock.ts'
 import { haveAllSynced } from '../../src/server/node/membership/survivor-sync.ts'
 import { type GuardFacts, judge, type Verdict } from '../../src/server/node/membership/verdict.ts'
+import { levelRequiredFor, type MessageOrFeature } from '../../src/support/protocol/feature-support.ts'
 import type { AbsenceReply } from '../../src/support/protocol/removal-messages.ts'
 import { BrokenRule, bucketWith, type Node, SIDES, type State } from './state.ts'
 import { dropMovedCopies, ringIn, syncFrom } from './writes.ts'
@@ -29,8 +30,13 @@ export function proposerOf(state: State, name: string): Proposer {
   return {
     name,
     reaches: (member) => state.areLinked(name, member),
-    membersBelow: (level) => table.names.filter((member) => (state.nodes.get(member)?.level ?? level) < level),
+    membersWithout: (feature) => membersWithout(state, table, feature),
   }
+}
+
+export function membersWithout(state: State, table: MemberTable, what: MessageOrFeature): string[] {
+  const level = levelRequiredFor(what)
+  return table.names.filter((member) => (state.nodes.get(member)?.level ?? level) < level)
 }
 
 export function peersOf(state: State, name: string): string[] {

@@ -2,7 +2,6 @@
 // real node gathers from its peers. Every decision is made by the node's own code. Each function returns whether the
 // command was accepted.
 
-import { LEVEL_OF } from '../../src/core/feature-levels.ts'
 import type { Level } from '../../src/core/membership/bucket-settings.ts'
 import { type Change, replacementOf } from '../../src/core/membership/changes.ts'
 import type { MemberTable } from '../../src/core/membership/member-table.ts'
@@ -17,6 +16,7 @@ import {
   adopt,
   adoptW,
   factsAt,
+  membersWithout,
   peersOf,
   proposerOf,
   unreachableFrom,
@@ -89,7 +89,7 @@ export function cancel(state: State, by: string, name: string): boolean {
   const { table } = state.node(by)
   const { transitions } = table
   const silent = unreachableFrom(state, by).filter((member) => transitions.mayPropose(member))
-  if (refusalOfCancel(table, name, silent, proposerOf(state, by).membersBelow)) return false
+  if (refusalOfCancel(table, name, silent, proposerOf(state, by))) return false
   const publisher = [by, ...peersOf(state, by)].find((member) => transitions.mayCancel(member))
   if (publisher === undefined) return false
   const round = transitions.cancellationsOf(name)
@@ -106,13 +106,13 @@ export function changeW(state: State, by: string, w: Level): boolean {
 
 /** The period of `--remove-after` has passed for this member. Checks rule 4. */
 export async function removeAutomatically(state: State, by: string, name: string): Promise<boolean> {
-  const { table, conditions, by: proposer } = factsAt(state, by)
+  const { table, conditions } = factsAt(state, by)
   if (membersGivenUp(table).has(name)) return false
   const survey = {
     table,
     hosts: new Map(table.names.map((member) => [member, member])),
     gone: unreachableFrom(state, by),
-    outdated: proposer.membersBelow(LEVEL_OF.removals),
+    outdated: membersWithout(state, table, 'removals'),
     replies: new Map(peersOf(state, by).map((member) => [member, absenceReplyOf(state, member)])),
     conditions,
     hostsMin: state.hostsMin,

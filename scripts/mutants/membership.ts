@@ -13,7 +13,7 @@ const REPLACEMENTS = 'core/membership/replacements.ts'
 const VERDICT = 'server/node/membership/verdict.ts'
 
 const REMOVAL_IS_STORED = [
-  edit(REPLACEMENTS, 'by.membersBelow(LEVEL_OF.writeOffs).every((name) => name === dead)', 'false'),
+  edit(REPLACEMENTS, "by.membersWithout('writeOffs').every((name) => name === dead)", 'false'),
   edit(REPLACEMENTS, 'if (mayCancel) after =', 'if (false) after ='),
 ]
 const RETURN_IS_IGNORED = edit(VERDICT, '.filter((name) => up.includes(name))', '.filter(() => false)')

@@ -69,7 +69,7 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
     edits: [
       edit(
         'dynamo/cluster/bucket-registry.ts',
-        'this.#deps.membersBelow(LEVEL_OF.sameGenerationRollovers).length > 0',
+        "this.#deps.featureLevels.membersWithout('sameGenerationRollovers').length > 0",
         'true',
       ),
     ],

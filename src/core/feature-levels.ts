@@ -1,4 +1,5 @@
-// The feature level that introduced each message, field and stored form that older nodes cannot read.
+// The feature level that introduced each field, behaviour and stored form that older nodes lack. The level of a whole
+// message stands in `protocol/message-table.ts`, and `protocol/feature-support.ts` says how to ask for either.
 //
 // A cluster is upgraded one node at a time, and a node may be rolled back. So every node advertises the level of its build
 // (cluster/feature-levels.ts). A message is sent only to a member that has its level, and a stored form is used only once
@@ -14,29 +15,21 @@ export const LEVEL_OF = {
   // Release 0.2.0.
   /** Atomic buckets, and the highest ballot in the reply to a sync. */
   atomicBuckets: 1,
-  /** Reads and writes of several keys in one request to a replica. */
-  batches: 1,
   /** Deleting a bucket. */
   bucketDeletion: 1,
-  /** The request for the buckets that a member holds keys of. */
-  bucketListing: 1,
   /** The conflict modes beyond `siblings` and `lww`, and the cache settings of a bucket. */
   bucketModes: 1,
   /** An older node would return the encoded bytes of a value without saying that they are encoded. */
   contentEncoding: 1,
   /** Eviction marks in the reply to a sync. */
   eviction: 1,
-  /** The request for a member's hot keys. */
-  hotKeys: 1,
   /** An older peer closes the link on a frame that is larger than `frameBytesMax`. */
   oversizeFrames: 1,
   /** An older node would order a touch by its own dot, instead of by the write that it extends. */
   touch: 1,
-  /** The request for a member's vital signs and hints. */
-  vitals: 1,
 
   // Release 0.3.0.
-  /** The `extension` of a batch, `USUAL_WRITES`, and batches of atomic requests. */
+  /** The `extension` of a batch, and `USUAL_WRITES`. */
   batchExtension: 2,
   /** Clearing a bucket, which raises its generation by more than a deletion does. */
   bucketClearing: 2,
@@ -44,8 +37,6 @@ export const LEVEL_OF = {
   bucketReservation: 2,
   /** An older node would purge an expiry marker without waiting for touches, and would ignore its removals. */
   expiryMarkers: 2,
-  /** The request that keeps revisions rising across the generations of an atomic bucket. */
-  generationFloors: 2,
   /** A forwarded increment says for how long a pause of the process may have held it up. */
   heldUpIncrements: 2,
   /** An older peer closes a replaced link while requests are still waiting on it. */
@@ -54,52 +45,36 @@ export const LEVEL_OF = {
   programs: 2,
   /** A replica may answer that it is resyncing. */
   resync: 2,
-  /** One request lists the keys of many partitions. */
-  scans: 2,
   /** The bucket settings `values`, `ordered` and `changesSeconds`. */
   storageSettings: 2,
   /** An older peer closes the link on a long trace, so it gets the `traceparent` alone. */
   tracestate: 2,
   /** Values on disk. An older node cannot decode a reference to a lost value. */
   valueFiles: 2,
-  /** The messages of watches and the change feed, and the purge floors in the reply to a sync. */
-  watches: 2,
+  /** The purge floors in the reply to a sync. */
+  purgeFloors: 2,
 
   // Release 0.4.0.
   /** An older member takes a binary key in a Redis script for a second key. */
   binaryScriptKeys: 3,
   /** Concurrent changes of a bucket merge setting by setting. */
   bucketEdits: 3,
-  /** The request for how much a member holds of a bucket. */
-  bucketSize: 3,
-  /** Members keep the cursors that short event ids stand for. */
-  eventIds: 3,
-  /** Members announce the changes that operators have asked them for. */
-  intents: 3,
-  /** The request for the level that another member last advertised. */
-  levelQuery: 3,
   /** The reply about a generation's floor says whether the member is rebuilding. */
   rebuildingInFloors: 3,
   /** The refused Redis commands in a member's vital signs. */
   refusedCommands: 3,
   /** Writes and increments may have `relaxesLimits`. */
   relaxedLimits: 3,
-  /** The requests that prepare the removal of members that are gone. */
-  removals: 3,
   /** The reply to a probe says whether the member is resyncing. */
   resyncingInProbes: 3,
   /** A bucket's generation is changed by a vote, from which members may be absent. */
   rollovers: 3,
   /** A scan may ask for bootstrapping partitions too. */
   salvageScans: 3,
-  /** Members announce where they serve Redis clients. */
-  sentinels: 3,
   /** Redis sets and sorted sets. An older member has only hashes, and would take these values for strings. */
   sets: 3,
   /** An older peer closes the link on a heartbeat with `slowness`. */
   slowness: 3,
-  /** The request for the work that a member cannot finish. */
-  stalls: 3,
   /** Transactions and their locks. */
   transactions: 3,
 
@@ -110,36 +85,22 @@ export const LEVEL_OF = {
   cancellations: 4,
   /** A register's decisions, the read that `atomic/optimistic-read.ts` sends, and early refusals of lock waiters. */
   contention: 4,
-  /** Members tell each other which runs of a data directory are outdated. */
-  diskHistory: 4,
   /** The pace in a report of progress. */
   pace: 4,
-  /** Every member checks a removal again when it takes effect. */
-  removalChecks: 4,
-  /** Members in dev mode tell each other which repairs are paused. */
-  repairSwitches: 4,
   /** Members take part in a rollover that keeps the generation. */
   sameGenerationRollovers: 4,
   /** The request for the bucket table of a member that has no open promise for a rollover. */
   settledTables: 4,
-  /** The messages that take and read a snapshot. */
-  snapshots: 4,
 
   // Release 0.6.0.
-  /** The request for the partition clocks that have changed. */
-  clockReports: 5,
   /** The subject of a watch may be a prefix. */
   prefixWatches: 5,
   /** A sweeper's prepare requests share a batch. An older member would not limit the size of the reply. */
   batchedSweeps: 5,
   /** Members exchange only the entries of the bucket table that have changed. */
   bucketTableChanges: 5,
-  /** One member takes the snapshots that the others are asked for. An older one charges for each hold of a round. */
+  /** Several tries at a snapshot share a round. An older member charges for each hold of a round. */
   snapshotRounds: 5,
-  /** The survey that lets a counter drop attempts. An older node keeps no floors, so it would apply a late copy. */
-  counterSurveys: 5,
-  /** The request for the lower values of `w` that a removal must still count. */
-  lowerQuorums: 5,
   /** An older node keeps the write-off of a dead member, but adds no removal when it begins a change. */
   writeOffs: 5,
   /** A command's token may have its client's number and floor. An older node would apply a late copy below the floor. */
@@ -147,3 +108,5 @@ export const LEVEL_OF = {
   /** A scan may ask for a count of each partition instead of its keys. */
   scanCounts: 5,
 } as const
+
+export type Feature = keyof typeof LEVEL_OF

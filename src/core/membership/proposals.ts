@@ -1,6 +1,7 @@
 // How one member adds its proposals to the member table, and what it takes from the table of a member that is being
 // removed.
 
+import type { Feature } from '../feature-levels.ts'
 import type { Change } from './changes.ts'
 import type { MemberTable } from './member-table.ts'
 
@@ -8,8 +9,8 @@ export interface Proposer {
   readonly name: string
   /** Whether its link to the member is up. */
   readonly reaches: (member: string) => boolean
-  /** The members whose feature level is lower. */
-  readonly membersBelow: (level: number) => readonly string[]
+  /** The members that do not support the feature. */
+  readonly membersWithout: (feature: Feature) => readonly string[]
 }
 
 /** Whether the others would take a proposal of this member. They ignore the table of one that is being removed. */

@@ -10,7 +10,6 @@
 // removal, or a removal was added too late for the transition that needed it. Any change releases a waiting removal
 // (`readyChanges`), so it is turned into the intent when its member returns, or when that transition has ended.
 
-import { LEVEL_OF } from '../feature-levels.ts'
 import { type Change, type Departure, isDeparture, type MemberRemoval } from './changes.ts'
 import type { MemberTable } from './member-table.ts'
 import { isHeard, type Proposer, withProposal } from './proposals.ts'
@@ -75,7 +74,7 @@ export function withReturns(
   members: readonly string[],
   ignored: readonly string[] = [],
 ): MemberTable {
-  const mayCancel = by.membersBelow(LEVEL_OF.cancellations).every((name) => ignored.includes(name))
+  const mayCancel = by.membersWithout('cancellations').every((name) => ignored.includes(name))
   let after = table
   for (const name of membersTakenForDead(table).filter((one) => members.includes(one))) {
     after = withWriteOff(after, name, 'ended')
@@ -147,7 +146,7 @@ export function withDueRemovals(table: MemberTable, by: Proposer, approved: read
 
 /** Whether every member can add a due removal. The dead member need not, because it never adds its own. */
 function storesIntents(by: Proposer, dead: string): boolean {
-  return by.membersBelow(LEVEL_OF.writeOffs).every((name) => name === dead)
+  return by.membersWithout('writeOffs').every((name) => name === dead)
 }
 
 function withNewRequest(table: MemberTable, by: Proposer, change: Change): MemberTable {

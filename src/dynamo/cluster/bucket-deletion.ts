@@ -9,8 +9,8 @@
 // Invariant: success is reported only once the new generation is durable on every member or, on request, on a cover.
 
 import { GENERATION_MAX } from '../../core/bucket-generation.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { BucketEntry } from '../../core/membership/bucket-entries.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import { type BucketCatalog, type BucketPrecondition, type BucketState, wasDeleted } from './bucket-catalog.ts'
 import type { BucketFinalizer, FinalizationRefusal } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'
@@ -22,9 +22,9 @@ export const DELETED_NAMES_MAX = 10_000
 
 /** Nodes below level 2 raise the generation by one when they delete. */
 const FEATURES = {
-  delete: { level: LEVEL_OF.bucketDeletion, feature: 'deleting a bucket' },
-  clear: { level: LEVEL_OF.bucketClearing, feature: 'clearing a bucket' },
-  withoutAbsent: { level: LEVEL_OF.rollovers, feature: 'leaving out absent members' },
+  delete: { needs: 'bucketDeletion', feature: 'deleting a bucket' },
+  clear: { needs: 'bucketClearing', feature: 'clearing a bucket' },
+  withoutAbsent: { needs: 'rollovers', feature: 'leaving out absent members' },
 } as const
 
 export interface DeletionOptions {
@@ -46,7 +46,7 @@ export interface BucketDeletionDeps {
   readonly peers: BucketPeers
   readonly finalizer: BucketFinalizer
   readonly reservation: BucketReservation
-  readonly membersBelow: (level: number) => readonly string[]
+  readonly featureLevels: FeatureSupport
 }
 
 /** Makes one attempt. */
@@ -56,20 +56,20 @@ export async function deleteBucket(
   kind: 'delete' | 'clear',
   { precondition, withoutAbsent = false }: DeletionOptions,
 ): Promise<BucketDeletion> {
-  const { catalog, peers, finalizer, membersBelow } = deps
+  const { catalog, peers, finalizer, featureLevels } = deps
   const { unreachable } = peers
   if (unreachable.length > 0 && !withoutAbsent) return { type: 'members-unreachable', members: unreachable }
   const sent = catalog.entryOf(bucket)
   const absent = await peers.exchangeTables(peers.others)
   if (absent.length > 0 && !withoutAbsent) return { type: 'members-unreachable', members: absent }
-  const { level, feature } = FEATURES[absent.length > 0 ? 'withoutAbsent' : kind]
-  const older = membersBelow(level)
+  const { needs, feature } = FEATURES[absent.length > 0 ? 'withoutAbsent' : kind]
+  const older = featureLevels.membersWithout(needs)
   if (older.length > 0) return { type: 'upgrade-required', feature, members: older }
 
   const entry = catalog.entryOf(bucket)
   const current = catalog.stateOf(bucket)
   if (precondition?.(current) === false) return { type: 'precondition-failed', current }
-  const isRollover = membersBelow(LEVEL_OF.rollovers).length === 0
+  const isRollover = featureLevels.membersWithout('rollovers').length === 0
   // Clearing a bucket that is not configured is deleting it.
   const keepsSettings = kind === 'clear' && current.configured
   const next = keepsSettings ? { ...entry, generation: entry.generation + 1 } : afterDeletion(deps, bucket, isRollover)

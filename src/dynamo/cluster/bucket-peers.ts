@@ -3,12 +3,12 @@
 // An exchange of tables leaves both members with the merge of the two. A table only grows by merging, so two members that
 // have once held the same table need to send only the entries that have changed since.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { decodeBucketTable } from '../../core/membership/bucket-entries.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { isCoverWithout } from '../../core/quorum/cover.ts'
 import { reportIfBug } from '../../errors.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Peers } from '../link/peers.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 import { type Asker, CHANGES, CONFLICT, decodeChanges, encodeChanges, TABLE } from './bucket-messages.ts'
@@ -19,7 +19,7 @@ export interface BucketPeersDeps {
   readonly members: () => readonly string[]
   readonly clusterView: () => ClusterView | null
   readonly placements: Pick<Placements, 'whenReady'>
-  readonly advertisedLevel: (member: string) => number
+  readonly featureLevels: FeatureSupport
   readonly self: string
   readonly budgetMs: number
 }
@@ -85,7 +85,7 @@ export class BucketPeers {
   async #exchangeChanges(member: string): Promise<boolean> {
     const shared = this.#shared.get(member) ?? ''
     const changes = this.#catalog.changesSince(shared)
-    const isOlder = this.#deps.advertisedLevel(member) < LEVEL_OF.bucketTableChanges
+    const isOlder = !this.#deps.featureLevels.advertises(member, 'bucketTableChanges')
     if (changes === null || isOlder) return this.#exchangeWhole(member)
     const answer = await this.ask(member, encodeChanges(shared, changes))
     if (answer === null) return false

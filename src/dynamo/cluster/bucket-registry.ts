@@ -6,7 +6,6 @@
 
 import { GENERATION_MAX } from '../../core/bucket-generation.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { hash64 } from '../../core/hash64.ts'
 import { type BucketEntry, editsAfter, encodeEntry, isReserved } from '../../core/membership/bucket-entries.ts'
 import {
@@ -20,6 +19,7 @@ import {
 import { NOT_FINALIZED, type SettingsInForce } from '../../core/membership/cluster-view.ts'
 import { invariant } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BucketCatalog, type BucketPrecondition, type BucketState } from './bucket-catalog.ts'
 import { type BucketDeletion, deleteBucket, type DeletionOptions } from './bucket-deletion.ts'
@@ -49,8 +49,7 @@ export interface BucketRegistryDeps
   readonly clock: Clock
   readonly intents: Intents
   readonly defaults: () => BucketSettings
-  /** The members whose feature level is lower. */
-  readonly membersBelow: (level: number) => readonly string[]
+  readonly featureLevels: FeatureSupport
 }
 
 const ATTEMPTS_MAX = 16
@@ -280,10 +279,10 @@ export class BucketRegistry extends BucketCatalog {
   }
 
   #edited(entry: BucketEntry, changes: Partial<BucketSettings>): BucketEntry {
-    const { clock, membersBelow } = this.#deps
+    const { clock, featureLevels } = this.#deps
     const { settings, generation, revision } = entry
     const edited = { settings: { ...settings, ...changes }, generation, revision: revision + 1 }
-    if (membersBelow(LEVEL_OF.bucketEdits).length > 0) return edited
+    if (featureLevels.membersWithout('bucketEdits').length > 0) return edited
     return { ...edited, edits: editsAfter(entry, changes, clock.now()) }
   }
 
@@ -301,7 +300,7 @@ export class BucketRegistry extends BucketCatalog {
     if (!peers.isCoverWithout(base.settings, absent)) return { type: 'no-cover', members: absent }
     // A first write on another member may claim a reserved mode as revision 1, and this change must outrank that.
     const created = this.#edited(isReserved(base) ? { ...base, revision: 1 } : base, changes)
-    if (this.#deps.membersBelow(LEVEL_OF.sameGenerationRollovers).length > 0) {
+    if (this.#deps.featureLevels.membersWithout('sameGenerationRollovers').length > 0) {
       this.mergeEntry(bucket, created)
       return null
     }
@@ -317,7 +316,8 @@ export class BucketRegistry extends BucketCatalog {
     next: BucketEntry,
   ): Promise<FinalizationRefusal | null> {
     const peers = this.#peers
-    if (this.#deps.membersBelow(LEVEL_OF.rollovers).length > 0 || next.generation === GENERATION_MAX) return silent
+    if (this.#deps.featureLevels.membersWithout('rollovers').length > 0 || next.generation === GENERATION_MAX)
+      return silent
     const present = peers.others.filter((member) => !silent.members.includes(member))
     const absent = [...silent.members, ...(await peers.exchangeTables(present))]
     const base = this.entryOf(bucket)

@@ -12,8 +12,8 @@
 // Invariant: no write starts while its bucket's mode is only reserved.
 
 import { parseStoredName } from '../../core/bucket-generation.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type BucketEntry, isReserved } from '../../core/membership/bucket-entries.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 import type { BucketFinalizer } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'
@@ -32,9 +32,7 @@ export interface BucketReservationDeps {
   readonly promises: BucketPromises
   /** The mode that this node tries to reserve. It honours other members' reservations even if this is undefined. */
   readonly reservedMode: ReservedMode | undefined
-  readonly membersBelow: (level: number) => readonly string[]
-  /** The level in the member's latest hello. */
-  readonly advertisedLevel: (member: string) => number
+  readonly featureLevels: FeatureSupport
 }
 
 export class BucketReservation {
@@ -48,13 +46,13 @@ export class BucketReservation {
 
   /** Makes one attempt, if the mode can be reserved now. Returns whether it lost to another proposal. */
   async attempt(): Promise<boolean> {
-    const { catalog, peers, finalizer, reservedMode, membersBelow } = this.#deps
+    const { catalog, peers, finalizer, reservedMode, featureLevels } = this.#deps
     if (reservedMode === undefined) return false
     const { bucket } = reservedMode
     const entry = catalog.entryOf(bucket)
     const { generation, revision } = entry
     if (revision > 0 || isReserved(entry) || generation === this.#generationInUse) return false
-    if (peers.unreachable.length > 0 || membersBelow(LEVEL_OF.bucketReservation).length > 0) return false
+    if (peers.unreachable.length > 0 || featureLevels.membersWithout('bucketReservation').length > 0) return false
     const refusal = await finalizer.finalize(bucket, reserving(entry, reservedMode))
     if (refusal?.type === 'holds-keys') this.#generationInUse = generation
     if (refusal === null) await peers.exchangeTables(peers.others)
@@ -63,8 +61,9 @@ export class BucketReservation {
 
   /** The first entry of a new generation, if this node reserves the mode. An empty generation needs no vote. */
   afterDeletion(bucket: string, generation: number): BucketEntry | undefined {
-    const { catalog, reservedMode, membersBelow } = this.#deps
-    if (bucket !== reservedMode?.bucket || membersBelow(LEVEL_OF.bucketReservation).length > 0) return undefined
+    const { catalog, reservedMode, featureLevels } = this.#deps
+    if (bucket !== reservedMode?.bucket || featureLevels.membersWithout('bucketReservation').length > 0)
+      return undefined
     return reserving(catalog.unconfigured(generation), reservedMode)
   }
 
@@ -80,10 +79,10 @@ export class BucketReservation {
 
   /** Withdraws reservations if a reachable member is too old to honour them, or such a member has written keys. */
   withdrawBroken(): void {
-    const { catalog, peers, advertisedLevel } = this.#deps
+    const { catalog, peers, featureLevels } = this.#deps
     for (const [bucket, { generation, reservation = 0 }] of catalog.reserved) {
       const hasOlder = peers.others.some(
-        (one) => peers.reachable(one) && advertisedLevel(one) < LEVEL_OF.bucketReservation,
+        (one) => peers.reachable(one) && !featureLevels.advertises(one, 'bucketReservation'),
       )
       if (hasOlder || catalog.holdsKeys(bucket))
         catalog.mergeEntry(bucket, { ...catalog.unconfigured(generation), reservation: reservation + 1 })

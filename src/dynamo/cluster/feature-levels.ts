@@ -1,13 +1,14 @@
 // Tracks the feature level of each member, so that nothing is sent or stored that a member cannot read during a rolling
-// upgrade or after a rollback. `core/feature-levels.ts` lists the features of each level.
+// upgrade or after a rollback. Other modules ask for a message or a feature by name, through `FeatureSupport`.
 //
 // A level travels as a trailing field of the hello frame, which nodes of level 0 ignore.
 // The last known levels are kept in catalog entries, which those nodes also ignore. Invariant: a level belongs to one
 // storage of a member and is replaced, never merged, so a rollback lowers it.
 
-import { LEVEL_OF, NO_FEATURE_LEVEL } from '../../core/feature-levels.ts'
+import { NO_FEATURE_LEVEL } from '../../core/feature-levels.ts'
 import type { MemberTable } from '../../core/membership/member-table.ts'
 import { reportIfBug } from '../../errors.ts'
+import { type FeatureSupport, levelRequiredFor, type MessageOrFeature } from '../../support/protocol/feature-support.ts'
 import type { Peers } from '../link/peers.ts'
 import type { HelloFrame } from '../../support/protocol/messages.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
@@ -33,7 +34,7 @@ export function wasServedByEarlierRelease(storage: Pick<Storage, 'catalogText'>,
   return storage.catalogText(CATALOG_PREFIX + self) === undefined
 }
 
-export class FeatureLevels {
+export class FeatureLevels implements FeatureSupport {
   readonly #deps: FeatureLevelsDeps
   readonly #advertised = new Map<string, Advertised>()
 
@@ -54,27 +55,38 @@ export class FeatureLevels {
     return advertised.level
   }
 
-  /** The level in the member's latest hello, even if the member table does not know that storage yet. */
-  advertisedBy(member: string): number {
-    return this.#advertised.get(member)?.level ?? NO_FEATURE_LEVEL
-  }
-
   /** The lowest level of all members, joining and leaving ones included; 0 until the members are known. */
   get cluster(): number {
     const members = this.#deps.table()?.members
     return members ? Math.min(...members.map(({ name }) => this.of(name))) : NO_FEATURE_LEVEL
   }
 
-  /** The members to upgrade before a feature of this level can be used, in name order. */
-  readonly membersBelow = (level: number): readonly string[] =>
-    this.#deps.table()?.names.filter((name) => this.of(name) < level) ?? []
+  /** For bucket settings, which have their own table of levels. In name order. */
+  membersBelow(level: number): readonly string[] {
+    return this.#deps.table()?.names.filter((name) => this.of(name) < level) ?? []
+  }
 
-  /**
-   * The same for a feature of atomic buckets or caches. Those need level 1, so level 0 only means that the member's level is
-   * not known yet, as after it has lost its disk. Such a member gets no requests, and is left out.
-   */
-  readonly knownMembersBelow = (level: number): readonly string[] =>
-    this.membersBelow(level).filter((name) => this.of(name) > NO_FEATURE_LEVEL)
+  supports(member: string, what: MessageOrFeature): boolean {
+    return this.of(member) >= levelRequiredFor(what)
+  }
+
+  advertises(member: string, what: MessageOrFeature): boolean {
+    const level = this.#advertised.get(member)?.level ?? NO_FEATURE_LEVEL
+    return level >= levelRequiredFor(what)
+  }
+
+  allSupport(what: MessageOrFeature): boolean {
+    const level = levelRequiredFor(what)
+    return this.#deps.table()?.members.every(({ name }) => this.of(name) >= level) ?? false
+  }
+
+  membersWithout(what: MessageOrFeature): readonly string[] {
+    return this.membersBelow(levelRequiredFor(what))
+  }
+
+  knownMembersWithout(what: MessageOrFeature): readonly string[] {
+    return this.membersWithout(what).filter((name) => this.of(name) > NO_FEATURE_LEVEL)
+  }
 
   /** Records the level in the hello of an authenticated and admitted peer. */
   observe({ name, storage, featureLevel }: HelloFrame): void {
@@ -93,7 +105,7 @@ export class FeatureLevels {
    */
   async askAboutUnheard(peers: Peers, budgetMs: number): Promise<void> {
     const others = this.#deps.table()?.members.filter(({ name }) => name !== this.#deps.self) ?? []
-    const witnesses = others.filter(({ name }) => peers.reachable(name) && this.of(name) >= LEVEL_OF.levelQuery)
+    const witnesses = others.filter(({ name }) => peers.reachable(name) && this.supports(name, 'level'))
     const asked = others.map(async ({ name, storage }) => {
       const isUnheard = (): boolean => !peers.reachable(name) && this.ofStorage(storage) === null
       if (!isUnheard()) return

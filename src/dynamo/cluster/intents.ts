@@ -4,17 +4,17 @@
 //
 // Announcements are kept in memory, and only until the change itself has had time to spread.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { IntentRequest } from '../../support/protocol/cluster-messages.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { BucketPeersDeps } from './bucket-peers.ts'
 
 const KEPT_MS = 30_000
 
 export interface IntentsDeps extends Pick<BucketPeersDeps, 'peers' | 'members' | 'self' | 'budgetMs'> {
   readonly clock: Clock
-  readonly levelOf: (member: string) => number
+  readonly featureLevels: FeatureSupport
 }
 
 export interface Announcement {
@@ -55,9 +55,9 @@ export class Intents {
   }
 
   async #tell(member: string, request: IntentRequest): Promise<readonly string[]> {
-    const { self, peers, levelOf, budgetMs } = this.#deps
+    const { self, peers, featureLevels, budgetMs } = this.#deps
     if (member === self) return this.answer(self, request)
-    if (!peers.reachable(member) || levelOf(member) < LEVEL_OF.intents) return []
+    if (!peers.reachable(member) || !featureLevels.supports(member, 'intent')) return []
     const answer = await peers.request(member, request, { budgetMs }).catch(reportIfBug)
     return answer?.reply.type === 'intent' ? answer.reply.others : []
   }

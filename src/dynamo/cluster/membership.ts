@@ -23,6 +23,7 @@ import {
 import { pendingRemovals, withCancellation, withRequest } from '../../core/membership/replacements.ts'
 import { Ring } from '../../core/ring/ring.ts'
 import { invariant, QuorateError, reportIfBug } from '../../errors.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { PeerAdmission } from '../link/settings.ts'
 import type { GoodbyeFrame, HelloFrame } from '../../support/protocol/messages.ts'
 import { tryToStore } from '../storage/storage.ts'
@@ -36,8 +37,8 @@ import { PlacementCache } from './placement-cache.ts'
 import { PersistentRefusal } from './persistent-refusal.ts'
 import { decodeTable, encodeTable, type Table } from './tables.ts'
 
-export interface MembershipDeps
-  extends PeerPresence, ClusterEntryDeps, Pick<AdmissionFacts, 'isOutdated'>, Pick<Proposer, 'membersBelow'> {
+export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<AdmissionFacts, 'isOutdated'> {
+  readonly featureLevels: FeatureSupport
   readonly logger: Logger
   /** Whether this node may leave: it has no client request in progress and holds nothing for other members. */
   readonly isFree: () => boolean
@@ -89,7 +90,7 @@ export class Membership {
     this.proposer = {
       name: this.#self.name,
       reaches: (member) => deps.linkedStorageOf(member) !== null,
-      membersBelow: deps.membersBelow,
+      membersWithout: (feature) => deps.featureLevels.membersWithout(feature),
     }
     this.#nameTaken = new PersistentRefusal(deps.silenceMs)
     this.#departure = new Departure(this.#self.name, deps.linkedStorageOf)

@@ -6,9 +6,9 @@
 // for a rollover. The table alone proves nothing, because a member that has only promised still shows the old generation.
 
 import { MalformedBytes } from '../../core/bytes.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { hasMajorities } from '../../core/quorum/cover.ts'
 import { reportIfBug } from '../../errors.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Peers } from '../link/peers.ts'
 import { encodeProposal, NOTHING_PROPOSED, SETTLED_TABLE_QUERY, TABLE } from './bucket-messages.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
@@ -20,7 +20,7 @@ export interface MissedRolloversDeps {
   readonly membership: Membership
   readonly buckets: BucketRegistry
   readonly isRebuilding: () => boolean
-  readonly advertisedLevel: (member: string) => number
+  readonly featureLevels: FeatureSupport
   readonly background: (work: Promise<void>) => void
   readonly budgetMs: number
 }
@@ -45,7 +45,7 @@ export class MissedRollovers {
   noteTable(member: string): void {
     if (!this.mayHaveMissedOne || this.#asked.has(member)) return
     // An older member cannot be asked about its promises, so its table has to do.
-    const isOlder = this.#deps.advertisedLevel(member) < LEVEL_OF.settledTables
+    const isOlder = !this.#deps.featureLevels.advertises(member, 'settledTables')
     if (isOlder || this.#witnesses.has(member)) this.#noteWitness(member)
     else this.#deps.background(this.#ask(member))
   }

@@ -1,7 +1,6 @@
 // Answers the control-plane requests of peers. They are answered before the node serves, because cluster formation
 // depends on them.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import type { ClusterParts } from './parts.ts'
 import { decodeTable } from './tables.ts'
@@ -31,7 +30,7 @@ export function registerClusterHandlers(
     type: 'probe',
     storage: await reachability.answer(member, budgetMs),
     bootstrapping: isRebuilding(),
-    resyncing: isResyncing() && featureLevels.of(from.name) >= LEVEL_OF.resyncingInProbes,
+    resyncing: isResyncing() && featureLevels.supports(from.name, 'resyncingInProbes'),
   }))
   requests.register('level', (_from, { storage }) => ({ type: 'level', level: featureLevels.ofStorage(storage) }))
   requests.register('intent', (from, request) => ({ type: 'intent', others: intents.answer(from.name, request) }))

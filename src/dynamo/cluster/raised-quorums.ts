@@ -5,11 +5,11 @@
 // and has synced since (node/membership/quorum-catch-up.ts). A node that joined later, or missed both changes, never
 // knew the lower `w`, so a removal also asks the others for theirs.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { BucketEntry } from '../../core/membership/bucket-entries.ts'
 import { type BucketSettings, DEFAULT_BUCKET, type Level } from '../../core/membership/bucket-settings.ts'
 import { lowerLevelsAfter } from '../../core/quorum/level.ts'
 import { reportIfBug } from '../../errors.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { WriteQuorum } from '../../support/protocol/removal-messages.ts'
 import type { Peers } from '../link/peers.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
@@ -22,7 +22,7 @@ export interface RaisedQuorumsDeps {
   readonly storage: Storage
   readonly peers: Peers
   readonly buckets: BucketRegistry
-  readonly advertisedLevel: (member: string) => number
+  readonly featureLevels: FeatureSupport
   readonly budgetMs: number
 }
 
@@ -63,8 +63,8 @@ export class RaisedQuorums {
 
   /** What a removal must count, according to this node and these members. */
   async settingsToCount(members: readonly string[]): Promise<CountedSettings> {
-    const { peers, buckets, advertisedLevel, budgetMs } = this.#deps
-    const asked = members.filter((member) => advertisedLevel(member) >= LEVEL_OF.lowerQuorums)
+    const { peers, buckets, featureLevels, budgetMs } = this.#deps
+    const asked = members.filter((member) => featureLevels.advertises(member, 'lower-quorums'))
     const answers = await Promise.all(
       asked.map((member) => peers.request(member, { type: 'lower-quorums' }, { budgetMs }).catch(reportIfBug)),
     )

@@ -14,12 +14,12 @@
 // - The member of a forced replacement has *returned*. The operator forced it for a member that was gone, so the force
 //   no longer counts.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type Change, textOf } from '../../core/membership/changes.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { isStillForced } from '../../core/membership/replacements.ts'
 import type { Transitions } from '../../core/membership/transitions.ts'
 import { reportIfBug } from '../../errors.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Peers } from '../link/peers.ts'
 import { type Storage, tryToStore } from '../storage/storage.ts'
 import type { BucketRegistry } from './bucket-registry.ts'
@@ -39,7 +39,7 @@ export interface RemovedMembersDeps {
   readonly buckets: BucketRegistry
   readonly raisedQuorums: RaisedQuorums
   readonly pushPull: PushPullSync
-  readonly advertisedLevel: (member: string) => number
+  readonly featureLevels: FeatureSupport
   readonly budgetMs: number
 }
 
@@ -91,8 +91,8 @@ export class RemovedMembers {
 
   /** Adopts the notes of these members. Resolves with whether all that keep notes have answered. */
   async collectNotes(members: readonly string[]): Promise<boolean> {
-    const { peers, advertisedLevel, budgetMs } = this.#deps
-    const asked = members.filter((member) => advertisedLevel(member) >= LEVEL_OF.removalChecks)
+    const { peers, featureLevels, budgetMs } = this.#deps
+    const asked = members.filter((member) => featureLevels.advertises(member, 'removal-notes'))
     const answers = await Promise.all(
       asked.map((member) => peers.request(member, { type: 'removal-notes' }, { budgetMs }).catch(reportIfBug)),
     )

@@ -1,8 +1,8 @@
 // Spreads the verdicts on old copies (`disk-watermarks.ts`). A member sends all that it has to each peer that links, and
 // to all peers whenever one changes. Verdicts are rare and there is at most one for each member, so that costs little.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { reportIfBug } from '../../errors.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Peers } from '../link/peers.ts'
 import type { DiskVerdict } from '../../support/protocol/history-messages.ts'
 import type { DiskHistory } from './disk-history.ts'
@@ -14,7 +14,7 @@ export interface VerdictGossipDeps {
   readonly history: DiskHistory
   /** What this process says about its own directory. */
   readonly ownClaim: DiskClaim
-  readonly advertisedLevel: (member: string) => number
+  readonly featureLevels: FeatureSupport
   readonly budgetMs: number
 }
 
@@ -26,11 +26,11 @@ export class VerdictGossip {
   }
 
   tell(members: readonly string[]): void {
-    const { peers, watermarks, advertisedLevel, budgetMs } = this.#deps
+    const { peers, watermarks, featureLevels, budgetMs } = this.#deps
     const { verdicts } = watermarks
     if (verdicts.length === 0) return
     for (const member of members)
-      if (advertisedLevel(member) >= LEVEL_OF.diskHistory)
+      if (featureLevels.advertises(member, 'verdicts'))
         peers.request(member, { type: 'verdicts', verdicts }, { budgetMs }).catch(reportIfBug)
   }
 

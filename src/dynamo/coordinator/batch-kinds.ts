@@ -2,7 +2,6 @@
 // and the other requests of atomic buckets. Each kind says how a batch of it is sent, and how one request is sent
 // alone.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { AtomicReply, AtomicRequest } from '../../support/protocol/batch-messages.ts'
 import { readBatchOf, tracesOf, writeBatchOf } from './batch-requests.ts'
 import {
@@ -25,7 +24,7 @@ type ReadKind = BatchKind<ReplicaRead, ReadAnswer>
 
 export function readKind(deps: SendingDeps, caller: Caller, singles: SingleRequests): ReadKind {
   return {
-    level: LEVEL_OF.batches,
+    needs: 'read-batch',
     sendAlone: (member, read) =>
       singles.readFrom(member, read.question, read.deadlineAt, (answer) => read.done(answer, member)),
     sendAll: readBatchSender(deps, caller, { ofVotes: false }),
@@ -35,7 +34,7 @@ export function readKind(deps: SendingDeps, caller: Caller, singles: SingleReque
 /** Only a batch can ask for votes. A read that cannot join one is not sent, and leaves the fast path. */
 export function voteKind(deps: SendingDeps, caller: Caller): ReadKind {
   return {
-    level: LEVEL_OF.batchExtension,
+    needs: 'batchExtension',
     keysMin: 1,
     sendAlone: (member, read) => read.done(NOT_SENT, member),
     sendAll: readBatchSender(deps, caller, { ofVotes: true }),
@@ -50,7 +49,7 @@ function readBatchSender(
   return (member, reads, budgetMs, done) => {
     const configVersion = caller.configVersionOf(reads[0]?.name.bucket ?? '')
     if (configVersion === null) return done(SETTINGS_NOT_FINAL)
-    const isExtended = deps.levelOf(member) >= LEVEL_OF.batchExtension
+    const isExtended = deps.featureLevels.supports(member, 'batchExtension')
     const request = readBatchOf(reads, configVersion, isExtended, ofVotes)
     caller.call(member, request, { budgetMs }, (reply, time = 0) => {
       if (reply.type !== 'read-batch') return done(reply)
@@ -65,7 +64,7 @@ export function writeKind(
   singles: SingleRequests,
 ): BatchKind<OutgoingWrite, WriteAnswer> {
   return {
-    level: LEVEL_OF.batches,
+    needs: 'write-batch',
     sendAlone: (member, write) =>
       singles.write(member, write.question, null, write.deadlineAt, (answer) => write.done(answer, member)),
     sendAll: (member, writes, budgetMs, done) => {
@@ -78,7 +77,7 @@ export function writeKind(
         else done(written)
         return
       }
-      const isExtended = deps.levelOf(member) >= LEVEL_OF.batchExtension
+      const isExtended = deps.featureLevels.supports(member, 'batchExtension')
       const request = writeBatchOf(writes, configVersion, isExtended)
       caller.call(member, request, { budgetMs }, (reply) => {
         if (reply.type !== 'write-batch') return done(reply)
@@ -96,7 +95,7 @@ export function atomicKind(
   caller: Caller,
 ): BatchKind<{ readonly request: AtomicRequest; readonly trace: string | null }, AtomicReply> {
   return {
-    level: LEVEL_OF.batchExtension,
+    needs: 'atomic-batch',
     sendAlone: (member, queued) => {
       const { request, trace } = queued.question
       const budgetMs = queued.deadlineAt - deps.monotonic()

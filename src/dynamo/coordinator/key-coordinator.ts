@@ -10,7 +10,7 @@ import { contentEncodingOf } from '../../core/causality/content-encoding.ts'
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { Lease } from '../../core/causality/lease-token.ts'
 import { entityTag } from '../../core/causality/key-state-digest.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import {
   contextOf,
   lost,
@@ -61,8 +61,7 @@ import { type StartedRequest, write } from './writing.ts'
 export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps {
   /** How long to wait for links to come up before reporting that a quorum is unreachable. */
   readonly reachGraceMs: number
-  /** The members whose feature level is lower than this. */
-  readonly membersBelow: (level: number) => readonly string[]
+  readonly featureLevels: FeatureSupport
 }
 
 export class KeyCoordinator {
@@ -154,7 +153,7 @@ export class KeyCoordinator {
   /** Refuses a value with a content encoding while some member could not store it. */
   #encodingRefusal(plan: KeyPlan, { content }: PutOptions): Failure | null {
     if (contentEncodingOf(content) === undefined) return null
-    const members = this.#deps.membersBelow(LEVEL_OF.contentEncoding)
+    const members = this.#deps.featureLevels.membersWithout('contentEncoding')
     if (members.length === 0) return null
     return { type: 'upgrade-required', feature: 'storing a content encoding', members, ...emptyResult(plan, plan.w) }
   }

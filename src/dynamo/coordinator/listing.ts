@@ -8,7 +8,6 @@
 // position in that order, so membership changes do not move it.
 
 import { bucketNameOf } from '../../core/bucket-generation.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
@@ -185,12 +184,12 @@ class Listing {
   }
 
   run(): Promise<ListingStop> {
-    const { recordsHere, membersBelow, replicas } = this.#deps
+    const { recordsHere, featureLevels, replicas } = this.#deps
     const { view, question } = this.#plan
     const perPartition = recordsPerPartition(recordsHere(question.bucket), this.#plan)
     if (this.#mayCount) {
       const span = spanToCount(perPartition)
-      const asksOlderMember = membersBelow(LEVEL_OF.scanCounts).some((member) => replicas.reachable(member))
+      const asksOlderMember = featureLevels.membersWithout('scanCounts').some((member) => replicas.reachable(member))
       if (span > 0 && !asksOlderMember) return this.#count(span)
     }
     // An index finds the keys of a rare prefix in all partitions at once, so a second round would double the cost.

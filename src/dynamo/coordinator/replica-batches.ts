@@ -6,6 +6,7 @@
 // unusual case (a refusal, a stale member table, a bootstrapping replica), the request is sent again on its own.
 
 import { invariant } from '../../errors.ts'
+import type { FeatureSupport, MessageOrFeature } from '../../support/protocol/feature-support.ts'
 import type { Schedule } from '../link/outbox.ts'
 import { BATCH_KEYS_MAX } from '../../support/protocol/batch-messages.ts'
 import { FAILED, type Loss } from './replica-answers.ts'
@@ -14,7 +15,7 @@ export interface Batching {
   readonly schedule: Schedule
   /** Fewer requests than this are sent alone. */
   readonly keysMin: number
-  readonly levelOf: (member: string) => number
+  readonly featureLevels: Pick<FeatureSupport, 'supports'>
   readonly monotonic: () => number
 }
 
@@ -27,8 +28,8 @@ export interface Queued<Question, Answer> {
 
 /** How requests of one kind are sent, alone or in a batch. */
 export interface BatchKind<Question, Answer> {
-  /** The feature level that a member needs. */
-  readonly level: number
+  /** What a member must support to be sent a batch. */
+  readonly needs: MessageOrFeature
   /** Overrides `Batching.keysMin`. */
   readonly keysMin?: number
   sendAlone(member: string, request: Queued<Question, Answer>): void
@@ -99,9 +100,9 @@ export class ReplicaBatches<Question, Answer> {
   #send({ member, requests }: PeerBatch<Queued<Question, Answer>>, now: number): void {
     invariant(requests.length <= BATCH_KEYS_MAX, 'a batch has no more keys than a peer accepts')
     const kind = this.#kind
-    const { levelOf } = this.#batching
+    const { featureLevels } = this.#batching
     const keysMin = kind.keysMin ?? this.#batching.keysMin
-    const isWorthBatch = requests.length >= keysMin && levelOf(member) >= kind.level
+    const isWorthBatch = requests.length >= keysMin && featureLevels.supports(member, kind.needs)
     if (!isWorthBatch || requests.some((one) => one.deadlineAt <= now)) {
       for (const request of requests) kind.sendAlone(member, request)
       return

@@ -7,7 +7,6 @@
 // including an error, is delivered as an answer.
 
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import type { Peers, RequestOptions } from '../link/peers.ts'
 import type { AtomicReply, AtomicRequest } from '../../support/protocol/batch-messages.ts'
@@ -117,7 +116,7 @@ export class Replicas implements Caller {
   /** Sends a plain read to a peer, batched with this turn's other reads. Returns false if the peer cannot be asked. */
   queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>, ofVotes: boolean): boolean {
     if (!this.#deps.peers.reachable(member)) return false
-    if (ofVotes && this.#deps.levelOf(member) < LEVEL_OF.batchExtension) return false
+    if (ofVotes && !this.#deps.featureLevels.supports(member, 'batchExtension')) return false
     const { bucket, key } = read.question.name
     const batches = ofVotes ? this.#votes : this.#reads
     batches.add(member, bucket, key.length, read)

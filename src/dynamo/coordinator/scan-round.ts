@@ -1,16 +1,16 @@
 // Reads a range of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first,
 // then in preference order, replacing any that fails or is slow. A member gets one request for all of its partitions;
-// below `LEVEL_OF.scans` it gets one per partition. A listing in key order must hear from all partitions to list any
+// without `scan` it gets one per partition. A listing in key order must hear from all partitions to list any
 // key. A round that counts asks in the same way, but compares whole partitions instead of keys.
 //
 // Invariant: a reply says nothing about keys after its end, so the result ends at the earliest end of any reply.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { readOverlapNeeded } from '../../core/quorum/guarantee.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { type PartitionId, partitionId, partitionOf, REPLICAS_MAX } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import {
   type ListPosition,
   listRequestOf,
@@ -26,7 +26,7 @@ import { comparePositions, isValidReply, keyOrder, type Order, partitionAt, star
 
 export interface ScanDeps {
   readonly replicas: Pick<Replicas, 'slow' | 'reachable' | 'call'>
-  readonly membersBelow: (level: number) => readonly string[]
+  readonly featureLevels: FeatureSupport
   readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanReply | Loss>
 }
 
@@ -153,7 +153,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     this.#limit = limit
     this.#wantsCounts = wantsCounts
     this.#done = done
-    this.#olderMembers = deps.membersBelow(LEVEL_OF.scans)
+    this.#olderMembers = deps.featureLevels.membersWithout('scan')
     const { ring, settingsOf } = plan.view
     const { n, w } = settingsOf(plan.question.bucket).settings
     const effectiveN = ring.effectiveN(n)
@@ -323,7 +323,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     const assigned = this.#assignPartitions()
     const partitionCount = Math.min(this.#tallies.length, this.#partitionsToRead)
     for (const [member, ids] of assigned) {
-      const salvage = this.#plan.isSalvage && !this.#deps.membersBelow(LEVEL_OF.salvageScans).includes(member)
+      const salvage = this.#plan.isSalvage && !this.#deps.featureLevels.membersWithout('salvageScans').includes(member)
       const groups = this.#olderMembers.includes(member) ? ids.map((id) => [id]) : [ids]
       for (const partitions of groups) {
         const plain = this.#requestFor(partitions, partitionCount)
@@ -372,7 +372,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     const { replicas } = this.#deps
     if (!replicas.reachable(member)) return 'unusable'
     if (this.#isInKeyOrder && this.#olderMembers.includes(member)) return 'unusable'
-    if (this.#wantsCounts && this.#deps.membersBelow(LEVEL_OF.scanCounts).includes(member)) return 'unusable'
+    if (this.#wantsCounts && this.#deps.featureLevels.membersWithout('scanCounts').includes(member)) return 'unusable'
     if (this.#plan.slow.has(member) || replicas.slow.has(member)) return 'slow'
     return member === this.#plan.view.self ? 'self' : 'peer'
   }

@@ -8,7 +8,6 @@
 import { encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import { splitKeyState } from '../../core/causality/key-state.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { ReadRequest, WriteRequest } from '../../support/protocol/key-messages.ts'
 import type { ReplyOf, Request } from '../../support/protocol/messages.ts'
@@ -32,7 +31,7 @@ import {
 } from './replica-answers.ts'
 import type { Batching } from './replica-batches.ts'
 
-export interface SendingDeps extends Pick<Batching, 'levelOf' | 'monotonic'> {
+export interface SendingDeps extends Pick<Batching, 'featureLevels' | 'monotonic'> {
   readonly clusterView: () => ClusterView
   readonly service: ReplicaService
   readonly hybridNow: () => HybridTime
@@ -119,7 +118,7 @@ export class SingleRequests {
     take: (answer: WriteAnswer) => void,
   ): void {
     const plain = this.#writeRequest(write, hintFor, configVersion)
-    const relaxesLimits = write.relaxesLimits && this.#deps.levelOf(member) >= LEVEL_OF.relaxedLimits
+    const relaxesLimits = write.relaxesLimits && this.#deps.featureLevels.supports(member, 'relaxedLimits')
     const request: WriteRequest = relaxesLimits ? { ...plain, relaxesLimits: true } : plain
     this.#caller.call(member, request, { budgetMs, trace: write.trace ?? null }, (reply) =>
       take(reply.type === 'write' ? orLoss(() => remoteWriteAnswer(write, reply)) : reply),

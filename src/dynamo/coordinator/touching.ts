@@ -9,6 +9,7 @@ import { writeKeyState } from '../../core/causality/key-state.ts'
 import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { touched } from '../../core/causality/touch.ts'
 import type { Version } from '../../core/causality/version.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import {
   answerContext,
   contextOf,
@@ -27,12 +28,10 @@ import type { QuorumReachability } from './quorum-reachability.ts'
 import { type ReadingDeps, type ReadResult, readUnderCurrentSettings } from './reading.ts'
 import { type StartedRequest, write, type WritingDeps } from './writing.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { invariant } from '../../errors.ts'
 
 export interface TouchDeps extends ReadingDeps, WritingDeps {
-  /** The members whose feature level is below the given one. */
-  readonly membersBelow: (level: number) => readonly string[]
+  readonly featureLevels: FeatureSupport
 }
 
 // A round is repeated only after an expiry, a delete or a lagging replica in the previous one.
@@ -108,7 +107,7 @@ export class Touching {
     const { conflict } = plan.settings
     if (!policyOf(plan.settings).ordersByTimestamp)
       return { type: 'touch-unsupported', conflict, ...emptyResult(plan, plan.w) }
-    const members = this.#deps.membersBelow(LEVEL_OF.touch)
+    const members = this.#deps.featureLevels.membersWithout('touch')
     if (members.length === 0) return null
     return { type: 'upgrade-required', feature: 'touching a key', members, ...emptyResult(plan, plan.w) }
   }

@@ -2,7 +2,6 @@
 // `cluster` module decides through hooks which peers are admitted, and `dialing.ts` decides where to connect.
 // Invariant: at most one link per member carries new requests, and both ends choose the same one.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { invariant, QuorateError, reportIfBug } from '../../errors.ts'
 import type { Connection, EncryptionRefusal, Listener, Transport } from '../../support/ports/transport.ts'
 import type { Clock, Timer } from '../../support/ports/clock.ts'
@@ -337,7 +336,7 @@ export class PeerLinks implements Peers {
    * dialed it does this, because only then do both ends prefer the successor.
    */
   #renew(member: string, link: PeerLink): void {
-    if (link.role !== 'initiator' || link.peerLevel < LEVEL_OF.linkRenewal) return
+    if (link.role !== 'initiator' || !link.supports('linkRenewal')) return
     const { logger, settings } = this.#environment
     if (link.records >= settings.recordsMax) {
       logger.warn({ peer: member }, "the link has reached its keys' limit, and no new connection to the peer succeeded")

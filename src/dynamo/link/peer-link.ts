@@ -2,11 +2,12 @@
 // closing goodbye.
 // Invariants: every request completes exactly once, and none is handled before both sides have admitted each other.
 
-import { LEVEL_OF, NO_FEATURE_LEVEL } from '../../core/feature-levels.ts'
+import { NO_FEATURE_LEVEL } from '../../core/feature-levels.ts'
 import { QuorateError } from '../../errors.ts'
 import type { Timer } from '../../support/ports/clock.ts'
 import type { Connection } from '../../support/ports/transport.ts'
 import { decodeFrame, encodeFrame } from '../../support/protocol/codec.ts'
+import { levelRequiredFor, type MessageOrFeature } from '../../support/protocol/feature-support.ts'
 import { DETAIL_BYTES_MAX, NAME_BYTES_MAX } from '../../support/protocol/fields.ts'
 import type { Frame, GoodbyeFrame, HelloFrame, Request, RequestFrame } from '../../support/protocol/messages.ts'
 import { FrameReader, HEAD_BYTES } from './framing.ts'
@@ -110,7 +111,7 @@ export class PeerLink {
       silent: () => this.#end('silent'),
       paused: () => this.#paused && this.inbound > settings.inboundMax * RESUMED_AT,
       waiting: () => this.requests.count > 0,
-      slowness: () => (this.peerLevel < LEVEL_OF.slowness ? 0 : environment.slowMembers.slownessFor(this.#from.name)),
+      slowness: () => (this.supports('slowness') ? environment.slowMembers.slownessFor(this.#from.name) : 0),
     })
     this.#greetingTimer = clock.after(settings.greetingTimeoutMs, () => this.#end('greeting-timeout'))
     connection.onData = (bytes) => this.#receive(bytes)
@@ -129,9 +130,10 @@ export class PeerLink {
     return this.#peer
   }
 
-  /** The feature level in that hello. */
-  get peerLevel(): number {
-    return this.#peer?.featureLevel ?? NO_FEATURE_LEVEL
+  /** Goes by the feature level in that hello. */
+  supports(what: MessageOrFeature): boolean {
+    const level = this.#peer?.featureLevel ?? NO_FEATURE_LEVEL
+    return level >= levelRequiredFor(what)
   }
 
   /** The hello that the peer sent, even if it was refused. */
@@ -217,7 +219,7 @@ export class PeerLink {
     const { clock, hooks } = this.#environment
     const { budgetMs, time = hooks.hybridTime() } = options
     let trace = options.trace ?? null
-    if (trace !== null && this.peerLevel < LEVEL_OF.tracestate) trace = trace.replace(/ .*/, '')
+    if (trace !== null && !this.supports('tracestate')) trace = trace.replace(/ .*/, '')
     const now = clock.monotonic()
     const refused = this.#refusal(now)
     if (refused !== null) return done(refused)
@@ -344,7 +346,7 @@ export class PeerLink {
     if (!verdict.accept) return this.close(verdict.reason, verdict.detail)
     this.#stage = 'admitted'
     this.#reader.setLimit(settings.oversizeFrameBytesMax)
-    this.#limits.setPeerLevel(hello.featureLevel ?? NO_FEATURE_LEVEL)
+    if (this.supports('oversizeFrames')) this.#limits.allowOversizeFrames()
     hooks.onHello(hello)
     // The hook may have closed the link.
     if (this.#isClosed()) return

@@ -4,7 +4,6 @@
 // ends from reading. Invariant: at most one oversize frame is queued, and none is sent to a peer that would close the
 // link on it.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { LinkSettings } from './settings.ts'
 
 export class SendLimits {
@@ -24,8 +23,8 @@ export class SendLimits {
     return this.#settings.pendingBytesMax + this.#oversizeBytes
   }
 
-  setPeerLevel(featureLevel: number): void {
-    if (featureLevel >= LEVEL_OF.oversizeFrames) this.frameBytesMax = this.#settings.oversizeFrameBytesMax
+  allowOversizeFrames(): void {
+    this.frameBytesMax = this.#settings.oversizeFrameBytesMax
   }
 
   /** The largest request that may be added to a queue of `pendingBytes`. */

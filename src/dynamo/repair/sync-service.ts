@@ -8,11 +8,11 @@ import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import { contextOf, type KeyRecord } from '../../core/causality/record.ts'
 import { steadyDotAt } from '../../core/causality/steady-record.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { childDigests } from '../../core/merkle/diff.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { QuorateError } from '../../errors.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type {
   CompareReply,
   CompareRequest,
@@ -51,12 +51,12 @@ const NO_MARKS: Marks = new Map()
 
 export class SyncService {
   readonly #deps: SyncServiceDeps
-  readonly #levelOf: (member: string) => number
+  readonly #featureLevels: FeatureSupport
   readonly #load: ClientLoad
 
-  constructor(deps: SyncServiceDeps, levelOf: (member: string) => number = () => Infinity) {
+  constructor(deps: SyncServiceDeps, featureLevels: FeatureSupport) {
     this.#deps = deps
-    this.#levelOf = levelOf
+    this.#featureLevels = featureLevels
     this.#load = new ClientLoad(deps)
   }
 
@@ -100,7 +100,7 @@ export class SyncService {
     const root = indexes.tree(partition).rootHex
     const pull: Pull = { from, request, theirs, isBootstrappingHere: bootstrapping }
 
-    const knowsBulk = this.#levelOf(from.name) >= LEVEL_OF.bulkSync
+    const knowsBulk = this.#featureLevels.supports(from.name, 'bulkSync')
     const selection = this.#selectionFor(pull, clock, knowsBulk)
     // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
     const sendsRecords = !bootstrapping || request.bootstrapping
@@ -109,7 +109,7 @@ export class SyncService {
 
     // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
     const marks = page.next === null ? this.#marksMissedIn(pull) : NO_MARKS
-    const knowsFloors = this.#levelOf(from.name) >= LEVEL_OF.watches
+    const knowsFloors = this.#featureLevels.supports(from.name, 'purgeFloors')
     const floors = knowsFloors ? this.#deps.floors?.encode(partition) : undefined
     await replica.waits.synced(storage.lastLsn, null, budgetMs)
 
@@ -171,7 +171,7 @@ export class SyncService {
   /** The eviction marks that the requester needs before it joins this node's clock. */
   #marksMissedIn({ from, request, theirs, isBootstrappingHere }: Pull): Marks {
     const willJoinClock = request.leaves === null && !isBootstrappingHere
-    if (!willJoinClock || this.#levelOf(from.name) < LEVEL_OF.eviction) return NO_MARKS
+    if (!willJoinClock || !this.#featureLevels.supports(from.name, 'eviction')) return NO_MARKS
     const isRequesterComplete = !request.bootstrapping
     return marksMissedBy(this.#deps.replica.evictor, request.partition, theirs, isRequesterComplete)
   }

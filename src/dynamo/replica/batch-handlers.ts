@@ -15,6 +15,7 @@ import {
   type WriteBatchReply,
   type WriteBatchRequest,
 } from '../../support/protocol/batch-messages.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import { acknowledgementOf, digestOfRead } from './replies.ts'
 import type { LocalRead } from './replica.ts'
@@ -26,7 +27,7 @@ type ReadResult = ReadBatchReply['results'][number]
 export function registerBatchHandlers(
   requests: PeerRequests,
   service: ReplicaService,
-  knowsResync: (member: string) => boolean,
+  featureLevels: FeatureSupport,
 ): void {
   requests.registerDirect('read-batch', (_from, request) => readBatch(service, request))
 
@@ -37,7 +38,7 @@ export function registerBatchHandlers(
       keyState: decodeKeyState(request.keyStates[at] as Uint8Array),
     }))
     const written = service.writeAll(from.name, writes, request, { durable: request.durable, budgetMs })
-    const knows = (): boolean => knowsResync(from.name)
+    const knows = (): boolean => featureLevels.supports(from.name, 'resync')
     const replyOf = (all: readonly (Written | null)[]): WriteBatchReply => ({
       type: 'write-batch',
       results: all.map((one) => writeResultOf(one, request, knows)),

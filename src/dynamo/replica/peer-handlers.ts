@@ -5,6 +5,7 @@ import { MalformedBytes } from '../../core/bytes.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import { decodeKeyState, splitKeyState, type KeyState } from '../../core/causality/key-state.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from '../../support/protocol/key-messages.ts'
 import type { ScanRequest } from '../../support/protocol/listing-messages.ts'
 import type { Refusal } from '../../support/protocol/messages.ts'
@@ -18,12 +19,12 @@ import { acknowledgementOf, bootstrappingFor, digestOfRead } from './replies.ts'
 export interface ReplicaHandlerDeps {
   readonly service: ReplicaService
   readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanResult>
-  readonly knowsResync: (member: string) => boolean
+  readonly featureLevels: FeatureSupport
 }
 
 export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHandlerDeps): void {
-  const { service, listHere, knowsResync } = deps
-  registerBatchHandlers(requests, service, knowsResync)
+  const { service, listHere, featureLevels } = deps
+  registerBatchHandlers(requests, service, featureLevels)
 
   requests.registerDirect('write', (from, request, budgetMs) => {
     const { intent, durable, hintFor, relaxesLimits } = request
@@ -33,7 +34,7 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
     if (hintFor !== null)
       return service.hint(request, keyState, request, hintFor, options).then((held) => hintReply(requests, held))
     const result = service.write(from.name, request, keyState, request, options)
-    const knows = (): boolean => knowsResync(from.name)
+    const knows = (): boolean => featureLevels.supports(from.name, 'resync')
     return result instanceof Promise
       ? result.then((done) => writeReply(requests, done, knows))
       : writeReply(requests, result, knows)
@@ -44,7 +45,7 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
     const localRead = request.fallback
       ? service.readHints(request, request, mustInclude, budgetMs)
       : service.localRead(request, request, mustInclude, budgetMs, request)
-    const knows = (): boolean => knowsResync(from.name)
+    const knows = (): boolean => featureLevels.supports(from.name, 'resync')
     if (!(localRead instanceof Promise)) return readReply(requests, request, localRead, knows)
     return localRead.then((seen) => readReply(requests, request, seen, knows)).catch(refusalFor)
   })
@@ -58,7 +59,7 @@ export function registerReplicaHandlers(requests: PeerRequests, deps: ReplicaHan
     const page = await listHere({ ...request, type: 'scan', partitions: [partition] }, budgetMs)
     if (page.type === 'refused') return requests.refuse(page.reason)
     const state = { bootstrapping: page.bootstrapping.length > 0, resyncing: page.resyncing.length > 0 }
-    const bootstrapping = bootstrappingFor(state, () => knowsResync(from.name))
+    const bootstrapping = bootstrappingFor(state, () => featureLevels.supports(from.name, 'resync'))
     return { type: 'list', bootstrapping, keys: page.keys, more: page.end !== null }
   })
 }

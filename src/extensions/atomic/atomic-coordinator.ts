@@ -39,10 +39,10 @@ import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { type Content, NO_META } from '../../core/causality/version.ts'
 import type { CommandToken } from '../../core/atomic/result-window.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import { type Diagnostics, etagOf, type Op, outcomeOf, type OutcomeOf, stepOf, versionOf } from './key-operations.ts'
 import type { Router } from './router.ts'
 import { bodyOf } from './transaction-body.ts'
@@ -50,7 +50,7 @@ import { Transaction, type TransactionDeps } from './transaction.ts'
 
 export interface AtomicCoordinatorDeps extends ReadingDeps, TransactionDeps {
   readonly notServing: () => string | null
-  readonly knownMembersBelow: (level: number) => readonly string[]
+  readonly featureLevels: FeatureSupport
   readonly pauses: Pauses
   readonly router: Router
   /** Configures a bucket whose mode is only reserved so far. It is called with the stored name before each write. */
@@ -160,7 +160,7 @@ export class AtomicCoordinator {
     const { random, claim } = this.#deps
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan
-    const members = this.#deps.knownMembersBelow(LEVEL_OF.transactions)
+    const members = this.#deps.featureLevels.knownMembersWithout('transactions')
     if (members.length > 0)
       return { type: 'upgrade-required', feature: 'a transaction', members, ...emptyResult(plan, majorityOf(plan.n)) }
     const body = bodyOf(options, plan.settings, random)
@@ -194,7 +194,7 @@ export class AtomicCoordinator {
     const options: KeyOptions & RetryOptions = plan.options
     // Commands on caches need the same feature level as programs.
     const needsPrograms = plan.settings.eviction || steps.some(needsProgramLevel)
-    const members = needsPrograms ? this.#deps.knownMembersBelow(LEVEL_OF.programs) : NOBODY
+    const members = needsPrograms ? this.#deps.featureLevels.knownMembersWithout('programs') : NOBODY
     if (members.length > 0) {
       const nothing = emptyResult(plan, majorityOf(plan.n))
       return receiver.resolve({ type: 'upgrade-required', feature: 'this command', members, ...nothing }, at)

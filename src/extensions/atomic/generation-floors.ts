@@ -16,12 +16,12 @@ import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import type { Ballot } from '../../core/atomic/paxos.ts'
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { BucketEntry } from '../../core/membership/bucket-entries.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { hasMajorities } from '../../core/quorum/cover.ts'
 import type { FloorReply, FloorRequest } from '../../support/protocol/atomic-messages.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Ballots } from './ballots.ts'
 
 export interface FloorDeps {
@@ -30,7 +30,7 @@ export interface FloorDeps {
   readonly replicas: Replicas
   /** All members except this node, joining and leaving ones included. */
   readonly others: () => readonly string[]
-  readonly levelOf: (member: string) => number
+  readonly featureLevels: FeatureSupport
   readonly clusterView: () => ClusterView
   readonly isRebuilding: () => boolean
   readonly budgetMs: number
@@ -102,10 +102,10 @@ export class GenerationFloors {
 
   /** Call only if this node knows the request's generation. */
   async answer(from: string, { bucket, floor }: FloorRequest): Promise<FloorReply> {
-    const { storage, ballots, levelOf } = this.#deps
+    const { storage, ballots, featureLevels } = this.#deps
     if (floor !== null) this.#adopt(bucket, floor)
     const isKnown = bucket !== null && this.isKnown(bucket)
-    const isRebuilding = this.#deps.isRebuilding() && levelOf(from) >= LEVEL_OF.rebuildingInFloors
+    const isRebuilding = this.#deps.isRebuilding() && featureLevels.supports(from, 'rebuildingInFloors')
     const reply: FloorReply = { type: 'floor', highest: ballots.promises.highest, isKnown, isRebuilding }
     // The reply says that this node has stopped voting in earlier generations, which must still be true after a restart.
     await storage.synced(storage.lastLsn)
@@ -113,7 +113,7 @@ export class GenerationFloors {
   }
 
   async #learn(stored: string): Promise<boolean> {
-    const { storage, ballots, others, levelOf, clusterView, isRebuilding } = this.#deps
+    const { storage, ballots, others, featureLevels, clusterView, isRebuilding } = this.#deps
     await storage.synced(storage.lastLsn)
     const asked = others()
     const { ring, self } = clusterView()
@@ -122,7 +122,9 @@ export class GenerationFloors {
     const isKnownElsewhere = replies.some(({ isKnown }) => isKnown)
     // A member of feature level 1 does not know this request, and the bucket must work without its answer. Level 0 means
     // that the member's level is unknown, so its answer is still required.
-    const hasOlderMember = others().some((member) => levelOf(member) === LEVEL_OF.atomicBuckets)
+    const hasOlderMember = others().some(
+      (member) => featureLevels.supports(member, 'atomicBuckets') && !featureLevels.supports(member, 'floor'),
+    )
     const isComplete = replies.length === answers.length || hasOlderMember
     const absent = asked.filter((_, at) => answers[at]?.type !== 'floor' || answers[at].isRebuilding)
     if (isRebuilding()) absent.push(self)
@@ -144,11 +146,11 @@ export class GenerationFloors {
   }
 
   #askAll(bucket: string | null, floor: Ballot | null): Promise<(FloorReply | Loss)[]> {
-    const { replicas, others, levelOf, budgetMs } = this.#deps
+    const { replicas, others, featureLevels, budgetMs } = this.#deps
     const ask = (member: string): Promise<FloorReply | Loss> =>
-      levelOf(member) < LEVEL_OF.generationFloors
-        ? Promise.resolve({ type: 'unreachable' })
-        : replicas.request(member, { type: 'floor', bucket, floor }, { budgetMs })
+      featureLevels.supports(member, 'floor')
+        ? replicas.request(member, { type: 'floor', bucket, floor }, { budgetMs })
+        : Promise.resolve({ type: 'unreachable' })
     // A member that does not know the generation refuses. The refusal syncs the bucket settings, so ask it once more.
     return Promise.all(
       others().map((member) => ask(member).then((answer) => (answer.type === 'refused' ? ask(member) : answer))),

@@ -12,13 +12,13 @@
 // Invariant: a command in the queue is in no proposal that may be chosen, so it can be refused as not applied.
 
 import { ageOf, hidesValue, isStale, type Lock, takesLock } from '../../core/atomic/lock.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Timer } from '../../support/ports/clock.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Job } from '../key-commands/job.ts'
 import type { ProposalBatchDeps } from './batch.ts'
 
 export interface LockQueueDeps extends Pick<ProposalBatchDeps, 'clock' | 'nowMs' | 'canAsk'> {
-  readonly levelOf: (member: string) => number
+  readonly featureLevels: FeatureSupport
 }
 
 export interface Waiter extends Job {
@@ -214,7 +214,7 @@ export class LockQueue {
 
   /** An older coordinator would ask again at once. */
   #pausesIfRefused(job: Waiter): boolean {
-    return this.#deps.levelOf(ownerOf(job)) >= LEVEL_OF.contention
+    return this.#deps.featureLevels.supports(ownerOf(job), 'contention')
   }
 }
 

@@ -8,7 +8,6 @@ import { isQuorum } from '../../core/atomic/paxos.ts'
 import type { Command } from '../../core/atomic/proposal.ts'
 import { decodeLock } from '../../core/atomic/register.ts'
 import { STAT } from '../../core/atomic/steps.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
 import { groupsOf } from './key-groups.ts'
@@ -18,7 +17,7 @@ import type { Observation, Route, Router, RouterDeps } from './router.ts'
 
 export type LocksDeps = Pick<
   RouterDeps,
-  'clock' | 'clusterView' | 'nowMs' | 'canAsk' | 'replicas' | 'levelOf' | 'acceptor'
+  'clock' | 'clusterView' | 'nowMs' | 'canAsk' | 'replicas' | 'featureLevels' | 'acceptor'
 >
 
 /** The time for each command. It is not the client's, because locks are removed after the client has its answer. */
@@ -145,9 +144,9 @@ export class Locks {
   }
 
   async #isRunning({ attempt, owner }: Lock): Promise<boolean> {
-    const { clusterView, replicas, levelOf } = this.#deps
+    const { clusterView, replicas, featureLevels } = this.#deps
     if (owner === clusterView().self) return this.running.has(attempt)
-    if (levelOf(owner) < LEVEL_OF.transactions) return false
+    if (!featureLevels.supports(owner, 'attempt')) return false
     const reply = await replicas.request(owner, { type: 'attempt', attempt }, { budgetMs: ASK_BUDGET_MS })
     return reply.type === 'attempt' && reply.isRunning
   }

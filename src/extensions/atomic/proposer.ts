@@ -22,7 +22,6 @@ import { registerStore } from './register-store.ts'
 export interface ProposerDeps extends ProposalBatchDeps {
   readonly cacheBatchOf: (name: KeyName, settings: BucketSettings, jobs: readonly Job[]) => SerialBatch
   readonly programs: Programs | undefined
-  readonly levelOf: (member: string) => number
   /** Keeps the node from stopping until the returned function is called. */
   readonly beginWork: () => () => void
 }

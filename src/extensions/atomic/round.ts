@@ -20,7 +20,6 @@ import {
   NOTHING_HELD,
 } from '../../core/atomic/paxos.ts'
 import type { Dot } from '../../core/causality/dot.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { Eventually } from '../../core/receiver.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
@@ -33,6 +32,7 @@ import {
   isReadOnlyPrepare,
   type PrepareRequest,
 } from '../../support/protocol/atomic-messages.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { CommandTally } from '../key-commands/job.ts'
 import { type Ask, askingFullFirst, OwnVoteLast } from './accept-order.ts'
 import type { Acceptor, Stored } from './acceptor.ts'
@@ -56,7 +56,7 @@ export interface PaxosRoundDeps {
   readonly replicas: Replicas
   /** Whether the member is reachable and knows atomic buckets. */
   readonly canAsk: (member: string) => boolean
-  readonly levelOf: (member: string) => number
+  readonly featureLevels: FeatureSupport
   readonly dotAllocator: DotAllocator
   /** Counts a write as in progress until the returned function is called. */
   readonly inProgress: (dot: Dot) => () => void
@@ -439,9 +439,9 @@ export class PaxosRound implements AcceptingRound {
 function batchGroupOf(
   request: PrepareRequest | AcceptRequest,
   member: string,
-  { levelOf }: PaxosRoundDeps,
+  { featureLevels }: PaxosRoundDeps,
 ): 'accept' | 'read' | 'sweep' | null {
   if (request.type === 'accept') return 'accept'
-  if (request.purpose === 'sweep' && levelOf(member) >= LEVEL_OF.batchedSweeps) return 'sweep'
+  if (request.purpose === 'sweep' && featureLevels.supports(member, 'batchedSweeps')) return 'sweep'
   return isReadOnlyPrepare(request) ? 'read' : null
 }

@@ -17,7 +17,6 @@ import { NO_BALLOT } from '../../core/atomic/paxos.ts'
 import { aged, asRetry, type Command, isReadOnly, propose } from '../../core/atomic/proposal.ts'
 import { decodeRegister, type Register } from '../../core/atomic/register.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Receiver } from '../../core/receiver.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import type { Primaries } from '../../core/ring/ring.ts'
@@ -26,6 +25,7 @@ import type { AtomicAddress, CommandReply, CommandRequest } from '../../support/
 import type { KeyOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import type { Refused } from '../../dynamo/replica/replica.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { CommandTally } from '../key-commands/job.ts'
 import { type OwnCopy, ownCopyOf } from './batch.ts'
 import { DEADLINES_APART_MS, type Proposer, type ProposerDeps } from './proposer.ts'
@@ -134,7 +134,7 @@ export class Router {
     receiver: Receiver<CommandReply>,
   ): void {
     const { trace = null, asksAll = false } = options
-    const { clock, clusterView, canAsk, levelOf, reachGraceMs, clockBoundMs, replicas, pauses } = this.#deps
+    const { clock, clusterView, canAsk, featureLevels, reachGraceMs, clockBoundMs, replicas, pauses } = this.#deps
     const isRead = isReadOnly(command)
     const effect = isRead ? 'none' : effectOf(command)
     const isCache = settings.eviction
@@ -166,7 +166,7 @@ export class Router {
       canAsk,
       ask: (member, budgetMs, mayHaveApplied) => {
         invariant(!mayHaveApplied || effect === 'idempotent', 'only an idempotent command is repeated while in doubt')
-        const request = requestOf(round.address, withAge(mayHaveApplied), locking, levelOf(member))
+        const request = requestOf(round.address, withAge(mayHaveApplied), locking, member, featureLevels)
         wasSent = true
         return member === view.self
           ? this.#serve(request, budgetMs, trace, null)
@@ -203,9 +203,9 @@ export class Router {
 
   /** Reads the chosen register from the acceptors, without waiting for a lock. Null if no quorum agrees on one. */
   async observe(name: KeyName, deadlineAt: number, trace: string | null): Promise<Observation | null> {
-    const { clusterView, levelOf } = this.#deps
+    const { clusterView, featureLevels } = this.#deps
     const round = new PaxosRound(this.#deps, clusterView(), name, deadlineAt, trace)
-    const chosen = await round.read(false, (member) => levelOf(member) >= LEVEL_OF.contention)
+    const chosen = await round.read(false, (member) => featureLevels.supports(member, 'contention'))
     if (chosen === null) return null
     const register = chosen.register && decodeRegister(chosen.register)
     return {
@@ -313,20 +313,24 @@ function verdictOf({ verdict, mayApply }: CommandReply): 'final' | 'unknown' | '
   return mayApply ? 'unknown' : 'not-applied'
 }
 
-/** `level` is the proposer's feature level. */
+/** Leaves out what the proposer does not support. */
 function requestOf(
   address: AtomicAddress,
   command: Command,
   locking: Locking | undefined,
-  level: number,
+  proposer: string,
+  featureLevels: FeatureSupport,
 ): CommandRequest {
   const { bucket, key, partition, membersDigest, settingsVersion } = address
   const { ageMs } = command
   const token =
-    command.token?.write && level < LEVEL_OF.writeNumbers ? { ...command.token, write: undefined } : command.token
-  // A proposer below `LEVEL_OF.programs` cannot decode `needsString`. It treats a hash as a string.
-  const steps =
-    level >= LEVEL_OF.programs ? command.steps : command.steps.map((step) => ({ ...step, needsString: undefined }))
+    command.token?.write && !featureLevels.supports(proposer, 'writeNumbers')
+      ? { ...command.token, write: undefined }
+      : command.token
+  // An older proposer cannot decode `needsString`. It treats a hash as a string.
+  const steps = featureLevels.supports(proposer, 'programs')
+    ? command.steps
+    : command.steps.map((step) => ({ ...step, needsString: undefined }))
   return { type: 'command', bucket, key, partition, membersDigest, settingsVersion, steps, token, ageMs, locking }
 }
 

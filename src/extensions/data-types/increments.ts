@@ -13,7 +13,6 @@ import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
 import { slowLast } from '../../dynamo/coordinator/read-targets.ts'
 import { type Counter, valueOf } from '../../core/data-types/counter.ts'
 import { isMarker } from '../../core/data-types/data-type.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type IncrementReply, type IncrementRequest, VERDICTS } from '../../support/protocol/increment-messages.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import { actorToRetire, incrementing } from './edits.ts'
@@ -112,13 +111,15 @@ export class Increments {
     options: IncrementOptions,
     budgetMs: number,
   ): Promise<IncrementOutcome | Loss> {
-    const { clock, clusterView, replicas, pauses, membersBelow } = this.#deps
+    const { clock, clusterView, replicas, pauses, featureLevels } = this.#deps
     const since = heldSince(pauses, options)
-    if (since !== null && membersBelow(LEVEL_OF.heldUpIncrements).includes(member)) return { type: 'unreachable' }
+    if (since !== null && featureLevels.membersWithout('heldUpIncrements').includes(member))
+      return { type: 'unreachable' }
     const request: IncrementRequest = {
       ...requestOf(options, clusterView()?.membersDigest ?? '', plan.settingsVersion),
       ...(since !== null && { heldMs: 1 + Math.ceil(clock.monotonic() - since) }),
-      ...(options.relaxesLimits && !membersBelow(LEVEL_OF.relaxedLimits).includes(member) && { relaxesLimits: true }),
+      ...(options.relaxesLimits &&
+        !featureLevels.membersWithout('relaxedLimits').includes(member) && { relaxesLimits: true }),
     }
     const answer = await replicas.request(member, request, { budgetMs, trace: options.trace ?? null })
     return answer.type === 'increment' ? outcomeOf(answer, plan) : answer

@@ -14,7 +14,6 @@ import { COUNTER, type Counter } from '../../core/data-types/counter.ts'
 import { isMarker, stateOf } from '../../core/data-types/data-type.ts'
 import { countBelowFloors, floorsIn } from '../../core/data-types/floors.ts'
 import { joinTallies, type Settlement, type Tally } from '../../core/data-types/tally.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import { QuorateError } from '../../errors.ts'
 import type { SurveyReply, SurveyRequest } from '../../support/protocol/increment-messages.ts'
@@ -60,7 +59,7 @@ export class Surveys {
 
   /** Begins a survey if it could free enough of the counter's attempts. */
   consider({ name }: KeyPlan, { added }: Counter): void {
-    const { attemptsPerMember, background, clock, clusterView, membersBelow } = this.#deps
+    const { attemptsPerMember, background, clock, clusterView, featureLevels } = this.#deps
     const view = clusterView()
     const id = keyIdOf(name)
     const latest = this.#latest.get(id)
@@ -68,7 +67,7 @@ export class Surveys {
     if (view === null || !isDue) return
     const members = view.participants
     if (countBelowFloors(added.attempts) < Math.max(1, attemptsPerMember * members.length)) return
-    if (membersBelow(LEVEL_OF.counterSurveys).length > 0) return
+    if (featureLevels.membersWithout('counter-survey').length > 0) return
     const { bucket, key } = name
     const { membersDigest, ring } = view
     const request: SurveyRequest = { type: 'counter-survey', bucket, key, membersDigest, ringVersion: ring.version }

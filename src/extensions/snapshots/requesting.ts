@@ -4,7 +4,6 @@
 // The coordinator is the first member in name order that this node can reach. That choice only keeps callers from competing
 // (`rounds.ts`). Any number of coordinators is safe, so nobody is elected, and a node that gets no answer coordinates by itself.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { SnapshotObstacle, TakeReply, TakeRequest } from '../../support/protocol/snapshot-messages.ts'
 import { membersInOrder } from './holders.ts'
@@ -14,7 +13,6 @@ import { noSnapshot, SnapshotTry, type TakeOutcome, type TakingDeps } from './ta
 
 export interface RequestingDeps extends TakingDeps {
   readonly rounds: Rounds
-  readonly levelOf: (member: string) => number
 }
 
 const TRIES_MAX = 3
@@ -48,11 +46,11 @@ export async function takeSnapshot(
 
 /** `lastStartAt` is the monotonic time after which no try begins. */
 async function tryOnce(deps: RequestingDeps, buckets: readonly string[], lastStartAt: number): Promise<TakeOutcome> {
-  const { clock, canAsk, levelOf } = deps
+  const { clock, canAsk, featureLevels } = deps
   const leftMs = (): number => Math.max(0, lastStartAt - clock.monotonic())
   const view = deps.clusterView()
   const coordinator = membersInOrder(view).find(
-    (member) => canAsk(member) && levelOf(member) >= LEVEL_OF.snapshotRounds,
+    (member) => canAsk(member) && featureLevels.supports(member, 'snapshot-take'),
   )
   // The other half of the time is left for a try here, in case the coordinator has stalled. The coordinator's own clients wait
   // no longer, or they would outlast all others in a long queue.

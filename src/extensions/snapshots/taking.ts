@@ -5,13 +5,13 @@
 // before that moment, and answered after it that it was still holding. They are a majority of every partition.
 
 import { NONCE_BYTES, type SnapshotId } from '../../core/atomic/snapshot.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { hasMajorities } from '../../core/quorum/cover.ts'
 import { quorumCall } from '../../dynamo/coordinator/quorum-call.ts'
 import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { HoldReply, HoldRequest, ResumeReply, SnapshotObstacle } from '../../support/protocol/snapshot-messages.ts'
 import { type HoldersDeps, membersInOrder, release } from './holders.ts'
 import { HOLD_MS_MAX } from './limits.ts'
@@ -25,7 +25,7 @@ export interface TakingDeps extends HoldersDeps {
   readonly storedNameOf: (bucket: string) => string
   /** Whether the member is reachable and knows snapshots. */
   readonly canAsk: (member: string) => boolean
-  readonly knownMembersBelow: (level: number) => readonly string[]
+  readonly featureLevels: FeatureSupport
   readonly background: (work: Promise<void>) => void
 }
 
@@ -110,7 +110,7 @@ export class SnapshotTry {
   knownObstacle(): NoSnapshot | null {
     const { ring } = this.#view
     const inReach = ring.members.filter(this.#deps.canAsk)
-    const outdated = this.#deps.knownMembersBelow(LEVEL_OF.snapshots)
+    const outdated = this.#deps.featureLevels.knownMembersWithout('snapshot-hold')
     if (outdated.length > 0) return noSnapshot('upgrade-required', outdated)
     if (ring.pending !== null) return noSnapshot('membership-change', [])
     if (!this.#areAtomic) return noSnapshot('bucket-change', [])

@@ -8,11 +8,11 @@
 import { hash } from 'node:crypto'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { ByteReader, ByteWriter } from '../../core/bytes.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { hashOfFields } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { QuorateError, race, reportIfBug } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { CursorReply, CursorRequest, StoredCursor } from '../../support/protocol/watch-messages.ts'
 
 /** The part of the node's storage that holds the cursors. */
@@ -33,7 +33,7 @@ export interface CursorStoreDeps {
   readonly storage: Catalog
   readonly clusterView: () => ClusterView | null
   readonly replicas: Pick<Replicas, 'request' | 'reachable'>
-  readonly levelOf: (member: string) => number
+  readonly featureLevels: FeatureSupport
   readonly budgetMs: number
   /** The smaller of the node's budgets for memory and disk. */
   readonly nodeBytesMax: number
@@ -146,8 +146,8 @@ export class CursorStore {
   }
 
   #mayAsk(member: string): boolean {
-    const { signal, replicas, levelOf } = this.#deps
-    return !signal.aborted && replicas.reachable(member) && levelOf(member) >= LEVEL_OF.eventIds
+    const { signal, replicas, featureLevels } = this.#deps
+    return !signal.aborted && replicas.reachable(member) && featureLevels.supports(member, 'cursor')
   }
 
   async #ask(member: string, request: CursorRequest, budgetMs = this.#deps.budgetMs): Promise<CursorReply | null> {

@@ -12,11 +12,11 @@ import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { parseStoredName } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import type { Clock } from '../../support/ports/clock.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type {
   ChangedKey,
   ChangedPartition,
@@ -29,7 +29,7 @@ import type { ClocksVersion, ClockTable, ReplicaClocks } from './replica-clocks.
 export interface FeedPageDeps {
   readonly clock: Clock
   readonly replicas: Pick<Replicas, 'request' | 'reachable'>
-  readonly levelOf: (member: string) => number
+  readonly featureLevels: FeatureSupport
   readonly replicaClocks: Pick<ReplicaClocks, 'current'>
   readonly changesHere: (request: ChangesRequest, budgetMs: number) => Promise<ChangesReply | Loss>
   readonly get: (options: GetOptions) => Promise<GetOutcome>
@@ -148,7 +148,7 @@ export class FeedPage {
 
   async #fetchClocks(member: string): Promise<void> {
     const { view, stored, timeoutMs } = this.#question
-    if (this.#tables.has(member) || this.#deps.levelOf(member) < LEVEL_OF.clockReports) return
+    if (this.#tables.has(member) || !this.#deps.featureLevels.supports(member, 'clocks')) return
     const table = await this.#deps.replicaClocks.current(member, view, stored, timeoutMs / 2)
     if (table === null) this.#failed.add(member)
     else {
@@ -231,8 +231,8 @@ export class FeedPage {
   }
 
   #isUsable(member: string): boolean {
-    const { replicas, levelOf } = this.#deps
-    return !this.#failed.has(member) && replicas.reachable(member) && levelOf(member) >= LEVEL_OF.watches
+    const { replicas, featureLevels } = this.#deps
+    return !this.#failed.has(member) && replicas.reachable(member) && featureLevels.supports(member, 'changes')
   }
 
   /** This node first, then in preference order. */

@@ -6,9 +6,9 @@
 
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { bucketNameOf } from '../../core/bucket-generation.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { reportIfBug } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Subject, WatchReply, WatchRequest } from '../../support/protocol/watch-messages.ts'
 
 export interface InterestsDeps {
@@ -17,7 +17,7 @@ export interface InterestsDeps {
   readonly signal: AbortSignal
   readonly replicas: Pick<Replicas, 'request'>
   readonly budgetMs: number
-  readonly levelOf: (member: string) => number
+  readonly featureLevels: FeatureSupport
   /** Resolves once the changes so far are durable, so that the reads which follow need not wait. */
   readonly synced: () => Promise<void>
   readonly nudgeSelf: (subjects: readonly Subject[]) => void
@@ -42,8 +42,12 @@ const INTERESTS_MAX = 200_000
 const RETRY_MS = 250
 
 /** A member may have been rolled back since a prefix was subscribed to. It gets the whole bucket in its place. */
-export function knownAtLevel(level: number, subjects: readonly Subject[]): readonly Subject[] {
-  if (level >= LEVEL_OF.prefixWatches) return subjects
+export function subjectsFor(
+  member: string,
+  featureLevels: FeatureSupport,
+  subjects: readonly Subject[],
+): readonly Subject[] {
+  if (featureLevels.supports(member, 'prefixWatches')) return subjects
   return subjects.map(({ bucket, key, isPrefix }) => ({ bucket, key: isPrefix ? '' : key }))
 }
 
@@ -108,7 +112,7 @@ export class Interests {
   }
 
   async #deliver(member: string, unsent: Set<Interest>): Promise<void> {
-    const { clock, signal, self, replicas, budgetMs, levelOf, synced, nudgeSelf } = this.#deps
+    const { clock, signal, self, replicas, budgetMs, featureLevels, synced, nudgeSelf } = this.#deps
     this.#unsent.set(member, unsent)
     while (unsent.size > 0 && !signal.aborted) {
       await synced().catch(reportIfBug)
@@ -117,7 +121,7 @@ export class Interests {
       const subjects = taken.filter(({ leases }) => (leases.get(member) ?? 0) > clock.monotonic())
       if (member === self) nudgeSelf(subjects)
       else if (subjects.length > 0) {
-        const known = knownAtLevel(levelOf(member), subjects)
+        const known = subjectsFor(member, featureLevels, subjects)
         const { type } = await replicas.request(member, { type: 'nudge', subjects: known }, { budgetMs })
         if (type === 'nudge') continue
         for (const interest of subjects) unsent.add(interest)

@@ -4,12 +4,12 @@
 // Invariant: the subscribers are called after every period in which a reachable primary had no lease. If a member
 // refuses the lease or runs an older version, the watch thus degrades to polling.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Subject, WatchReply, WatchRequest } from '../../support/protocol/watch-messages.ts'
-import { knownAtLevel, LEASE_MS, SUBJECTS_PER_MESSAGE } from './interests.ts'
+import { subjectsFor, LEASE_MS, SUBJECTS_PER_MESSAGE } from './interests.ts'
 
 export interface SubscriptionsDeps {
   readonly clock: Clock
@@ -17,7 +17,7 @@ export interface SubscriptionsDeps {
   readonly clusterView: () => ClusterView | null
   readonly replicas: Pick<Replicas, 'request' | 'reachable'>
   readonly budgetMs: number
-  readonly levelOf: (member: string) => number
+  readonly featureLevels: FeatureSupport
   /** The bucket's stored name in its current generation. */
   readonly storedNameOf: (bucket: string) => string
   readonly registerHere: (request: WatchRequest) => WatchReply
@@ -119,10 +119,10 @@ export class Subscriptions {
   }
 
   async #ask(member: string, request: WatchRequest): Promise<readonly boolean[] | null> {
-    const { clusterView, replicas, budgetMs, levelOf, registerHere } = this.#deps
+    const { clusterView, replicas, budgetMs, featureLevels, registerHere } = this.#deps
     if (member === clusterView()?.self) return registerHere(request).areNew
-    if (levelOf(member) < LEVEL_OF.watches) return null
-    const subjects = knownAtLevel(levelOf(member), request.subjects)
+    if (!featureLevels.supports(member, 'watch')) return null
+    const subjects = subjectsFor(member, featureLevels, request.subjects)
     const reply = await replicas.request(member, { ...request, subjects }, { budgetMs })
     return reply.type === 'watch' ? reply.areNew : null
   }

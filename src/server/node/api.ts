@@ -1,6 +1,7 @@
 // The interface that a running node offers to its front ends and to tests: `NodeApi` for what acts on the cluster, and
 // `StatusApi` for what reports on it.
 
+import type { Feature } from '../../core/feature-levels.ts'
 import type { BucketChange } from '../../dynamo/cluster/bucket-registry.ts'
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
@@ -261,8 +262,8 @@ export interface NodeApi {
   askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
   /** Runs an anti-entropy round with every reachable peer now, and resolves with the status afterwards. */
   repairNow(): Promise<RepairOutcome>
-  /** The members whose feature level is known to be lower, in name order. */
-  readonly knownMembersBelow: (level: number) => readonly string[]
+  /** The members that are known not to support the feature, in name order. */
+  readonly knownMembersWithout: (feature: Feature) => readonly string[]
   /** Injects network faults. Null unless the node runs in dev mode. */
   readonly devLinks: ((links: DevLinks) => void) | null
   /** Pauses repairs on this node. Null unless the node runs in dev mode. */

@@ -15,7 +15,6 @@ import type { KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinato
 import { RUNS } from '../../core/atomic/register.ts'
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Refusal } from '../../support/protocol/messages.ts'
 import type { ReplicaService } from '../../dynamo/replica/replica-service.ts'
 import type { Refused } from '../../dynamo/replica/replica.ts'
@@ -51,13 +50,12 @@ export function buildAtomicPlane(
   let runId: number | undefined
   const run = (): number => (runId ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS)
   const acceptor = new Acceptor({ storage, replica, service, bootstrap, ballots, run })
-  const levelOf = (member: string): number => featureLevels.of(member)
   const floors = new GenerationFloors({
     storage,
     ballots,
     replicas,
     others: () => clusterViewCache.table?.names.filter((name) => name !== clusterView().self) ?? [],
-    levelOf,
+    featureLevels,
     clusterView,
     isRebuilding: () => bootstrap.isOfStorage,
     budgetMs: FLOOR_BUDGET_MS,
@@ -74,12 +72,10 @@ export function buildAtomicPlane(
     collisions: new Collisions(clock),
     takeover: { at: -Infinity },
     clusterView,
-    levelOf,
-    knownMembersBelow: featureLevels.knownMembersBelow,
-    canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= LEVEL_OF.atomicBuckets,
+    canAsk: (member: string) => replicas.reachable(member) && featureLevels.supports(member, 'atomicBuckets'),
     run,
-    mayKeepDecisions: () => featureLevels.cluster >= LEVEL_OF.contention,
-    mayForgetResults: () => featureLevels.cluster >= LEVEL_OF.writeNumbers,
+    mayKeepDecisions: () => featureLevels.allSupport('contention'),
+    mayForgetResults: () => featureLevels.allSupport('writeNumbers'),
     nowMs,
     cacheBatchOf: cacheBatchOf.bind(null, { clock, random, nowMs, keys: shared.keys, programs: shared.programs }),
     background: lifecycle.background.own,

@@ -86,7 +86,6 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   })
   const closeLinks = (): void => background(links.close())
   const featureLevels = new FeatureLevels({ storage, self, ownLevel, table })
-  const advertisedLevel = (member: string): number => featureLevels.advertisedBy(member)
   const diskHistory = new DiskHistory({
     storage,
     endedRuns,
@@ -108,7 +107,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     watermarks: diskWatermarks,
     history: diskHistory,
     ownClaim: { name: self, storage: identity, run: links.incarnation, recovered: recoveredLsn, endedRuns },
-    advertisedLevel,
+    featureLevels,
     budgetMs,
   })
   const lostCluster = new LostCluster({
@@ -140,7 +139,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     linkedStorageOf: (member) => (links.reachable(member) ? links.storageOf(member) : null),
     indirectStorageOf: (member) => reachability.storageElsewhere(member),
     isOutdated: (hello) => diskWatermarks.refuses(claimIn(hello)),
-    membersBelow: featureLevels.membersBelow,
+    featureLevels,
     needsRemoved: (member) => removedMembers.needed.includes(member),
     isFree: () => lifecycle.inFlight + writes.count + storage.hints.count === 0,
     onFatal,
@@ -151,8 +150,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
       await newIdentity(storage, random)
     },
   })
-  const levelOf = (member: string): number => featureLevels.of(member)
-  const intents = new Intents({ self, clock, peers: links, members, levelOf, budgetMs: failureTimeoutMs })
+  const intents = new Intents({ self, clock, peers: links, members, featureLevels, budgetMs: failureTimeoutMs })
   const defaults = (): BucketSettings => bucketDefaults(membership)
   const placements: Placements = new Placements({
     clock,
@@ -175,14 +173,13 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     defaults,
     intents,
     budgetMs,
-    membersBelow: featureLevels.membersBelow,
+    featureLevels,
     reservedMode: options.reservedMode,
-    advertisedLevel,
   })
   const tableDeps = { peers: links, membership, buckets, background, budgetMs }
   const missedRollovers = new MissedRollovers({
     ...tableDeps,
-    advertisedLevel,
+    featureLevels,
     isRebuilding: () => bootstrap.isOfStorage,
   })
   const pushPull = new PushPullSync({ ...tableDeps, onBucketTable: (member) => missedRollovers.noteTable(member) })
@@ -198,7 +195,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     debounceMs: heartbeatMs / 50,
     holdMs: heartbeatMs * 10,
   })
-  const raisedQuorums = new RaisedQuorums({ storage, peers: links, buckets, advertisedLevel, budgetMs })
+  const raisedQuorums = new RaisedQuorums({ storage, peers: links, buckets, featureLevels, budgetMs })
   const returns = new Returns({ self, peers: links, membership, background, budgetMs: failureTimeoutMs })
   const removedMembers = new RemovedMembers({
     self,
@@ -208,7 +205,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     buckets,
     raisedQuorums,
     pushPull,
-    advertisedLevel,
+    featureLevels,
     budgetMs,
   })
   const requests = new PeerRequests({ serving, membership, buckets })

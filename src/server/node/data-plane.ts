@@ -16,7 +16,6 @@ import type { Actor } from '../../core/causality/dot.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import { DataTypeCoordinator } from '../../extensions/data-types/data-type-coordinator.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import { FEATURE_LEVEL, LEVEL_OF } from '../../core/feature-levels.ts'
 import { CoarseClock } from '../../dynamo/link/coarse-clock.ts'
 import { afterMicrotasks } from '../../dynamo/link/outbox.ts'
 import { KeyIndexes } from '../../dynamo/replica/key-indexes.ts'
@@ -58,6 +57,7 @@ export function buildDataPlane(
 ): DataPlane {
   const { clock, random, timings } = options
   const { storage, clusterViewCache, clusterView, bootstrap, replica, writes, links, buckets, pushPull } = below
+  const { featureLevels } = below
   const { hybrid } = lifecycle
   const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
   const monotonic = (): number => clock.monotonic()
@@ -74,8 +74,7 @@ export function buildDataPlane(
   const keyIndexes = new KeyIndexes(storage.memtable, clock, lifecycle.background.signal)
   const listDeps = { memtable: storage.memtable, keyIndexes, bootstrap, service, clusterView, hybrid, clock }
   const listHere = listKeys.bind(null, listDeps)
-  const knowsResync = (member: string): boolean => below.featureLevels.of(member) >= LEVEL_OF.resync
-  registerReplicaHandlers(below.requests, { service, listHere, knowsResync })
+  registerReplicaHandlers(below.requests, { service, listHere, featureLevels })
   below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
   below.requests.registerGuarded('size', (_from, { bucket }) => sizeHere(below, bucket, nowMs()))
 
@@ -89,7 +88,8 @@ export function buildDataPlane(
     hybridNow,
     schedule: options.schedule ?? afterMicrotasks,
     keysMin: options.limits.batchKeysMin,
-    levelOf: (member) => (member === options.name ? FEATURE_LEVEL : below.featureLevels.of(member)),
+    // A request to this node's own replica is never encoded, so it may use every feature.
+    featureLevels: { supports: (member, what) => member === options.name || featureLevels.supports(member, what) },
   })
   const hintWrites = { ...below, clock, replicas }
   let readRepairs = 0
@@ -97,7 +97,7 @@ export function buildDataPlane(
   const deps: KeyCoordinatorDeps = {
     clusterView: clusterViewCache.current,
     notServing: lifecycle.whyNotServing,
-    membersBelow: below.featureLevels.membersBelow,
+    featureLevels,
     replicas,
     clock: coarseClock,
     fanOuts: new SharedFanOuts(coarseClock, timings.hedgeMs),

@@ -49,7 +49,7 @@ import { askAboutScript } from './status/member-poll.ts'
 import { NodeStatus } from './status/node-status.ts'
 import type { ScriptRequest } from '../../support/protocol/redis-messages.ts'
 import type { Components } from './components.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
+import type { Feature } from '../../core/feature-levels.ts'
 
 /** How long an operator's request waits for this node to become eligible to propose a membership change. */
 const PROPOSE_WITHIN_MS = 5000
@@ -119,8 +119,8 @@ export class QuorateNode implements NodeApi {
     return this.lifecycle.readiness()
   }
 
-  readonly knownMembersBelow = (level: number): readonly string[] =>
-    this.lifecycle.components?.featureLevels.knownMembersBelow(level) ?? []
+  readonly knownMembersWithout = (feature: Feature): readonly string[] =>
+    this.lifecycle.components?.featureLevels.knownMembersWithout(feature) ?? []
 
   nowMs(): number {
     return this.#options.clock.now()
@@ -206,7 +206,7 @@ export class QuorateNode implements NodeApi {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { atomic, featureLevels } = this.lifecycle.requireComponents()
-    const members = raiseTo === undefined ? [] : featureLevels.membersBelow(LEVEL_OF.generationFloors)
+    const members = raiseTo === undefined ? [] : featureLevels.membersWithout('floor')
     if (members.length > 0) return { type: 'upgrade-required', feature: 'raising revisions', members }
     const { highest, missed } = await atomic.floors.ofCluster(raiseTo ?? null)
     if (raiseTo !== undefined && missed.length > 0) return { type: 'members-unreachable', members: missed }
@@ -246,7 +246,7 @@ export class QuorateNode implements NodeApi {
     const isAboutToBeSpared = (): boolean => {
       const pending = membership.table?.transitions.pendingReplacements ?? []
       const isWaiting = pending.some(({ type, name }) => type === 'remove' && name === this.name)
-      return isWaiting && featureLevels.cluster >= LEVEL_OF.cancellations
+      return isWaiting && featureLevels.allSupport('cancellations')
     }
     while (
       (!mayPropose() || isAboutToBeSpared()) &&

@@ -1,6 +1,5 @@
 // Builds the last layer of a node: anti-entropy, hinted handoff, tombstone GC and the scheduler that runs them.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { LogRateLimiter } from '../../dynamo/link/log-rate-limiter.ts'
 import { AntiEntropy } from '../../dynamo/repair/anti-entropy.ts'
 import { ActorRetirement } from '../../dynamo/repair/actor-retirement.ts'
@@ -93,7 +92,7 @@ export function buildRepairLayer(
   // Replacing a value with an expiry marker cannot be undone, and no other replica checks it. So a majority of members must
   // agree with this node's clock.
   const mayMark = (): boolean =>
-    below.featureLevels.cluster >= LEVEL_OF.expiryMarkers &&
+    below.featureLevels.allSupport('expiryMarkers') &&
     2 * (lifecycle.clockWatch.agreeing + 1) > clusterView().ring.members.length
   const hintTrimming = new HintTrimming({
     ...repair,
@@ -147,8 +146,8 @@ export function buildRepairLayer(
     reclaim: (signal) => reclaim(repair, signal),
   })
 
-  const knowsEviction = (member: string): boolean => below.featureLevels.of(member) >= LEVEL_OF.eviction
-  const useSharing = new UseSharing({ ...repair, peers: links, budgetMs, knowsEviction })
+  const { featureLevels } = below
+  const useSharing = new UseSharing({ ...repair, peers: links, budgetMs, featureLevels })
   replica.evictor.onUse = (bucket, hash, uses) => useSharing.note(bucket, hash, uses)
   below.requests.registerGuarded('uses', (_from, request) => useSharing.receive(request))
 
@@ -156,12 +155,12 @@ export function buildRepairLayer(
   below.buckets.onDeleted(() => repairScheduler.onBucketDeleted())
   if (below.buckets.hasDeletions) repairScheduler.onBucketDeleted()
   registerRepairHandlers(below.requests, {
-    syncService: new SyncService(repair, (member) => below.featureLevels.of(member)),
+    syncService: new SyncService(repair, featureLevels),
     storage,
     handoffBytesMax: limits.handoffBytesMax,
     preparePlacements: below.placements.prepareFor,
     ballotFor: (member) =>
-      below.featureLevels.of(member) >= LEVEL_OF.atomicBuckets ? below.atomic.ballots.promises.highest : 0,
+      featureLevels.supports(member, 'atomicBuckets') ? below.atomic.ballots.promises.highest : 0,
     progressFor: (member) => repairScheduler.progressFor(member),
   })
   below.requests.register('stalls', () => ({ type: 'stalls', warnings: repairScheduler.stalls }))

@@ -5,7 +5,6 @@
 // Invariant: at most one anti-entropy round runs at a time.
 
 import { MalformedBytes } from '../../core/bytes.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { QuorateError } from '../../errors.ts'
 import type { Traffic } from '../../dynamo/link/counters.ts'
 import { LogRateLimiter } from '../../dynamo/link/log-rate-limiter.ts'
@@ -374,7 +373,7 @@ export class RepairScheduler {
   /** The progress as this member can read it. */
   progressFor(member: string): Progress {
     const { progress } = this
-    if (this.#deps.featureLevels.of(member) >= LEVEL_OF.pace) return progress
+    if (this.#deps.featureLevels.supports(member, 'pace')) return progress
     const { pace: _, ...counts } = progress
     return counts
   }

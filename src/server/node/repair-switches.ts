@@ -4,7 +4,6 @@
 // is to kill its node, which must then not mend itself when it returns. So a member tells its switches to each peer that
 // links, and the later setting wins.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { RepairSwitchesRequest } from '../../support/protocol/dev-messages.ts'
 import type { DevRepair } from './api.ts'
@@ -42,7 +41,7 @@ export class RepairSwitches {
 
   tell(member: string): void {
     const { links, featureLevels } = this.#peers
-    if (this.#setAtMs === 0 || featureLevels.of(member) < LEVEL_OF.repairSwitches) return
+    if (this.#setAtMs === 0 || !featureLevels.supports(member, 'repair-switches')) return
     const request = { type: 'repair-switches', ...this.#current, setAtMs: this.#setAtMs } as const
     links.request(member, request, { budgetMs: this.#options.timings.repairBudgetMs }).catch(reportIfBug)
   }

@@ -9,7 +9,6 @@
 // stops serving, even though its own answer stays the same. It publishes no guess: a node that is cut off would send away
 // the clients of the members that it cannot reach.
 
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { SentinelRequest } from '../../support/protocol/redis-messages.ts'
 import type { Components } from './components.ts'
 import type { NodeLifecycle } from './lifecycle.ts'
@@ -217,7 +216,7 @@ export class Sentinels {
       if (!links.reachable(member) && !membership.table?.storageOf(member)) this.#announced.delete(member)
     for (const member of links.members) {
       const state = `${announcement.isMaster} ${announcement.wasAsked}`
-      if (this.#told.get(member) === state || featureLevels.of(member) < LEVEL_OF.sentinels) continue
+      if (this.#told.get(member) === state || !featureLevels.supports(member, 'sentinel')) continue
       this.#told.set(member, state)
       const sent = poll(links, member, announcement, this.#options.timings.failureTimeoutMs).then((reply) => {
         if (reply === null) this.#told.delete(member)

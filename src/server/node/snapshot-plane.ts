@@ -3,7 +3,6 @@
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { ListOptions, ListOutcome } from '../../dynamo/coordinator/operations.ts'
 import { type Loss, lossOf } from '../../dynamo/coordinator/replica-answers.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
@@ -51,7 +50,7 @@ export function buildSnapshotPlane(
     clock,
     stopping: lifecycle.background.signal,
     background: lifecycle.background.own,
-    triesPerRound: () => (featureLevels.knownMembersBelow(LEVEL_OF.snapshotRounds).length > 0 ? 1 : ROUND_TRIES_MAX),
+    triesPerRound: () => (featureLevels.knownMembersWithout('snapshotRounds').length > 0 ? 1 : ROUND_TRIES_MAX),
   })
   const deps = {
     clock,
@@ -64,9 +63,8 @@ export function buildSnapshotPlane(
     background: lifecycle.background.own,
     nowMs: () => msFromHybrid(lifecycle.hybrid.read(clock.now())),
     storedNameOf: (bucket: string) => storedNameOf(bucket, buckets.generationOf(bucket)),
-    canAsk: (member: string) => replicas.reachable(member) && featureLevels.of(member) >= LEVEL_OF.snapshots,
-    levelOf: (member: string) => featureLevels.of(member),
-    knownMembersBelow: featureLevels.knownMembersBelow,
+    canAsk: (member: string) => replicas.reachable(member) && featureLevels.supports(member, 'snapshot-hold'),
+    featureLevels,
   }
   requests.registerGuarded('snapshot-take', (_from, request) => answerTake(deps, request))
   return {

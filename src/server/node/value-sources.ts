@@ -2,7 +2,6 @@
 // replicas.
 
 import { DotSet } from '../../core/causality/dot-set.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { placeOfValues } from '../../core/membership/bucket-settings.ts'
 import { NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import type { Clock } from '../../support/ports/clock.ts'
@@ -22,7 +21,7 @@ export function valueSourcesOf(
   const read: ValueFetchDeps['read'] = (member, name, dot) =>
     new Promise((resolve) => {
       if (!replicas.reachable(member)) return resolve(null)
-      const ownCopyOnly = featureLevels.of(member) >= LEVEL_OF.valueFiles
+      const ownCopyOnly = featureLevels.supports(member, 'valueFiles')
       const question = { name, expect: null, mustInclude: DotSet.of(dot), ownCopyOnly }
       replicas.read(member, question, clock.monotonic() + budgetMs / 3, (answer) =>
         resolve(answer.type === 'answered' ? { keyState: answer.keyState, hasSeen: answer.missing.isEmpty } : null),
@@ -33,7 +32,7 @@ export function valueSourcesOf(
       const inForce = clusterView()?.settingsOf(bucket)
       if (inForce === undefined || inForce.isDeleted || inForce.version === NOT_FINALIZED) return 'stay'
       const place = placeOfValues(inForce.settings)
-      const isSupported = place === 'memory' || featureLevels.cluster >= LEVEL_OF.valueFiles
+      const isSupported = place === 'memory' || featureLevels.allSupport('valueFiles')
       return isSupported ? place : 'stay'
     },
     fetchCopy: (value) => fetchValue({ clusterView, read }, value),

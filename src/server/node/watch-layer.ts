@@ -4,7 +4,6 @@ import { setMaxListeners } from 'node:events'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { type ChangesDeps, changesHere } from '../../dynamo/replica/changes.ts'
 import { ClockReports, clockScopeOf } from '../../dynamo/replica/clock-reports.ts'
 import type { ListDeps } from '../../dynamo/replica/list.ts'
@@ -50,7 +49,7 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     replicas,
     budgetMs: options.timings.repairBudgetMs,
     get: below.coordinator.get.bind(null),
-    levelOf: (member: string): number => below.featureLevels.of(member),
+    featureLevels: below.featureLevels,
     storedNameOf: (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket)),
   }
   const subscriptions = new Subscriptions({
@@ -138,13 +137,13 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
   const feed: FeedDeps = {
     ...shared,
     subscriptions,
-    notifiesByPrefix: () => below.featureLevels.cluster >= LEVEL_OF.prefixWatches,
+    notifiesByPrefix: () => below.featureLevels.allSupport('prefixWatches'),
     pages,
     cursorCache: new CursorCache(limits.bytesMax),
     clusterView: below.clusterView,
     notServing: lifecycle.whyNotServing,
     eventIds: new EventIds(clock, cursors),
-    eventIdCharsMax: () => (below.featureLevels.cluster >= LEVEL_OF.eventIds ? limits.eventIdCharsMax : Infinity),
+    eventIdCharsMax: () => (below.featureLevels.allSupport('cursor') ? limits.eventIdCharsMax : Infinity),
     epoch: options.feedEpoch ?? 0,
     clusterId: () => below.membership.table?.clusterId ?? '',
   }

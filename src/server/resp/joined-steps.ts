@@ -5,7 +5,6 @@
 // a read with a short reply runs as a program too, and only its reply travels.
 
 import type { Step } from '../../core/atomic/steps.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import type { Shared } from './commands/command.ts'
 import type { KeyOperation, Result } from './key-operation.ts'
 import { SHORT_REPLIES_BYTES_MAX, SHORT_REPLY_ELEMENTS_MAX } from './limits.ts'
@@ -23,7 +22,7 @@ export interface JoinedSteps {
 /** Whether short reads run as programs in a command with these operations. */
 export function mayRunReads(operations: readonly KeyOperation[], { node }: Shared): boolean {
   const hasProgram = operations.some(({ steps }) => steps.some(({ op }) => op === 'program'))
-  return hasProgram && node.knownMembersBelow(LEVEL_OF.sets).length === 0
+  return hasProgram && node.knownMembersWithout('sets').length === 0
 }
 
 export function joinSteps(operations: readonly KeyOperation[], shared: Shared): JoinedSteps {

@@ -9,7 +9,7 @@ import type { ScriptRequest } from '../node/api.ts'
 import { TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import { wordOf } from './commands/arguments.ts'
 import type { Run, Sequence } from './commands/command.ts'
-import { type MembersBelow, runOnDrafts } from './commands/plans.ts'
+import { type MembersWithout, runOnDrafts } from './commands/plans.ts'
 import { COMMANDS } from './commands/table.ts'
 import { Drafts, newBytesOf } from './draft.ts'
 import { DRAFT_BYTES_MAX, LARGE_VALUE_BYTES_MIN, REPLY_BYTES_MAX, SCRIPT_REPLY_BYTES_MAX } from './limits.ts'
@@ -31,7 +31,7 @@ export class RedisPrograms implements Programs {
   readonly scripts: ScriptCache
   readonly random: () => number
   readonly #valueBytesMax: number
-  readonly #knownMembersBelow: MembersBelow
+  readonly #knownMembersWithout: MembersWithout
   readonly #commandQueue = new ProgramQueue(null)
   readonly #largeValueQueue = new ProgramQueue(null)
   readonly #transactionQueue = new ProgramQueue(null)
@@ -39,7 +39,7 @@ export class RedisPrograms implements Programs {
     isUsable: () => this.#runner?.isUsable === true,
     // If Lua cannot be loaded, scripts fail and other commands still run.
     load: async () => {
-      this.#runner = await ScriptRunner.load(this.scripts, this.random(), this.#knownMembersBelow).catch(() => null)
+      this.#runner = await ScriptRunner.load(this.scripts, this.random(), this.#knownMembersWithout).catch(() => null)
     },
     discard: () => {
       this.#runner = null
@@ -51,8 +51,8 @@ export class RedisPrograms implements Programs {
   /** Those of the script that is running or was just stopped. */
   #drafts: Drafts | null = null
 
-  constructor(valueBytesMax: number, ask: AskMembers, random: () => number, knownMembersBelow: MembersBelow) {
-    this.#knownMembersBelow = knownMembersBelow
+  constructor(valueBytesMax: number, ask: AskMembers, random: () => number, knownMembersWithout: MembersWithout) {
+    this.#knownMembersWithout = knownMembersWithout
     this.random = random
     this.#valueBytesMax = valueBytesMax
     this.scripts = new ScriptCache(ask)

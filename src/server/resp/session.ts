@@ -8,7 +8,7 @@ import { QUOTED_BYTES_MAX, quoted, wordOf, wrongArity } from './commands/argumen
 import type { ClientState, LocalCommand, Shared } from './commands/command.ts'
 import { jointWorkOf } from './commands/joint.ts'
 import { heapWordsOf, REPORTS, whyTooNew } from './commands/plans.ts'
-import { levelOfScript, scriptJob } from './commands/scripts.ts'
+import { featureOfScript, scriptJob } from './commands/scripts.ts'
 import { hasArity } from './commands/server.ts'
 import { UNSUPPORTED } from './commands/table.ts'
 import { exclusiveJob, type Job, jobOf } from './execution.ts'
@@ -92,8 +92,8 @@ export class Session {
       })
       return this.#refuse(NO_AUTH, name)
     }
-    const needs = command.kind === 'script' ? levelOfScript(words) : command.kind === 'key' && command
-    const tooNew = needs && whyTooNew(needs, name, this.#shared.node.knownMembersBelow)
+    const needs = command.kind === 'script' ? featureOfScript(words) : command.kind === 'key' && command
+    const tooNew = needs && whyTooNew(needs, name, this.#shared.node.knownMembersWithout)
     if (tooNew) return this.#refuseSupport(new ReplyError(tooNew))
     const wordCount = heapWordsOf(command, words, bytes)
     try {

@@ -5,7 +5,6 @@
 // again with the keys that they have used.
 
 import { type Cell, type Cells, GET } from '../../core/atomic/steps.ts'
-import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { OPERATION_TIMEOUT_MS, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import type { GetResult } from '../service/requests.ts'
 import type { Execution, Run, Sequence, Shared } from './commands/command.ts'
@@ -50,7 +49,7 @@ const UNSETTLED = tryAgain('the keys that the script uses kept changing; nothing
 /** The members that keep an atomic database from running transactions. Null for any other database. */
 export function olderMembersOf(bucket: string, { databases, node }: Shared): readonly string[] | null {
   const isAtomic = (databases.conflictOf(bucket) ?? databases.createdMode) === 'atomic'
-  return isAtomic ? node.knownMembersBelow(LEVEL_OF.transactions) : null
+  return isAtomic ? node.knownMembersWithout('transactions') : null
 }
 
 export function hasTransactions(bucket: string, shared: Shared): boolean {

@@ -104,7 +104,7 @@ export async function composeNode(
       settings.valueBytesMax,
       (request) => node.askAboutScript(request),
       () => random.next(),
-      (level) => node.knownMembersBelow(level),
+      (feature) => node.knownMembersWithout(feature),
     )
     const options: NodeOptions = {
       ...nodeSettings(settings, budget.openValueFilesMax),

@@ -2,13 +2,13 @@
 // no member.
 
 import { expect, test } from 'vitest'
-import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
 import { NOT_FINALIZED } from '../../../src/core/membership/cluster-view.ts'
 import { Ring } from '../../../src/core/ring/ring.ts'
 import { BucketRegistry } from '../../../src/dynamo/cluster/bucket-registry.ts'
 import { Intents } from '../../../src/dynamo/cluster/intents.ts'
 import { QuorateError } from '../../../src/errors.ts'
+import { membersAt } from '../../support/protocol/fake-feature-support.ts'
 import { fakePeers } from '../link/fake-peers.ts'
 import { A, type MemoryPrimary, memoryPrimaries, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'
 
@@ -68,8 +68,7 @@ function registryOf(primary: MemoryPrimary, members: readonly Member[]): BucketR
     isRebuilding: () => false,
     intents,
     budgetMs: 5000,
-    membersBelow: () => [],
-    advertisedLevel: () => FEATURE_LEVEL,
+    featureLevels: membersAt(),
     placements: { whenReady: (_factors, _source, use) => Promise.try(use) },
   })
 }

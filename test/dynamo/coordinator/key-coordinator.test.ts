@@ -24,6 +24,7 @@ import { write as writeAgain } from '../../../src/dynamo/coordinator/writing.ts'
 import { invariant } from '../../../src/errors.ts'
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
+import { membersAt } from '../../support/protocol/fake-feature-support.ts'
 import { memoryPrimaries, STILL_CLOCK, version, write } from '../replica/memory-primary.ts'
 
 const WRITTEN: WriteAnswer = {
@@ -88,7 +89,7 @@ async function putWhile(
     hedgeMs: 100,
     fanOuts: new SharedFanOuts(STILL_CLOCK, 100),
     reachGraceMs: 100,
-    membersBelow: () => [],
+    featureLevels: membersAt(),
     readAllRate: 0,
     readRepair: false,
     onReadRepair: () => {},

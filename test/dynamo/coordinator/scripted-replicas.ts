@@ -25,6 +25,7 @@ import { registerReplicaHandlers } from '../../../src/dynamo/replica/peer-handle
 import { ReplicaService } from '../../../src/dynamo/replica/replica-service.ts'
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+import { membersAt } from '../../support/protocol/fake-feature-support.ts'
 import { keyIn, memoryPrimaries, NOW_MS } from '../replica/memory-primary.ts'
 
 export const MEMBERS = ['w', 'x', 'y', 'z']
@@ -81,7 +82,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
     const membership = { table: null, encoded: new Uint8Array() }
     const requests = new PeerRequests({ serving, membership, buckets: { encode: () => new Uint8Array() } })
     const listHere = (): Promise<never> => Promise.reject(new Error('a script lists nothing'))
-    registerReplicaHandlers(requests, { service, listHere, knowsResync: () => true })
+    registerReplicaHandlers(requests, { service, listHere, featureLevels: membersAt() })
     members.set(primary.name, { ...given, service, requests })
   }
 
@@ -95,7 +96,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
     const frame = overWire({ type: 'request', id: 1, budgetMs, time: HYBRID_NOW, trace: null, request: sent })
     const serve = async (): Promise<void> => {
       if (behaviour === 'fails') return lose()
-      const from = { name: self, storage: clusterView.storageOf(self)!, version: 9 }
+      const from = { name: self, storage: clusterView.storageOf(self)! }
       const served = await requests.handle(from, frame.request, frame)
       if (behaviour === 'loses-replies') return lose()
       const { reply } = overWire({ type: 'reply', id: 1, time: HYBRID_NOW, reply: served })
@@ -113,7 +114,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
     monotonic: clock.monotonic,
     schedule: afterMicrotasks,
     keysMin,
-    levelOf: (member) => members.get(member)!.level,
+    featureLevels: membersAt((member) => members.get(member)!.level),
   })
   const keptHints: string[] = []
   const deps: KeyCoordinatorDeps = {
@@ -121,7 +122,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
     clusterView: () => clusterView,
     fanOuts: new SharedFanOuts(clock, 100),
     notServing: () => null,
-    membersBelow: () => [],
+    featureLevels: membersAt(),
     hybrid: new HybridClock(),
     pauses: { endedSince: () => false } as Partial<Pauses> as Pauses,
     random: new SeededRandom(1),

@@ -10,6 +10,7 @@ import { QuorateError } from '../../../src/errors.ts'
 import type { SyncReply } from '../../../src/support/protocol/repair-messages.ts'
 import { unpackRecords } from '../../../src/dynamo/repair/packed-records.ts'
 import { SyncService } from '../../../src/dynamo/repair/sync-service.ts'
+import { membersAt } from '../../support/protocol/fake-feature-support.ts'
 import { A, B, keyIn, TURNING_CLOCK, version, write } from '../replica/memory-primary.ts'
 import { type SyncingPrimary, syncingPrimaries } from './syncing-primaries.ts'
 
@@ -206,7 +207,10 @@ test('nothing is packed without a report from the third primary', async () => {
 
 test('nothing is packed for a member of feature level 3', async () => {
   const { x, y } = await beforeRebuild()
-  const older = new SyncService({ ...x, clock: TURNING_CLOCK, clusterView: () => x.clusterView }, () => 3)
+  const older = new SyncService(
+    { ...x, clock: TURNING_CLOCK, clusterView: () => x.clusterView },
+    membersAt(() => 3),
+  )
   x.syncService.sync = async (...args) => {
     const reply = await older.sync(...args)
     expect(reply).not.toHaveProperty('packed')

@@ -7,6 +7,7 @@ import { AntiEntropy } from '../../../src/dynamo/repair/anti-entropy.ts'
 import { SyncService } from '../../../src/dynamo/repair/sync-service.ts'
 import { RebuildTracker } from '../../../src/dynamo/repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../../../src/dynamo/repair/reported-clocks.ts'
+import { membersAt } from '../../support/protocol/fake-feature-support.ts'
 import { fakePeers } from '../link/fake-peers.ts'
 import { type MemoryPrimary, memoryPrimaries, TURNING_CLOCK } from '../replica/memory-primary.ts'
 
@@ -44,7 +45,7 @@ export async function syncingPrimaries(
     primaries.push({
       ...primary,
       reported,
-      syncService: new SyncService(deps),
+      syncService: new SyncService(deps, membersAt()),
       antiEntropy: new AntiEntropy({
         ...deps,
         peers,

@@ -8,7 +8,7 @@ import type { Words } from '../../../src/server/resp/parser.ts'
 
 function opsOf(lines: readonly string[], olderMembers: readonly string[] = []): string[] {
   const shared = {
-    node: { knownMembersBelow: () => olderMembers },
+    node: { knownMembersWithout: () => olderMembers },
     limits: { valueBytesMax: 1 << 20 },
   } as unknown as Shared
   const operations = lines.flatMap((line) => {

@@ -4,7 +4,6 @@
 // the result. It stops when it hears the announcements of a member with a lower name. Safety does not depend on that:
 // a removal needs a reply from every member of every other host, and passes the same guard as an operator's, unforced.
 
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { Change } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import { membersGivenUp } from '../../../core/membership/replacements.ts'
@@ -53,7 +52,7 @@ export class AutoRemoval {
     this.#announced = removals
     removalNotices.receive(self, removals)
     for (const name of table.names)
-      if (links.reachable(name) && featureLevels.of(name) >= LEVEL_OF.removals)
+      if (links.reachable(name) && featureLevels.supports(name, 'removals'))
         void poll(links, name, { type: 'removals', removals }, timings.failureTimeoutMs)
   }
 
@@ -82,7 +81,7 @@ export class AutoRemoval {
       pollConditions(this.#parts, this.#options, table),
     ])
     const hosts = hostsDespite(gone, table.members)
-    const outdated = this.#parts.featureLevels.membersBelow(LEVEL_OF.removals)
+    const outdated = this.#parts.featureLevels.membersWithout('removals')
     const nMax = Math.max(...this.#parts.buckets.replicationFactors)
     return { table, hosts, gone, outdated, replies, conditions, hostsMin: this.#policy.hostsMin, nMax }
   }

@@ -5,8 +5,8 @@
 // acknowledgement the replacement would need, which keeps it from being agreed even if it begins meanwhile
 // (core/membership/transitions.ts). A last exchange of tables makes sure that every ring member knows.
 
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
+import type { Proposer } from '../../../core/membership/proposals.ts'
 import { membersGivenUp } from '../../../core/membership/replacements.ts'
 import type { CancelOutcome } from '../api.ts'
 import type { Components } from '../components.ts'
@@ -19,12 +19,12 @@ export async function cancelReplacement(
   options: NodeOptions,
   name: string,
 ): Promise<CancelOutcome> {
-  const { membership, featureLevels, links } = components
+  const { membership, links } = components
   const silent = await exchangeMemberTables(components, options)
   const { table } = membership
   if (!table) return { type: 'unknown-member', name }
   const { transitions } = table
-  const refusal = refusalOfCancel(table, name, silent, featureLevels.membersBelow)
+  const refusal = refusalOfCancel(table, name, silent, membership.proposer)
   if (refusal) return refusal
 
   const round = transitions.cancellationsOf(name)
@@ -51,7 +51,7 @@ export function refusalOfCancel(
   table: MemberTable,
   name: string,
   silent: readonly string[],
-  membersBelow: (level: number) => readonly string[],
+  by: Pick<Proposer, 'membersWithout'>,
 ): CancelOutcome | null {
   const { transitions } = table
   if (!transitions.names.has(name)) return { type: 'unknown-member', name }
@@ -59,7 +59,7 @@ export function refusalOfCancel(
   const missing = neededAmong(silent, table, name)
   if (missing.length > 0) return { type: 'members-unreachable', members: missing, outcome: 'not-applied' }
   if (!transitions.pendingReplacements.some((change) => change.name === name)) return { type: 'no-replacement', name }
-  const older = membersBelow(LEVEL_OF.cancellations)
+  const older = by.membersWithout('cancellations')
   return older.length > 0 ? { type: 'upgrade-required', feature: 'cancelling a replacement', members: older } : null
 }
 

@@ -1,7 +1,6 @@
 // Makes the remaining replicas sync with each other before a member is removed. A strict write may be on that member and
 // only one other, so without the sync a single lost disk during the removal would take its last copy.
 
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { sleep } from '../../../support/ports/clock.ts'
 import type { AbsenceReply } from '../../../support/protocol/removal-messages.ts'
 import type { Components } from '../components.ts'
@@ -18,7 +17,7 @@ export async function pollAbsence(
   const request = { type: 'absence', members: gone, sync } as const
   const replyOf = async (name: string): Promise<AbsenceReply | null> => {
     if (name === self) return absences.answer(request)
-    return featureLevels.of(name) < LEVEL_OF.removals ? null : poll(links, name, request, timings.failureTimeoutMs)
+    return featureLevels.supports(name, 'absence') ? poll(links, name, request, timings.failureTimeoutMs) : null
   }
   const asked = membership.peers.filter(({ name }) => !gone.includes(name) && (name === self || links.reachable(name)))
   return new Map(await Promise.all(asked.map(async ({ name }) => [name, await replyOf(name)] as const)))

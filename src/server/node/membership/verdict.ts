@@ -1,7 +1,6 @@
 // Decides whether a request for a membership change may go ahead, from facts that `change-guard.ts` has gathered. It
 // asks no member and changes nothing, so that a search can try it in every state.
 
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
 import type { Change, MemberRemoval } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
@@ -127,7 +126,7 @@ function refusalToSupersede(table: MemberTable, by: Proposer, changes: readonly 
   if (superseding === undefined) return null
   const { transitions } = table
   if (transitions.isBeingReplaced(superseding.name)) return { type: 'replacement-begun', name: superseding.name }
-  const members = by.membersBelow(LEVEL_OF.cancellations)
+  const members = by.membersWithout('cancellations')
   if (members.length > 0) return { type: 'upgrade-required', feature: 'changing a pending replacement', members }
   return transitions.mayCancel(by.name)
     ? null

@@ -5,7 +5,6 @@
 // an unconfigured bucket. A salvage listing makes no such promise.
 
 import { bucketNameOf, parseStoredName } from '../../../core/bucket-generation.ts'
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { compareText } from '../../../core/membership/identity.ts'
 import { readersOverlapWrites } from '../../../core/quorum/cover.ts'
 import { bucketDefaults } from '../../../dynamo/cluster/cluster-view.ts'
@@ -46,7 +45,7 @@ export async function pollHeldBuckets(deps: BucketListingDeps, budgetMs: number)
   const members = membership.table?.names ?? []
   const ask = async (member: string): Promise<BucketsReply | null> => {
     if (member === self) return bucketsHeldHere(deps)
-    if (!links.reachable(member) || featureLevels.of(member) < LEVEL_OF.bucketListing) return null
+    if (!links.reachable(member) || !featureLevels.supports(member, 'buckets')) return null
     return poll(links, member, { type: 'buckets' }, budgetMs)
   }
   const replies = await Promise.all(members.map(ask))
@@ -60,9 +59,7 @@ export async function pollHeldBuckets(deps: BucketListingDeps, budgetMs: number)
 export async function listAllBuckets(deps: BucketListingDeps, budgetMs: number, salvage: boolean): Promise<AllBuckets> {
   const { links, featureLevels, membership, buckets, clusterView } = deps
   const { self, ring } = clusterView()
-  const older = featureLevels
-    .membersBelow(LEVEL_OF.bucketListing)
-    .filter((member) => member === self || links.reachable(member))
+  const older = featureLevels.membersWithout('buckets').filter((member) => member === self || links.reachable(member))
   if (older.length > 0) return { type: 'upgrade-required', feature: 'listing all buckets', members: older }
   const { stored, missing } = await pollHeldBuckets(deps, budgetMs)
   const defaults = bucketDefaults(membership)

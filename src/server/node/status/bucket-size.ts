@@ -1,7 +1,6 @@
 // Estimates a bucket's keys and size. Each member reports what it holds and for how many partitions, and the sum is
 // scaled to one copy of the whole ring. A member that cannot report is named, and the others stand in for it.
 
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { SizeReply } from '../../../support/protocol/status-messages.ts'
 import type { BucketSize } from '../../../support/schemas/status.ts'
 import type { ControlPlane } from '../control-plane.ts'
@@ -28,7 +27,7 @@ export async function bucketSize(deps: SizeDeps, bucket: string, nowMs: number):
   const members = membership.table?.names ?? []
   const ask = async (member: string): Promise<SizeReply | null> => {
     if (member === self) return sizeHere(deps, bucket, nowMs)
-    if (featureLevels.of(member) < LEVEL_OF.bucketSize || !links.reachable(member)) return null
+    if (!featureLevels.supports(member, 'size') || !links.reachable(member)) return null
     return poll(links, member, { type: 'size', bucket }, BUDGET_MS)
   }
   const replies = (await Promise.all(members.map(ask))).map((reply) => (reply?.partitions ? reply : null))

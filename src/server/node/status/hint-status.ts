@@ -1,6 +1,5 @@
 // Reports the hints that this node holds, and asks other members for theirs.
 
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { HintReport } from '../../../dynamo/repair/hint-horizon.ts'
 import type { HintStatus } from '../../../support/schemas/status.ts'
 import type { ControlPlane } from '../control-plane.ts'
@@ -41,6 +40,6 @@ export async function hintReportOf(
       full: storage.space.isFull ? storage.status.capacity.fullReason : null,
     }
   if (!links.reachable(member)) return null
-  if (featureLevels.of(member) < LEVEL_OF.vitals) return { hints: [], full: null }
+  if (!featureLevels.supports(member, 'vitals')) return { hints: [], full: null }
   return (await poll(links, member, { type: 'vitals' }, options.timings.failureTimeoutMs))?.vitals ?? null
 }

@@ -1,7 +1,6 @@
 // Finds the hottest keys of the whole cluster. Each node counts the requests that it coordinates, so a key's rate is the
 // sum over the members. A member that is unreachable or too old to count is named instead of failing the report.
 
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { KEYS_PER_MEMBER_MAX } from '../../../extensions/cache/hot-keys.ts'
 import { compareText } from '../../../core/membership/identity.ts'
 import { idOf } from '../../../core/ring/partition.ts'
@@ -18,7 +17,7 @@ export async function hotKeyReport(components: Components): Promise<HotKeyReport
   const members = membership.table?.names ?? []
   const ask = async (member: string): Promise<readonly KeyRate[] | null> => {
     if (member === self) return hotKeys.hottest(KEYS_PER_MEMBER_MAX)
-    if (featureLevels.of(member) < LEVEL_OF.hotKeys || !links.reachable(member)) return null
+    if (!featureLevels.supports(member, 'rates') || !links.reachable(member)) return null
     return (await poll(links, member, { type: 'rates' }, BUDGET_MS))?.keys ?? null
   }
   const replies = await Promise.all(members.map(ask))

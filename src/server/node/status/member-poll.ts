@@ -2,7 +2,6 @@
 // are bootstrapping. A member that does not answer in time is shown as this node last saw it.
 
 import { storedNameOf } from '../../../core/bucket-generation.ts'
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
 import { QuorateError, reportIfBug } from '../../../errors.ts'
 import type { PeerLinks } from '../../../dynamo/link/links.ts'
@@ -28,9 +27,7 @@ export async function pollStalls(
   { links, featureLevels, membership, repairScheduler }: Components,
   budgetMs: number,
 ): Promise<string[]> {
-  const members = membership.peers.filter(
-    ({ name }) => links.reachable(name) && featureLevels.of(name) >= LEVEL_OF.stalls,
-  )
+  const members = membership.peers.filter(({ name }) => links.reachable(name) && featureLevels.supports(name, 'stalls'))
   const replies = await Promise.all(members.map(({ name }) => poll(links, name, { type: 'stalls' }, budgetMs)))
   return [...new Set([...repairScheduler.stalls, ...replies.flatMap((reply) => reply?.warnings ?? [])])]
 }
@@ -85,9 +82,7 @@ export function askAboutScript(
   request: ScriptRequest,
   budgetMs: number,
 ): Promise<Uint8Array | null> {
-  const members = membership.peers.filter(
-    ({ name }) => links.reachable(name) && featureLevels.of(name) >= LEVEL_OF.programs,
-  )
+  const members = membership.peers.filter(({ name }) => links.reachable(name) && featureLevels.supports(name, 'script'))
   const sourceAt = async (member: string): Promise<Uint8Array> =>
     (await poll(links, member, request, budgetMs))?.source ??
     Promise.reject(new QuorateError('refused', 'no such script'))

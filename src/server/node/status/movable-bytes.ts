@@ -6,7 +6,6 @@
 
 import { decodeRecord } from '../../../core/causality/record.ts'
 import { isReferenced, valueLengthOf } from '../../../core/causality/value-ref.ts'
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { placeOfValues } from '../../../core/membership/bucket-settings.ts'
 import { DEFAULT_VALUE_LIMITS } from '../../../dynamo/storage/value-store.ts'
 import type { ControlPlane } from '../control-plane.ts'
@@ -24,7 +23,7 @@ export function movableBytesOf(
 ): number {
   const { storage, buckets, featureLevels } = parts
   const { memtable } = storage
-  if (!storage.durable || featureLevels.cluster < LEVEL_OF.valueFiles) return 0
+  if (!storage.durable || !featureLevels.allSupport('valueFiles')) return 0
   const movable = new Set(memtable.buckets().filter((one) => placeOfValues(buckets.resolve(one).settings) !== 'memory'))
   if (movable.size === 0) return 0
   let records = 0

@@ -1,7 +1,6 @@
 // Collects the vital signs of every member with one peer request each. A member that is known to be unreachable is not
 // asked, and one that has just gone silent delays the report by at most `BUDGET_MS`.
 
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { MemberReport } from '../../../support/schemas/status.ts'
 import type { VitalsReply } from '../../../support/protocol/vitals-messages.ts'
 import type { MembersOverview } from '../api.ts'
@@ -27,9 +26,9 @@ export async function reportOf(components: Components, name: string): Promise<Me
     refused ? { name, ...report, refused } : { name, ...report }
   if (name === components.clusterView().self) return reported(components.vitals(true))
   if (!links.reachable(name)) return { name, vitals: null, progress: null }
-  if (featureLevels.of(name) < LEVEL_OF.vitals)
+  if (!featureLevels.supports(name, 'vitals'))
     return { name, vitals: null, progress: await progressOf(components, name, BUDGET_MS) }
-  const withRefused = featureLevels.of(name) >= LEVEL_OF.refusedCommands
+  const withRefused = featureLevels.supports(name, 'refusedCommands')
   const reply = await poll(links, name, { type: 'vitals', withRefused }, BUDGET_MS)
   return reply ? reported(reply) : { name, vitals: null, progress: null }
 }

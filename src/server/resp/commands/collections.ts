@@ -6,7 +6,6 @@ import { type Changes, Collection, type CollectionType } from '../../../core/ato
 import type { Member } from '../../../core/atomic/member-list.ts'
 import { GET } from '../../../core/atomic/steps.ts'
 import type { Content } from '../../../core/causality/version.ts'
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import type { Draft } from '../draft.ts'
 import type { Result } from '../key-operation.ts'
 import { COSTLY_ELEMENTS_MIN, SHORT_READ_BYTES_MAX, SHORT_REPLY_ELEMENTS_MAX } from '../limits.ts'
@@ -159,7 +158,7 @@ export class Editor<Value> {
 
 /** A command that changes a set or a sorted set. */
 export function changingSet(arity: number, change: NonNullable<KeyCommand['change']>): KeyCommand {
-  return { ...changing(arity, change), level: LEVEL_OF.sets }
+  return { ...changing(arity, change), feature: 'sets' }
 }
 
 /** The change of HDEL, SREM and ZREM. */

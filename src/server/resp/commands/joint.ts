@@ -3,7 +3,6 @@
 import { SET } from '../../../core/atomic/collections.ts'
 import { Collection } from '../../../core/atomic/decoded-collection.ts'
 import { GET, STAT, type Step } from '../../../core/atomic/steps.ts'
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
 import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
 import { needsAtomic } from '../databases.ts'
 import type { Drafts } from '../draft.ts'
@@ -112,7 +111,7 @@ export const JOINT_COMMANDS: Readonly<Record<string, KeyCommand>> = {
   sunionstore: {
     ...writing(-3, (words) => programPlan(keyOf(words[1]), words)),
     keyStep: 1,
-    level: LEVEL_OF.sets,
+    feature: 'sets',
     changeAll: sunionstore,
   },
 }

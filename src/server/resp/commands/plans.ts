@@ -3,6 +3,7 @@
 import { isAscii } from 'node:buffer'
 import { collectionTypeNamedBy, countMembers } from '../../../core/atomic/collections.ts'
 import { GET, STAT, type Step } from '../../../core/atomic/steps.ts'
+import type { Feature } from '../../../core/feature-levels.ts'
 import type { Drafts } from '../draft.ts'
 import type { KeyOperation, Result } from '../key-operation.ts'
 import { ARGUMENT_OVERHEAD_BYTES, READ_MEMBERS_MAX, WORD_HEAP_BYTES } from '../limits.ts'
@@ -59,15 +60,15 @@ export function changing(arity: number, change: NonNullable<KeyCommand['change']
   return { ...writing(arity, (words) => programPlan(keyOf(words[1]), words)), change }
 }
 
-export type MembersBelow = (level: number) => readonly string[]
+export type MembersWithout = (feature: Feature) => readonly string[]
 
 /** The text of the refusal if a member is too old for the command. */
 export function whyTooNew(
-  { level }: Pick<KeyCommand, 'level'>,
+  { feature }: Pick<KeyCommand, 'feature'>,
   name: string,
-  knownMembersBelow: MembersBelow,
+  knownMembersWithout: MembersWithout,
 ): string | null {
-  const older = level === undefined ? [] : knownMembersBelow(level)
+  const older = feature === undefined ? [] : knownMembersWithout(feature)
   if (older.length === 0) return null
   return `UPGRADE '${name}' needs a newer version of Quorate on every member; upgrade these first: ${older.join(', ')}`
 }

@@ -3,7 +3,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { type Cells, GET } from '../../../core/atomic/steps.ts'
-import { LEVEL_OF } from '../../../core/feature-levels.ts'
+import type { Feature } from '../../../core/feature-levels.ts'
 import { checkKey } from '../../service/checks.ts'
 import { nameOfKey } from '../binary-keys.ts'
 import { exclusiveJob, isCostly, type Job, jobOf, jobOnKeys, runOperations } from '../execution.ts'
@@ -36,9 +36,9 @@ export function declaredKeyOf(words: Words): Buffer | null {
   return wordOf(words[2]) === '1' ? (words[3] ?? null) : null
 }
 
-/** The feature level that a script needs for its keys, or null if they need none. */
-export function levelOfScript(words: Words): { readonly level: number } | null {
-  return words.slice(3, 3 + Number(wordOf(words[2]))).every(isUtf8) ? null : { level: LEVEL_OF.binaryScriptKeys }
+/** The feature that a script needs for its keys, or null if they need none. */
+export function featureOfScript(words: Words): { readonly feature: Feature } | null {
+  return words.slice(3, 3 + Number(wordOf(words[2]))).every(isUtf8) ? null : { feature: 'binaryScriptKeys' }
 }
 
 /** Without duplicates. A script may declare what is no valid key, as long as it does not use it. */

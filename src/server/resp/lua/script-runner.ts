@@ -12,7 +12,7 @@ import { keyOf, quoted, wordOf } from '../commands/arguments.ts'
 import { bulkOf } from '../commands/collections.ts'
 import { ping, timeOf } from '../commands/connection.ts'
 import { formatNumber } from '../commands/floats.ts'
-import { keysOf, type MembersBelow, runOnDrafts, TOO_MANY_MEMBERS, whyTooNew } from '../commands/plans.ts'
+import { keysOf, type MembersWithout, runOnDrafts, TOO_MANY_MEMBERS, whyTooNew } from '../commands/plans.ts'
 import { keyCountOf } from '../commands/scripts.ts'
 import { hasArity } from '../commands/server.ts'
 import { COMMANDS, UNSUPPORTED } from '../commands/table.ts'
@@ -57,18 +57,18 @@ interface Run {
 export class ScriptRunner {
   readonly #vm: LuaVm
   readonly #scripts: ScriptCache
-  readonly #knownMembersBelow: MembersBelow
+  readonly #knownMembersWithout: MembersWithout
   #run!: Run
 
   /** `random` is from 0 to 1. It seeds `math.random`, or every new interpreter would repeat the same numbers. */
-  static async load(scripts: ScriptCache, random: number, knownMembersBelow: MembersBelow): Promise<ScriptRunner> {
-    return new ScriptRunner(await LuaVm.load(), scripts, random, knownMembersBelow)
+  static async load(scripts: ScriptCache, random: number, knownMembersWithout: MembersWithout): Promise<ScriptRunner> {
+    return new ScriptRunner(await LuaVm.load(), scripts, random, knownMembersWithout)
   }
 
-  private constructor(vm: LuaVm, scripts: ScriptCache, random: number, knownMembersBelow: MembersBelow) {
+  private constructor(vm: LuaVm, scripts: ScriptCache, random: number, knownMembersWithout: MembersWithout) {
     this.#vm = vm
     this.#scripts = scripts
-    this.#knownMembersBelow = knownMembersBelow
+    this.#knownMembersWithout = knownMembersWithout
     vm.define('host_pcall', (...values) => luaOf(this.#command(values)))
     vm.define('host_call', (...values) => {
       const reply = this.#command(values)
@@ -150,7 +150,7 @@ export class ScriptRunner {
     if (name === 'ping' || name === 'echo') return attempt(() => ping(words))
     if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
     if (command.access === 'write' && run.readOnly) return run.readOnly
-    const tooNew = whyTooNew(command, name, this.#knownMembersBelow)
+    const tooNew = whyTooNew(command, name, this.#knownMembersWithout)
     if (tooNew) return refuse(tooNew)
     try {
       for (const word of keysOf(command, words)) useKey(keyOf(word), run)

@@ -4,10 +4,10 @@ import { describe, expect, test } from 'vitest'
 import { COUNTER, type Counter } from '../../../../src/core/data-types/counter.ts'
 import { stateOf } from '../../../../src/core/data-types/data-type.ts'
 import { INCREMENTS_REMEMBERED } from '../../../../src/core/data-types/tally.ts'
-import { LEVEL_OF } from '../../../../src/core/feature-levels.ts'
 import { numberedKeyOf } from '../../../../src/dynamo/coordinator/idempotency.ts'
 import type { IncrementOptions } from '../../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
+import { levelRequiredFor } from '../../../../src/support/protocol/feature-support.ts'
 import { beginIncrement, BUCKET, increment, requestsSent } from './atomic-helpers.ts'
 import { heal, valueOf } from './data-type-helpers.ts'
 import { configure, KEY, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
@@ -178,12 +178,12 @@ describe('a counter with a client that numbers its increments', () => {
       configure(r1, { featureLevel })
       await scenario.restart(r1)
     }
-    await restartAt(LEVEL_OF.counterSurveys - 1)
+    await restartAt(levelRequiredFor('counter-survey') - 1)
     await goOn(scenario, r0, FIRST)
     await increment(scenario, r1, { ...numbered(20), by: 10n })
     expect(await listedAt(r0)).toBe(MANY + 1)
     expect(requestsSent(scenario, 'counter-survey')).toBe(0)
-    await restartAt(LEVEL_OF.counterSurveys)
+    await restartAt(levelRequiredFor('counter-survey'))
     expect(await increment(scenario, r0, { ...numbered(20), by: 10n })).toMatchObject({ value: 10n })
     await goOn(scenario, r0, 21)
     expect(await listedAt(r0)).toBe(2)

@@ -1,9 +1,9 @@
 // What the consumers of a change feed ask of other members, and that asking less hides no change.
 
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { LEVEL_OF } from '../../../../src/core/feature-levels.ts'
 import type { Changes, ChangesOptions } from '../../../../src/extensions/watch/feed.ts'
 import { Subscriptions } from '../../../../src/extensions/watch/subscriptions.ts'
+import { levelRequiredFor } from '../../../../src/support/protocol/feature-support.ts'
 import { REPLIES, REQUESTS } from '../../../../src/support/protocol/message-table.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
 
@@ -110,7 +110,7 @@ test('members that were rolled back get no request for clocks, and still wake a 
   await run(ask({ waitMs: 100 }))
   for (const host of [s.r0, s.r1, s.r2]) {
     await s.kill(host)
-    configure(host, { featureLevel: LEVEL_OF.clockReports - 1 })
+    configure(host, { featureLevel: levelRequiredFor('clocks') - 1 })
     await s.restart(host)
   }
   const sent = countTraffic()
