@@ -27,11 +27,14 @@ import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import type { Refused } from '../../dynamo/replica/replica.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { CommandTally } from '../key-commands/job.ts'
-import { type OwnCopy, ownCopyOf } from './batch.ts'
-import { DEADLINES_APART_MS, type Proposer, type ProposerDeps } from './proposer.ts'
-import { PaxosRound } from './round.ts'
+import { type OwnCopy, ownCopyOf, type ProposalBatchDeps } from './batch.ts'
+import { DEADLINES_APART_MS, type Proposer } from './proposer.ts'
+import { PaxosRound, type PaxosRoundDeps } from './round.ts'
 
-export interface RouterDeps extends ProposerDeps {
+export interface RouterDeps
+  extends
+    PaxosRoundDeps,
+    Pick<ProposalBatchDeps, 'clusterView' | 'collisions' | 'pauses' | 'clockBoundMs' | 'run' | 'nowMs'> {
   /** How long to keep trying while links come up or member tables are synced. */
   readonly reachGraceMs: number
 }

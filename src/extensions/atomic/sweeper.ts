@@ -20,12 +20,14 @@ import { decodeRegister, isLocked } from '../../core/atomic/register.ts'
 import { OpenWindow } from '../../core/atomic/result-window.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import { BATCH_KEYS_MAX } from '../../support/protocol/batch-messages.ts'
+import type { ProposalBatchDeps } from './batch.ts'
 import type { Locks } from './locks.ts'
-import type { Proposer, ProposerDeps } from './proposer.ts'
-import { PaxosRound } from './round.ts'
+import type { Proposer } from './proposer.ts'
+import { PaxosRound, type PaxosRoundDeps } from './round.ts'
 import { SweepQueue } from './sweep-queue.ts'
 
-export interface SweeperDeps extends ProposerDeps {
+export interface SweeperDeps
+  extends PaxosRoundDeps, Pick<ProposalBatchDeps, 'clusterView' | 'run' | 'nowMs' | 'background'> {
   readonly isServing: () => boolean
   readonly locks: Locks
 }

@@ -8,6 +8,7 @@ import { Collisions } from '../../extensions/atomic/collisions.ts'
 import { GenerationFloors } from '../../extensions/atomic/generation-floors.ts'
 import { Locks } from '../../extensions/atomic/locks.ts'
 import { Proposer } from '../../extensions/atomic/proposer.ts'
+import type { PaxosRoundDeps } from '../../extensions/atomic/round.ts'
 import { Router } from '../../extensions/atomic/router.ts'
 import { Sweeper } from '../../extensions/atomic/sweeper.ts'
 import { cacheBatchOf, type CacheCommandsDeps } from '../../extensions/cache/cache-commands.ts'
@@ -45,7 +46,7 @@ export function buildAtomicPlane(
   below: StorageLayer & ControlPlane,
 ): AtomicPlane {
   const { storage, replica, bootstrap, clusterViewCache, clusterView, featureLevels, requests, buckets } = below
-  const { clock, random, replicas, hybrid } = shared
+  const { clock, random, replicas, hybrid, pauses, clockBoundMs, reachGraceMs, keys, programs } = shared
   const ballots = new Ballots(storage)
   let runId: number | undefined
   const run = (): number => (runId ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS)
@@ -64,28 +65,52 @@ export function buildAtomicPlane(
   const currentNameOf = (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket))
   let floorsTried = 0
   const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
-  const deps = {
-    ...shared,
+  const canAsk = (member: string): boolean =>
+    replicas.reachable(member) && featureLevels.supports(member, 'atomicBuckets')
+  const background = lifecycle.background.own
+  const collisions = new Collisions(clock)
+
+  // The proposer, the router and the sweeper all run Paxos rounds.
+  const paxos: PaxosRoundDeps = {
+    clock,
     acceptor,
     ballots,
-    floors,
-    collisions: new Collisions(clock),
-    takeover: { at: -Infinity },
+    replicas,
+    canAsk,
+    featureLevels,
+    dotAllocator: shared.dotAllocator,
+    inProgress: shared.inProgress,
+    hedgeMs: shared.hedgeMs,
+  }
+  const proposer = new Proposer({
+    ...paxos,
     clusterView,
-    canAsk: (member: string) => replicas.reachable(member) && featureLevels.supports(member, 'atomicBuckets'),
+    random,
+    floors,
+    collisions,
+    pauses,
+    clockBoundMs,
+    programs,
+    takeover: { at: -Infinity },
     run,
     mayKeepDecisions: () => featureLevels.allSupport('contention'),
     mayForgetResults: () => featureLevels.allSupport('writeNumbers'),
     nowMs,
-    cacheBatchOf: cacheBatchOf.bind(null, { clock, random, nowMs, keys: shared.keys, programs: shared.programs }),
-    background: lifecycle.background.own,
+    cacheBatchOf: cacheBatchOf.bind(null, { clock, random, nowMs, keys, programs }),
+    background,
     beginWork: () => lifecycle.background.begin(),
-    isServing: () => lifecycle.whyNotServing() === null,
-  }
-  const proposer = new Proposer(deps)
-  const router = new Router(deps, proposer)
-  const locks = new Locks(deps, router, proposer)
-  proposer.onLockMet((name, lock, waitedMs) => deps.background(locks.resolveIfAbandoned(name, lock, waitedMs)))
+  })
+  const router = new Router(
+    { ...paxos, clusterView, collisions, pauses, clockBoundMs, reachGraceMs, run, nowMs },
+    proposer,
+  )
+  const locks = new Locks({ clock, clusterView, nowMs, canAsk, replicas, featureLevels, acceptor }, router, proposer)
+  proposer.onLockMet((name, lock, waitedMs) => background(locks.resolveIfAbandoned(name, lock, waitedMs)))
+  const isServing = (): boolean => lifecycle.whyNotServing() === null
+  const sweeper = new Sweeper({ ...paxos, clusterView, run, nowMs, background, isServing, locks }, proposer)
+  // The coordinator also runs the read path of ordinary keys, so it needs what their coordinator has.
+  const claim = (bucket: string): void => buckets.reservation.claim(bucket)
+  const coordinator = new AtomicCoordinator({ ...shared, clusterView, nowMs, background, router, locks, claim })
 
   // If the promise rejects, the request may have taken effect, so it must not be answered with a refusal. The link then
   // sends no reply.
@@ -110,16 +135,11 @@ export function buildAtomicPlane(
   })
 
   return {
-    coordinator: new AtomicCoordinator({
-      ...deps,
-      router,
-      locks,
-      claim: (bucket) => buckets.reservation.claim(bucket),
-    }),
+    coordinator,
     ballots,
     router,
     locks,
-    sweeper: new Sweeper({ ...deps, locks }, proposer),
+    sweeper,
     floors,
     learnFloor: async (bucket) => {
       await floors.learn(currentNameOf(bucket))
