@@ -58,7 +58,8 @@ await inSession(async (session) => {
     send: (at: number) => Promise<unknown>,
     callers: number,
   ): Promise<{ ms: number; cpu: number }> => {
-    const [before, times] = [cpuSeconds(cluster.pids), [] as number[]]
+    const before = cpuSeconds(cluster.pids)
+    const times = [] as number[]
     await repeat(requests, callers, async (at) => {
       const from = performance.now()
       await send(at)

@@ -71,7 +71,8 @@ await inSession(async (session) => {
 
   await load(0, keys / 10)
   await reportRange(keys / 10)
-  let [cursor, count] = [null as string | null, 0]
+  let cursor = null as string | null
+  let count = 0
   const feedMs = await timed(async () => {
     for (let more = true; more;) {
       const { changes, ...rest } = await page(cursor)
@@ -108,7 +109,8 @@ await inSession(async (session) => {
 
   await cluster.configure(BUCKET, { ordered: false, changesSeconds: 0 })
   await load(keys / 10, keys)
-  let [isBuilt, slowestMs] = [false, 0]
+  let isBuilt = false
+  let slowestMs = 0
   const probe = async (): Promise<void> => {
     for (let at = 0; !isBuilt; at++)
       slowestMs = Math.max(slowestMs, await timed(() => call(at % 3, 'GET', `/v1/kv/${BUCKET}/${keyOf(at % keys)}`)))

@@ -25,7 +25,8 @@ export class Starvation {
     const samples = (this.#samples.get(pid) ?? []).filter(({ at }) => now - at <= WINDOW_MS)
     samples.push({ at: now, waitedMs: waitedMsOf(pid) })
     this.#samples.set(pid, samples)
-    const [first, last] = [samples[0], samples.at(-1)]
+    const first = samples[0]
+    const last = samples.at(-1)
     if (first && last && last.waitedMs - first.waitedMs >= WAITED_MS) this.#starvedAt.set(pid, now)
   }
 

@@ -24,7 +24,8 @@ export function factStep(name: string, isSet: boolean): string | null {
 export function tableStep(before: MemberTable | null, after: MemberTable, self: string): string | null {
   if (before === null) return 'the first member table is stored'
   if (before.revision === after.revision) return null
-  const [was, is] = [before.transitions, after.transitions]
+  const was = before.transitions
+  const is = after.transitions
   const isStable = is.layouts.length > was.layouts.length
   const turn = isStable ? 'the change is committed' : is.step === was.step ? '' : TURNS[is.step]
   const isWaitedFor = was.waitingFor.includes(self)

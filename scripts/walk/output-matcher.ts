@@ -89,12 +89,14 @@ export class OutputMatcher {
   }
 
   #compareLine(wanted: string, actual: string, learned: [string, string, Kind][]): string | null {
-    const [theirs, ours] = [inOrder(wanted), inOrder(actual)]
+    const theirs = inOrder(wanted)
+    const ours = inOrder(actual)
     const mismatch = `the transcript has\n  ${wanted}\nand this run printed\n  ${actual}`
     if (theirs.replaceAll(TOKEN, kindMark) !== ours.replaceAll(TOKEN, kindMark)) return mismatch
     const words = [...ours.matchAll(TOKEN)]
     for (const [index, match] of [...theirs.matchAll(TOKEN)].entries()) {
-      const [word, other] = [match[0], words[index]?.[0] ?? '']
+      const word = match[0]
+      const other = words[index]?.[0] ?? ''
       const kind = kindOf(match.slice(1))
       if (kind === undefined) continue
       if (kind.rule === 'name') {

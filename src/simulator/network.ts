@@ -175,7 +175,8 @@ export class SimulatedNetwork implements WireNetwork {
   #connect(host: string, process: SimulatedProcess, address: string, timeoutMs: number): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const remote = address.slice(0, address.lastIndexOf(':'))
-      const [there, back] = [this.#route(host, remote), this.#route(remote, host)]
+      const there = this.#route(host, remote)
+      const back = this.#route(remote, host)
       let over = false
       const timeout = process.after(timeoutMs, () => {
         over = true

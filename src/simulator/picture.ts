@@ -73,7 +73,8 @@ export function drawPicture({ title, summary, nodes, events, messages }: Picture
     ...cutsOf(events, end).map((cut) => drawCut(cut, x, y)),
     ...lanes.map((lane) => `<line class="lane" x1="${x(lane)}" y1="0" x2="${x(lane)}" y2="${height - 20}"/>`),
     ...gapsOf(events).map(({ node, state, from, to }) => {
-      const [y1, y2] = [from ? rowOf(from) : 0, to ? rowOf(to) : height - 20]
+      const y1 = from ? rowOf(from) : 0
+      const y2 = to ? rowOf(to) : height - 20
       return `<line class="${state}" x1="${x(node)}" y1="${y1}" x2="${x(node)}" y2="${y2}"/>`
     }),
     ...shown.map((message) => drawMessage(message, x, [rowOf(message), y(message.cameAt)], isLabelled)),

@@ -201,8 +201,12 @@ export class SimulatedConnection implements Connection {
       this.#network.counters.bytes += next.bytes.length
       this.peer.#drained(next.bytes.length)
       this.#network.onDelivered?.({
-        ...{ from: this.route.to, to: this.route.from, route: `${this.peer.label}`, bytes: next.bytes },
-        ...{ sentAt: next.sentAt, cameAt: this.#network.time.now },
+        from: this.route.to,
+        to: this.route.from,
+        route: `${this.peer.label}`,
+        bytes: next.bytes,
+        sentAt: next.sentAt,
+        cameAt: this.#network.time.now,
       })
       this.onData(next.bytes)
     }

@@ -40,7 +40,9 @@ async function start(n: number, settings: Partial<BucketSettings>): Promise<Runn
 /** One client reads each key through the next node in turn, and writes it on a miss. */
 export async function replayOnQuorate(trace: Trace, keys: number, n: number, r: number): Promise<Replayed> {
   const { cluster, nodes, cache } = await start(n, { r })
-  let [hits, samples, heldSum] = [0, 0, 0]
+  let hits = 0
+  let samples = 0
+  let heldSum = 0
   const replay = async (): Promise<void> => {
     for (const [i, request] of trace.requests.entries()) {
       const node = nodes[i % n] as QuorateNode
@@ -84,7 +86,8 @@ export async function expireAtOnce(keys: number): Promise<MassExpiry> {
     return (user + system) / 1000
   }
   const began = cpuMs()
-  let [last, longestTurnMs] = [began, 0]
+  let last = began
+  let longestTurnMs = 0
   const isEmpty = await cluster.time.runUntilCondition(() => {
     const now = cpuMs()
     longestTurnMs = Math.max(longestTurnMs, now - last)

@@ -30,7 +30,10 @@ export async function replayOnRedis(session: Session, policy: string, trace: Tra
   const integerOf = (reply: string | undefined): number => Number(reply?.slice(1))
   try {
     await ask([`CONFIG SET maxmemory-policy ${policy}`, USED_MEMORY])
-    let [hits, maxmemory, samples, heldSum] = [0, 0, 0, 0]
+    let hits = 0
+    let maxmemory = 0
+    let samples = 0
+    let heldSum = 0
     for (let at = 0; at < trace.requests.length; at += PIPELINED) {
       const sets = Array.from(trace.requests.subarray(at, at + PIPELINED), (key) => `SET ${keyOf(key)} ${VALUE} NX`)
       const replies = await ask([`CONFIG SET maxmemory ${Math.round(maxmemory)}`, ...sets, 'DBSIZE'])

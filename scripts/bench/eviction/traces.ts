@@ -42,7 +42,8 @@ export function zipfWithScans(length: number): Trace {
   const cumulative = Float64Array.from({ length: ZIPF.keys }, (_, rank) => (sum += (rank + 1) ** -ZIPF.exponent))
   const draw = (): number => {
     const wanted = random.next() * sum
-    let [low, high] = [0, ZIPF.keys - 1]
+    let low = 0
+    let high = ZIPF.keys - 1
     while (low < high) {
       const middle = (low + high) >> 1
       if ((cumulative[middle] as number) < wanted) low = middle + 1

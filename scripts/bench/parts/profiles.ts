@@ -19,7 +19,8 @@ type Sample = readonly [stack: readonly Runtime.CallFrame[], cost: number]
 /** The files must be all `.cpuprofile` or all `.heapprofile`. V8 wrote them, so their format is not validated. */
 export function summaryOf(files: readonly string[], { top, total, callers, operations }: SummaryOptions): string {
   const isCpu = files.every((file) => file.endsWith('.cpuprofile'))
-  const [byFunction, byFile] = [new Map<string, number>(), new Map<string, number>()]
+  const byFunction = new Map<string, number>()
+  const byFile = new Map<string, number>()
   let sum = 0
   for (const file of files) {
     const profile: unknown = JSON.parse(readFileSync(file, 'utf8'))

@@ -13,7 +13,8 @@ const PERCENTILES = [
   { field: 'p50Ms', label: 'p50', dashes: 'none' },
   { field: 'p99Ms', label: 'p99', dashes: '6 4' },
 ] as const
-const [WIDTH, HEIGHT] = [860, 420]
+const WIDTH = 860
+const HEIGHT = 420
 const PANEL = { left: 62, step: 425, width: 360, padding: 26, top: 36, bottom: 326 }
 const LEGEND_Y = 404
 /** A store that serves less than this share of the offered rate has fallen behind. */
@@ -72,7 +73,8 @@ function* panelOf(
       for (const [at, { row, sides }] of rows.entries()) {
         const values = valuesOf(sides[store], field)
         // The series are shifted a little, so that their bars do not hide each other.
-        const [x, y] = [xOf(at) - 6 + 8 * store + 4 * percentile, yOf(median(values))]
+        const x = xOf(at) - 6 + 8 * store + 4 * percentile
+        const y = yOf(median(values))
         const keptUp = median(valuesOf(sides[store], 'perSecond')) >= KEPT_UP_SHARE * (row.ratePerSecond ?? 0)
         points.push(`${x} ${y}`)
         yield path([`${x} ${yOf(Math.min(...values))}`, `${x} ${yOf(Math.max(...values))}`], colour, 'opacity="0.7"')

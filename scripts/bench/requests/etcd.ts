@@ -22,7 +22,8 @@ export async function startEtcd(session: Session, scenario: Scenario, size: numb
 
 function callerOf(connection: ClientHttp2Session): Caller {
   const failureOf = async ({ kind, index, version }: Task): Promise<string | null> => {
-    const [key, value] = [field(1, Buffer.from(keyOf(index))), valueOf(index, version)]
+    const key = field(1, Buffer.from(keyOf(index)))
+    const value = valueOf(index, version)
     const response = await (kind === 'put'
       ? callEtcd(connection, 'Put', [key, field(2, value)])
       : callEtcd(connection, 'Range', [key]))

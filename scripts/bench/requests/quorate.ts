@@ -74,7 +74,8 @@ function callersOf({ nodes }: Cluster, bucket: string, scenario: Scenario): Call
     context: settings.conflict === 'siblings' ? 'carried' : 'none',
     // A read at R=1 is not strict.
     ...(settings['r'] === undefined && { guarantee: settings.conflict === 'atomic' ? 'linearizable' : 'strict' }),
-    ...{ bucket, valueBytes },
+    bucket,
+    valueBytes,
   })
   const pace = { connections: Math.max(...scenario.callers), depth: scenario.depth }
   return socketCallers(ports, via === 'resp' ? new RedisDialect(BUCKETS.indexOf(bucket)) : http, pace)
@@ -83,7 +84,8 @@ function callersOf({ nodes }: Cluster, bucket: string, scenario: Scenario): Call
 /** All callers share one client, which batches their calls. */
 export function clientCallers(bucket: Bucket<Uint8Array>, scenario: Scenario): Caller[] {
   const failureOf = async ({ kind, index, version }: Task): Promise<string | null> => {
-    const [key, value] = [keyOf(index), valueOf(index, version)]
+    const key = keyOf(index)
+    const value = valueOf(index, version)
     if (kind === 'increment') return (await bucket.increment(key)) > 0 ? null : 'the sum is wrong'
     if (kind === 'put') return (await bucket.set(key, value)).siblings === 1 ? null : 'the key has siblings'
     return value.equals((await bucket.get(key)) ?? Buffer.alloc(0)) ? null : 'the value is wrong'

@@ -45,7 +45,9 @@ export interface Stage {
   readonly scenarios: readonly Scenario[]
 }
 
-const [LWW, SIBLINGS, ATOMIC] = [{ conflict: 'lww' }, { conflict: 'siblings' }, { conflict: 'atomic' }]
+const LWW = { conflict: 'lww' }
+const SIBLINGS = { conflict: 'siblings' }
+const ATOMIC = { conflict: 'atomic' }
 const SINGLE = { operations: ['get', 'put'], keys: 10_000, callers: [1, 16, 64], depth: 1, turnSeconds: 0.25 } as const
 const RESP: Scenario = { ...SINGLE, name: 'resp', table: 'atomic', via: 'resp', bucket: ATOMIC, rival: 'etcd' }
 const HTTP: Scenario = { ...SINGLE, name: 'http', table: 'siblings', via: 'http', bucket: SIBLINGS }

@@ -69,7 +69,8 @@ export async function keptOf(folder: string, keys: number, valueBytes: number): 
   await round((i) => i)
   await round(atRandom)
   diskBytes = 0
-  const [before, written] = [writtenBytes(), records.written]
+  const before = writtenBytes()
+  const written = records.written
   await round(atRandom)
   const diskWriteFactor = (writtenBytes() - before) / (records.written - written)
   await storage.close()

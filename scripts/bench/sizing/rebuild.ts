@@ -49,7 +49,8 @@ export async function rebuildOf(session: Session, sizes: readonly Records[]): Pr
   const callersFor = (valueBytes: number): Caller[] =>
     socketCallers(ports, new HttpDialect({ context: 'latest', valueBytes }), { connections: 64, depth: 1 })
   const totals: Total[] = []
-  let [loaded, cpuBefore] = [0, 0]
+  let loaded = 0
+  let cpuBefore = 0
   for (const { keys, valueBytes } of [FEW, ...sizes]) {
     checked('loading the keys', await drive(callersFor(valueBytes), loading(loaded, loaded + keys, null)))
     loaded += keys
@@ -73,7 +74,8 @@ async function rebuilt(
 ): Promise<{ readonly cpu: number; readonly seconds: number }> {
   await node.restart({ isWiped: true })
   const pids = [node.pid ?? 0]
-  const [cpu, from] = [cpuSeconds(pids), performance.now()]
+  const cpu = cpuSeconds(pids)
+  const from = performance.now()
   const isFull = async (): Promise<boolean> => {
     const { filling: bootstrapping, keysRepaired } = await cluster.repair(node)
     return bootstrapping === 0 && keysRepaired > 0
@@ -87,12 +89,25 @@ export function estimatedRebuild({ totals, bytes, writesPerSecond }: Rebuild, co
   const items = totals.reduce((sum, { records }) => sum + records, 0)
   const query: CapacityQuery = {
     useCase: {
-      ...{ items, keyBytes: 0, valueBytes: bytes / items, writesPerSecond, readsPerSecond: 0, createsPerSecond: 0 },
-      ...{ peakFactor: 1, lifetimeSeconds: null, monthlyGrowth: 0 },
+      items,
+      keyBytes: 0,
+      valueBytes: bytes / items,
+      writesPerSecond,
+      readsPerSecond: 0,
+      createsPerSecond: 0,
+      peakFactor: 1,
+      lifetimeSeconds: null,
+      monthlyGrowth: 0,
     },
     // All processes run on one machine, so the network is not a bottleneck.
     machine: { memoryBytes: totalmem(), diskBytes: null, networkBytesPerSecond: Infinity },
-    ...{ months: 0, zones: 1, copies: NODES, nodes: NODES, isDurable: true, awaySeconds: 0, costModel },
+    months: 0,
+    zones: 1,
+    copies: NODES,
+    nodes: NODES,
+    isDurable: true,
+    awaySeconds: 0,
+    costModel,
     safety: { loseNodes: 1, loseZones: 0, r: 'quorum', w: 'quorum' },
   }
   const answer = planFor(query)

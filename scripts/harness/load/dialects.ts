@@ -103,12 +103,10 @@ export class HttpDialect implements Dialect {
 
 const commandHead = (words: number, verb: string): Buffer =>
   Buffer.from(`*${words}\r\n$3\r\n${verb}\r\n$${KEY_BYTES}\r\n`)
-const [GET, DEL, SET, SET_EX] = [
-  commandHead(2, 'GET'),
-  commandHead(2, 'DEL'),
-  commandHead(3, 'SET'),
-  commandHead(5, 'SET'),
-]
+const GET = commandHead(2, 'GET')
+const DEL = commandHead(2, 'DEL')
+const SET = commandHead(3, 'SET')
+const SET_EX = commandHead(5, 'SET')
 const VALUE_HEAD = Buffer.from(`\r\n$${VALUE_BYTES}\r\n`)
 const LINE_END = Buffer.from('\r\n')
 

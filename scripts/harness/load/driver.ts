@@ -44,7 +44,8 @@ export async function drive(
 ): Promise<RunResult> {
   const from = performance.now()
   const microseconds = createHistogram()
-  let [operations, failed] = [0, 0]
+  let operations = 0
+  let failed = 0
   let firstFailure: string | null = null
   const silence = Promise.withResolvers<never>()
   const watchdog = setTimeout(() => silence.reject(new Error(`no response for ${SILENCE_MS_MAX} ms`)), SILENCE_MS_MAX)

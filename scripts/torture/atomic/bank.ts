@@ -141,7 +141,8 @@ export class Bank implements AsyncDisposable {
       expected.set(from, (expected.get(from) ?? 0) - count * amount)
       expected.set(to, (expected.get(to) ?? 0) + count * amount)
     }
-    const [found, wanted] = [(await bucket.getMany(ACCOUNTS, PATIENT)).join(), [...expected.values()].join()]
+    const found = (await bucket.getMany(ACCOUNTS, PATIENT)).join()
+    const wanted = [...expected.values()].join()
     verdict.hold(found === wanted, `the balances are ${found}, but the transfers that took effect give ${wanted}`)
     verdict.count('runs of transfers', this.#transfers.size)
     verdict.count('receipts that the feed or a listing showed', this.#shown.size)

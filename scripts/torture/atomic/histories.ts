@@ -80,7 +80,9 @@ export class Histories {
     for (let left = hasKey ? ATTEMPTS_MAX : 1; left > 0 && typeof result === 'string'; left--) {
       const age = result === 'unknown' && { 'quorate-retry-age': String(Math.ceil(performance.now() - start)) }
       const request: Request = {
-        ...{ method: METHODS[op], key: key.name, suffix: METHODS[op] === 'POST' ? `/${op}` : '' },
+        method: METHODS[op],
+        key: key.name,
+        suffix: METHODS[op] === 'POST' ? `/${op}` : '',
         ...(op === 'put' && { body: String(amount) }),
         ...(op === 'increment' && { body: JSON.stringify({ by: amount }) }),
         headers: {

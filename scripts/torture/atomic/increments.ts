@@ -19,7 +19,9 @@ export async function increments(
 ): Promise<void> {
   const key = hasKeys ? 'keyed' : 'plain'
   const requestOf = (at: number): Request => ({
-    ...{ method: 'POST', key, suffix: '/increment' },
+    method: 'POST',
+    key,
+    suffix: '/increment',
     headers: hasKeys ? { 'idempotency-key': `increment-${at}` } : {},
   })
   const total = async (): Promise<number> => Number((await untilAnswered(cluster, 0, { method: 'GET', key })).body)

@@ -65,7 +65,8 @@ async function whileStarved(options: ScenarioOptions): Promise<void> {
   const abort = new AbortController()
   const { signal } = abort
   const flood = load.run('a starved node', many, { signal })
-  const [from, answeredBefore] = [performance.now(), load.answered]
+  const from = performance.now()
+  const answeredBefore = load.answered
   const starving = runLoad(1, { signal, pauseMs: STARVED.runningMs }, async () => {
     const allowed = (STARVED.perSecond * (performance.now() - from)) / 1000
     if (load.answered - answeredBefore > allowed) await pauseFor(node, STARVED.stoppedMs)

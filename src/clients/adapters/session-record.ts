@@ -102,7 +102,8 @@ function winsOver(name: string, register: Register, other: Register): boolean {
  * set another `maxAge`.
  */
 function isSameCookie(before: unknown, after: unknown): boolean {
-  const [old, next] = [cookieOf(before), cookieOf(after)]
+  const old = cookieOf(before)
+  const next = cookieOf(after)
   const attributes = (cookie: CookieFields): string =>
     JSON.stringify({ ...cookie, expires: undefined, originalExpires: undefined, originalMaxAge: undefined })
   if (attributes(old) !== attributes(next)) return false

@@ -50,7 +50,8 @@ export class Pace {
   /** `probeBoth` returns the response times of this address and of another, or null to suspend the trial. */
   async runTrial(probeBoth: () => readonly [Promise<number>, Promise<number>] | null): Promise<void> {
     this.isOnTrial = true
-    let [prompt, lateMs] = [0, 0]
+    let prompt = 0
+    let lateMs = 0
     while (prompt < PROMPT_PROBES && clock.now() - this.wantedAt < IDLE_MS) {
       // The pause is random, or the probes could fall between periodic stalls.
       const pauseMs = (this.isSlow ? PAUSE_MS_WHILE_SLOW : PAUSE_MS) * (0.5 + Math.random())

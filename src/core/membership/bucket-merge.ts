@@ -33,7 +33,8 @@ function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
 function mergeBySetting(a: BucketEntry, b: BucketEntry): BucketEntry | null {
   if (!a.edits || a.edits.base !== b.edits?.base || a.generation !== b.generation) return null
   if (fixedSettingChanged(a.settings, b.settings)) return null
-  const [settings, edits] = [{ ...a.settings }, { ...a.edits }]
+  const settings = { ...a.settings }
+  const edits = { ...a.edits }
   for (const name of FREE_SETTINGS) {
     const changedInAAt = a.edits[name] ?? 0
     const changedInBAt = b.edits[name] ?? 0

@@ -333,7 +333,8 @@ export class Transitions {
   /** Whether both share one history. The two halves of a cluster that forcibly removed each other do not. */
   hasSameOrigin(other: Transitions): boolean {
     if (this.#hasChangesOf(other)) return true
-    const [mine, theirs] = [this.#facts, other.#facts]
+    const mine = this.#facts
+    const theirs = other.#facts
     const common = Math.min(mine.agreed.length, theirs.agreed.length)
     // A side that has committed a transition has built on it, so its set can no longer gain removals.
     const isCommon = mine.agreed.slice(0, common).every((changes, i) => {
@@ -348,7 +349,8 @@ export class Transitions {
 
   /** Whether both differ at most in their acknowledgements, which is the common case. */
   #hasChangesOf(other: Transitions): boolean {
-    const [mine, theirs] = [this.#facts.proposals, other.#facts.proposals]
+    const mine = this.#facts.proposals
+    const theirs = other.#facts.proposals
     const isTheirs = ({ transition, change }: ProposedChange, i: number): boolean =>
       theirs[i]?.transition === transition && textOf(theirs[i].change) === textOf(change)
     const isAtSameStep = this.#layoutHistory === other.#layoutHistory && this.digest === other.digest
@@ -357,7 +359,8 @@ export class Transitions {
 
   /** Both sides must satisfy `hasSameOrigin`. */
   merge(other: Transitions): Transitions {
-    const [mine, theirs] = [this.#facts, other.#facts]
+    const mine = this.#facts
+    const theirs = other.#facts
     const later = [...theirs.acks].filter(([name, ack]) => {
       const known = mine.acks.get(name)
       return known === undefined || compareAcks(ack, known) > 0
@@ -487,7 +490,8 @@ function withMoreRemovals(one: readonly Change[], other: readonly Change[] = one
     const texts = new Set(others.map(textOf))
     return changes.filter((change) => !texts.has(textOf(change)))
   }
-  const [here, there] = [onlyIn(one, other), onlyIn(other, one)]
+  const here = onlyIn(one, other)
+  const there = onlyIn(other, one)
   if (here.length > 0 && there.length > 0) return null
   if ([...here, ...there].some(({ type }) => type !== 'remove')) return null
   return there.length > 0 ? other : one

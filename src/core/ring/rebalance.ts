@@ -204,7 +204,8 @@ export class Rebalance {
         (primary) => !this.#wasPrimary(primary, partition) && this.#mayReplace(primaries, primary, old),
       )
       if (joiningNode === undefined) continue
-      const [isFull, isShort] = [this.#surplus(old) >= 0, this.#spare(joiningNode) <= 0]
+      const isFull = this.#surplus(old) >= 0
+      const isShort = this.#spare(joiningNode) <= 0
       if (isFull && isShort && !this.#reachableWithoutMoves(old).has(joiningNode)) continue
       const givers = isFull ? [old] : this.#members.filter((member) => member === old || this.#spare(member) > 0)
       const takers = isShort

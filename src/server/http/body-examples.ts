@@ -38,7 +38,8 @@ interface Operation {
 export function addBodyExamples(paths: object): void {
   const items = Object.values(paths) as readonly Readonly<Record<string, Operation>>[]
   for (const { operationId = '', requestBody } of items.flatMap((item) => Object.values(item))) {
-    const [json, example] = [requestBody?.content?.['application/json'], EXAMPLES[operationId]]
+    const json = requestBody?.content?.['application/json']
+    const example = EXAMPLES[operationId]
     if (json && example) json.example = example
   }
 }

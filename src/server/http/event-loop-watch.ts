@@ -21,10 +21,12 @@ export interface EventLoopWatch {
 
 export function watchEventLoop(): EventLoopWatch {
   // A histogram of perf_hooks can only be read or reset as a whole, so `intervals` can serve only one reader.
-  const [delays, intervals] = [delayRecorder(), createHistogram()]
+  const delays = delayRecorder()
+  const intervals = createHistogram()
   let timer: NodeJS.Timeout
   const sampleAfter = (waitMs: number): void => {
-    const [startMs, idleMs] = [performance.now(), performance.nodeTiming.idleTime]
+    const startMs = performance.now()
+    const idleMs = performance.nodeTiming.idleTime
     timer = setTimeout(() => {
       const elapsedMs = performance.now() - startMs
       const delayMs = Math.max(0, elapsedMs - waitMs)

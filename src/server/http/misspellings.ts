@@ -83,7 +83,8 @@ export function refusalOfNearMiss(given: readonly string[], known: readonly stri
  * unrelated parameters. A synonym counts too.
  */
 export function isNearMiss(given: string, known: string): boolean {
-  const [a, b] = [letters(given), letters(known)]
+  const a = letters(given)
+  const b = letters(known)
   if (SYNONYMS.get(a) === b) return true
   const editsMax = b.length < 4 ? 0 : b.length >= 7 && a[0] === b[0] ? 2 : 1
   return Math.abs(a.length - b.length) <= editsMax && distance(a, b) <= editsMax

@@ -42,7 +42,8 @@ export function duration(
   examples: string,
 ): OptionType<number> {
   const unitMs = unit === 'seconds' ? 1000 : 1
-  const [minimum, maximum] = [minMs / unitMs, maxMs / unitMs]
+  const minimum = minMs / unitMs
+  const maximum = maxMs / unitMs
   const schema = Type.Union([Type.Number({ minimum, maximum }), Type.String()])
   return {
     wanted: `from ${minimum} to ${maximum} ${unit}, as a number or with a unit such as ${examples}`,

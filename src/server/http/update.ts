@@ -137,7 +137,8 @@ function parseJson(body: Uint8Array, numbers: string[]): unknown {
   try {
     const text = new TextDecoder('utf-8', { fatal: true }).decode(body)
     const pieces: string[] = []
-    let [copied, tokens] = [0, 0]
+    let copied = 0
+    let tokens = 0
     for (const { 0: token, index } of text.matchAll(STRING_OR_NUMBER)) {
       // In valid JSON, an item has at most a name and a value.
       if (++tokens > 2 * ITEMS_MAX || numbers.length > ITEMS_MAX) return undefined

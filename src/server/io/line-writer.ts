@@ -71,7 +71,8 @@ export interface StandardOutputs {
 
 /** With `2>&1` both share one writer, so that a line of one never lands inside a half-written line of the other. */
 export function standardOutputs(): StandardOutputs {
-  const [out, err] = [fstatSync(1, { bigint: true }), fstatSync(2, { bigint: true })]
+  const out = fstatSync(1, { bigint: true })
+  const err = fstatSync(2, { bigint: true })
   const stderr = new LineWriter(2)
   const isSame = out.ino !== 0n && out.ino === err.ino && out.dev === err.dev
   return { stdout: isSame ? stderr : new LineWriter(1), stderr }

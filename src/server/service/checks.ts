@@ -147,7 +147,8 @@ export function checkExpiry(expiresAtMs: number, nowMs: number): Rejected | null
 
 /** An expiry may be in the past here, because a condition can compare with it. */
 export function checkSteps(steps: readonly Step[], limits: ServiceLimits, nowMs: number): Rejected | null {
-  let [written, reads] = [0, 0]
+  let written = 0
+  let reads = 0
   for (const { op, content, ttlMs, expiresAtMs } of steps) {
     const rejection =
       (content && op !== 'program' ? checkContent(content, limits) : null) ??

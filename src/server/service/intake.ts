@@ -161,7 +161,8 @@ class Operation implements Work, Call {
 
   split(): Work[] {
     return (this.items ?? []).map((item, at) => {
-      const [options, receiver] = [withItem(this.options, item), receiverAt(this.#receiver, at)]
+      const options = withItem(this.options, item)
+      const receiver = receiverAt(this.#receiver, at)
       return new Operation(this.#intake, this.method, this.#requestAt(at), options, undefined, receiver)
     })
   }

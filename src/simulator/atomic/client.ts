@@ -209,14 +209,17 @@ export class AtomicClient {
     const { kind, detail } = request
     const number = ++this.#count
     const idempotencyKey = request.isIdempotent ? this.#begin(key, number) : null
-    const [start, stampedStart] = [cluster.time.now, cluster.time.stamp()]
+    const start = cluster.time.now
+    const stampedStart = cluster.time.stamp()
     let answer: Found | 'unknown' | 'not-applied' = 'not-applied'
     for (let left = idempotencyKey === null ? 1 : ATTEMPTS_MAX; left > 0 && typeof answer === 'string'; left--) {
       const host = hosts().length > 0 ? random.pick(hosts()) : null
       if (!host?.node) break
       const timeoutMs = request.timeoutMs ?? random.pick(TIMEOUTS_MS)
       const options = {
-        ...{ bucket: ATOMIC_BUCKET, key: key.name, timeoutMs },
+        bucket: ATOMIC_BUCKET,
+        key: key.name,
+        timeoutMs,
         ...(idempotencyKey !== null && { idempotencyKey, retryAgeMs: Math.ceil(cluster.time.now - start) }),
       }
       const sentAt = cluster.time.now

@@ -83,7 +83,8 @@ export class ValueCopies {
       const isSettled = storage.syncedLsn === storage.lastLsn || faultsOf(host) === 0
       for (const { partition, bucket, key, version, lsn } of versionsIn(storage)) {
         if (version.content === null || isExpiryMarker(version)) continue
-        const [ref, id] = [refOf(version), `${bucket}/${key} ${formatDot(version.dot)}`]
+        const ref = refOf(version)
+        const id = `${bucket}/${key} ${formatDot(version.dot)}`
         const checksum = ref?.checksum ?? crc32(version.content.bytes)
         const value = this.#valueOf(id, `${bucket}/${key}`, checksum)
         if (value.checksum !== checksum) violations.add('G21', `${name} holds another write's value as ${id}`)

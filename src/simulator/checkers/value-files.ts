@@ -50,7 +50,8 @@ export class ValueFilesChecker {
     if (!reader) return
     const read = reader.read.bind(reader)
     reader.read = (ref) => {
-      const [reading, token] = [read(ref), { file: ref.file }]
+      const reading = read(ref)
+      const token = { file: ref.file }
       const end = (): void => void this.#reads.delete(token)
       this.#reads.add(token)
       reading.then(end, end)
@@ -74,9 +75,12 @@ export class ValueFilesChecker {
     const { disk } = this.#host
     const { memtable } = this.#storage
     const { valueStats } = this.#storage.status
-    const [byFile, byBucket, onDisk] = [new Map<number, number>(), new Map<string, number>(), new Set<string>()]
+    const byFile = new Map<number, number>()
+    const byBucket = new Map<string, number>()
+    const onDisk = new Set<string>()
     for (const { bucket, key, version } of versionsIn(this.#storage)) {
-      const [ref, value] = [refOf(version), `${bucket}/${key} ${formatDot(version.dot)}`]
+      const ref = refOf(version)
+      const value = `${bucket}/${key} ${formatDot(version.dot)}`
       if (valueLengthOf(version.content) === 0 || version.expiresAtMs === 0) continue
       tally(this.#effects, `values sampled ${ref ? 'on disk' : 'in memory'}`)
       if (ref === null) {

@@ -18,7 +18,8 @@ const DEAD_MAX = { shareOfLive: 0.5, perKey: 4, shareOfFile: 1 / 256 }
 
 /** Describes the first piece of work that is left, or returns null. */
 export function findValueWork({ cluster }: World, limits: ValueLimits): string | null {
-  const [intact, damaged] = [new Set<string>(), new Map<string, string>()]
+  const intact = new Set<string>()
+  const damaged = new Map<string, string>()
   for (const host of cluster.hosts) {
     const work = workOn(host, limits, (value, isIntact) =>
       isIntact ? intact.add(value) : damaged.set(value, host.name),
@@ -38,10 +39,12 @@ function workOn(
   const { storage, clusterViewCache } = node.components
   /** A lost value keeps its file. */
   const damagedFiles = new Set<number>()
-  let [liveBytes, misplaced] = [0, null as string | null]
+  let liveBytes = 0
+  let misplaced = null as string | null
   for (const { bucket, key, version } of versionsIn(storage)) {
     if (version.content === null) continue
-    const [ref, value] = [refOf(version), `${bucket}/${key} ${formatDot(version.dot)}`]
+    const ref = refOf(version)
+    const value = `${bucket}/${key} ${formatDot(version.dot)}`
     const isIntact = ref === null || bytesAt(disk, ref) !== null
     note(value, isIntact)
     if (isExpiryMarker(version)) continue

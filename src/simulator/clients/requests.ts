@@ -229,7 +229,8 @@ export class Requests {
     if (!front || !host.serving) return null
     this.count++
     trace(`${this.#client} → ${host.name} ${what}${how}`)
-    const [startedAt, waits] = [cluster.time.now, front.waits]
+    const startedAt = cluster.time.now
+    const waits = front.waits
     const send = (): Promise<T> => start(this.#pipeline.to(front.operations))
     const outcome = await ask(this.#world, host, timeoutMs + TIMEOUT_MS, send)
     const tookMs = cluster.time.now - startedAt

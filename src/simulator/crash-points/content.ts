@@ -46,7 +46,8 @@ function withoutPlaces(bytes: Uint8Array | Split): Uint8Array | Split {
 
 /** Summarizes the lines that only one of the two contents has. */
 export function differenceOf(found: string, wanted: string): string {
-  const [a, b] = [new Set(found.split('\n')), new Set(wanted.split('\n'))]
+  const a = new Set(found.split('\n'))
+  const b = new Set(wanted.split('\n'))
   const only = (these: ReadonlySet<string>, those: ReadonlySet<string>): string =>
     [...these.difference(those)].slice(0, 4).join('; ') || 'nothing'
   return `unexpected: ${only(a, b)}; missing: ${only(b, a)}`

@@ -31,7 +31,8 @@ async function values(stage: ScriptStage): Promise<void> {
   const begin = (): void =>
     stage.storage.values?.begin({ placeOf: () => place, fetchCopy: () => Promise.resolve('lost') })
   const write = (storage: Storage, at: number, kind: 'replace' | 'sibling' | 'remove'): void => {
-    const [partition, key] = [PARTITIONS[at % PARTITIONS.length] as number, `k${at}`]
+    const partition = PARTITIONS[at % PARTITIONS.length] as number
+    const key = `k${at}`
     const dot = { actor: ACTOR, counter: ++counter }
     if (kind === 'remove') return void storage.putRecord(partition, VALUE_BUCKET, key, null, [dot])
     const held = kind === 'sibling' && storage.memtable.get(partition, VALUE_BUCKET, key)

@@ -39,7 +39,8 @@ export class DiskFaultKinds {
   async slowWal(durationMs: number): Promise<void> {
     const { random, operator } = this.#context
     const host = this.#hostWithoutFault('walMs')
-    const [meanMs, isPlugPulled] = [random.pick([200, 1000]), random.chance(0.5)]
+    const meanMs = random.pick([200, 1000])
+    const isPlugPulled = random.chance(0.5)
     const slow = this.#degrade(host, 'slow-wal', ['walMs', meanMs], 1000 + durationMs)
     await wait(this.#context.time, host ? 900 + durationMs : 0)
     if (host?.serving && isPlugPulled && !operator.keepsDown(host) && this.#mayLosePower(host))

@@ -57,7 +57,8 @@ export class ValueFaultKinds {
     const through = this.#context.victim()
     const buckets = world.plan.buckets.filter(mayHaveValuesOnDisk)
     if (!through?.node || buckets.length === 0) return Promise.resolve()
-    const [{ name }, values] = [random.pick(buckets), random.pick(PLACES)]
+    const { name } = random.pick(buckets)
+    const values = random.pick(PLACES)
     this.#context.note('value-placement', `${name} to ${values} through ${through.name}`)
     // Not awaited, because the node may crash before it answers.
     void through.node.putBucket(name, { values }).then(

@@ -72,7 +72,9 @@ export class Lister {
 
   /** Returns the type of the last outcome, which is `page` if the listing is complete. */
   async #list(range: Range, witnesses: readonly string[], isAtRest: boolean): Promise<string> {
-    const [world, access, bucket] = [this.#world, this.#access, this.#bucket]
+    const world = this.#world
+    const access = this.#access
+    const bucket = this.#bucket
     const read = (key: string): Promise<Found | NotFound | null> => access.readStrictly(bucket, key)
     const startedAt = world.cluster.time.now
     const before = await Promise.all(witnesses.map(read))
@@ -98,7 +100,8 @@ export class Lister {
   /** A page that fails is asked for again, usually through another node. */
   async #pages(range: Range): Promise<{ ending: string; listed: string[]; isStrict: boolean }> {
     const { operations, trace, cluster } = this.#world
-    const [access, bucket] = [this.#access, this.#bucket]
+    const access = this.#access
+    const bucket = this.#bucket
     const listed: string[] = []
     const limit = access.random.pick([1, 2, 5, 100])
     let isStrict = !bucket.settings.eviction && hasOverlap(bucket, cluster.hosts.length)

@@ -133,7 +133,8 @@ export class CommandAmbushes {
   }
 
   #attach(host: Host): void {
-    const [locks, process] = [host.node?.components?.atomic.locks, host.process]
+    const locks = host.node?.components?.atomic.locks
+    const process = host.process
     if (!locks || !process) return
     const observe = locks.observe.bind(locks)
     locks.observe = async (route, bucket, key) => {

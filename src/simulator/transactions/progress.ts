@@ -42,7 +42,8 @@ export async function checkLongQueue(world: World, ambushes: CommandAmbushes): P
     }),
   )
   violations.judges('G25 progress in a long queue')
-  const [first, last] = [commitTimes[0], commitTimes[MEASURED_TURNS]]
+  const first = commitTimes[0]
+  const last = commitTimes[MEASURED_TURNS]
   if (first === undefined || last === undefined)
     return violations.add('G25', `${FEW_CALLERS} callers commit only ${commitTimes.length} transactions on a hot key`)
   const turnMs = (last - first) / MEASURED_TURNS

@@ -41,6 +41,7 @@ function contextOf(parent: string | null): Context {
   if (parent === null) return active
   const [, traceId = '', spanId = '', flags = ''] = parent.split(/[- ]/, 4)
   if (trace.getSpanContext(active)?.traceId === traceId) return active
-  const [traceFlags, traceState] = [Number.parseInt(flags, 16), createTraceState(stateOf(parent))]
+  const traceFlags = Number.parseInt(flags, 16)
+  const traceState = createTraceState(stateOf(parent))
   return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId, traceFlags, traceState, isRemote: true })
 }

@@ -21,7 +21,9 @@ const metric =
     help,
     deprecatedName,
   })
-const [gauge, counter, histogram] = [metric('gauge'), metric('counter'), metric('histogram')]
+const gauge = metric('gauge')
+const counter = metric('counter')
+const histogram = metric('histogram')
 
 export const STATS_METRICS: readonly StatsMetric[] = [
   gauge('quorate_storage_keys', 'storage.keys', 'Keys stored on this node, including keys that hold only a tombstone.'),

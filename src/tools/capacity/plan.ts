@@ -109,7 +109,13 @@ function checked(query: CapacityQuery, fleet: Fleet): CapacityPlan {
   const { diskValues, ...load } = loadOf(fleet, query, limits.memoryBytes)(demand)
   const { tightest, share } = usage(load, limits)
   return {
-    ...{ fleet, demand, load, limits, diskValues, tightest, fits: share <= 1 },
+    fleet,
+    demand,
+    load,
+    limits,
+    diskValues,
+    tightest,
+    fits: share <= 1,
     keepsQuorums: keepsQuorums(ringMembersOf(fleet.nodes, fleet.zones), fleet.copies, query.safety),
     monthsLeft: monthsLeft(supports(query, fleet)),
     cache: eviction
@@ -151,7 +157,8 @@ function usage(load: NodeLoad, limits: NodeLoad): { readonly tightest: Resource;
 /** Rounded down to a tenth of a month. */
 function monthsLeft(lasts: (months: number) => boolean): number | null {
   if (lasts(MONTHS_MAX)) return null
-  let [from, to] = [0, MONTHS_MAX * 10]
+  let from = 0
+  let to = MONTHS_MAX * 10
   while (to - from > 1) {
     const middle = (from + to) >> 1
     if (lasts(middle / 10)) from = middle

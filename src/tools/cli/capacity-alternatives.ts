@@ -38,7 +38,8 @@ export function alternativesTo(query: CapacityQuery): readonly Alternative[] {
   changes.push([`--network ${gigabits}Gbit`, { machine: { ...machine, networkBytesPerSecond } }])
   const valueBytes = Math.ceil(useCase.valueBytes / 2)
   changes.push([`--value-size ${valueBytes}`, { useCase: { ...useCase, valueBytes } }])
-  const [reads, writes] = [useCase.readsPerSecond * 2, useCase.writesPerSecond * 2]
+  const reads = useCase.readsPerSecond * 2
+  const writes = useCase.writesPerSecond * 2
   if (useCase.lifetimeSeconds === null || useCase.items !== null)
     changes.push([
       `--writes ${writes} --reads ${reads}`,

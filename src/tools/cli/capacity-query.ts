@@ -64,18 +64,36 @@ interface UseCaseDefaults {
 const USE_CASES: Readonly<Record<UseCaseName, UseCaseDefaults>> = {
   /** Carts do not expire, and none may be lost. */
   carts: {
-    ...{ items: 1e6, valueBytes: 2000, writes: 500, reads: 2500, newShare: 0.1, lifetimeSeconds: null },
-    ...{ level: 'quorum', durability: 'durable' },
+    items: 1e6,
+    valueBytes: 2000,
+    writes: 500,
+    reads: 2500,
+    newShare: 0.1,
+    lifetimeSeconds: null,
+    level: 'quorum',
+    durability: 'durable',
   },
   /** A session is rewritten every few page views. */
   sessions: {
-    ...{ items: null, valueBytes: 1000, writes: 1000, reads: 5000, newShare: 0.1, lifetimeSeconds: 1800 },
-    ...{ level: 'quorum', durability: 'durable' },
+    items: null,
+    valueBytes: 1000,
+    writes: 1000,
+    reads: 5000,
+    newShare: 0.1,
+    lifetimeSeconds: 1800,
+    level: 'quorum',
+    durability: 'durable',
   },
   /** Cached data can be fetched again, so one replica's answer is enough and nothing is stored on disk. */
   cache: {
-    ...{ items: null, valueBytes: 4000, writes: 500, reads: 10_000, newShare: 1, lifetimeSeconds: 3600 },
-    ...{ level: 'one', durability: 'memory' },
+    items: null,
+    valueBytes: 4000,
+    writes: 500,
+    reads: 10_000,
+    newShare: 1,
+    lifetimeSeconds: 3600,
+    level: 'one',
+    durability: 'memory',
   },
 }
 
@@ -226,8 +244,10 @@ export function queryOf(flags: CapacityFlags): CapacityQuery {
     copies: flags.n ?? null,
     nodes: flags.nodes ?? null,
     safety: {
-      ...{ loseNodes: flags.loseNodes, loseZones: flags.loseZones },
-      ...{ r, w: flags.w ?? usual.level },
+      loseNodes: flags.loseNodes,
+      loseZones: flags.loseZones,
+      r,
+      w: flags.w ?? usual.level,
     },
     isDurable,
     values: canSpill && values !== 'memory' && valueBytes >= DISK_VALUE_BYTES_MIN ? values : undefined,

@@ -116,7 +116,8 @@ function whyNotSet(cluster: JsonObject | null, name: string, { weight, zone }: A
   if (cluster === null) return `the node does not show the members, so the change of ${name} cannot be confirmed`
   const member = findMember(cluster, name)
   if (member === undefined) return `${name} is no longer a member`
-  const [weightNow, zoneNow] = [numberAt(member, 'weight') ?? 0, textAt(member, 'zone') ?? '']
+  const weightNow = numberAt(member, 'weight') ?? 0
+  const zoneNow = textAt(member, 'zone') ?? ''
   const advice = 'the request was lost, or another change has replaced it'
   if (weight !== undefined && Math.abs(weightNow - weight) >= WEIGHT_STEP * 0.75)
     return `${name} has the weight ${weightNow}, not ${weight}: ${advice}`

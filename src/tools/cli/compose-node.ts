@@ -158,7 +158,16 @@ export async function composeNode(
     const http = await explainingListen(
       clients,
       createHttpServer({
-        ...{ node, host, port, logger, limits, allowedHosts, access, admission, traffic, tls },
+        node,
+        host,
+        port,
+        logger,
+        limits,
+        allowedHosts,
+        access,
+        admission,
+        traffic,
+        tls,
         redis: databasesOf(settings),
         newBuckets: settings.newBuckets,
         allowedOrigins: settings.allowedOrigins,
@@ -251,7 +260,12 @@ function nodeSettings(settings: Settings, openValueFilesMax: number): NodeSettin
   const { heartbeatMs, failureTimeoutMs, clockBoundMs, antiEntropyIntervalMs } = settings
   const bytesMax = settings.memoryBytesMax
   return {
-    ...{ name, join, zone, weight, partitions, dev },
+    name,
+    join,
+    zone,
+    weight,
+    partitions,
+    dev,
     // Without --join the node forms a cluster alone. With --join it joins an existing cluster, unless --expect gives
     // the number of initial members of a new one.
     expect: settings.expect ?? (join.length === 0 ? 1 : null),
@@ -261,7 +275,13 @@ function nodeSettings(settings: Settings, openValueFilesMax: number): NodeSettin
     secrets: secretsOf(settings),
     limits: {
       ...DEFAULT_LIMITS,
-      ...{ siblingsMax, siblingBytesMax, hintBytesMax, bytesMax, diskBytesMax, segmentBytesMax, checkpointBytesMin },
+      siblingsMax,
+      siblingBytesMax,
+      hintBytesMax,
+      bytesMax,
+      diskBytesMax,
+      segmentBytesMax,
+      checkpointBytesMin,
       snapshotBytesMax: settings.snapshotBytesMax,
       openValueFilesMax,
       diskSharers: settings.processes === 'auto' ? 1 : settings.processes,

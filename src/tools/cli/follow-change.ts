@@ -75,7 +75,9 @@ function stateOf(
 } {
   const change = transfers.get('change')
   const awaited = awaitedNodes(transfers, goal)
-  let [open, done, leaving] = [0, 0, 0]
+  let open = 0
+  let done = 0
+  let leaving = 0
   const bootstrapping: string[] = []
   const silent = silentIn(transfers)
   for (const one of objectsAt(transfers, 'nodes')) {

@@ -38,7 +38,8 @@ export async function loadSecurity(settings: SecuritySettings, logger: Logger, p
       : await WatchedFiles.open<Certificate>({
           paths: [tlsCert, tlsKey],
           parse: ([cert = NOTHING, key = NOTHING], current) => {
-            const [next, now] = [parseCertificate(cert, key, tlsCert, tlsKey), new Date()]
+            const next = parseCertificate(cert, key, tlsCert, tlsKey)
+            const now = new Date()
             if (current === undefined || !isWorse(next, current, now)) return next
             throw new Error(`in --tls-cert ${tlsCert}, ${whyInvalid(next, now)}`)
           },

@@ -43,7 +43,8 @@ export function connectionBudgets(
   { respPort, sentinelPort }: Settings,
 ): { budget: DescriptorBudget; respConnectionsMax: number } {
   const ports = [respPort, sentinelPort].filter((port) => port !== null).length
-  const [wanted, extra] = [ports * RESP_LIMITS.connectionsMax, ports * SURPLUS_CONNECTIONS_MAX]
+  const wanted = ports * RESP_LIMITS.connectionsMax
+  const extra = ports * SURPLUS_CONNECTIONS_MAX
   const both = descriptorBudget(descriptors, HTTP_LIMITS.connectionsMax + wanted, CONNECTION_DESCRIPTORS_EXTRA + extra)
   const total = both.clientConnectionsMax
   const respConnectionsMax = Math.min(wanted, Math.max(total - HTTP_LIMITS.connectionsMax, Math.floor(total / 4)))
@@ -96,13 +97,19 @@ export async function listenForRedis(
   const connectionsMax = sentinels ? Math.min(RESP_LIMITS.connectionsMax, Math.floor((total * 2) / 3)) : total
   const limits = { ...deps.limits, heapBytesMax: HEAP_SHARE_BYTES, connectionsMax }
   const data = await listen('--resp-port', {
-    ...{ ...common, port: respPort, limits, counters },
+    ...common,
+    port: respPort,
+    limits,
+    counters,
     onServed: (isFailed, ms) => latency.observe(isFailed ? 500 : 200, ms),
   })
   deps.logger.info({ host, port: data.port }, 'listening for Redis clients')
   if (sentinels === null || sentinelPort === null) return { data, sentinel: null }
   const sentinel = await listen('--sentinel-port', {
-    ...{ ...common, port: sentinelPort, sentinels, counters: new RedisCounters() },
+    ...common,
+    port: sentinelPort,
+    sentinels,
+    counters: new RedisCounters(),
     limits: { ...limits, connectionsMax: total - connectionsMax, bufferedBytesMax: SENTINEL_BUFFERED_BYTES_MAX },
   }).catch(async (error: unknown) => {
     await data.close(0)

@@ -266,7 +266,8 @@ function headerIn(value: unknown): BackupHeader {
     throw new BrokenInput(
       `it has format ${version}, and this version of quorate reads format ${VERSION}; use a newer one`,
     )
-  const [startedAt, clusterId] = [textAt(fields, 'startedAt') ?? '', textAt(fields, 'clusterId') ?? '']
+  const startedAt = textAt(fields, 'startedAt') ?? ''
+  const clusterId = textAt(fields, 'clusterId') ?? ''
   const revisionFloor = numberAt(fields, 'revisionFloor')
   const salvaged = flagAt(fields, 'salvaged')
   const snapshotAt = textAt(fields, 'snapshotAt')

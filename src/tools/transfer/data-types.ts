@@ -61,7 +61,8 @@ function collectionJson(type: 'set' | 'map', entries: Entries): string {
 }
 
 export function areEqual(type: DataType, a: Value, b: Value): boolean {
-  const [mine, theirs] = [entriesOf(type, a), entriesOf(type, b)]
+  const mine = entriesOf(type, a)
+  const theirs = entriesOf(type, b)
   return mine !== null && mine.size === theirs?.size && [...mine].every(([name, json]) => theirs.get(name) === json)
 }
 

@@ -39,7 +39,8 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
 
 /** Refuses to apply one cluster's bucket to the copy of another's, which may be the last one, unless that is confirmed. */
 async function startingState({ from, to, source, store, options, warn }: MirrorParts): Promise<MirrorState> {
-  const [sourceId, targetId] = [from.connection.clusterId, to.connection.clusterId]
+  const sourceId = from.connection.clusterId
+  const targetId = to.connection.clusterId
   const heads = await to.ask(store.heads())
   const foreign = heads.filter((head) => head.sourceId !== sourceId)
   // An empty target may have been deleted since the cursors were stored, even if it reports no generation.

@@ -194,7 +194,8 @@ export function metaHeaders(meta: Version['meta']): Record<string, string> {
 }
 
 function fieldsOf(headers: Headers): VersionJson {
-  const [expires, contentEncoding] = [headers.get('quorate-expires'), headers.get('content-encoding')]
+  const expires = headers.get('quorate-expires')
+  const contentEncoding = headers.get('content-encoding')
   return {
     version: headers.get('quorate-version') ?? '',
     contentType: headers.get('content-type') ?? '',

@@ -35,7 +35,8 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
   const [isForced, setForced] = useState(false)
   const action = useAction()
   const planned = useDebounced(typed)
-  const [weight, replacement] = [Number(planned), planned.trim()]
+  const weight = Number(planned)
+  const replacement = planned.trim()
   const isValid = weight >= 0.01 && weight <= 100
   const isPlannable = kind === 'weight' ? isValid && weight !== member.weight : kind !== 'replace' || replacement !== ''
   // A plan depends on who is a member and who is reachable.

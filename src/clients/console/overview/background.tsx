@@ -38,7 +38,8 @@ export function Hints({ snapshot, title = 'Hints', only = () => true }: HintsPro
           const isAway = snapshot.cluster.members.some(
             ({ name, status }) => name === target && status === 'unreachable',
           )
-          const [backlog, peak] = [backlogOf(target), peaks.current.get(target) ?? 1]
+          const backlog = backlogOf(target)
+          const peak = peaks.current.get(target) ?? 1
           return (
             <li key={target}>
               <strong>{`${counted(backlog, 'hint')} for ${target}`}</strong>

@@ -260,7 +260,8 @@ function* background(facts: Facts): Generator<Finding> {
   const { cluster, reports } = facts
   const { change, members, replacements } = cluster
   const away = members.filter(({ status }) => status === 'unreachable').map(({ name }) => name)
-  const [blocked, receiving] = [waiting(facts), receivingIn(facts)]
+  const blocked = waiting(facts)
+  const receiving = receivingIn(facts)
   const wait = 'Wait for it to finish. Requests are served meanwhile.'
   if (blocked) yield blocked
   else if (change)

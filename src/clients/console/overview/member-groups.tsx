@@ -20,7 +20,8 @@ export function MemberGroups({ snapshot, columns, showsZones, row }: Props) {
   const byHost = hasSharedHost(members)
   const byZone = showsZones && members.some(({ zone }) => zone !== null)
   const titleOf = (member: Member): string => {
-    const [host, { zone }] = [hostOf(member), member]
+    const host = hostOf(member)
+    const { zone } = member
     if (byHost) return `Host ${host}`
     return !byZone ? '' : zone === null ? 'No zone' : `Zone ${zone}`
   }

@@ -41,6 +41,7 @@ export function sector(first: number, count: number, partitions: number, inner: 
     const angle = (1.9999 * Math.PI * position) / partitions
     return `${(radius * Math.sin(angle)).toFixed(3)} ${(-radius * Math.cos(angle)).toFixed(3)}`
   }
-  const [last, large] = [first + count, Number(2 * count > partitions)]
+  const last = first + count
+  const large = Number(2 * count > partitions)
   return `M${at(first, outer)}A${outer} ${outer} 0 ${large} 1 ${at(last, outer)}L${at(last, inner)}A${inner} ${inner} 0 ${large} 0 ${at(first, inner)}Z`
 }

@@ -38,7 +38,8 @@ function RingView({ snapshot, ring, isGrouped }: { snapshot: Snapshot; ring: Rin
     snapshot.cluster.members.some(({ name, status }) => name === member && status === 'unreachable')
   const point = (event: PointerEvent & { currentTarget: SVGSVGElement }): void => {
     const { left, top, width, height } = event.currentTarget.getBoundingClientRect()
-    const [x, y] = [event.clientX - left - width / 2, event.clientY - top - height / 2]
+    const x = event.clientX - left - width / 2
+    const y = event.clientY - top - height / 2
     const turn = (Math.atan2(x, -y) / (2 * Math.PI) + 1) % 1
     const radius = (200 * Math.hypot(x, y)) / width
     setPosition(radius < INNER || radius > OUTER ? -1 : Math.floor(turn * ring.partitions))

@@ -4,7 +4,8 @@ import type { Links } from '../../../support/schemas/status.ts'
 import { counted, sum } from '../ui/format.ts'
 import { isCut, type Pair } from './lab.ts'
 
-const [RADIUS_X, RADIUS_Y] = [190, 135]
+const RADIUS_X = 190
+const RADIUS_Y = 135
 
 interface Props {
   /** In their order around the circle. */
@@ -29,7 +30,8 @@ export function Network({ names, links, cut, primaries, devices, chosen, onChoos
     .flatMap((a, index) => names.slice(index + 1).map((b): Pair => [a, b]))
     .filter((pair) => names.length <= 8 || pair.includes(chosen))
   const lines = pairs.map(([a, b]) => {
-    const [[x1, y1], [x2, y2]] = [place(a), place(b)]
+    const [x1, y1] = place(a)
+    const [x2, y2] = place(b)
     // The links between opposite members share their midpoint.
     const along = 2 * (names.indexOf(b) - names.indexOf(a)) === names.length ? 0.4 : 0.5
     const isDown = links.members.some(

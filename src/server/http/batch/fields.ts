@@ -261,7 +261,9 @@ function isExactInJson(value: unknown): boolean {
 }
 
 export function readValue(fields: Fields): Buffer {
-  const [asText, base64, bytes] = [fields['text'] ?? null, fields['base64'] ?? null, fields['bytes'] ?? null]
+  const asText = fields['text'] ?? null
+  const base64 = fields['base64'] ?? null
+  const bytes = fields['bytes'] ?? null
   if (Number(asText !== null) + Number(base64 !== null) + Number(bytes !== null) !== 1) throw notOneValue()
   if (bytes !== null) {
     // The copy keeps a stored value from holding on to the whole batch.

@@ -204,7 +204,8 @@ function prospectOf(cluster: JsonObject | null, name: string): string {
 }
 
 function removalInWords(removal: JsonObject): string {
-  const [host, obstacle] = [textAt(removal, 'host'), textAt(removal, 'obstacle')]
+  const host = textAt(removal, 'host')
+  const obstacle = textAt(removal, 'obstacle')
   if (obstacle !== null) return `${host} cannot be removed automatically. ${obstacle}`
   return textAt(removal, 'state') === 'removing'
     ? `${host} is being removed automatically`
@@ -329,7 +330,8 @@ async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
 }
 
 function setOffInWords(pending: JsonObject): string {
-  const [member, replacement] = [textAt(pending, 'member'), textAt(pending, 'with')]
+  const member = textAt(pending, 'member')
+  const replacement = textAt(pending, 'with')
   const effect =
     textAt(pending, 'change') === 'remove' ? 'is removed without a handover' : 'hands over its data and leaves'
   return `this also sets off the pending replacement of ${member} by ${replacement}: ${member} ${effect}`

@@ -112,7 +112,12 @@ export async function planHost(node: Settings, count: number): Promise<HostPlan>
     const peerAddress = formatAddress(peers.advertisedHost, advertisedPort + peerPort - peers.port)
     const settings: Settings = {
       ...node,
-      ...{ processes: count, name: processName(node.name, number), port, peerPort, respPort, sentinelPort },
+      processes: count,
+      name: processName(node.name, number),
+      port,
+      peerPort,
+      respPort,
+      sentinelPort,
       advertise: node.advertise === null ? null : peerAddress,
       data: node.data === null ? null : directoryOf(node.data, number),
       // Only first processes form a cluster, so that --expect counts hosts. The others join it.

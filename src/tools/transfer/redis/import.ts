@@ -51,7 +51,8 @@ async function dryRun(
   const target = await targetIfReachable(address.database, bucket, env)
   const { valueBytesMax = SERVICE_LIMITS.valueBytesMax, hasSets = true } = target ?? {}
   const input = new RedisInput(address, survey, { match, valueBytesMax, hasSets, isDryRun: true }, env)
-  let [keys, bytes] = [0, 0]
+  let keys = 0
+  let bytes = 0
   const progress = await env.startProgress()
   try {
     for await (const item of input.items()) {

@@ -75,7 +75,8 @@ export class RedisSocket {
     const line = this.#take(this.#input.indexOf('\r\n'))
     if (!/^(?:[+-]|[:$*]-?\d+$)/.test(line) || depth > DEPTH_MAX)
       throw new Error('it does not speak the Redis protocol')
-    const [type, text] = [line[0], line.slice(1)]
+    const type = line[0]
+    const text = line.slice(1)
     if (type === '+' || type === '-') return type === '+' ? text : new RedisError(text)
     let length = Number(text)
     if (type === ':' || length < 0) return type === ':' ? length : null
