@@ -46,7 +46,7 @@ import type {
   TouchOutcome,
 } from './operations.ts'
 import { baseReadPlan, byPrimaries, type KeyPlan, startPlan } from './plan.ts'
-import { givenBase, readBase } from './put-base.ts'
+import { givenBase, type PutBase, readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
 import { ReadFastPath } from './fast-read.ts'
 import type { ReadsInFlight } from './read-round.ts'
@@ -125,29 +125,38 @@ export class KeyCoordinator {
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 
-  async put(options: PutOptions, batch?: RequestBatch): Promise<PutOutcome> {
-    const deps = this.#deps
-    const reach = this.#reach
-    const first = this.#start(options, batch)
-    if ('type' in first) return first
-    const refusal = this.#encodingRefusal(first.plan, options)
-    if (refusal) return refusal
-    if (options.lease) return this.#putWithLease(first, options, options.lease)
-    const arrivedAt = this.#arrival()
+  /** `batch` has the operations that start together with this one. */
+  put(options: PutOptions, batch?: RequestBatch): Promise<PutOutcome> {
+    const started = this.#start(options, batch)
+    if ('type' in started) return Promise.resolve(started)
+    const refusal = this.#encodingRefusal(started.plan, options)
+    if (refusal) return Promise.resolve(refusal)
+    if (options.lease) return this.#putWithLease(started, options, options.lease)
+    const arrivedAt = this.#arrival(batch)
+    // The base names the versions to supersede. The client's context gives it, or else the key is read first.
+    const base = givenBase(started, options)
+    return base ? this.#putOn(base, options, arrivedAt) : this.#readAndPut(started, options, arrivedAt)
+  }
 
-    // 1. Find the context, which names the versions to supersede. The client gives it, or else the key is read.
-    const base = givenBase(first, options) ?? (await readBase(deps, first, options, reach, this.#expiries))
-    if ('type' in base) return base
-    const { started, attempt, context, token, read } = base
-    // The read may have found an earlier attempt of this very write, which then only has to reach a quorum.
-    if (attempt) return storedOutcome(deps, started, options, await writeAgain(deps, reach, started, attempt, context))
-
-    // 2. Write the new version.
-    const lifetimeMs = lifetimeOf(deps, started.plan.settings, options, arrivedAt)
+  /** This is no `async` function, because each waiting write would keep its frame alive. */
+  #putOn({ started, context, token, read }: PutBase, options: PutOptions, arrivedAt: HybridTime): Promise<PutOutcome> {
+    const { plan } = started
+    const lifetimeMs = lifetimeOf(this.#deps, plan.settings, options, arrivedAt)
     const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read }
-    const written = await writeNewVersion(deps, reach, started, draft)
-    if (written === 'context-too-large') return { type: written, ...emptyResult(started.plan, started.plan.w) }
-    return storedOutcome(deps, started, options, written)
+    return writeNewVersion(this.#deps, this.#reach, started, draft).then((written) => {
+      if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
+      return storedOutcome(this.#deps, started, options, written)
+    })
+  }
+
+  async #readAndPut(first: StartedRequest, options: PutOptions, arrivedAt: HybridTime): Promise<PutOutcome> {
+    const base = await readBase(this.#deps, first, options, this.#reach, this.#expiries)
+    if ('type' in base) return base
+    const { started, attempt, context } = base
+    if (attempt === null) return this.#putOn(base, options, arrivedAt)
+    // The read has found an earlier attempt of this very write, which only has to reach a quorum.
+    const repeated = await writeAgain(this.#deps, this.#reach, started, attempt, context)
+    return storedOutcome(this.#deps, started, options, repeated)
   }
 
   /** Refuses a value with a content encoding while some member could not store it. */
@@ -249,9 +258,9 @@ export class KeyCoordinator {
   }
 
   /** The arrival time orders a write among others, however long its preliminary read takes. */
-  #arrival(): HybridTime {
+  #arrival(batch?: RequestBatch): HybridTime {
     const { clock, clockBoundMs, hybrid } = this.#deps
-    return hybrid.tick(clock.now(), 0, clockBoundMs)
+    return hybrid.tick(batch?.wallMs ?? clock.now(), 0, clockBoundMs)
   }
 }
 

@@ -2,7 +2,7 @@
 // and in `lww` buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
 
 import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../core/causality/attempts.ts'
-import type { CausalContext } from '../../core/causality/context-token.ts'
+import { type CausalContext, EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { sameDot } from '../../core/causality/dot.ts'
 import { type HybridTime, msFromHybrid, timestampAfter } from '../../core/causality/hybrid-clock.ts'
 import { compareByTimestamp, type Content, type AttemptToken, type Version } from '../../core/causality/version.ts'
@@ -21,6 +21,7 @@ import {
   isInFuture,
   isProvenLatest,
   latestKnown,
+  type PreparedContext,
   replicateIfInFuture,
   type TimestampDeps,
 } from './timestamps.ts'
@@ -56,43 +57,58 @@ const EXPIRES_AT_MAX_MS = 8_640_000_000_000_000
 /** A write that took longer than this is reissued only if it lost to a timestamp in the future. */
 const REISSUE_MS_MAX = 1000
 
-export async function writeNewVersion(
+export function writeNewVersion(
   deps: TimestampDeps,
   reach: QuorumReachability,
   started: StartedRequest,
   draft: VersionDraft,
 ): Promise<WrittenVersion | 'context-too-large'> {
   const { plan } = started
-  const { partition } = plan.name
   const { read } = draft
   const isLww = policyOf(plan.settings).ordersByTimestamp
+  const context = isLww && read ? following(draft.context, latestKnown(read)) : draft.context
+  const isFuture = context !== EMPTY_CONTEXT && isInFuture(deps, latestTimestampIn(context))
+  if (!isFuture) return writeUnder(deps, reach, started, draft, context, null)
+  // Only skewed clocks lead here.
+  return followFutureContext(deps, reach, plan, context).then((prepared) =>
+    writeUnder(deps, reach, started, draft, prepared.context, prepared),
+  )
+}
 
-  // 1. Find the timestamp that the write has to follow. Unless clocks are skewed, the context stays as it is.
-  const given = isLww && read ? following(draft.context, latestKnown(read)) : draft.context
-  const isFuture = isInFuture(deps, latestTimestampIn(given))
-  const prepared = isFuture ? await followFutureContext(deps, reach, plan, given) : null
-  const context = prepared?.context ?? given
+/** `prepared` is null unless the context had a timestamp in the future. */
+function writeUnder(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: StartedRequest,
+  draft: VersionDraft,
+  context: CausalContext,
+  prepared: PreparedContext | null,
+): Promise<WrittenVersion | 'context-too-large'> {
+  const { name, settings } = started.plan
+  const { read } = draft
+  const isLww = policyOf(settings).ordersByTimestamp
 
-  // 2. Make the version. Refuse it if the context, with the new dot, would be too large to return.
-  const attempt = allocate(deps, partition, draft, context, prepared?.predecessor)
+  // 1. Make the version. Refuse it if the context, with the new dot, would be too large to return.
+  const attempt = allocate(deps, name.partition, draft, context, prepared?.predecessor)
   const isContextTooLarge = !isSmall(context) && !fits(answerContext(context, attempt.version, null))
   if (isContextTooLarge) {
-    deps.dotAllocator.abandon(partition, attempt.version.dot)
-    return 'context-too-large'
+    deps.dotAllocator.abandon(name.partition, attempt.version.dot)
+    return Promise.resolve('context-too-large')
   }
 
-  // 3. Write it to W replicas.
+  // 2. Write it to W replicas.
   const sentAt = deps.clock.monotonic()
-  const { result, effectivePlan, hadLiveValue } = await write(deps, reach, started, attempt)
-  const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
-  const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
-  if (!isLww || result.verdict.state === 'lost') return written
+  return write(deps, reach, started, attempt).then(({ result, effectivePlan, hadLiveValue }) => {
+    const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
+    const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
+    if (!isLww || result.verdict.state === 'lost') return written
 
-  // 4. In `lww`, make sure that it has not lost to an earlier write. A strict read saw every earlier strict write, and
-  // the timestamp is above them.
-  const followsStrictRead = read?.guarantee === 'strict' && !isFuture
-  if (followsStrictRead || isProvenLatest(effectivePlan, result)) return written
-  return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
+    // 3. In `lww`, make sure that it has not lost to an earlier write. A strict read saw every earlier strict write,
+    // and the timestamp is above them.
+    const followsStrictRead = read?.guarantee === 'strict' && prepared === null
+    if (followsStrictRead || isProvenLatest(effectivePlan, result)) return written
+    return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
+  })
 }
 
 /** Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. */

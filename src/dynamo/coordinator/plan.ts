@@ -9,6 +9,7 @@ import type { Ring } from '../../core/ring/ring.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Failure, KeyOptions, Receipt } from './operations.ts'
+import { SilentMembers } from './silent-members.ts'
 
 export interface KeyPlan {
   readonly name: KeyName
@@ -48,7 +49,7 @@ export interface KeyPlan {
    */
   readonly isBinding: boolean
   /** The members that did not answer a round of this request in time. Its later writes ask fallbacks at once. */
-  readonly silent: Set<string>
+  readonly silent: SilentMembers
   /** Whether a read treats those members as unreachable. */
   readonly skipsSilent: boolean
 }
@@ -144,7 +145,7 @@ export function planFor(
     deadlineAt,
     writeBackUntil: deadlineAt,
     isBinding: true,
-    silent: new Set(),
+    silent: new SilentMembers(),
     skipsSilent: false,
   }
 }

@@ -31,6 +31,7 @@ import type { Explanation } from './explanation.ts'
 import { QuorumRound } from './fan-out.ts'
 import { type Expectation, NOTHING_MISSING, type ReadAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
+import type { SilentMembers } from './silent-members.ts'
 
 export interface ReadRoundParams extends ReadParams {
   readonly self: string
@@ -42,7 +43,7 @@ export interface ReadRoundParams extends ReadParams {
   readonly askAll: boolean
   readonly mustInclude: DotSet | null
   /** See `KeyPlan`. */
-  readonly silent?: Set<string>
+  readonly silent?: SilentMembers
   readonly skipsSilent?: boolean
   /** The client's `traceparent`, forwarded with every request. */
   readonly trace: string | null

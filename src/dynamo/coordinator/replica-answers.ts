@@ -29,6 +29,8 @@ export interface OutgoingWrite {
    */
   readonly mergedAway?: DotSet
   readonly relaxesLimits?: boolean | undefined
+  /** The client wants no context, so this node's own replica need not compute one. */
+  readonly ignoresContext?: boolean
   /** The client's `traceparent`. */
   readonly trace?: string | null
   /** For a write with a future timestamp: the stored state that it directly follows (`timestamps.ts`). */

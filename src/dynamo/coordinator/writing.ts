@@ -91,8 +91,7 @@ class QuorumWrite implements RoundOwner {
   /** The monotonic time and the members when the latest round began. */
   #roundStartedAt = 0
   #membersDigest: string | undefined
-  /** The results of all rounds so far. */
-  #results: readonly WriteRoundResult[] = NO_RESULTS
+  #earlierResults: readonly WriteRoundResult[] = NO_RESULTS
   /** The write is in progress while its caller waits, and until each of its rounds has ended. This counts those. */
   #unfinished = 1
 
@@ -143,7 +142,6 @@ class QuorumWrite implements RoundOwner {
     const plan = this.#plan
     const isDurable = plan.settings.durability === 'durable'
     const result = isDurable ? answered : doubtedIfSlow(answered, clock.monotonic() - this.#roundStartedAt)
-    this.#results = [...this.#results, result]
     const view = clusterView()
     const nextPlan = planAgain(plan, view)
     const isCurrent = nextPlan === plan && !hasClusterChanged(plan, this.#membersDigest, view)
@@ -160,6 +158,7 @@ class QuorumWrite implements RoundOwner {
       const isConclusive = this.#round === 1 && result.verdict.state === 'lost'
       return this.#report(isConclusive ? result : withUnknownOutcome(result))
     }
+    this.#earlierResults = [...this.#earlierResults, result]
     this.#plan = nextPlan
     this.#attempt = nextAttempt
     this.nextRound()
@@ -185,7 +184,7 @@ class QuorumWrite implements RoundOwner {
       const { intent, version } = this.#attempt
       if (intent === 'client') this.#deps.dotAllocator.abandon(plan.name.partition, version.dot)
     }
-    this.#resolve({ result, effectivePlan: plan, hadLiveValue: hadLiveValueIn(this.#results) })
+    this.#resolve({ result, effectivePlan: plan, hadLiveValue: hadLiveValueIn(result, this.#earlierResults) })
     this.#finishOne()
   }
 
@@ -201,9 +200,9 @@ class QuorumWrite implements RoundOwner {
 
 function outgoingOf({ name, settings, options }: KeyPlan, attempt: WriteAttempt): OutgoingWrite {
   const { keyState, intent, predecessor } = attempt
-  const { trace = null, relaxesLimits } = options
+  const { trace = null, relaxesLimits, ignoresContext = false } = options
   const durable = settings.durability === 'durable'
-  return { name, keyState, intent, durable, trace, relaxesLimits, predecessor, encoded: undefined }
+  return { name, keyState, intent, durable, trace, relaxesLimits, ignoresContext, predecessor, encoded: undefined }
 }
 
 /** In a memory-only bucket, a replica that acknowledged early in a slow round may since have crashed. */
@@ -229,15 +228,16 @@ function unsent({ replicas, clock }: WritingDeps, plan: KeyPlan, explanation: Ex
  * Computes `QuorumWriteResult.hadLiveValue`. Only a replica that received the write for the first time, in any of the
  * rounds, can report that nothing preceded it.
  */
-function hadLiveValueIn(results: readonly WriteRoundResult[]): boolean | null {
-  const storedAt: string[] = []
-  for (const result of results) {
-    if (priorState(result).some((answer) => answer.hadLiveValue)) return true
-    for (const { member, stored } of result.written) if (stored) storedAt.push(member)
-  }
-  const written = results.at(-1)?.written ?? []
-  const isKnown = written.length > 0 && written.every(({ member }) => storedAt.includes(member))
+function hadLiveValueIn(last: WriteRoundResult, earlier: readonly WriteRoundResult[]): boolean | null {
+  if (foundLiveValue(last) || earlier.some(foundLiveValue)) return true
+  const storedEarlier = (member: string): boolean =>
+    earlier.some(({ written }) => written.some((answer) => answer.member === member && answer.stored))
+  const isKnown = last.written.length > 0 && last.written.every(({ member, stored }) => stored || storedEarlier(member))
   return isKnown ? false : null
+}
+
+function foundLiveValue(result: WriteRoundResult): boolean {
+  return priorState(result).some(({ hadLiveValue }) => hadLiveValue)
 }
 
 function isRefusedAs(reasons: ReadonlySet<RefusalReason>, { verdict, tally }: WriteRoundResult): boolean {

@@ -122,6 +122,7 @@ export class ReplicaService {
     name: KeyName,
     keyState: KeyState,
     options: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'batch'>,
+    ignoresContext: boolean = false,
   ): WriteResult | Promise<WriteResult> {
     const { intent, durable, budgetMs = Infinity, mergedAway, batch } = options
     const { settings, clusterView } = admitted
@@ -137,7 +138,7 @@ export class ReplicaService {
       mode: settings.conflict,
       mergedAway,
       relaxesLimits: options.relaxesLimits,
-      returnContext: asker === clusterView.self || !primaries.includes(asker),
+      returnContext: !ignoresContext && (asker === clusterView.self || !primaries.includes(asker)),
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
       batch,
     })
@@ -154,7 +155,7 @@ export class ReplicaService {
    */
   writeAll(
     asker: string,
-    writes: readonly { readonly name: KeyName; readonly keyState: KeyState }[],
+    writes: readonly { readonly name: KeyName; readonly keyState: KeyState; readonly ignoresContext?: boolean }[],
     configVersion: ConfigVersion,
     { durable, budgetMs = Infinity }: Omit<AdmissionOptions, 'intent'>,
   ): (Written | null)[] | Promise<(Written | null)[]> {
@@ -163,10 +164,10 @@ export class ReplicaService {
     const batch = this.#replica.moment()
     if (admitted.type === 'refused' || batch.isFull) return writes.map(() => null)
     const options = { intent: 'client', durable, budgetMs, batch } as const
-    const results = writes.map(({ name, keyState }) => {
+    const results = writes.map(({ name, keyState, ignoresContext }) => {
       try {
         if (this.#whyNotKey(admitted, name) !== null) return null
-        const result = this.#write(admitted, asker, name, keyState, options)
+        const result = this.#write(admitted, asker, name, keyState, options, ignoresContext)
         return 'stored' in result ? result : null
       } catch (error) {
         // Nothing changed for this key. Throwing would refuse the whole batch, including the keys already written.

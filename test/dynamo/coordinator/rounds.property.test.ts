@@ -12,6 +12,7 @@ import { EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../../../src/cor
 import { ReadRound, type ReadRoundResult } from '../../../src/dynamo/coordinator/read-round.ts'
 import type { ReadAnswer, WriteAnswer } from '../../../src/dynamo/coordinator/replica-answers.ts'
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas.ts'
+import { SilentMembers } from '../../../src/dynamo/coordinator/silent-members.ts'
 import type { WriteRoundResult } from '../../../src/dynamo/coordinator/write-result.ts'
 import { WriteRound } from '../../../src/dynamo/coordinator/write-round.ts'
 import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
@@ -165,7 +166,7 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
           others: null,
           w: required,
           sloppy,
-          silent: new Set(),
+          silent: new SilentMembers(),
           deadlineAt: DEADLINE_MS,
         },
         {
