@@ -121,10 +121,10 @@ export class ReplicaService {
     asker: string,
     name: KeyName,
     keyState: KeyState,
-    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'batch'>,
+    options: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'momentOfBatch'>,
     ignoresContext: boolean = false,
   ): WriteResult | Promise<WriteResult> {
-    const { intent, durable, budgetMs = Infinity, mergedAway, batch } = options
+    const { intent, durable, budgetMs = Infinity, mergedAway, momentOfBatch } = options
     const { settings, clusterView } = admitted
     const primaries = clusterView.ring.primaries(name.partition)
     if (!primaries.includes(clusterView.self)) return { type: 'refused', reason: 'not-home' }
@@ -140,7 +140,7 @@ export class ReplicaService {
       relaxesLimits: options.relaxesLimits,
       returnContext: !ignoresContext && (asker === clusterView.self || !primaries.includes(asker)),
       isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
-      batch,
+      momentOfBatch,
     })
     if (this.#mayMissRollover() && keyState.versions.length > 0)
       return result instanceof Promise ? result.then(asNotStrict) : asNotStrict(result)
@@ -161,9 +161,9 @@ export class ReplicaService {
   ): (Written | null)[] | Promise<(Written | null)[]> {
     const bucket = writes[0]?.name.bucket ?? ''
     const admitted = this.#admitBucket(bucket, configVersion)
-    const batch = this.#replica.moment()
-    if (admitted.type === 'refused' || batch.isFull) return writes.map(() => null)
-    const options = { intent: 'client', durable, budgetMs, batch } as const
+    const momentOfBatch = this.#replica.moment()
+    if (admitted.type === 'refused' || momentOfBatch.isFull) return writes.map(() => null)
+    const options = { intent: 'client', durable, budgetMs, momentOfBatch } as const
     const results = writes.map(({ name, keyState, ignoresContext }) => {
       try {
         if (this.#whyNotKey(admitted, name) !== null) return null

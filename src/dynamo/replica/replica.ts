@@ -88,8 +88,8 @@ export interface WriteOptions {
    * room that a full storage keeps for repair.
    */
   readonly isFinalHandoff?: boolean
-  /** Set for the writes of a batch. They do not wait for the fsync, so pass their results through `whenWritten`. */
-  readonly batch?: Moment | undefined
+  /** Set for the writes of a batch, which are all checked against the same moment. */
+  readonly momentOfBatch?: Moment | undefined
 }
 
 /** The time and storage state against which a client's write is checked. A batch reads them once. */
@@ -215,7 +215,10 @@ export class Replica {
     return { wallMs, time: this.#hybrid.read(wallMs), isFull, diskRoomBytes }
   }
 
-  /** Merges a key state into the key's record, and returns once the result is as durable as requested. */
+  /**
+   * Merges a key state into the key's record, and returns once the result is as durable as requested. In a batch it
+   * returns at once, and the caller runs `whenWritten` for the whole batch before it acknowledges anything.
+   */
   write(name: KeyName, keyState: KeyState, options: WriteOptions): WriteResult | Promise<WriteResult> {
     invariant(!this.isLeaving(name.partition), 'a partition that is being dropped takes no write')
     const cache = this.#prepareFor(name, keyState, options.intent)
@@ -224,7 +227,7 @@ export class Replica {
     const partitionClock = this.#storage.clockOf(name.partition)
     const merged = this.#merge(name, before, partitionClock, keyState, options.conflict, cache)
 
-    const moment = options.batch ?? this.moment()
+    const moment = options.momentOfBatch ?? this.moment()
     const evictedUpTo = cache?.marks.timestampOf(name.partition)
     const proposed = { before, merged, keyState, evictedUpTo, relaxesLimits: options.relaxesLimits }
     const reason = this.#whyNotWrite(proposed, moment, options, cache)
@@ -236,8 +239,9 @@ export class Replica {
     // A write that changes nothing still waits for the earlier change that it repeats.
     let lsn = entry?.lsn ?? this.#storage.lastLsn
     if (merged.changed) lsn = this.#commit(name, entry, before, merged, cache)
-    // Update the clock after the record, whose context keeps these dots until it is pruned. After a crash between the
-    // two, the clock then claims nothing that the record does not cover.
+    // `#commit` has logged the write's own dots with the record. A hint may also bring the dots of writes that were
+    // overwritten inside it. They follow in a second entry, so that after a crash between the two, the clock claims
+    // nothing that the record does not cover.
     if (options.mergedAway && !options.mergedAway.isEmpty) lsn = this.joinClock(name.partition, options.mergedAway)
 
     // Build the result before waiting for the fsync, because the record may change meanwhile.
@@ -248,7 +252,7 @@ export class Replica {
       { before, merged, keyState, clock: partitionClock, nowMs, bootstrapping },
       { returnContext: options.returnContext, durable },
     )
-    return options.batch ? result : this.whenWritten(name.bucket, lsn, result, options)
+    return options.momentOfBatch ? result : this.whenWritten(name.bucket, lsn, result, options)
   }
 
   /**
@@ -398,8 +402,19 @@ export class Replica {
     const localRead = this.#readOf(name, entry, this.#recordRead(name, entry))
     const mustWait = entry !== undefined && durable && entry.lsn > this.#storage.syncedLsn
     const synced = mustWait ? this.waits.synced(entry.lsn, localRead, budgetMs) : localRead
+    const hasValuesInFiles = entry !== undefined && hasRefs(entry.bytes)
+    return hasValuesInFiles ? this.#withValuesFromFiles(name, localRead, synced, load) : synced
+  }
+
+  /** `synced` gives `localRead` once it is durable. A caller that has the same state already needs no values. */
+  #withValuesFromFiles(
+    name: KeyName,
+    localRead: LocalRead,
+    synced: LocalRead | Promise<LocalRead>,
+    load: LoadOptions,
+  ): LocalRead | Promise<LocalRead> {
     const { keyState } = localRead
-    if (!entry || !keyState || !hasRefs(entry.bytes)) return synced
+    if (!keyState) return synced
     if (load.expectDigest && load.expectDigest === keyStateDigest(keyState)) return synced
     const recourse = load.ownCopyOnly ? 'none' : 'conclusive'
     const loading = this.#storage.load(name, keyState.versions, recourse)

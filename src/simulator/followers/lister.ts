@@ -106,7 +106,7 @@ export class Lister {
     const limit = access.random.pick([1, 2, 5, 100])
     let isStrict = !bucket.settings.eviction && hasOverlap(bucket, cluster.hosts.length)
     let cursor: string | null = null
-    for (let [pages, failures] = [0, 0]; pages < PAGES_MAX; pages++) {
+    for (let pages = 0, failures = 0; pages < PAGES_MAX; pages++) {
       const options: ListOptions = { bucket: bucket.name, ...range, limit, cursor, timeoutMs: TIMEOUT_MS }
       const host = access.host()
       const outcome: ListOutcome | null = await ask(this.#world, host, 2 * TIMEOUT_MS, (front) =>
