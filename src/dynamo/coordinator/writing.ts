@@ -11,6 +11,7 @@ import type { Version } from '../../core/causality/version.ts'
 import { EMPTY_KEY_STATE, type KeyState } from '../../core/causality/key-state.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { VOLATILE_QUORUM_MS_MAX } from '../../core/quorum/guarantee.ts'
+import type { Eventually } from '../../core/receiver.ts'
 import { invariant } from '../../errors.ts'
 import type { DotAllocator } from './dot-allocator.ts'
 import type { Explanation } from './explanation.ts'
@@ -83,7 +84,8 @@ class QuorumWrite implements RoundOwner {
   readonly explanation: Explanation | null
   readonly #deps: WritingDeps
   readonly #reach: QuorumReachability
-  readonly #resolve: (result: QuorumWriteResult) => void
+  /** Null once the caller has its result. */
+  #resolve: ((result: Eventually<QuorumWriteResult>) => void) | null
   readonly #endProgress: () => void
   #plan: KeyPlan
   #attempt: WriteAttempt
@@ -100,7 +102,7 @@ class QuorumWrite implements RoundOwner {
     reach: QuorumReachability,
     { plan, explanation }: StartedRequest,
     attempt: WriteAttempt,
-    resolve: (result: QuorumWriteResult) => void,
+    resolve: (result: Eventually<QuorumWriteResult>) => void,
   ) {
     this.explanation = explanation
     this.#deps = deps
@@ -111,16 +113,23 @@ class QuorumWrite implements RoundOwner {
     this.#attempt = attempt
   }
 
-  /** Waits briefly if too few replicas are reachable. If that does not help, a first round sends nothing at all. */
   nextRound(): void {
     this.#round++
-    invariant(this.#round <= ROUNDS_MAX, 'a write has a limited number of rounds')
-    const linksComingUp = this.#reach.enoughToWrite(this.#plan)
-    if (linksComingUp === undefined) return this.#runRound()
-    void linksComingUp.then(() => {
-      if (this.#round > 1 || this.#reach.canWrite(this.#plan)) this.#runRound()
-      else this.#report(unsent(this.#deps, this.#plan, this.explanation))
-    })
+    try {
+      invariant(this.#round <= ROUNDS_MAX, 'a write has a limited number of rounds')
+      const linksComingUp = this.#reach.enoughToWrite(this.#plan)
+      if (linksComingUp === undefined) this.#runRound()
+      else this.#runRoundAfter(linksComingUp).catch((error: unknown) => this.#fail(error))
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  /** If too few replicas are reachable even after the wait, a first round sends nothing, to leave no partial write. */
+  async #runRoundAfter(linksComingUp: Promise<void>): Promise<void> {
+    await linksComingUp
+    if (this.#round > 1 || this.#reach.canWrite(this.#plan)) this.#runRound()
+    else this.#report(unsent(this.#deps, this.#plan, this.explanation))
   }
 
   #runRound(): void {
@@ -146,7 +155,7 @@ class QuorumWrite implements RoundOwner {
     const nextPlan = planAgain(plan, view)
     const isCurrent = nextPlan === plan && !hasClusterChanged(plan, this.#membersDigest, view)
     if (isCurrent && result.verdict.state === 'met') this.#report(result)
-    else void this.#repeatOrGiveUp(result, nextPlan, isCurrent)
+    else this.#repeatOrGiveUp(result, nextPlan, isCurrent).catch((error: unknown) => this.#fail(error))
   }
 
   async #repeatOrGiveUp(result: WriteRoundResult, nextPlan: KeyPlan, isCurrent: boolean): Promise<void> {
@@ -184,7 +193,17 @@ class QuorumWrite implements RoundOwner {
       const { intent, version } = this.#attempt
       if (intent === 'client') this.#deps.dotAllocator.abandon(plan.name.partition, version.dot)
     }
-    this.#resolve({ result, effectivePlan: plan, hadLiveValue: hadLiveValueIn(result, this.#earlierResults) })
+    this.#settle({ result, effectivePlan: plan, hadLiveValue: hadLiveValueIn(result, this.#earlierResults) })
+  }
+
+  #fail(error: unknown): void {
+    this.#settle(Promise.reject(error))
+  }
+
+  #settle(result: Eventually<QuorumWriteResult>): void {
+    if (this.#resolve === null) return
+    this.#resolve(result)
+    this.#resolve = null
     this.#finishOne()
   }
 
