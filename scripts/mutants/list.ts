@@ -147,7 +147,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'dynamo/coordinator/write-back.ts',
-        '  return repairUntil(deps, plan, keyState, members, [], (answers) => isEnough(soFar(answers))).then(soFar)',
+        '  const answered = repairUntil(deps, plan, keyState, { first: members }, (answers) => isEnough(soFar(answers)))\n  return answered.then(soFar)',
         '  void repairUntil(deps, plan, keyState, members, [], () => false)\n  return { holding: needed, refused: [], hasMovedOn: false }',
       ),
     ],

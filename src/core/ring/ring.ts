@@ -146,7 +146,7 @@ export class Ring {
     const staying = this.pending?.layout.ringMembers ?? current
     const used = [...current, ...staying].filter(({ name }) => primaries.includes(name))
     const zones = new Set(used.map(({ zone }) => zone))
-    // Processes of a node always have a zone. Without one, a name that looks like theirs is a node of its own.
+    // A host may run several processes, each a member with a zone. A member without a zone is a host of its own.
     const hostOf = ({ name, zone }: RingMember): string => (zone === '' ? name : nodeNameOf(name))
     const hosts = new Set(used.map(hostOf))
     const candidates = staying

@@ -66,30 +66,33 @@ export function writeNewVersion(
   const { plan } = started
   const { read } = draft
   const isLww = policyOf(plan.settings).ordersByTimestamp
-  const context = isLww && read ? following(draft.context, latestKnown(read)) : draft.context
+  const context = isLww && read ? withTimestampAtLeast(draft.context, latestKnown(read)) : draft.context
   const isFuture = context !== EMPTY_CONTEXT && isInFuture(deps, latestTimestampIn(context))
-  if (!isFuture) return writeUnder(deps, reach, started, draft, context, null)
+  if (!isFuture) return allocateAndWrite(deps, reach, started, draft, context, null)
   // Only skewed clocks lead here.
-  return followFutureContext(deps, reach, plan, context).then((prepared) =>
-    writeUnder(deps, reach, started, draft, prepared.context, prepared),
+  return followFutureContext(deps, reach, plan, context).then((skew) =>
+    allocateAndWrite(deps, reach, started, draft, skew.context, skew),
   )
 }
 
-/** `prepared` is null unless the context had a timestamp in the future. */
-function writeUnder(
+/**
+ * `context` is the draft's, with its timestamp adjusted for `lww` or for clock skew. `skew` is null unless that
+ * timestamp was in the future.
+ */
+function allocateAndWrite(
   deps: TimestampDeps,
   reach: QuorumReachability,
   started: StartedRequest,
   draft: VersionDraft,
   context: CausalContext,
-  prepared: PreparedContext | null,
+  skew: PreparedContext | null,
 ): Promise<WrittenVersion | 'context-too-large'> {
   const { name, settings } = started.plan
   const { read } = draft
   const isLww = policyOf(settings).ordersByTimestamp
 
   // 1. Make the version. Refuse it if the context, with the new dot, would be too large to return.
-  const attempt = allocate(deps, name.partition, draft, context, prepared?.predecessor)
+  const attempt = allocate(deps, name.partition, draft, context, skew?.predecessor)
   const isContextTooLarge = !isSmall(context) && !fits(answerContext(context, attempt.version, null))
   if (isContextTooLarge) {
     deps.dotAllocator.abandon(name.partition, attempt.version.dot)
@@ -99,13 +102,14 @@ function writeUnder(
   // 2. Write it to W replicas.
   const sentAt = deps.clock.monotonic()
   return write(deps, reach, started, attempt).then(({ result, effectivePlan, hadLiveValue }) => {
-    const isUnproven = prepared?.mayLeaveDuplicate === true || read?.mayMissWrites === true
+    // These two rare cases keep the receipt from being strict.
+    const isUnproven = skew?.mayLeaveDuplicate === true || read?.mayMissWrites === true
     const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
     if (!isLww || result.verdict.state === 'lost') return written
 
     // 3. In `lww`, make sure that it has not lost to an earlier write. A strict read saw every earlier strict write,
     // and the timestamp is above them.
-    const followsStrictRead = read?.guarantee === 'strict' && prepared === null
+    const followsStrictRead = read?.guarantee === 'strict' && skew === null
     if (followsStrictRead || isProvenLatest(effectivePlan, result)) return written
     return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
   })
@@ -200,7 +204,10 @@ async function reissueIfLost(
   const isSlow = deps.clock.monotonic() - sentAt > REISSUE_MS_MAX && !isInFuture(deps, latestKnown(known))
   if (isSlow || deps.pauses.endedSince(sentAt)) return { ...first, isUnproven: true }
   // The second attempt supersedes the first, wherever that was stored.
-  const context = following({ ...first.context, seen: sent.seen }, Math.max(version.timestamp, latestKnown(known)))
+  const context = withTimestampAtLeast(
+    { ...first.context, seen: sent.seen },
+    Math.max(version.timestamp, latestKnown(known)),
+  )
   const attempt = allocate(deps, plan.name.partition, draft, context, predecessor)
   const { result, effectivePlan } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
@@ -228,6 +235,6 @@ function hasOtherAttempt({ versions, tokenTombstones }: KeyState, version: Versi
   return uses.some((other) => isRetryOf(use, other) && !sameDot(other.dot, version.dot))
 }
 
-function following(context: CausalContext, timestamp: HybridTime): CausalContext {
+function withTimestampAtLeast(context: CausalContext, timestamp: HybridTime): CausalContext {
   return timestamp > context.timestamp ? { ...context, timestamp } : context
 }

@@ -156,7 +156,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     for (let missing = this.#params.primaries.length - this.#primaries.length; missing > 0; missing--) {
       const fallback = this.#nextFallback()
       if (fallback === undefined) break
-      this.#ask(fallback, 'fallback')
+      this.#offer(fallback, 'fallback')
     }
   }
 
@@ -180,17 +180,21 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
 
   /** Keeps as many requests in flight as the quorum still needs. */
   #askMore(): void {
-    while (Math.max(this.#repliesWanted(), this.#neededForResyncing()) > this.open) {
+    while (this.open < this.#requestsNeeded()) {
       const primary = this.#nextPrimary()
       if (primary !== undefined) {
-        this.#ask(primary, 'primary')
+        this.#offer(primary, 'primary')
         continue
       }
-      // A fallback counts towards R, but adds nothing to the overlap.
+      // A fallback counts towards R, but cannot replace a resyncing primary.
       const fallback = this.#repliesWanted() > this.open ? this.#nextFallback() : undefined
       if (fallback === undefined) return
-      this.#ask(fallback, 'fallback')
+      this.#offer(fallback, 'fallback')
     }
+  }
+
+  #requestsNeeded(): number {
+    return Math.max(this.#repliesWanted(), this.#neededForResyncing())
   }
 
   /**
@@ -224,10 +228,10 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
 
   #askEveryPrimary(): void {
     for (let primary = this.#nextPrimary(); primary !== undefined; primary = this.#nextPrimary())
-      this.#ask(primary, 'primary')
+      this.#offer(primary, 'primary')
   }
 
-  #ask(member: string, role: ReadRole): void {
+  #offer(member: string, role: ReadRole): void {
     const { silent, skipsSilent } = this.#params
     const isSkipped = !this.#replicas.reachable(member) || (skipsSilent && silent?.has(member))
     if (!isSkipped) return this.ask(member, role)

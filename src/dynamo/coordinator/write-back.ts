@@ -64,8 +64,8 @@ export function writeBack(
   )
   const agreeing = result.primaries.length - differing.length
   const needed = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW)
-  // A hint may hold a version that was superseded long ago. A primary's answer may omit that dot, but its partition
-  // clock has it, so it refuses the write-back. The read waits in order to learn that.
+  // A version that was found only in a hint may have been superseded long ago. Only a primary's partition clock can
+  // tell, so the read waits to see whether a primary refuses that version.
   const hasHintOnlyVersion = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
   // No further replica is contacted only to make the result strict.
   const canBeStrict = aimsAtStrict && result.primaries.length >= needed
@@ -80,7 +80,8 @@ export function writeBack(
   // If a primary has a newer version, stop waiting and let the caller read again.
   const isEnough = ({ holding, hasMovedOn }: WrittenBack): boolean => holding >= needed || hasMovedOn
   const members = differing.map(({ member }) => member)
-  return repairUntil(deps, plan, keyState, members, [], (answers) => isEnough(soFar(answers))).then(soFar)
+  const answered = repairUntil(deps, plan, keyState, { first: members }, (answers) => isEnough(soFar(answers)))
+  return answered.then(soFar)
 }
 
 function heldBy(holding: number): WrittenBack {
@@ -124,7 +125,13 @@ export async function bypassingFull(
   const missing = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW) - back.holding
   if (!back.isAnyFull || missing <= 0 || back.hasMovedOn || !wantsStrict(plan, result)) return back
   const unread = plan.primaries.filter((primary) => !result.primaries.some(({ member }) => member === primary))
-  const answers = await repairUntil(deps, plan, result.keyState, unread, [], (some) => countHolding(some) >= missing)
+  const answers = await repairUntil(
+    deps,
+    plan,
+    result.keyState,
+    { first: unread },
+    (some) => countHolding(some) >= missing,
+  )
   return { ...back, holding: back.holding + countHolding(answers) }
 }
 
@@ -159,7 +166,8 @@ export function writeBackToOthers(
     .filter((primary) => !agreeing.has(primary))
     .sort((a, b) => Number(b === plan.self) - Number(a === plan.self))
   const isEnough = (answers: ReadonlyMap<string, WriteAnswer>): boolean => countHolding(answers) >= missing
-  return repairUntil(deps, plan, keyState, left.slice(0, missing), left.slice(missing), isEnough).then(isEnough)
+  const targets = { first: left.slice(0, missing), reserve: left.slice(missing) }
+  return repairUntil(deps, plan, keyState, targets, isEnough).then(isEnough)
 }
 
 function countHolding(answers: ReadonlyMap<string, WriteAnswer>): number {
@@ -171,8 +179,7 @@ function repairUntil(
   deps: WriteBackDeps,
   plan: KeyPlan,
   keyState: KeyState,
-  first: readonly string[],
-  reserve: readonly string[],
+  { first, reserve = [] }: { readonly first: readonly string[]; readonly reserve?: readonly string[] },
   isEnough: (answers: ReadonlyMap<string, WriteAnswer>) => boolean,
 ): Promise<ReadonlyMap<string, WriteAnswer>> {
   return quorumCall<WriteAnswer>({

@@ -14,6 +14,7 @@ import { invariant } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import { bringsValue } from '../replica/write-limits.ts'
+import type { Written } from '../replica/written.ts'
 import type { Explanation } from './explanation.ts'
 import { QuorumRound } from './fan-out.ts'
 import type { KeyPlan } from './plan.ts'
@@ -103,7 +104,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
 
   protected start(): void {
     const plan = this.#plan
-    if (this.#needsFullReplica()) this.#deferred = []
+    this.#deferIfRoomIsShort()
     for (const primary of plan.writeTargets) this.#offer(primary, null)
     // A primary that was slow in an earlier round of this request gets a fallback without another wait.
     for (const primary of plan.writeTargets) if (plan.silent.has(primary)) this.#fallbacks.replacePrimary(primary)
@@ -134,14 +135,12 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   protected take(member: string, hintFor: HintFor, answer: WriteAnswer): void {
+    // A member that was replaced for its silence no longer counts as slow once it accepts the write.
     if (this.#fallbacksInUse !== null && isAccepted(answer)) this.#plan.silent.delete(member)
     this.#noteRoom(member, answer)
     switch (answer.type) {
-      case 'written': {
-        // An empty state stands for a retired actor's write (`writing.ts`), which only complete replicas surely have.
-        const mayLackWrite = answer.bootstrapping && this.#write.keyState === EMPTY_KEY_STATE
-        return this.#answers.noteWritten(member, answer, mayLackWrite)
-      }
+      case 'written':
+        return this.#answers.noteWritten(member, answer, this.#mayLackWrite(answer))
       case 'hinted':
         // From a primary, this answer is malformed.
         if (hintFor === null) return this.#giveUpOn(member, hintFor, 'failed')
@@ -251,8 +250,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   /**
-   * The fallback is replaced unless it answers within a hedge delay. That helps only a caller that still waits.
-   * Afterwards this node stores the hint if the fallback fails.
+   * While the caller waits, a fallback that is silent for one hedge delay is replaced. If no fallback accepts the
+   * hint, this node stores it.
    */
   #requestToFallback(fallback: string, primary: string): PendingWrite {
     const { sloppy, silent } = this.#plan
@@ -282,6 +281,11 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
 
   // ── beyond the paper: doubted replicas, full send queues and full disks ──────────────────────────────────────────
 
+  /** The retry of a retired actor's write may carry no versions, so a bootstrapping replica acknowledges it without one. */
+  #mayLackWrite({ bootstrapping }: Written): boolean {
+    return bootstrapping && this.#write.keyState === EMPTY_KEY_STATE
+  }
+
   #awaitUndoubted(): void {
     if (this.#state === 'awaiting-undoubted') return
     this.#state = 'awaiting-undoubted'
@@ -308,15 +312,15 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     this.#fallbacks.replacePrimary(primary)
   }
 
-  /** Whether W can be met, but only with a replica that was full. It is then asked first (`full-replicas.ts`). */
-  #needsFullReplica(): boolean {
+  /** If W can be met only with a replica that had no room, the others wait for its answer (`full-replicas.ts`). */
+  #deferIfRoomIsShort(): void {
     const { replicas } = this.#deps
     const plan = this.#plan
-    if (!this.#needsRoom || replicas.full.isEmpty) return false
+    if (!this.#needsRoom || replicas.full.isEmpty) return
     const candidates = plan.sloppy ? [...plan.writeTargets, ...plan.fallbacks] : plan.writeTargets
     const reachable = candidates.filter((member) => replicas.reachable(member))
     const withRoom = reachable.filter((member) => !replicas.full.has(member))
-    return reachable.length >= plan.w && withRoom.length < plan.w
+    if (reachable.length >= plan.w && withRoom.length < plan.w) this.#deferred = []
   }
 
   /** Learns from the answer whether the member is full. If it is not, the deferred requests go out. */

@@ -252,7 +252,8 @@ export class Replica {
       { before, merged, keyState, clock: partitionClock, nowMs, bootstrapping },
       { returnContext: options.returnContext, durable },
     )
-    return options.momentOfBatch ? result : this.whenWritten(name.bucket, lsn, result, options)
+    const callerAwaitsSync = options.momentOfBatch !== undefined
+    return callerAwaitsSync ? result : this.whenWritten(name.bucket, lsn, result, options)
   }
 
   /**
@@ -340,6 +341,7 @@ export class Replica {
     options: Pick<WriteOptions, 'durable' | 'budgetMs'>,
   ): T | Promise<T> {
     const spillLag = options.durable ? this.#storage.space.spillLag : null
+    // Writers wait while checkpoints or value files have fallen behind. `lag` resolves when they have caught up.
     const lag = spillLag ?? this.#storage.space.checkpointLag
     if (lag)
       return this.waits.until(lag, null, options.budgetMs).then(() => this.waits.synced(lsn, result, options.budgetMs))
