@@ -96,7 +96,7 @@ export class SimulatedProcess {
   }
 }
 
-export class SimulatedClock implements Clock {
+class SimulatedClock implements Clock {
   readonly #time: VirtualTime
   readonly #process: SimulatedProcess
   #offsetMs: number

@@ -36,7 +36,7 @@ export interface SnapshotId {
 }
 
 export const NONCE_BYTES = 12
-export const SNAPSHOT_ID_CHARS_MAX = 4096
+const SNAPSHOT_ID_CHARS_MAX = 4096
 
 const FORMAT = 1
 const TOKEN = /^[\w-]+$/

@@ -8,7 +8,7 @@ export type HybridTime = number
 const UNITS_PER_MS = 1024
 
 /** The default bound on clock skew within a cluster. */
-export const CLOCK_BOUND_MS = 500
+const CLOCK_BOUND_MS = 500
 
 export function hybridFromMs(ms: number): HybridTime {
   return Math.floor(ms * UNITS_PER_MS)

@@ -161,7 +161,7 @@ export function externalSettings(settings: BucketSettings): ExternalSettings {
 type ValueSettings = Pick<BucketSettings, 'conflict' | 'durability' | 'eviction'>
 
 /** Explains why a bucket's values cannot move to disk; null if they can. */
-export function whyValuesStayInMemory({ conflict, durability, eviction }: ValueSettings): string | null {
+function whyValuesStayInMemory({ conflict, durability, eviction }: ValueSettings): string | null {
   if (conflict !== 'siblings' && conflict !== 'lww')
     return `conflict to be siblings or lww (got "${conflict}"): replicas of other buckets need the value for every write`
   if (eviction) return 'eviction to be false: a cache drops values instead of moving them to disk'

@@ -51,7 +51,7 @@ export function isValueLost(result: ReadResult): boolean {
  * Computes `Found.aliases`. Returns undefined in the common case that no stored version is hidden as a duplicate
  * attempt.
  */
-export function aliasesOf(versions: readonly Version[], held: readonly Version[]): Found['aliases'] {
+function aliasesOf(versions: readonly Version[], held: readonly Version[]): Found['aliases'] {
   if (held.length < 2 || held.length === versions.length) return undefined
   const names = writesOf(held).flatMap(({ write, attempts }) =>
     attempts.slice(1).map(({ dot }) => [formatDot(dot), formatDot(write.dot)] as const),

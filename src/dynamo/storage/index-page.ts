@@ -19,7 +19,7 @@ const HOME_SLOTS_MIN = 8
 const SPILL = 8
 
 /** The memory that a page takes besides its slots: its own object and that of the typed array. */
-export const PAGE_OVERHEAD_BYTES = 320
+const PAGE_OVERHEAD_BYTES = 320
 
 /** The memory of the object that holds a page's labels. */
 const LABELS_OVERHEAD_BYTES = 200

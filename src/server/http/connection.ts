@@ -16,7 +16,7 @@ import type { IncomingRequest } from './incoming-request.ts'
 import { stopReading } from './node-internals.ts'
 
 /** A request costs about as much as this many operations in a batch. */
-export const REQUEST_WEIGHT = 4
+const REQUEST_WEIGHT = 4
 
 export type Serve = (request: IncomingRequest, response: ServerResponse) => void
 

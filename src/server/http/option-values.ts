@@ -75,7 +75,7 @@ export function word<const Word extends string>(words: readonly Word[]): OptionT
   }
 }
 
-export function wordsSchema(words: readonly string[]): TSchema {
+function wordsSchema(words: readonly string[]): TSchema {
   return Type.Unsafe<string>({ type: 'string', enum: words })
 }
 

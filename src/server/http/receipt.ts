@@ -62,7 +62,7 @@ export function explainOf(node: NodeApi, { bucket, key }: KeyParams, outcome: Fa
  * Formats the rows as a list of at most 4 KiB. To fit, it drops the `versions` parameters first, then rows from the
  * end.
  */
-export function formatExplain(entries: readonly ExplainEntry[]): string {
+function formatExplain(entries: readonly ExplainEntry[]): string {
   const members = (versions: boolean): string[] =>
     entries.map((entry) =>
       sfParameterized(entry.node, {

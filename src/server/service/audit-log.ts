@@ -20,7 +20,7 @@ export interface AuditedCall {
 export const AUDIT_WINDOW_MS = 10_000
 /** Lines per token and window. */
 export const REFUSED_LINES_MAX = 20
-export const ADMINISTRATIVE_LINES_MAX = 1000
+const ADMINISTRATIVE_LINES_MAX = 1000
 /** Tokens come and go, so the budgets are reset if there are ever this many. */
 const BUDGETS_MAX = 32_768
 

@@ -4,7 +4,7 @@
 // CoDel then drops a few packets and relies on TCP to slow down. Callers need not slow down, so an overloaded queue
 // refuses every arrival that would make it longer than a modest load can, until it has refused none for an interval.
 
-export const QUEUE_DELAY_TARGET_MS = 100
+const QUEUE_DELAY_TARGET_MS = 100
 export const QUEUE_INTERVAL_MS = 1000
 /** A queue that shrinks to this share of its length within an interval is draining, as it does after a pause. */
 const DRAINING_SHARE = 0.97

@@ -98,7 +98,7 @@ const paceJson = Type.Object({
   ),
 })
 
-export const ProgressJson = Type.Object({
+const ProgressJson = Type.Object({
   open: integer(
     'Incoming partitions that have not arrived yet. At least 1 until the node has synced with every replica.',
   ),

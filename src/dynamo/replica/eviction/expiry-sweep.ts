@@ -11,7 +11,7 @@ import type { PartitionId } from '../../../core/ring/partition.ts'
 import { type Memtable, type MemtableEntry, SIFTED } from '../../storage/memtable.ts'
 
 /** A tombstone stays at least this long unless memory is needed: the longest lease, and a margin for clock skew. */
-export const TOMBSTONE_KEPT_MS = 65_000
+const TOMBSTONE_KEPT_MS = 65_000
 
 /** The cost of decoding a record, in records that are passed over. */
 const DECODING_COST = 16

@@ -194,7 +194,7 @@ function requireRoomInHeaders({ bucket, key }: KeyRequest, { contentType, meta }
 }
 
 /** Null: no expiry, whatever the bucket's default. */
-export function readTtl(fields: Fields, defaults: Defaults): number | null | undefined {
+function readTtl(fields: Fields, defaults: Defaults): number | null | undefined {
   const { ttl } = fields
   return ttl === undefined ? defaults.ttlMs : (readField(OPTIONS.ttl, ttl) ?? null)
 }

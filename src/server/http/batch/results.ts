@@ -64,7 +64,7 @@ export function problemResult({ code, detail, fields, headers }: Problem): Resul
   return result
 }
 
-export function failureResult(scope: ResultScope, asked: Asked, outcome: Failure | Rejected): Result {
+function failureResult(scope: ResultScope, asked: Asked, outcome: Failure | Rejected): Result {
   if (outcome.type === 'rejected') return problemResult(refusalOfRejected(outcome))
   return withReceipt(problemResult(problemOfFailure(outcome, asked.conditions)), scope, asked, outcome)
 }

@@ -15,7 +15,7 @@ import { poll } from './poll.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
 /** The most unconfigured buckets in one listing. Any client can create one, so their number has no bound. */
-export const UNCONFIGURED_LISTED_MAX = 10_000
+const UNCONFIGURED_LISTED_MAX = 10_000
 
 type BucketListingDeps = StorageLayer & ControlPlane
 
