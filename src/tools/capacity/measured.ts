@@ -39,14 +39,14 @@ export interface CostModel {
 
 /** The CPU microseconds of one operation, summed over three nodes, by benchmark row. */
 export const MEASURED_ROWS = {
-  'http-get-64': 217,
-  'http-put-64': 538,
-  'pipelined-lww-get': 40,
-  'pipelined-lww-put': 160,
-  'large-get': 334,
-  'large-put': 2152,
-  'hot-get': 592,
-  'hot-cached-get': 213,
+  'http-get-64': 209,
+  'http-put-64': 551,
+  'pipelined-lww-get': 31.9,
+  'pipelined-lww-put': 124,
+  'large-get': 239,
+  'large-put': 1691,
+  'hot-get': 218,
+  'hot-cached-get': 121,
 }
 /**
  * The planner assumes an AMD EPYC core, so that a plan does not change with the machine that ran the benchmark. On that
@@ -55,8 +55,8 @@ export const MEASURED_ROWS = {
 export const REFERENCE_CORE_SHARE = 0.6
 /** The bytes of one operation between the client and its node, and between the nodes. */
 export const MEASURED_TRAFFIC = {
-  'http-get-64': { clientBytes: 792, peerBytes: 41.8 },
-  'http-put-64': { clientBytes: 708, peerBytes: 343 },
+  'http-get-64': { clientBytes: 793, peerBytes: 45 },
+  'http-put-64': { clientBytes: 728, peerBytes: 357 },
 }
 /** The replicas that those reads and writes reached, and the sizes of their keys and values. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
@@ -89,7 +89,7 @@ export const MEASURED: CostModel = {
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
   restart: { each: 4e-6, perByte: 8e-9 },
   rebuild: { each: 15e-6, perByte: 9e-9 },
-  processBytes: 177e6,
+  processBytes: 186e6,
 }
 
 export function costFor(cost: Cost, bytes: number): number {
