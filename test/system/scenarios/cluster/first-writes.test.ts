@@ -97,7 +97,7 @@ test('beside a member of feature level 2, a creation needs every member', async 
   await scenario.restart(r2)
   expect(await prepare(scenario, r0, 'atomic')).toEqual(READY)
   // One member's commit decides. The other does not serve the bucket until it has committed too.
-  await scenario.until(() => [r1, r2].every((host) => nodeOf(host).components?.buckets.isFinalized(BUCKET)))
+  await scenario.until(() => [r1, r2].every((host) => host.node?.components?.buckets.isFinalized(BUCKET)))
   expect(modes(scenario)).toEqual(['atomic'])
 })
 
