@@ -138,7 +138,7 @@ export class KeyCoordinator {
     return base ? this.#putOn(base, options, arrivedAt) : this.#readAndPut(started, options, arrivedAt)
   }
 
-  /** This is no `async` function, because each waiting write would keep its frame alive. */
+  /** This function is not `async`, because each waiting write would keep its frame alive. */
   #putOn({ started, context, token, read }: PutBase, options: PutOptions, arrivedAt: HybridTime): Promise<PutOutcome> {
     const { plan } = started
     const lifetimeMs = lifetimeOf(this.#deps, plan.settings, options, arrivedAt)

@@ -41,11 +41,12 @@ export function storedOutcome(
   const isShown = !isGone && isLive(version, nowMs) && !isRefused(written, version)
   let siblings = isShown ? 1 : 0
   for (const answer of priorState(result)) if (answer.siblings > siblings) siblings = answer.siblings
+  // If the version is gone, the client has not seen its successors, so the replicas' contexts are left out.
+  const replies = isGone ? null : result
   const stored: Stored = {
     type: 'stored',
     created: isCreation(version, hadLiveValue, context),
-    // If the version is gone, the client has not seen its successors, so the replicas' contexts are left out.
-    context: options.ignoresContext ? EMPTY_CONTEXT : contextAfter(context, version, isGone ? null : result),
+    context: options.ignoresContext ? EMPTY_CONTEXT : contextAfter(context, version, replies),
     version: version.dot,
     siblings,
     // If the one live version is not this write, the ETag matches nothing and a later If-Match fails, as it should.

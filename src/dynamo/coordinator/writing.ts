@@ -94,7 +94,7 @@ class QuorumWrite implements RoundOwner {
   #roundStartedAt = 0
   #membersDigest: string | undefined
   #earlierResults: readonly WriteRoundResult[] = NO_RESULTS
-  /** The write is in progress while its caller waits, and until each of its rounds has ended. This counts those. */
+  /** The rounds that have not ended, plus one while the caller waits. At 0 the write is no longer in progress. */
   #unfinished = 1
 
   constructor(
