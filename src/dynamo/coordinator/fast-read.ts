@@ -1,7 +1,7 @@
 // The fast path of a read, which costs one small object for each key. It reads the local copy and asks as many other
 // primaries as the quorum needs. It succeeds if they all hold the same versions, none has expired, and the cluster has
 // not changed. `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
-// Otherwise it hands over to the full round (`read-round.ts`), which adopts the requests that have been sent.
+// Otherwise it hands over to the full round, which adopts the requests that have been sent (`read-handover.ts`).
 //
 // Invariant: the fast path reaches only the result that the full round would reach from the same answers.
 
@@ -21,7 +21,7 @@ import { type KeyPlan, nameOfOtherKey } from './plan.ts'
 import { asksAll, slowLast } from './read-targets.ts'
 import type { ReadingDeps } from './reading.ts'
 import { repairIfBehind } from './write-back.ts'
-import type { ReadsInFlight } from './read-round.ts'
+import type { SentReads } from './read-handover.ts'
 import type { Expectation, ReadAnswer, ReplicaRead } from './replica-answers.ts'
 import type { Queued } from './replica-batches.ts'
 
@@ -33,7 +33,7 @@ export interface ReadRules {
   /** Finishes from the agreed state, or returns false if a full round is needed. `latestMs` is the latest clock. */
   conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
   /** Continues the read in a full round, which adopts its requests. */
-  inFull(at: number, inFlight: ReadsInFlight): void
+  inFull(at: number, sent: SentReads): void
 }
 
 /** State shared by the reads of one call. `plan` is the plan of an arbitrary one of its keys. */
@@ -122,10 +122,6 @@ class FastRead
 
   get question(): ReplicaRead {
     return this
-  }
-
-  get batch(): RequestBatch {
-    return this.#fastPath.batch
   }
 
   get deadlineAt(): number {

@@ -49,8 +49,8 @@ import { baseReadPlan, byPrimaries, type KeyPlan, startPlan } from './plan.ts'
 import { givenBase, type PutBase, readBase } from './put-base.ts'
 import { QuorumReachability } from './quorum-reachability.ts'
 import { ReadFastPath } from './fast-read.ts'
-import type { ReadsInFlight } from './read-round.ts'
-import { agreedResult, readUnderCurrentSettings } from './reading.ts'
+import { handedOver } from './read-handover.ts'
+import { agreedResult, readUnderCurrentSettings, type SetUpRound } from './reading.ts'
 import { salvage } from './salvage.ts'
 import type { TimestampDeps } from './timestamps.ts'
 import { type TouchDeps, Touching } from './touching.ts'
@@ -93,13 +93,13 @@ export class KeyCoordinator {
         call.resolve(options.ignoresContext ? valuesOf(plan, found) : answerOf(plan, found), at)
         return true
       },
-      inFull: (at, inFlight) => answer(call, this.get(optionsAt(call, at), inFlight), at),
+      inFull: (at, sent) => answer(call, this.get(optionsAt(call, at), batch, handedOver(sent, batch)), at),
     })
   }
 
-  /** A GET in full rounds. `inFlight` are the requests of the fast path, if it has handed the read over. */
-  async get(options: GetOptions, inFlight: ReadsInFlight | null = null): Promise<GetOutcome> {
-    const started = this.#start(options, inFlight?.batch)
+  /** A GET in full rounds. A read that has begun on the fast path brings its batch and the setup of its first round. */
+  async get(options: GetOptions, batch?: RequestBatch, setUpFirst?: SetUpRound): Promise<GetOutcome> {
+    const started = this.#start(options, batch)
     if ('type' in started) return started
     if (options.salvage) return salvage(this.#deps, started.plan)
     const { explanation } = started
@@ -111,7 +111,7 @@ export class KeyCoordinator {
       unchanged,
       mustInclude,
       explanation,
-      inFlight,
+      setUpFirst,
     )
     // The context's versions may have been evicted. A miss is never stale, so report one, unless a fallback answered.
     if (read.type === 'context-not-reached' && plan.settings.eviction && read.receipt.hinted === 0)

@@ -11,7 +11,6 @@
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import { type Conflict, EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../../core/causality/key-state.ts'
-import { sameVersions } from '../../core/causality/key-state-digest.ts'
 import { greatestTimestamp } from '../../core/causality/version.ts'
 import {
   beginRead,
@@ -26,7 +25,6 @@ import {
 import type { KeyName } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
-import type { RequestBatch } from './batch.ts'
 import type { Explanation } from './explanation.ts'
 import { QuorumRound } from './fan-out.ts'
 import { type Expectation, NOTHING_MISSING, type ReadAnswer } from './replica-answers.ts'
@@ -49,17 +47,9 @@ export interface ReadRoundParams extends ReadParams {
   readonly trace: string | null
   /** Whether a key state has a live version. */
   readonly isLive: (keyState: KeyState) => boolean
-  /** The requests that the fast path has already sent. Their members come first in `primaries`. */
-  readonly inFlight?: ReadsInFlight | null
 }
 
-/** The requests that a fast read (`fast-read.ts`) sent before it handed over. */
-export interface ReadsInFlight {
-  readonly batch: RequestBatch
-  hasAsked(member: string): boolean
-  /** Passes the answer of a member that was asked to `done`, now or when it arrives. */
-  adopt(member: string, done: (answer: ReadAnswer) => void): void
-}
+export type ReadableReplicas = Pick<Replicas, 'reachable' | 'read'>
 
 export type Answered = Extract<ReadAnswer, { type: 'answered' }>
 
@@ -96,7 +86,7 @@ const DEADLINE = { type: 'deadline' } as const
 type ReadRole = 'primary' | 'fallback'
 
 export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
-  readonly #replicas: Replicas
+  readonly #replicas: ReadableReplicas
   readonly #params: ReadRoundParams
   readonly #explanation: Explanation | null
   readonly #onLate: OnLate
@@ -124,7 +114,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   readonly #resolve: (result: ReadRoundResult) => void
 
   constructor(
-    replicas: Replicas,
+    replicas: ReadableReplicas,
     params: ReadRoundParams,
     explanation: Explanation | null,
     onLate: OnLate,
@@ -243,16 +233,10 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     const done = (answer: ReadAnswer): void => this.receive(member, role, answer)
     const explanation = this.#explanation
     this.#note({ type: 'sent', replica: member })
-    const { name, mustInclude, trace, inFlight } = this.#params
+    const { name, mustInclude, trace } = this.#params
     const { clock, deadlineAt } = this.fanOut
     const fallback = role === 'fallback'
     const question = { name, fallback, expect: fallback ? null : this.#expect, mustInclude, trace }
-    if (inFlight?.hasAsked(member)) {
-      return inFlight.adopt(member, (answer) => {
-        if (isAdoptable(answer, question.expect)) done(answer)
-        else this.#replicas.read(member, question, deadlineAt, done)
-      })
-    }
     if (explanation === null) return this.#replicas.read(member, question, deadlineAt, done)
     const startedAt = clock.monotonic()
     this.#replicas.read(member, question, deadlineAt, (answer) => {
@@ -360,14 +344,6 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
 /** Skips the merge for the first key state, unless it has token tombstones, which may make the merge drop a version. */
 function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
   return a === EMPTY_KEY_STATE && b.tokenTombstones.length === 0 ? b : mergeKeyStates(a, b, conflict)
-}
-
-/**
- * An answer of `same` refers to the local copy that the fast path read. It is useless if that copy has changed since.
- */
-function isAdoptable(answer: ReadAnswer, expect: Expectation | null): boolean {
-  if (answer.type !== 'answered' || !answer.same) return true
-  return expect !== null && sameVersions(answer.keyState ?? EMPTY_KEY_STATE, expect.keyState ?? EMPTY_KEY_STATE)
 }
 
 /** For an explanation. A fallback of a read stands in for no particular primary. */

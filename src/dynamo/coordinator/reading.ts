@@ -19,10 +19,16 @@ import { readGuarantee, readOverlapNeeded, VOLATILE_QUORUM_MS_MAX } from '../../
 import { readVerdict } from '../../core/quorum/read-tally.ts'
 import { invariant } from '../../errors.ts'
 import { diagnosticsOf, type Explanation } from './explanation.ts'
-import { FanOut, type SharedFanOuts } from './fan-out.ts'
+import type { FanOut, SharedFanOuts } from './fan-out.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from './plan.ts'
-import { type OnLate, ReadRound, type ReadRoundParams, type ReadRoundResult, type ReadsInFlight } from './read-round.ts'
+import {
+  type OnLate,
+  type ReadableReplicas,
+  ReadRound,
+  type ReadRoundParams,
+  type ReadRoundResult,
+} from './read-round.ts'
 import { asksAll, readOrder, type ReadTargetDeps, slowLast } from './read-targets.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
 import {
@@ -54,33 +60,38 @@ export interface ReadResult {
   readonly mayMissWrites: boolean
 }
 
+/** When a round began, and whom it asks. */
+export interface RoundSetup {
+  /** In monotonic time. */
+  readonly startedAt: number
+  readonly membersDigest: string | undefined
+  readonly fanOut: FanOut
+  readonly replicas: ReadableReplicas
+  /** In the order in which they are asked. */
+  readonly primaries: readonly string[]
+  readonly askAll: boolean
+}
+
+export type SetUpRound = (deps: ReadingDeps, plan: KeyPlan, round: number) => RoundSetup
+
 /** Nearly every read needs one round. Steps 2 and 4 of `read` have the reasons for another. */
 const ROUNDS_MAX = 4
 
 /**
- * `mustInclude` are the dots of the client's context, which the result has to cover. `fromFastPath` are the requests
- * that the fast path has already sent, if it has handed the read over.
+ * `mustInclude` are the dots of the client's context, which the result has to cover. Only a read that has begun
+ * elsewhere needs `setUpFirst` (`read-handover.ts`).
  */
 export async function read(
   deps: ReadingDeps,
   plan: KeyPlan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
-  fromFastPath: ReadsInFlight | null = null,
+  setUpFirst: SetUpRound = setUpRound,
 ): Promise<ReadResult | Failure> {
   for (let round = 1; ; round++) {
     // 1. Merge the key states of R replicas.
-    const inFlight = round === 1 ? fromFastPath : null
-    const viewAtStart = inFlight ? inFlight.batch.view : deps.clusterView()
-    const membersDigest = viewAtStart?.membersDigest
-    const startedAt = inFlight?.batch.startedAt ?? deps.clock.monotonic()
-    const merged = await new Promise<ReadRoundResult>((resolve) => {
-      // A read that was handed over needs a timer of its own, because its hedge delay may have passed.
-      const fanOut = inFlight
-        ? new FanOut(deps.clock, plan.deadlineAt, deps.hedgeMs, startedAt)
-        : deps.fanOuts.get(plan.deadlineAt, startedAt)
-      fanOut.run(readRoundOf(deps, plan, mustInclude, explanation, round, inFlight, resolve))
-    })
+    const setup = round === 1 ? setUpFirst(deps, plan, round) : setUpRound(deps, plan, round)
+    const merged = await runRound(deps, plan, setup, mustInclude, explanation)
     const failure = failureOf(plan, merged, explanation)
     if (failure) return failure
 
@@ -110,12 +121,52 @@ export async function read(
     // acknowledged no longer counts. While the partition moves, the other ring layout must hold the result too.
     const { keyState } = result
     const isStable = !isExpiryDisputed && refusal !== 'overtaken'
-    let mayBeStrict = aimsAtStrict && isStable && !hasClusterChanged(plan, membersDigest, deps.clusterView())
+    let mayBeStrict = aimsAtStrict && isStable && !hasClusterChanged(plan, setup.membersDigest, deps.clusterView())
     if (mayBeStrict && plan.others !== null)
       mayBeStrict = plan.isBinding && (await writeBackToOthers(deps, plan, plan.others, merged, keyState, nowMs))
-    const primariesHolding = mayBeStrict && isPrompt(deps, plan, startedAt) ? back.holding : 0
+    const primariesHolding = mayBeStrict && isPrompt(deps, plan, setup.startedAt) ? back.holding : 0
     return readResultOf(plan, result, nowMs, primariesHolding)
   }
+}
+
+function setUpRound(deps: ReadingDeps, plan: KeyPlan, round: number): RoundSetup {
+  const { clock, clusterView, fanOuts, replicas } = deps
+  const startedAt = clock.monotonic()
+  return {
+    startedAt,
+    membersDigest: clusterView()?.membersDigest,
+    fanOut: fanOuts.get(plan.deadlineAt, startedAt),
+    replicas,
+    primaries: slowLast(readOrder(deps, plan), replicas.slow),
+    askAll: round > 1 || asksAll(deps, plan),
+  }
+}
+
+function runRound(
+  deps: ReadingDeps,
+  plan: KeyPlan,
+  { fanOut, replicas, primaries, askAll }: RoundSetup,
+  mustInclude: DotSet | null,
+  explanation: Explanation | null,
+): Promise<ReadRoundResult> {
+  const params: ReadRoundParams = {
+    self: plan.self,
+    name: plan.name,
+    conflict: policyOf(plan.settings).rule,
+    primaries,
+    fallbacks: plan.fallbacks,
+    required: plan.r,
+    sloppy: plan.sloppy,
+    overlap: readOverlapNeeded(plan.n, plan.r, plan.bucketW),
+    askAll,
+    mustInclude,
+    silent: plan.silent,
+    skipsSilent: plan.skipsSilent,
+    trace: plan.options.trace ?? null,
+    isLive: (keyState) => hasLiveVersion(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),
+  }
+  const onLate: OnLate = (member, late, keyState) => repairIfBehind(deps, plan, member, late, keyState)
+  return new Promise((resolve) => fanOut.run(new ReadRound(replicas, params, explanation, onLate, resolve)))
 }
 
 function mayRepeat({ clock }: ReadingDeps, plan: KeyPlan, round: number): boolean {
@@ -205,7 +256,7 @@ function isPrompt({ clock }: Pick<ReadingDeps, 'clock'>, { settings }: KeyPlan, 
 }
 
 // A read is repeated only if the settings changed again during the previous attempt.
-const CHANGES_MAX = 3
+const READS_MAX = 3
 /** A round needs at least this much time, because the timers of peer requests are coarse. */
 const ROUND_MS_MIN = 10
 
@@ -226,11 +277,10 @@ export async function readUnderCurrentSettings(
   readPlanOf: (plan: KeyPlan) => KeyPlan,
   mustInclude: DotSet | null,
   explanation: Explanation | null,
-  fromFastPath: ReadsInFlight | null = null,
+  setUpFirst: SetUpRound = setUpRound,
 ): Promise<ReadUnderSettings> {
   let plan = first
-  for (let round = 1; ; round++) {
-    const inFlight = round === 1 ? fromFastPath : null
+  for (let reads = 1; ; reads++) {
     let readPlan = readPlanOf(plan)
     const linksComingUp = reach?.enough(readPlan, plan.r)
     if (linksComingUp) {
@@ -238,9 +288,9 @@ export async function readUnderCurrentSettings(
       // A read before a write gets a share of the time that is left.
       readPlan = readPlanOf(plan)
     }
-    const found = await read(deps, readPlan, mustInclude, explanation, inFlight)
+    const found = await read(deps, readPlan, mustInclude, explanation, reads === 1 ? setUpFirst : setUpRound)
     const again = planAgain(plan, deps.clusterView())
-    if (again === plan || round === CHANGES_MAX) return { plan, found }
+    if (again === plan || reads === READS_MAX) return { plan, found }
     const isOutOfTime = deps.clock.monotonic() + ROUND_MS_MIN >= plan.deadlineAt
     // A round without time would only hide the cause behind a missing quorum.
     if (found.type === 'context-not-reached' && isOutOfTime) return { plan, found }
@@ -250,50 +300,6 @@ export async function readUnderCurrentSettings(
       return { plan, found: found.guarantee === 'strict' ? { ...found, guarantee: 'eventual' } : found }
     plan = again
   }
-}
-
-function readRoundOf(
-  deps: ReadingDeps,
-  plan: KeyPlan,
-  mustInclude: DotSet | null,
-  explanation: Explanation | null,
-  round: number,
-  inFlight: ReadsInFlight | null,
-  resolve: (result: ReadRoundResult) => void,
-): ReadRound {
-  const params: ReadRoundParams = {
-    self: plan.self,
-    name: plan.name,
-    conflict: policyOf(plan.settings).rule,
-    primaries: primariesInOrder(deps, plan, inFlight),
-    inFlight,
-    fallbacks: plan.fallbacks,
-    required: plan.r,
-    sloppy: plan.sloppy,
-    overlap: readOverlapNeeded(plan.n, plan.r, plan.bucketW),
-    askAll: round > 1 || asksAllAtFirst(deps, plan, inFlight),
-    mustInclude,
-    silent: plan.silent,
-    skipsSilent: plan.skipsSilent,
-    trace: plan.options.trace ?? null,
-    isLive: (keyState) => hasLiveVersion(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),
-  }
-  const onLate: OnLate = (member, late, keyState) => repairIfBehind(deps, plan, member, late, keyState)
-  return new ReadRound(deps.replicas, params, explanation, onLate, resolve)
-}
-
-/** The members that the fast path has asked come first, so that the round adopts their requests. */
-function primariesInOrder(deps: ReadingDeps, plan: KeyPlan, inFlight: ReadsInFlight | null): readonly string[] {
-  const { slow } = deps.replicas
-  if (inFlight === null) return slowLast(readOrder(deps, plan), slow)
-  return slowLast(plan.primaries, slow).toSorted((a, b) => Number(inFlight.hasAsked(b)) - Number(inFlight.hasAsked(a)))
-}
-
-/** A read that was handed over keeps the fast path's choice. */
-function asksAllAtFirst(deps: ReadingDeps, plan: KeyPlan, inFlight: ReadsInFlight | null): boolean {
-  if (inFlight === null) return asksAll(deps, plan)
-  const asked = plan.primaries.filter((primary) => primary === plan.self || inFlight.hasAsked(primary))
-  return asked.length > plan.r
 }
 
 function failureOf(plan: KeyPlan, result: ReadRoundResult, explanation: Explanation | null): Failure | null {

@@ -30,7 +30,7 @@ async function verdictWhere(hangs: (member: string) => boolean): Promise<[string
   }
   const { promise, resolve } = Promise.withResolvers<ReadRoundResult>()
   const round = new ReadRound(
-    replicas as Replicas,
+    replicas,
     {
       self: 'x',
       name: { partition: 3, bucket: 'b', key: 'k' },

@@ -304,7 +304,7 @@ test('a read succeeds with the R-th complete primary, and returns exactly the un
       }
       let reported: { readonly result: ReadRoundResult; readonly at: number } | null = null
       const round = new ReadRound(
-        replicas as Replicas,
+        replicas,
         {
           ...{ self: 'x', name: NAME, conflict: 'siblings', primaries: members.primaries, fallbacks: [], required },
           ...{ sloppy: false, askAll, mustInclude: null, trace: null, isLive: () => false },
