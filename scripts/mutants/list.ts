@@ -303,7 +303,11 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'deletion-collected-without-proof',
     guarantee: 'G4',
     edits: [
-      edit('core/causality/record.ts', '  if (!contextOf(record, clock).isSubsetOf(stable)) return record\n', ''),
+      edit(
+        'core/causality/record-pruning.ts',
+        '  if (!contextOf(record, clock).isSubsetOf(stable)) return record\n',
+        '',
+      ),
       edit('dynamo/replica/pruning.ts', '  if (kept !== record) assertProvedSafe(record, given)\n', ''),
     ],
   },
@@ -620,7 +624,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G4, G15',
     edits: [
       edit(
-        'core/causality/record.ts',
+        'core/causality/record-pruning.ts',
         'tokenTombstones: uniteTokenTombstones(record.tokenTombstones, tokenTombstonesOf(purgeable, true)),',
         'tokenTombstones: record.tokenTombstones,',
       ),

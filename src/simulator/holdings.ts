@@ -2,7 +2,8 @@
 // truth.
 
 import type { Ring } from '../core/ring/ring.ts'
-import { decodeRecord, type KeyRecord, knows } from '../core/causality/record.ts'
+import { type KeyRecord, knows } from '../core/causality/record.ts'
+import { decodeRecord } from '../core/causality/record-encoding.ts'
 import type { Dot } from '../core/causality/dot.ts'
 import type { Storage } from '../dynamo/storage/storage.ts'
 import type { KeyHistory } from './history.ts'

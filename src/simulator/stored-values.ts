@@ -2,7 +2,7 @@
 // or on its counts.
 
 import { crc32 } from 'node:zlib'
-import { decodeRecord } from '../core/causality/record.ts'
+import { decodeRecord } from '../core/causality/record-encoding.ts'
 import { refOf, type ValueRef, withValue } from '../core/causality/value-ref.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { KeyName } from '../core/ring/partition.ts'

@@ -3,7 +3,8 @@
 
 import { decodeDotSet, encodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { decodeRecord, encodeRecord, mergeIntoRecord, keyStateOf } from '../../../src/core/causality/record.ts'
+import { mergeIntoRecord, keyStateOf } from '../../../src/core/causality/record.ts'
+import { decodeRecord, encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { decodeKeyState, encodeKeyState, mergeKeyStates, type KeyState } from '../../../src/core/causality/key-state.ts'
 import { type Harness, harness, assertProperty } from '../harness.ts'
 import { dotsGrammar, shapeOfDots, shapeOfKeyState, keyStateGrammar } from './core-drafts.ts'

@@ -17,36 +17,13 @@
 // Invariants: dots(S) ⊆ K, and past ∩ K = ∅. The second is restored lazily, whenever the record is touched, since K
 // only grows.
 
-import { ByteReader, ByteWriter, MalformedBytes, Split } from '../bytes.ts'
-import { sameDot, type Dot, type Actor, ACTOR_BYTES } from './dot.ts'
+import { sameDot, type Dot, type Actor } from './dot.ts'
 import { DotSet } from './dot-set.ts'
-import { hybridFromMs } from './hybrid-clock.ts'
-import { NONE_RETIRED } from './actor.ts'
-import { type ActorList, placeOf, sharedActors } from './actor-list.ts'
 import { Span } from './span.ts'
-import { decodeDot, decodeSteady, encodeSteady, HAS_REFS, isSteady, looksSteady, STEADY } from './steady-record.ts'
 import { MERGE_POLICIES } from './merge-policy.ts'
-import { isReferenced } from './value-ref.ts'
 import type { Version } from './version.ts'
-import {
-  type TokenTombstone,
-  tokenTombstonesOf,
-  decodeTokenTombstones,
-  encodeTokenTombstones,
-  sameTokenTombstones,
-  tombstonesSince,
-  uniteTokenTombstones,
-  writesOf,
-} from './attempts.ts'
-import {
-  type Conflict,
-  decodeVersions,
-  encodeVersions,
-  holds,
-  mergeVersions,
-  type KeyState,
-  type Knowledge,
-} from './key-state.ts'
+import { type TokenTombstone, tokenTombstonesOf, sameTokenTombstones, uniteTokenTombstones } from './attempts.ts'
+import { type Conflict, holds, mergeVersions, type KeyState, type Knowledge } from './key-state.ts'
 
 export interface KeyRecord {
   /** In dot order. */
@@ -58,9 +35,8 @@ export interface KeyRecord {
 }
 
 // Records are immutable, so they can share these.
-const NO_DOTS: DotSet = DotSet.empty()
-const NO_TOKEN_TOMBSTONES: readonly TokenTombstone[] = []
-const NO_VERSIONS: readonly Version[] = []
+export const NO_DOTS: DotSet = DotSet.empty()
+export const NO_TOKEN_TOMBSTONES: readonly TokenTombstone[] = []
 
 export const EMPTY_RECORD: KeyRecord = { versions: [], past: NO_DOTS, span: null, tokenTombstones: NO_TOKEN_TOMBSTONES }
 
@@ -69,7 +45,7 @@ export function isEmptyRecord(record: KeyRecord): boolean {
   return record.versions.length === 0 && record.past.isEmpty && record.tokenTombstones.length === 0
 }
 
-function spanOf(record: KeyRecord): Span {
+export function spanOf(record: KeyRecord): Span {
   return record.span ?? versionSpan(record.versions)
 }
 
@@ -291,174 +267,5 @@ function sameRecord(a: KeyRecord | undefined, b: KeyRecord | null): boolean {
     spanOf(a).equals(spanOf(b)) &&
     a.past.equals(b.past) &&
     sameTokenTombstones(a.tokenTombstones, b.tokenTombstones)
-  )
-}
-
-/**
- * Drops causal metadata that is no longer needed. Returns the same object if nothing changes, and null if nothing is
- * left.
- * - The past shrinks to the dots that the local clock lacks.
- * - The span is dropped once `stable`, the intersection of the clocks that all primary replicas reported, covers the
- *   whole context.
- * - A stable record also drops token tombstones older than `forgetTokensBeforeMs`.
- *
- * It is not enough that every replica has the versions. The dots that a duplicate attempt or a last-writer-wins loser
- * superseded are in the context, but not in the history of any remaining version.
- */
-export function strip(
-  record: KeyRecord,
-  clock: DotSet,
-  stable: DotSet,
-  forgetTokensBeforeMs: number,
-): KeyRecord | null {
-  if (record.span === null && record.past.isEmpty && record.tokenTombstones.length === 0) return record
-  const past = record.past.subtract(clock)
-  const isStable = record.versions.every((v) => stable.has(v.dot)) && contextOf(record, clock).isSubsetOf(stable)
-  const tokenTombstones =
-    isStable && past.isEmpty
-      ? tombstonesSince(record.tokenTombstones, hybridFromMs(forgetTokensBeforeMs))
-      : record.tokenTombstones
-  const span = isStable ? null : record.span
-  if (span === record.span && past.equals(record.past) && tokenTombstones.length === record.tokenTombstones.length)
-    return record
-  const next: KeyRecord = { versions: record.versions, past, span, tokenTombstones }
-  return isEmptyRecord(next) ? null : next
-}
-
-/**
- * Undoes `strip` before the clock is discarded after corruption, so that the record alone lists all that it has seen.
- */
-export function unstrip(record: KeyRecord, clock: DotSet): KeyRecord {
-  const context = contextOf(record, clock)
-  const past = context.subtract(DotSet.of(...record.versions.map((v) => v.dot)))
-  return { versions: record.versions, past, span: context.tops(), tokenTombstones: record.tokenTombstones }
-}
-
-/**
- * Tombstone GC. Removes the versions that `isPurgeable` selects (tombstones and long-expired versions) once `stable`, the
- * intersection of the primary replicas' clocks, covers the record's whole context. From then on no replica can mistake
- * a superseded version for a new one. A duplicate attempt has its own dot and can still arrive, so a token tombstone
- * stays behind.
- *
- * Returns the same object if there is nothing to purge.
- */
-export function purge(
-  record: KeyRecord,
-  clock: DotSet,
-  stable: DotSet,
-  isPurgeable: (version: Version) => boolean,
-): KeyRecord | null {
-  // Purge the attempts of one write together; otherwise the first token tombstone would remove the others too early.
-  const purgeable = writesOf(record.versions).flatMap(({ write, attempts }) =>
-    isPurgeable(write) ? attempts : NO_VERSIONS,
-  )
-  if (purgeable.length === 0) return record
-  if (!record.past.subtract(clock).isEmpty) return record
-  if (!contextOf(record, clock).isSubsetOf(stable)) return record
-  const next: KeyRecord = {
-    ...record,
-    past: NO_DOTS,
-    versions: record.versions.filter((version) => !purgeable.includes(version)),
-    span: spanOf(record),
-    tokenTombstones: uniteTokenTombstones(record.tokenTombstones, tokenTombstonesOf(purgeable, true)),
-  }
-  return isEmptyRecord(next) ? null : next
-}
-
-// ── Encoding: flags | actors | [span] | [past] | [token tombstones] | versions. See also steady-record.ts. ──
-
-const SPAN = 1
-const PAST = 2
-const TOKEN_TOMBSTONES = 4
-
-const scratch = new ByteWriter()
-
-export function encodeRecord(record: KeyRecord): Buffer {
-  write(record)
-  return scratch.take()
-}
-
-/** Like `encodeRecord`, but a large final value is referenced instead of copied and must not change afterwards. */
-export function splitRecord(record: KeyRecord): Buffer | Split {
-  write(record)
-  return scratch.takeSplit()
-}
-
-function write(record: KeyRecord): void {
-  const { versions, past, span, tokenTombstones } = record
-  const writer = scratch
-  writer.begin()
-  const [only] = versions
-  const hasOnlyVersions = span === null && past.isEmpty && tokenTombstones.length === 0
-  if (hasOnlyVersions && only && versions.length === 1 && isSteady(only)) {
-    encodeSteady(writer, only)
-    return
-  }
-  const parts = (span ? SPAN : 0) | (past.isEmpty ? 0 : PAST) | (tokenTombstones.length > 0 ? TOKEN_TOMBSTONES : 0)
-  writer.u8(parts | (versions.some(isReferenced) ? HAS_REFS : 0))
-  const actors = actorsOf(record)
-  writer.varint(actors.length)
-  for (const actor of actors) writer.actor(actor)
-  if (span && actors === span.actors) for (const top of span.tops) writer.varint(top)
-  else if (span) for (const actor of actors) writer.varint(span.top(actor))
-  if (!past.isEmpty) past.encode(writer)
-  if (tokenTombstones.length > 0) encodeTokenTombstones(writer, tokenTombstones, actors)
-  encodeVersions(writer, versions, actors, NONE_RETIRED)
-}
-
-/** The record's actor table: every actor of the versions and the span, sorted. */
-function actorsOf({ versions, span }: KeyRecord): ActorList {
-  const [first] = versions
-  if (first && versions.length === 1 && span === null) return [first.dot.actor]
-  if (span && areAmong(versions, span.actors)) return span.actors
-  return [...new Set([...(span?.actors ?? []), ...versions.map(({ dot }) => dot.actor)])].sort()
-}
-
-const decodedActors: Actor[] = []
-
-function areAmong(versions: readonly Version[], actors: ActorList): boolean {
-  for (const { dot } of versions) if (placeOf(actors, dot.actor) < 0) return false
-  return true
-}
-
-/** Throws `MalformedBytes`; values are views on the input. */
-export function decodeRecord(bytes: Uint8Array | Split): KeyRecord {
-  const reader = new ByteReader(bytes)
-  const flags = reader.u8()
-  if ((flags & ~HAS_REFS) >= STEADY)
-    return { versions: [decodeSteady(flags, reader)], past: NO_DOTS, span: null, tokenTombstones: NO_TOKEN_TOMBSTONES }
-  if (flags & ~(SPAN | PAST | TOKEN_TOMBSTONES | HAS_REFS)) throw new MalformedBytes('unknown record flags')
-  const count = reader.count(ACTOR_BYTES)
-  for (let i = 0; i < count; i++) {
-    const actor = reader.actor()
-    if (i > 0 && actor <= (decodedActors[i - 1] as Actor)) throw new MalformedBytes('actors out of order')
-    decodedActors[i] = actor
-  }
-  const actors = sharedActors(decodedActors, count)
-  const span = flags & SPAN ? decodeSpan(reader, actors) : null
-  const past = flags & PAST ? DotSet.decode(reader) : NO_DOTS
-  const tokenTombstones = flags & TOKEN_TOMBSTONES ? decodeTokenTombstones(reader, actors) : NO_TOKEN_TOMBSTONES
-  const versions = decodeVersions(reader, actors, NONE_RETIRED)
-  reader.end()
-  return { versions, past, span, tokenTombstones }
-}
-
-/** The dot of a steady record's only version; null if the bytes are not a steady record. */
-export function ownDotOf(bytes: Uint8Array | Split): Dot | null {
-  if (!looksSteady(bytes instanceof Split ? bytes.head : bytes)) return null
-  const reader = new ByteReader(bytes)
-  reader.u8()
-  return decodeDot(reader)
-}
-
-/** Reads one counter per actor in the table. 0 marks an actor that only a version refers to. */
-function decodeSpan(reader: ByteReader, actors: ActorList): Span {
-  // `map` would change the kind of its result's elements, which is a call into V8's runtime.
-  const tops: number[] = []
-  while (tops.length < actors.length) tops.push(reader.varint())
-  if (!tops.includes(0)) return new Span(actors, tops)
-  return new Span(
-    actors.filter((_, i) => tops[i] !== 0),
-    tops.filter((top) => top !== 0),
   )
 }

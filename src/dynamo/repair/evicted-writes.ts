@@ -8,7 +8,7 @@
 import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { timestampAfter } from '../../core/causality/hybrid-clock.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { greatestTimestamp } from '../../core/causality/version.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'

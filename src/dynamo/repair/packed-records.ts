@@ -18,7 +18,8 @@
 import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'
 import type { Actor, Dot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
-import { decodeRecord, type KeyRecord } from '../../core/causality/record.ts'
+import type { KeyRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'
 import { KEY_BYTES_MAX, STORED_NAME_BYTES_MAX } from '../../support/protocol/fields.ts'
 

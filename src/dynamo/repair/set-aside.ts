@@ -7,7 +7,7 @@
 import { bucketNameOf } from '../../core/bucket-generation.ts'
 import { contentEncodingOf, userMetaOf } from '../../core/causality/content-encoding.ts'
 import { sameDot } from '../../core/causality/dot.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'
 import { compareByTimestamp, type Version } from '../../core/causality/version.ts'
 import { hash64, hexOf } from '../../core/hash64.ts'

@@ -1,7 +1,7 @@
 // Estimates how much memory a node's tombstones and expiry markers take. Records are ordered by the hashes of their keys,
 // so the first few of a partition are a fair sample of it.
 
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { bringsValue } from '../replica/write-limits.ts'
 import { INDEX_BYTES_PER_KEY } from '../storage/index-page.ts'
 import type { Memtable } from '../storage/memtable.ts'

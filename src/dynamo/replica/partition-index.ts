@@ -4,7 +4,8 @@
 // Invariant: a tree always equals one rebuilt from scratch. While it is being built, it contains exactly the records up
 // to the scan position. Buckets with eviction are in no tree, because their replicas need not hold the same keys.
 
-import { decodeRecord, type KeyRecord } from '../../core/causality/record.ts'
+import type { KeyRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { keyDigest } from '../../core/merkle/key-digest.ts'
 import { LEAVES, MerkleTree } from '../../core/merkle/merkle-tree.ts'
 import { type HashRange, type KeyHash, leafOfHash, rangeOfLeaf } from '../../core/ring/key-hash.ts'

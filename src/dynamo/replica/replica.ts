@@ -11,17 +11,16 @@ import type { Dot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { hybridFromMs, type HybridClock, type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import {
-  decodeRecord,
   EMPTY_RECORD,
-  splitRecord,
   isEmptyRecord,
   type KeyRecord,
   contextFromClock,
   type Merged,
   mergeIntoRecord,
-  unstrip,
   keyStateOf,
 } from '../../core/causality/record.ts'
+import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.ts'
+import { unstrip } from '../../core/causality/record-pruning.ts'
 import { expiryOf } from '../../core/causality/steady-record.ts'
 import { isReferenced, refOf } from '../../core/causality/value-ref.ts'
 import { greatestTimestamp, isLive, type Version } from '../../core/causality/version.ts'

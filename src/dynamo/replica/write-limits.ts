@@ -13,7 +13,8 @@ import {
   msFromHybrid,
   timestampAfter,
 } from '../../core/causality/hybrid-clock.ts'
-import { type KeyRecord, type Merged, splitRecord } from '../../core/causality/record.ts'
+import type { KeyRecord, Merged } from '../../core/causality/record.ts'
+import { splitRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced, valueLengthOf } from '../../core/causality/value-ref.ts'
 import { compareOrigins, greatestTimestamp, isLive, type Version } from '../../core/causality/version.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'

@@ -10,7 +10,7 @@ import { DotSet } from '../../core/causality/dot-set.ts'
 import { actorAt } from '../../core/hex.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import { CODE, CONFLICTS, type Entry, type Lsn, RECORD, type StoredHint } from './entries.ts'
-import { ownDotOf } from '../../core/causality/record.ts'
+import { ownDotOf } from '../../core/causality/record-encoding.ts'
 
 export interface EntryTarget {
   /**

@@ -17,7 +17,7 @@ export interface ScanPosition {
 
 export interface MemtableEntry extends ScanPosition {
   /**
-   * The encoded record (core/causality/record.ts). The tail of a `Split` is immutable and may be kept without copying.
+   * The encoded record (`record-encoding.ts`). The tail of a `Split` is immutable and may be kept without copying.
    */
   readonly bytes: Buffer | Split
   /** The LSN that wrote the record. The record is durable once the storage has synced it. */

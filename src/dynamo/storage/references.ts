@@ -2,7 +2,7 @@
 // exact, also after recovery and when a partition or bucket is dropped.
 
 import { MalformedBytes, Split } from '../../core/bytes.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { HAS_REFS } from '../../core/causality/steady-record.ts'
 import { NO_FILE, refOf, type ValueRef } from '../../core/causality/value-ref.ts'
 

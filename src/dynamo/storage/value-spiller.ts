@@ -5,7 +5,7 @@
 // receive writes faster than it spills, so an allowance limits how far the data may exceed its target.
 
 import { Split } from '../../core/bytes.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import { isNoSpace } from './no-space.ts'
 import type { StorageState } from './storage-state.ts'

@@ -3,7 +3,7 @@
 // rules.
 
 import { sameDot } from '../../core/causality/dot.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced, refOf } from '../../core/causality/value-ref.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { KeyName } from '../../core/ring/partition.ts'

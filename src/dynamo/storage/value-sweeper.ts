@@ -9,7 +9,7 @@
 // A file has no index, so finding its values takes a scan of all records in memory. The first three jobs therefore
 // share one scan, called a pass.
 
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { HAS_REFS } from '../../core/causality/steady-record.ts'
 import { NO_FILE, refOf, type ValueRef } from '../../core/causality/value-ref.ts'
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'

@@ -10,7 +10,7 @@ import { decodeRegister, isCopy, marked, type Register, storedExpiryOf } from '.
 import { MalformedBytes } from '../../core/bytes.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { holds } from '../../core/causality/key-state.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { greatestTimestamp, NO_META, type Version } from '../../core/causality/version.ts'
 import type { Eventually } from '../../core/receiver.ts'
 import { idOf, type KeyName, type PartitionId } from '../../core/ring/partition.ts'

@@ -2,7 +2,7 @@
 // client sends pipelines on these and further keys. Afterwards every key is read and deleted through the recovered cluster.
 // Its history must be linearizable, and its memory must be freed.
 
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { LEVEL_OF } from '../../core/feature-levels.ts'
 import { whyNotLinearizable } from '../checkers/linearizability.ts'
 import { withFollowers } from '../followers/plan.ts'

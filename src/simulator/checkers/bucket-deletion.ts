@@ -9,7 +9,7 @@
 // - A clear keeps the settings, and does not bring back those that a concurrent deletion has dropped.
 
 import { parseStoredName } from '../../core/bucket-generation.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import type { Version } from '../../core/causality/version.ts'
 import { FIXED_SETTINGS } from '../../core/membership/bucket-settings.ts'
 import type { GetOutcome } from '../../dynamo/coordinator/operations.ts'

@@ -8,7 +8,7 @@
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { writtenExpiryOf } from '../../core/causality/expiry-marker.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { MerkleTree, LEAVES } from '../../core/merkle/merkle-tree.ts'
 import { leafOfHash } from '../../core/ring/key-hash.ts'
 import { digestOf } from '../../dynamo/replica/partition-index.ts'

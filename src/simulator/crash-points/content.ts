@@ -5,7 +5,7 @@ import { type Split, whole } from '../../core/bytes.ts'
 import { hash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { encodeKeyState } from '../../core/causality/key-state.ts'
-import { decodeRecord, splitRecord } from '../../core/causality/record.ts'
+import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.ts'
 import { NO_FILE, refOf, valueLengthOf, withValue } from '../../core/causality/value-ref.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
 

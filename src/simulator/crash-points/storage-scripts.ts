@@ -10,7 +10,7 @@
 
 import type { Dot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
-import { splitRecord } from '../../core/causality/record.ts'
+import { splitRecord } from '../../core/causality/record-encoding.ts'
 import { type KeyState, writeKeyState } from '../../core/causality/key-state.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
 import type { SeededRandom } from '../seeded-random.ts'

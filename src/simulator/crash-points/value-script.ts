@@ -2,7 +2,7 @@
 // to memory while writes go on, and the directory changes from format 5 to format 6 on the way.
 
 import { DotSet } from '../../core/causality/dot-set.ts'
-import { decodeRecord, splitRecord } from '../../core/causality/record.ts'
+import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'
 import { FORMAT_VERSION, FORMAT_WITHOUT_REFS, MANIFEST, numberOf } from '../../dynamo/storage/file-header.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'

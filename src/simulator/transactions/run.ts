@@ -4,7 +4,7 @@
 // Other clients take snapshots all the while (`snapshots.ts`).
 
 import { isLocked } from '../../core/atomic/register.ts'
-import { decodeRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { invariant } from '../../errors.ts'
 import { ask } from '../ask.ts'
 import { Ambushes } from '../atomic/ambushes.ts'

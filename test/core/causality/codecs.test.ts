@@ -4,13 +4,8 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../src/core/bytes.ts'
-import {
-  decodeRecord,
-  EMPTY_RECORD,
-  encodeRecord,
-  type KeyRecord,
-  ownDotOf,
-} from '../../../src/core/causality/record.ts'
+import { EMPTY_RECORD, type KeyRecord } from '../../../src/core/causality/record.ts'
+import { decodeRecord, encodeRecord, ownDotOf } from '../../../src/core/causality/record-encoding.ts'
 import { expiryOf } from '../../../src/core/causality/steady-record.ts'
 import { decodeKeyState, encodeKeyState } from '../../../src/core/causality/key-state.ts'
 import { NOTHING_DIGEST, sameVersions, keyStateDigest } from '../../../src/core/causality/key-state-digest.ts'

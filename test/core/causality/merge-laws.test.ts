@@ -11,18 +11,16 @@ import { formatDot, sameDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import {
   contextOf,
-  decodeRecord,
-  encodeRecord,
   EMPTY_RECORD,
   type KeyRecord,
   type Merged,
   mergeAny,
   mergeIntoRecord,
   mergeOverwrite,
-  strip,
-  unstrip,
   keyStateOf,
 } from '../../../src/core/causality/record.ts'
+import { decodeRecord, encodeRecord } from '../../../src/core/causality/record-encoding.ts'
+import { strip, unstrip } from '../../../src/core/causality/record-pruning.ts'
 import {
   type Conflict,
   decodeKeyState,

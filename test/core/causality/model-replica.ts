@@ -6,6 +6,7 @@ import { tokenTombstonesOf } from '../../../src/core/causality/attempts.ts'
 import { type Dot, sameDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import * as rules from '../../../src/core/causality/record.ts'
+import * as pruning from '../../../src/core/causality/record-pruning.ts'
 import type { KeyRecord, Merged } from '../../../src/core/causality/record.ts'
 import type { Version } from '../../../src/core/causality/version.ts'
 import {
@@ -28,8 +29,8 @@ export interface Rules {
   readonly pieces: (keyState: KeyState) => readonly KeyState[]
   /** The dots that all primary replicas are proven to have; null if there is no proof yet. */
   readonly stable: (primary: ModelReplica, reports: readonly Report[]) => DotSet | null
-  readonly purge: typeof rules.purge
-  readonly strip: typeof rules.strip
+  readonly purge: typeof pruning.purge
+  readonly strip: typeof pruning.strip
   /** Whether a sync sends the record to a replica with clock `theirs`. */
   readonly travels: (record: KeyRecord, clock: DotSet, theirs: DotSet) => boolean
   /** A partial snapshot is valid only for the storage whose clock selected its records. */
@@ -95,8 +96,8 @@ export const RULES: Rules = {
     }
     return stable
   },
-  purge: rules.purge,
-  strip: rules.strip,
+  purge: pruning.purge,
+  strip: pruning.strip,
   travels: () => true,
   partOnlyForAsker: true,
   refusesForReplacedStorage: true,
@@ -104,7 +105,7 @@ export const RULES: Rules = {
   snapshotOfBootstrapOnly: true,
   bootstrappingIsRead: false,
   afterCorruption: (kept, clock) => {
-    const records = new Map([...kept].map(([key, record]) => [key, rules.unstrip(record, clock)] as const))
+    const records = new Map([...kept].map(([key, record]) => [key, pruning.unstrip(record, clock)] as const))
     const dots = [...records.values()].flatMap((record) => record.versions.map((v) => v.dot))
     return { clock: DotSet.of(...dots), records }
   },

@@ -1,7 +1,8 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { sameDot } from '../../../src/core/causality/dot.ts'
-import { EMPTY_RECORD, encodeRecord } from '../../../src/core/causality/record.ts'
+import { EMPTY_RECORD } from '../../../src/core/causality/record.ts'
+import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { expiryOf, startsWithDot, steadyDotAt } from '../../../src/core/causality/steady-record.ts'
 import { version } from '../../dynamo/replica/memory-primary.ts'
 

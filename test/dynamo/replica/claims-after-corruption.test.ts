@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { decodeRecord } from '../../../src/core/causality/record.ts'
+import { decodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { systemError } from '../../../src/simulator/simulated-file.ts'
 import { HEADER_BYTES } from '../../../src/dynamo/storage/file-header.ts'
 import { FRAME_HEADER_BYTES } from '../../../src/dynamo/storage/frames.ts'

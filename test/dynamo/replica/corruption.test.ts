@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import { type Dot, formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { decodeRecord } from '../../../src/core/causality/record.ts'
+import { decodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { writeKeyState } from '../../../src/core/causality/key-state.ts'
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { ClocksAtLoss } from '../../../src/dynamo/storage/clocks-at-loss.ts'

@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { encodeRecord, type KeyRecord } from '../../../src/core/causality/record.ts'
+import type { KeyRecord } from '../../../src/core/causality/record.ts'
+import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { KeyCounter } from '../../../src/dynamo/replica/key-counter.ts'
 import type { PartitionCount } from '../../../src/support/protocol/listing-messages.ts'
 import { A, version } from './memory-primary.ts'

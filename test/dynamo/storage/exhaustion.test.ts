@@ -1,6 +1,6 @@
 // What happens when the arena runs out of segment numbers or memory.
 import { expect, it, vi } from 'vitest'
-import { encodeRecord } from '../../../src/core/causality/record.ts'
+import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { Arena } from '../../../src/dynamo/storage/arena.ts'
 import { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
 import { ACTOR, openStorage, keyStateOf } from './fixture.ts'

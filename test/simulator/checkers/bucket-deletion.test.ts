@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest'
 import { storedNameOf } from '../../../src/core/bucket-generation.ts'
-import { EMPTY_RECORD, encodeRecord } from '../../../src/core/causality/record.ts'
+import { EMPTY_RECORD } from '../../../src/core/causality/record.ts'
+import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import type { Version } from '../../../src/core/causality/version.ts'
 import type { GetOutcome, Guarantee } from '../../../src/dynamo/coordinator/operations.ts'
 import { DeletionLedger, RECYCLED } from '../../../src/simulator/checkers/bucket-deletion.ts'

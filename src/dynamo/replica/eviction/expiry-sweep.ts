@@ -4,7 +4,8 @@
 // Invariant: a partition that is not being scanned is due no later than any of its records.
 
 import { msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
-import { decodeRecord, type KeyRecord } from '../../../core/causality/record.ts'
+import type { KeyRecord } from '../../../core/causality/record.ts'
+import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { expiryOf } from '../../../core/causality/steady-record.ts'
 import { EVERY_HASH } from '../../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../../core/ring/partition.ts'

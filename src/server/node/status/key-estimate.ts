@@ -2,7 +2,7 @@
 // Records are stored in hash order, so the first ones are a random sample.
 
 import { storedNameOf } from '../../../core/bucket-generation.ts'
-import { decodeRecord } from '../../../core/causality/record.ts'
+import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { isLive } from '../../../core/causality/version.ts'
 import { EVERY_HASH } from '../../../core/ring/key-hash.ts'
 import { partitionId } from '../../../core/ring/partition.ts'

@@ -4,7 +4,7 @@
 // Sampling the values would be unreliable, because a sample could miss the few records that still hold a large one. So it
 // samples the part of a record that stays in memory, which varies little, and subtracts that from the buckets' exact size.
 
-import { decodeRecord } from '../../../core/causality/record.ts'
+import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { isReferenced, valueLengthOf } from '../../../core/causality/value-ref.ts'
 import { placeOfValues } from '../../../core/membership/bucket-settings.ts'
 import { DEFAULT_VALUE_LIMITS } from '../../../dynamo/storage/value-store.ts'

@@ -10,7 +10,8 @@ import {
 } from '../../../../src/core/causality/attempts.ts'
 import { DotSet } from '../../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../../src/core/causality/hybrid-clock.ts'
-import { mergeIntoRecord, strip } from '../../../../src/core/causality/record.ts'
+import { mergeIntoRecord } from '../../../../src/core/causality/record.ts'
+import { strip } from '../../../../src/core/causality/record-pruning.ts'
 import type { Version } from '../../../../src/core/causality/version.ts'
 import { mergeKeyStates, writeKeyState } from '../../../../src/core/causality/key-state.ts'
 import {
