@@ -78,7 +78,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
       edit(
         'dynamo/repair/tombstone-gc.ts',
         '    if (expiresAtMs < criteria.purgeBeforeMs) onExpiredRegister?.({ partition, bucket, key })\n',
-        '    if (expiresAtMs < criteria.purgeBeforeMs) replica.remove(partition, entry)\n',
+        '    if (expiresAtMs < criteria.purgeBeforeMs) replica.maintenance.remove(partition, entry)\n',
       ),
     ],
   },

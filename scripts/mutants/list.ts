@@ -486,8 +486,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'dynamo/replica/replica.ts',
-        '    const merged = this.#merge(name, before, partitionClock, keyState, options.conflict, cache)',
-        "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.#clock.now()) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const merged = this.#merge(name, before, partitionClock, keyState, options.conflict, cache)",
+        '    const merged = this.#records.merge(name, before, partitionClock, keyState, options.conflict, cache)',
+        "    if (options.intent === 'client') keyState = { ...keyState, versions: keyState.versions.map((v) => (v.expiresAtMs === null ? v : { ...v, expiresAtMs: Math.floor(this.checks.moment().wallMs) + v.expiresAtMs - msFromHybrid(v.timestamp) })) }\n    const merged = this.#records.merge(name, before, partitionClock, keyState, options.conflict, cache)",
       ),
     ],
   },
@@ -581,7 +581,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('wipe'),
     edits: [
       edit(
-        'dynamo/replica/replica.ts',
+        'dynamo/replica/replica-sync.ts',
         'if (storage.memtable.has(partition, bucket, key) || dots.some((dot) => partitionClock.has(dot))) return false',
         '',
       ),

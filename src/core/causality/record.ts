@@ -163,7 +163,7 @@ export function mergeAny(
   // Create no token tombstone or stub record, which would spread the trust in this clock to other replicas.
   if (record === undefined) return refusedAll(keyState)
   // Only `lww` gets here. The peer may have dropped what this replica holds, too. Both then keep theirs until
-  // `Replica.reconcile` picks one.
+  // `ReplicaSync.reconcile` picks one.
   return mergedFrom(ownVersionsOf(record, keyState), record, clock, keyState)
 }
 

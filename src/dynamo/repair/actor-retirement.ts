@@ -93,7 +93,7 @@ export class ActorRetirement {
     for (const partition of storage.partitions()) {
       if (storage.clockOf(partition).retired >= last) continue
       const isCompleteReplica = ring.isPrimary(partition, self) && !replica.isBootstrapping(partition)
-      if (isCompleteReplica) replica.joinClock(partition, DotSet.retiredUpTo(last))
+      if (isCompleteReplica) replica.sync.joinClock(partition, DotSet.retiredUpTo(last))
     }
   }
 

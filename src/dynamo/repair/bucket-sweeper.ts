@@ -68,7 +68,7 @@ export class BucketSweeper {
       for (const entry of storage.memtable.scanMatching(partition, EVERY_HASH, isDeleted)) {
         if (entry !== null) {
           invariant(deleted.has(entry.bucket), 'only the records of deleted buckets are swept')
-          replica.remove(partition, entry)
+          replica.maintenance.remove(partition, entry)
         }
         yield entry === null ? SIFTED * WORK.passedOver : WORK.swept
       }

@@ -94,7 +94,7 @@ export async function mergePage(deps: PageMergeDeps, inProgress: SyncInProgress,
 
 function mergePacked(deps: PageMergeDeps, sync: PageInProgress, name: KeyName, packed: PackedRecord): Outcome {
   const { replica, storage } = deps
-  if (replica.storeIfNew(name, packed.record, packed.bytes)) return 'changed'
+  if (replica.sync.storeIfNew(name, packed.record, packed.bytes)) return 'changed'
   // A write that arrived during the bootstrap is merged with the full context of the peer's record.
   const hasRecord = storage.memtable.has(name.partition, name.bucket, name.key)
   const contextClock = hasRecord ? sync.peerClock : undefined
@@ -106,7 +106,7 @@ function mergeKeyState({ replica }: PageMergeDeps, sync: PageInProgress, name: K
   const isReserveOpen = skips.firstShort === null || skips.firstShort === partition
   const mayUseReserve = isReserveOpen && !bringsValue(arriving)
   const room = { mayUseReserve, tombstoneBytes }
-  const merged = replica.mergeSynced(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), room)
+  const merged = replica.sync.merge(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), room)
   if (typeof merged !== 'string') return merged.changed ? 'changed' : 'unchanged'
   if (merged === 'disk' && mayUseReserve) skips.firstShort = partition
   skips.add(partition, merged)

@@ -94,7 +94,7 @@ export class PartitionSync {
     const { requests, throttle } = this.#round
     const partition = this.#partition
     if (!this.#wasBootstrapping) throttle.charge(ROUTINE_SYNC_MS)
-    const query = { partition, clock: await replica.syncedClock(partition), leaves: null }
+    const query = { partition, clock: await replica.sync.durableClock(partition), leaves: null }
     const startedAtMs = clock.now()
     const first = await requests.page(query)
 
@@ -128,7 +128,7 @@ export class PartitionSync {
     // tree walk.
     this.#assertStillOwned()
     invariant(!this.#hasSkipped, "a peer's clock is joined only if none of its records was skipped")
-    const joinedLsn = replica.joinClock(partition, theirs)
+    const joinedLsn = replica.sync.joinClock(partition, theirs)
 
     // 3. Walk the trees.
     await buildTree(indexes, partition, new TimeSlicer(clock))
@@ -226,7 +226,7 @@ export class PartitionSync {
     if (step.leaves.length === 0) return 0
 
     // Reconcile the peer's records in those leaves.
-    const query = { partition, clock: await replica.syncedClock(partition), leaves: step.leaves }
+    const query = { partition, clock: await replica.sync.durableClock(partition), leaves: step.leaves }
     let page = await requests.page(query)
     if (page.bootstrapping || page.clock === null) throw peerLostError(requests.peer)
     const theirs = decodeDotSet(page.clock)
@@ -271,7 +271,7 @@ export class PartitionSync {
   /** Returns whether the record changed. One for which there is no room counts as skipped. */
   #reconcile(name: KeyName, keyState: KeyState, theirs: DotSet): boolean {
     const conflict = this.#conflictOf(name.bucket)
-    const result = this.#deps.replica.reconcile(name, keyState, theirs, conflict, this.#wasBootstrapping)
+    const result = this.#deps.replica.sync.reconcile(name, keyState, theirs, conflict, this.#wasBootstrapping)
     if (typeof result === 'string') this.#round.skips.add(this.#partition, result)
     return result === true
   }

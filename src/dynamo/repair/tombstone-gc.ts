@@ -239,7 +239,7 @@ export class TombstoneGc {
     const rules = this.#rulesFor(entry.bucket, pass)
     const pruned = rules.hasRegisters
       ? this.#pruneRegister(entry, partition, rules)
-      : replica.prune(entry, partition, rules)
+      : replica.maintenance.prune(entry, partition, rules)
     this.#purged += pruned.purged
     pass.due.note(leaf, pruned.againAtMs)
     if (!pruned.isWaiting) return
@@ -272,7 +272,12 @@ export class TombstoneGc {
     const { bucket, key } = entry
     const [version] = decodeRecord(entry.bytes).versions
     const prune = (purgeBeforeMs: number): Pruned =>
-      replica.prune(entry, partition, { ...criteria, purgeBeforeMs, expiredBeforeMs: Infinity, mayMark: false })
+      replica.maintenance.prune(entry, partition, {
+        ...criteria,
+        purgeBeforeMs,
+        expiredBeforeMs: Infinity,
+        mayMark: false,
+      })
     if (!version?.content) return prune(Infinity)
     // A register only has its causal metadata stripped.
     const { isWaiting } = prune(-Infinity)

@@ -161,7 +161,7 @@ export class ReplicaService {
   ): (Written | null)[] | Promise<(Written | null)[]> {
     const bucket = writes[0]?.name.bucket ?? ''
     const admitted = this.#admitBucket(bucket, configVersion)
-    const momentOfBatch = this.#replica.moment()
+    const momentOfBatch = this.#replica.checks.moment()
     if (admitted.type === 'refused' || momentOfBatch.isFull) return writes.map(() => null)
     const options = { intent: 'client', durable, budgetMs, momentOfBatch } as const
     const results = writes.map(({ name, keyState, ignoresContext }) => {
@@ -197,19 +197,19 @@ export class ReplicaService {
     if (intent === 'client' && this.#isTooLate(name, keyState, intent, admitted.clusterView))
       return { type: 'refused', reason: 'too-late' }
     if (this.#storage.space.isFull && bringsValue(keyState)) return { type: 'refused', reason: 'storage-full' }
-    const reason = this.#replica.whyNoHint(name, keyState)
+    const reason = this.#replica.checks.whyNoHint(name, keyState)
     if (reason !== null) return { type: 'refused', reason }
     const { hints } = this.#storage
     const conflict = policyOf(admitted.settings).rule
     let priorState = NO_PRIOR_STATE
     if (intent === 'client') {
       const held = hints.get(name).find((hint) => hint.target === target)?.keyState ?? EMPTY_KEY_STATE
-      const checked = this.#replica.checkAgainstHint(held, keyState, conflict, relaxesLimits)
+      const checked = this.#replica.checks.checkAgainstHint(held, keyState, conflict, relaxesLimits)
       if (typeof checked === 'string') return { type: 'refused', reason: checked }
       priorState = checked
     }
     // The sibling limits have already bounded a client's write.
-    const bytesMax = intent === 'client' ? Infinity : this.#replica.hintBytesMax
+    const bytesMax = intent === 'client' ? Infinity : this.#replica.checks.hintBytesMax
     const added = hints.add(target, name, conflict, keyState, bytesMax)
     if (!added.held) return { type: 'refused', reason: 'hints-full' }
     const result: HintResult = { type: 'hinted', durable: durable && this.#storage.durable, ...priorState }

@@ -74,14 +74,14 @@ export class DevReplica implements DevReplicaApi {
     if (own.versions.some(({ content, expiresAtMs }) => content === null || expiresAtMs !== null))
       return { type: 'refused', reason: 'the key has a tombstone or an expiry; choose a value without either' }
 
-    replica.remove(name.partition, entry)
+    replica.maintenance.remove(name.partition, entry)
     repairScheduler.treeWalks.delete(name.partition)
     // Requests to all primaries at once could each pass the checks. The last to look again then finds no other copy.
     const others = primaries.filter((member) => member !== self)
     const remaining = await this.#read(others, name, 'records')
     if (others.every((member) => remaining.get(member) !== null)) return { type: 'lost', versions }
     const { rule } = policyOf(settingsOf(name.bucket).settings)
-    replica.reconcile(name, own, storage.clockOf(name.partition).clone(), rule, false)
+    replica.sync.reconcile(name, own, storage.clockOf(name.partition).clone(), rule, false)
     return { type: 'refused', reason: 'another replica was losing its copy at the same time; ask only one' }
   }
 

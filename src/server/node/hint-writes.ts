@@ -31,8 +31,8 @@ export function keepHint(
 ): void {
   const { settings, isDeleted } = clusterView().settingsOf(name.bucket)
   if (isDeleted) return
-  if (replica.whyNoHint(name, keyState) !== null) return
-  tryToStore(() => storage.hints.add(target, name, policyOf(settings).rule, keyState, replica.hintBytesMax))
+  if (replica.checks.whyNoHint(name, keyState) !== null) return
+  tryToStore(() => storage.hints.add(target, name, policyOf(settings).rule, keyState, replica.checks.hintBytesMax))
 }
 
 /** See `HintTrimmingDeps.read`. */

@@ -81,7 +81,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
       { damaged: corrupted },
       'stored data is corrupt; the files are quarantined and all partitions will be rebuilt from peers',
     )
-    await replica.rebuildAfterCorruption(rebuildIdOf(identity))
+    await replica.maintenance.rebuildAfterCorruption(rebuildIdOf(identity))
   }
   const writes = new WritesInProgress()
   return {

@@ -30,7 +30,7 @@ test('a bootstrapping replica does not keep an obsolete version that arrives dur
   const d0 = { actor: A, counter: 1 }
   const e0 = { actor: A, counter: 2 }
   // At z, d0 and e0 were superseded long ago and their records stripped or purged. Only the clock still covers them.
-  z!.replica.joinClock(key.partition, DotSet.of(d0, e0))
+  z!.replica.sync.joinClock(key.partition, DotSet.of(d0, e0))
   await z!.receive(key, write(version({ actor: B, counter: 1 }, 'new')))
   await y!.bootstrap.begin('epoch')
   z!.onRequest = async (request) => {
@@ -49,7 +49,7 @@ test('a replica keeps bootstrapping while its disk has no room to drop an obsole
   const [x, y, z] = await syncingPrimaries(NAMES)
   const key = keyIn(y!.clusterView, 0)
   const purged = { actor: A, counter: 1 }
-  for (const peer of [x!, z!]) peer.replica.joinClock(key.partition, DotSet.of(purged))
+  for (const peer of [x!, z!]) peer.replica.sync.joinClock(key.partition, DotSet.of(purged))
   await y!.bootstrap.begin('epoch')
   await y!.receive(key, write(version(purged, 'old')))
   await y!.receive(key, write(version({ actor: B, counter: 1 }, 'new')))
@@ -116,7 +116,7 @@ test('a bootstrapping replica that omits a partition does not make its dots stab
   await y!.bootstrap.begin('epoch')
   await x!.antiEntropy.round('z')
   await x!.antiEntropy.round('y')
-  const own = await x!.replica.syncedClock(key.partition)
+  const own = await x!.replica.sync.durableClock(key.partition)
   expect(x!.reported.stable(key.partition, x!.clusterView, own)).toBeNull()
   await y!.antiEntropy.round('x')
   await y!.antiEntropy.round('z')

@@ -118,9 +118,9 @@ describe('tombstone GC', () => {
     await primary.put(1, null)
     reportAll()
     await primary.pass()
-    replica.joinClock(partition, DotSet.retiredUpTo(lastActorOf(1)))
+    replica.sync.joinClock(partition, DotSet.retiredUpTo(lastActorOf(1)))
     reportAll()
-    replica.joinClock(partition, DotSet.retiredUpTo(lastActorOf(2)))
+    replica.sync.joinClock(partition, DotSet.retiredUpTo(lastActorOf(2)))
     primary.nowMs += 60_000
     await primary.pass()
     expect(primary.records()).toHaveLength(1)

@@ -85,13 +85,13 @@ describe('WAL entries lost from before the newest checkpoint range began', () =>
     const image = new Map([...disk.image()].filter(([name]) => !name.startsWith('log-')))
     const again = await openStorage(CrashDisk.of(image), limits)
     expect(again.recovery.corrupted).not.toEqual([])
-    await replicaOn(again).rebuildAfterCorruption('epoch')
+    await replicaOn(again).maintenance.rebuildAfterCorruption('epoch')
     for (const name of keys) expect(claims(again, name, first)).toBe(true)
   })
 
   async function expectKept(storage: Storage): Promise<void> {
     const replica = replicaOn(storage)
-    await replica.rebuildAfterCorruption('epoch')
+    await replica.maintenance.rebuildAfterCorruption('epoch')
     const { bytes } = storage.memtable.get(0, 'b', 'k') as { bytes: Buffer }
     expect(decodeRecord(bytes).versions.map(({ dot }) => dot.counter)).toEqual([2])
     expect(claims(storage, named('k'), LOST)).toBe(false)
@@ -99,7 +99,7 @@ describe('WAL entries lost from before the newest checkpoint range began', () =>
     const other = replicaOn(await openStorage(null))
     for (const counter of [2, 1]) await bring(other, named('k'), counter)
     const { keyState } = await replica.localRead(named('k'), true)
-    if (keyState) other.mergeSynced(named('k'), keyState, undefined, 'siblings')
+    if (keyState) other.sync.merge(named('k'), keyState, undefined, 'siblings')
     expect((await other.localRead(named('k'), true)).keyState?.versions.map(({ dot }) => dot.counter)).toEqual([1, 2])
   }
 })
@@ -120,7 +120,7 @@ describe('a corrupt checkpoint whose preceding WAL is gone', () => {
     await bring(replica, named('k'), 1)
     const [first] = logsOf(disk) as [string]
     for (let i = 0; i < 2; i++) await bring(replica, named(`more ${i}`, 1), 3000 + i, 700)
-    await storage.synced(replica.joinClock(0, dotsOf(1, 7)))
+    await storage.synced(replica.sync.joinClock(0, dotsOf(1, 7)))
     await bring(replica, named('later'), 8)
     await turns(50)
     const image = disk.image()
@@ -129,7 +129,7 @@ describe('a corrupt checkpoint whose preceding WAL is gone', () => {
     for (const affected of [image, rotten(image, 'checkpoint-00000002', 20)]) {
       const again = await openStorage(CrashDisk.of(affected), limits)
       expect(again.recovery.corrupted).toHaveLength(1)
-      await replicaOn(again).rebuildAfterCorruption('epoch')
+      await replicaOn(again).maintenance.rebuildAfterCorruption('epoch')
       expect(again.memtable.has(0, 'b', 'k')).toBe(true)
       expect(claims(again, named('k'), LOST)).toBe(false)
     }
@@ -173,7 +173,7 @@ describe('a corrupt checkpoint whose preceding WAL is gone', () => {
       const again = await openStorage(CrashDisk.of(rotten(image, newer, at + FRAME_HEADER_BYTES)), limits)
       expect(again.recovery.corrupted.every(({ file }) => file === newer)).toBe(true)
       expect(again.recovery.corrupted).not.toEqual([])
-      await replicaOn(again).rebuildAfterCorruption('epoch')
+      await replicaOn(again).maintenance.rebuildAfterCorruption('epoch')
       for (const [i, name] of keys.entries())
         expect(claims(again, name, { actor: A, counter: 10 * i + 1 }), `block ${blocks}: ${name.key}`).toBe(false)
       blocks++
@@ -199,7 +199,7 @@ describe('a corrupt checkpoint whose preceding WAL is gone', () => {
     let [blocks, reported] = [0, 0]
     for (let at = HEADER_BYTES; at < bytes.length; at += FRAME_HEADER_BYTES + bytes.readUInt32LE(at + 4)) {
       const again = await openStorage(CrashDisk.of(rotten(disk.image(), name, at + FRAME_HEADER_BYTES)))
-      await replicaOn(again).rebuildAfterCorruption('epoch')
+      await replicaOn(again).maintenance.rebuildAfterCorruption('epoch')
       blocks++
       if (claims(again, named('k'), first)) reported++
     }
@@ -217,7 +217,9 @@ async function rebuiltWithoutSpace(image: Image): Promise<CrashDisk> {
   disk.fault = (operation, name) => {
     if (operation === 'append' && name.startsWith('checkpoint')) throw systemError('ENOSPC', name)
   }
-  await expect(replicaOn(storage).rebuildAfterCorruption('epoch')).rejects.toThrow('no disk space for a checkpoint')
+  await expect(replicaOn(storage).maintenance.rebuildAfterCorruption('epoch')).rejects.toThrow(
+    'no disk space for a checkpoint',
+  )
   return disk
 }
 
@@ -240,13 +242,13 @@ describe('a rebuild that had no space for its checkpoints', () => {
     const { name, size } = logEnd(disk)
     await Promise.all(keys.map((key, i) => bring(replica, key, lost[i] as number)))
     await bring(replica, named('between'), 997)
-    await storage.synced(replica.joinClock(0, dotsOf(998, ...lost)))
+    await storage.synced(replica.sync.joinClock(0, dotsOf(998, ...lost)))
     return rotten(disk.image(), name, size + 50)
   }
 
   async function expectNoClaims(image: Image): Promise<void> {
     const storage = await openStorage(CrashDisk.of(image), ONE_SEGMENT)
-    await replicaOn(storage).rebuildAfterCorruption('epoch')
+    await replicaOn(storage).maintenance.rebuildAfterCorruption('epoch')
     for (const [i, key] of keys.entries()) {
       expect(storage.memtable.has(0, 'b', key.key)).toBe(true)
       expect(claims(storage, key, { actor: A, counter: lost[i] as number }), key.key).toBe(false)

@@ -54,7 +54,7 @@ test.each(['a', 'b', 'c', 'd', 'e', 'f'])(
         const storage = await openStorage(CrashDisk.of(new Map([...image, [name, affected]])), LIMITS)
         if (storage.recovery.corrupted.length === 0 || storage.recovery.isNew) continue
         corrupted++
-        await replicaOn(storage).rebuildAfterCorruption('epoch')
+        await replicaOn(storage).maintenance.rebuildAfterCorruption('epoch')
         for (const { partition, key, dots: live } of held) {
           for (const dot of live)
             if (claims(storage, named(key, partition), dot))
@@ -92,7 +92,7 @@ async function written(seed: string): Promise<{ image: ReadonlyMap<string, Uint8
     )
     if (i % 4 === 3) {
       const clock = storage.clockOf(name.partition).clone()
-      await storage.synced(replica.joinClock(name.partition, clock.union(DotSet.of({ actor: B, counter: i }))))
+      await storage.synced(replica.sync.joinClock(name.partition, clock.union(DotSet.of({ actor: B, counter: i }))))
     }
   }
   await storage.synced(storage.lastLsn)

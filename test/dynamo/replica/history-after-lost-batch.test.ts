@@ -52,7 +52,7 @@ async function expectNothingForgotten(writes: readonly Write[], lost: number): P
   const { name: file, size } = batches[lost] as { name: string; size: number }
   const again = await openStorage(CrashDisk.of(rotten(disk.image(), file, size)))
   expect(again.recovery.corrupted).toHaveLength(1)
-  await replicaOn(again).rebuildAfterCorruption('epoch')
+  await replicaOn(again).maintenance.rebuildAfterCorruption('epoch')
   for (const { name, dot } of writes) {
     const isIntact = writes.findLastIndex((other) => other.name.key === name.key) !== lost
     if (isIntact) expect(claims(again, name, dot), `${name.key}: ${dot.counter}`).toBe(claims(storage, name, dot))

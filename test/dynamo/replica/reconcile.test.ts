@@ -11,9 +11,9 @@ const d1 = { actor: B, counter: 1 }
 test('a version that the clock covers and the peer still holds was lost locally, and is restored', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
-  primary!.replica.joinClock(key.partition, DotSet.of(d0))
+  primary!.replica.sync.joinClock(key.partition, DotSet.of(d0))
   const keyState = write(version(d0, 'value'))
-  expect(primary!.replica.reconcile(key, keyState, DotSet.of(d0), 'siblings', false)).toBe(true)
+  expect(primary!.replica.sync.reconcile(key, keyState, DotSet.of(d0), 'siblings', false)).toBe(true)
   expect(await primary!.texts(key)).toEqual(['value'])
 })
 
@@ -21,9 +21,9 @@ test('a version is not restored from a peer with an older clock, because it may 
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
   // While the peer's page was in transit, the tombstone d1 replaced d0, reached every primary and was purged.
-  primary!.replica.joinClock(key.partition, DotSet.of(d0, d1))
+  primary!.replica.sync.joinClock(key.partition, DotSet.of(d0, d1))
   const keyState = write(version(d0, 'deleted'))
-  expect(primary!.replica.reconcile(key, keyState, DotSet.of(d0), 'siblings', false)).toBe(false)
+  expect(primary!.replica.sync.reconcile(key, keyState, DotSet.of(d0), 'siblings', false)).toBe(false)
   expect(await primary!.texts(key)).toEqual([])
 })
 
@@ -32,7 +32,7 @@ test('a stub from the peer removes the versions that it has seen', async () => {
   const key = keyIn(primary!.clusterView, 1)
   await primary!.receive(key, write(version(d0, 'superseded')))
   const stub = { versions: [], seen: DotSet.of(d0, d1), tokenTombstones: [] }
-  primary!.replica.reconcile(key, stub, DotSet.of(d0, d1), 'siblings', false)
+  primary!.replica.sync.reconcile(key, stub, DotSet.of(d0, d1), 'siblings', false)
   expect(await primary!.texts(key)).toEqual([])
 })
 
@@ -41,22 +41,22 @@ test('a live version is never dropped because a complete peer has no record of i
   const key = keyIn(primary!.clusterView, 1)
   await primary!.receive(key, write(version(d0, 'value')))
   const nothing = { versions: [], seen: DotSet.empty(), tokenTombstones: [] }
-  expect(primary!.replica.reconcile(key, nothing, DotSet.of(d0), 'siblings', false)).toBe(false)
+  expect(primary!.replica.sync.reconcile(key, nothing, DotSet.of(d0), 'siblings', false)).toBe(false)
   expect(await primary!.texts(key)).toEqual(['value'])
 })
 
 test('a replica that has purged a write learns its token tombstone from the peer', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
-  primary!.replica.joinClock(key.partition, DotSet.of(d0))
+  primary!.replica.sync.joinClock(key.partition, DotSet.of(d0))
   const mark = { id: '7777777777777777', fingerprint: '11111111', replaces: false, supersedesDuplicates: true }
   const token = { ...mark, dot: d0, timestamp: hybridFromMs(NOW_MS) }
   const stub = { versions: [], seen: DotSet.of(d0), tokenTombstones: [token] }
   const forgotten = { ...token, id: '8888888888888888', timestamp: hybridFromMs(NOW_MS - 25 * 3600 * 1000) }
   const old = { ...stub, tokenTombstones: [forgotten] }
-  expect(primary!.replica.reconcile(key, old, DotSet.of(d0), 'siblings', false)).toBe(false)
-  expect(primary!.replica.reconcile(key, stub, DotSet.of(d0), 'siblings', false)).toBe(true)
-  expect(primary!.replica.reconcile(key, stub, DotSet.of(d0), 'siblings', false)).toBe(false)
+  expect(primary!.replica.sync.reconcile(key, old, DotSet.of(d0), 'siblings', false)).toBe(false)
+  expect(primary!.replica.sync.reconcile(key, stub, DotSet.of(d0), 'siblings', false)).toBe(true)
+  expect(primary!.replica.sync.reconcile(key, stub, DotSet.of(d0), 'siblings', false)).toBe(false)
   const { keyState } = await primary!.replica.localRead(key, false)
   expect(keyState?.tokenTombstones).toEqual([token])
 })
@@ -72,7 +72,7 @@ test('an expired token tombstone is not accepted from a peer', async () => {
   const options = { intent: 'repair', conflict: 'siblings', durable: false, returnContext: true } as const
   const before = primary!.storage.lastLsn
   await primary!.replica.write(key, { ...latest, tokenTombstones: [forgotten] }, options)
-  primary!.replica.mergeSynced(key, { ...latest, tokenTombstones: [forgotten] }, undefined, 'siblings')
+  primary!.replica.sync.merge(key, { ...latest, tokenTombstones: [forgotten] }, undefined, 'siblings')
   expect(primary!.storage.lastLsn).toBe(before)
   await primary!.replica.write(key, { ...latest, tokenTombstones: [forgotten, kept] }, options)
   expect((await primary!.replica.localRead(key, false)).keyState?.tokenTombstones).toEqual([kept])
@@ -83,7 +83,7 @@ test('a replica refuses versions that it lost as old, but records no token tombs
   const key = keyIn(primary!.clusterView, 1)
   // Both attempts arrived, and then the record was lost from memory. A read finds them on other replicas and writes
   // them back.
-  primary!.replica.joinClock(key.partition, DotSet.of(d0, d1))
+  primary!.replica.sync.joinClock(key.partition, DotSet.of(d0, d1))
   const token = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 0, replaces: false }
   const versions = [d0, d1].map((dot) => ({ ...version(dot, 'value'), token }))
   const of = { id: '8888888888888888', fingerprint: '11111111', replaces: false, supersedesDuplicates: true }
@@ -92,9 +92,9 @@ test('a replica refuses versions that it lost as old, but records no token tombs
   const options = { intent: 'repair', conflict: 'siblings', durable: false, returnContext: true } as const
   expect(await primary!.replica.write(key, keyState, options)).toMatchObject({ stored: false, refused: [d0, d1] })
   expect(await primary!.replica.localRead(key, false)).toMatchObject({ keyState: null, bootstrapping: false })
-  expect(primary!.replica.mergeSynced(key, keyState, keyState.seen, 'siblings').changed).toBe(false)
+  expect(primary!.replica.sync.merge(key, keyState, keyState.seen, 'siblings').changed).toBe(false)
   // The Merkle tree walk can then tell the loss from a delete.
-  expect(primary!.replica.reconcile(key, keyState, keyState.seen, 'siblings', false)).toBe(true)
+  expect(primary!.replica.sync.reconcile(key, keyState, keyState.seen, 'siblings', false)).toBe(true)
   expect(await primary!.texts(key)).toEqual(['value', 'value'])
 })
 
@@ -102,17 +102,17 @@ test('a replica refuses versions that it lost as old, but records no token tombs
 test('a version that the local stub has not seen is restored too', async () => {
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const key = keyIn(primary!.clusterView, 1)
-  primary!.replica.joinClock(key.partition, DotSet.of(d0, d1))
+  primary!.replica.sync.joinClock(key.partition, DotSet.of(d0, d1))
   const of = { id: '7777777777777777', fingerprint: '11111111', replaces: false, supersedesDuplicates: false }
   const stub = {
     versions: [],
     seen: DotSet.of(d1),
     tokenTombstones: [{ ...of, dot: d1, timestamp: hybridFromMs(NOW_MS) }],
   }
-  expect(primary!.replica.reconcile(key, stub, DotSet.of(d0, d1), 'lww', false)).toBe(true)
+  expect(primary!.replica.sync.reconcile(key, stub, DotSet.of(d0, d1), 'lww', false)).toBe(true)
   const late = write(version(d0, 'late'))
-  expect(primary!.replica.reconcile(key, late, DotSet.of(d0, d1), 'lww', false)).toBe(true)
-  expect(primary!.replica.reconcile(key, late, DotSet.of(d0, d1), 'lww', false)).toBe(false)
+  expect(primary!.replica.sync.reconcile(key, late, DotSet.of(d0, d1), 'lww', false)).toBe(true)
+  expect(primary!.replica.sync.reconcile(key, late, DotSet.of(d0, d1), 'lww', false)).toBe(false)
   expect(await primary!.texts(key)).toEqual(['late'])
 })
 
@@ -124,10 +124,10 @@ test('in lww, two replicas that each dropped the version of the other converge o
     write({ ...version(d1, 'greater'), timestamp: hybridFromMs(NOW_MS + 1) }),
   ]
   for (const [i, primary] of primaries.entries()) {
-    primary.replica.mergeSynced(key, keyStates[i]!, undefined, 'lww')
-    primary.replica.joinClock(key.partition, DotSet.of(d0, d1))
+    primary.replica.sync.merge(key, keyStates[i]!, undefined, 'lww')
+    primary.replica.sync.joinClock(key.partition, DotSet.of(d0, d1))
   }
   for (const [i, primary] of primaries.entries())
-    primary.replica.reconcile(key, keyStates[1 - i]!, DotSet.of(d0, d1), 'lww', false)
+    primary.replica.sync.reconcile(key, keyStates[1 - i]!, DotSet.of(d0, d1), 'lww', false)
   for (const primary of primaries) expect(await primary.texts(key)).toEqual(['greater'])
 })

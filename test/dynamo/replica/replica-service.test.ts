@@ -83,7 +83,7 @@ test.each([
       const laterView = { ...primary!.clusterView, epochBounds: epochBoundsIn(9) }
       const service = new ReplicaService({ clusterView: () => laterView, replica, storage, serving: () => true })
       const key = keyIn(laterView, 1)
-      if (isKnown) replica.joinClock(key.partition, DotSet.of(dot))
+      if (isKnown) replica.sync.joinClock(key.partition, DotSet.of(dot))
       const configVersion = { membersDigest: laterView.membersDigest, settingsVersion: 0 }
       const options = { intent, durable: false }
       const result = await service.write('y', key, write(version(dot, 'late')), configVersion, options)

@@ -30,7 +30,7 @@ test('a rebuild fits on a half-full disk and needs little extra memory', async (
   const disk = await corruptedPrimary(0.48)
   const storage = await openStorage(disk, LIMITS)
   expect(storage.recovery.corrupted).not.toEqual([])
-  const stable = replicaOn(storage).rebuildAfterCorruption('epoch')
+  const stable = replicaOn(storage).maintenance.rebuildAfterCorruption('epoch')
   expect(storage.status.stats.pendingBytes).toBeLessThan(10_000)
   await stable
   expect((await openStorage(CrashDisk.of(disk.image()), LIMITS)).recovery.corrupted).toEqual([])
@@ -41,12 +41,14 @@ test('a rebuild without enough space leaves nothing behind, and succeeds at the 
   const { used, capacity } = disk
   for (let start = 0; start < 4; start++) {
     const storage = await openStorage(disk, LIMITS)
-    await expect(replicaOn(storage).rebuildAfterCorruption('epoch')).rejects.toThrow('no disk space for a checkpoint')
+    await expect(replicaOn(storage).maintenance.rebuildAfterCorruption('epoch')).rejects.toThrow(
+      'no disk space for a checkpoint',
+    )
     expect(disk.used).toBeLessThan(used + 10_000)
   }
   disk.capacity = 2 * capacity
   const storage = await openStorage(disk, LIMITS)
   expect(storage.recovery.corrupted).not.toEqual([])
-  await replicaOn(storage).rebuildAfterCorruption('epoch')
+  await replicaOn(storage).maintenance.rebuildAfterCorruption('epoch')
   expect((await openStorage(CrashDisk.of(disk.image()), LIMITS)).recovery.corrupted).toEqual([])
 })

@@ -67,7 +67,7 @@ test('an acceptor refuses a key whose register a peer has sent as a lost value',
   await s.untilFull(s.r0, s.r1, s.r2)
   const content = new ReferencedContent('text/plain', [], { file: NO_FILE, offset: 0, length: 7, checksum: 9 })
   const keyState = { versions: [{ ...VERSION, content }], seen: DotSet.of(DOT), tokenTombstones: [] }
-  s.r1.node!.components!.replica.mergeSynced(addressIn(s), keyState, undefined, 'lww')
+  s.r1.node!.components!.replica.sync.merge(addressIn(s), keyState, undefined, 'lww')
   const prepare = { type: 'prepare', ...addressIn(s), purpose: 'read', ballot: 0, known: 0 }
   expect(await ask(s, prepare)).toMatchObject({ type: 'refused' })
 })

@@ -14,7 +14,7 @@ test('a damaged value becomes an expiry marker like its other copies, and does n
   const { r0, r1, r2 } = scenario
   const versionAt = (host: Host) => [...versionsIn(host.node!.components!.storage)][0]!.version
   const { replica, storage } = r2.node!.components!
-  vi.spyOn(replica, 'prune').mockReturnValue({ purged: 0, isWaiting: false, againAtMs: Infinity })
+  vi.spyOn(replica.maintenance, 'prune').mockReturnValue({ purged: 0, isWaiting: false, againAtMs: Infinity })
   await scenario.write(r0, 'v'.repeat(500), { w: 'all', ttlMs: 3000 })
   await scenario.until(() => [r0, r1].every((host) => isExpiryMarker(versionAt(host))))
   const { file, offset } = refOf(versionAt(r2))!

@@ -286,7 +286,13 @@ test('repair does not take a locked key for one that a peer has purged', async (
   const { replica, storage, clusterView } = scenario.r0.node!.components!
   const partition = clusterView().ring.partitionIdOf(BUCKET, KEY, 3)
   const nothing = { versions: [], seen: DotSet.empty(), tokenTombstones: [] }
-  replica.reconcile({ partition, bucket: BUCKET, key: KEY }, nothing, storage.clockOf(partition).clone(), 'lww', false)
+  replica.sync.reconcile(
+    { partition, bucket: BUCKET, key: KEY },
+    nothing,
+    storage.clockOf(partition).clone(),
+    'lww',
+    false,
+  )
   expect(scenario.records(scenario.r0)).toBe(1)
 })
 

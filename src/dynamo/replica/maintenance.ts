@@ -1,0 +1,100 @@
+// The changes that a replica makes to its records without a request: it prunes them, removes those of deleted buckets,
+// and rebuilds its clocks after corruption.
+
+import { DotSet } from '../../core/causality/dot-set.ts'
+import { isEmptyRecord } from '../../core/causality/record.ts'
+import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.ts'
+import { unstrip } from '../../core/causality/record-pruning.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import { type Clock, sleep } from '../../support/ports/clock.ts'
+import type { MemtableEntry } from '../storage/memtable.ts'
+import type { Storage } from '../storage/storage.ts'
+import type { BootstrapState } from './bootstrap-state.ts'
+import type { Evictor } from './eviction/evictor.ts'
+import type { PartitionIndexes } from './partition-index.ts'
+import { isOnlyStripped, type PruneCriteria, type Pruned, pruneRecord, stripRecord } from './pruning.ts'
+import type { PurgeHorizon } from './purge-horizon.ts'
+import type { Records } from './records.ts'
+import { storedBytesOf } from './write-limits.ts'
+
+export interface MaintenanceDeps {
+  readonly storage: Storage
+  readonly indexes: PartitionIndexes
+  readonly records: Records
+  readonly evictor: Evictor
+  readonly bootstrap: BootstrapState
+  readonly purgeHorizon: PurgeHorizon
+  readonly clock: Clock
+}
+
+export class Maintenance {
+  readonly #storage: Storage
+  readonly #indexes: PartitionIndexes
+  readonly #records: Records
+  readonly #evictor: Evictor
+  readonly #bootstrap: BootstrapState
+  readonly #purgeHorizon: PurgeHorizon
+  readonly #clock: Clock
+
+  constructor(deps: MaintenanceDeps) {
+    this.#storage = deps.storage
+    this.#indexes = deps.indexes
+    this.#records = deps.records
+    this.#evictor = deps.evictor
+    this.#bootstrap = deps.bootstrap
+    this.#purgeHorizon = deps.purgeHorizon
+    this.#clock = deps.clock
+  }
+
+  /** See `pruning.ts`. */
+  prune(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
+    const record = decodeRecord(entry.bytes)
+    const partitionClock = this.#storage.clockOf(partition)
+    const isCache = this.#evictor.of(entry.bucket) !== undefined
+    const pruned = isCache
+      ? stripRecord(record, partitionClock, criteria)
+      : pruneRecord(record, partitionClock, criteria)
+    const { next } = pruned
+    if (next === record) return pruned
+    if (next && isOnlyStripped(record, next)) {
+      this.#storage.replaceUnlogged(partition, entry, splitRecord(next))
+      return pruned
+    }
+    // A rewrite that frees little would take more of the disk's last space than it gives back.
+    if (next && this.#storage.space.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
+      return { purged: 0, isWaiting: true, againAtMs: -Infinity }
+    if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
+    // Nothing waits for a purge, so its WAL entry goes with the next write.
+    const isDeferred = true
+    this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [], isDeferred)
+    return pruned
+  }
+
+  /** Removes a record of a deleted bucket. The partition clock keeps its dots. */
+  remove(partition: PartitionId, entry: MemtableEntry): void {
+    this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, decodeRecord(entry.bytes), null, [])
+  }
+
+  /**
+   * Resets the partition clocks after corruption, because they may claim dots whose records were lost. Each surviving
+   * record first gets back the causal history that it had left to the clock. The clock then shrinks to the dots of the
+   * surviving versions, and every partition is marked as bootstrapping.
+   */
+  async rebuildAfterCorruption(syncId: string): Promise<void> {
+    for (const partition of this.#storage.partitions()) {
+      const before = this.#storage.clockOf(partition).clone()
+      const kept = DotSet.empty()
+      for (const { bytes } of this.#storage.memtable.scan(partition, null))
+        for (const { dot } of decodeRecord(bytes).versions) kept.add(dot)
+      this.#storage.rebuild(partition, kept, ({ bytes, lsn }) => {
+        const record = unstrip(decodeRecord(bytes), this.#storage.clockFor(partition, lsn, before))
+        return isEmptyRecord(record) ? null : splitRecord(record)
+      })
+      this.#indexes.forget(partition)
+      // Yield, so that the node keeps answering liveness checks.
+      await sleep(this.#clock, 0)
+    }
+    await this.#bootstrap.begin(syncId)
+    await this.#storage.quarantineDone()
+  }
+}

@@ -1,0 +1,143 @@
+// The steps by which a write, a sync or tombstone GC changes a record: look it up, merge, and store the result. The
+// caller checks between the last two whether the result is allowed.
+//
+// Invariant: a record and its partition clock change in a single WAL entry, and the Merkle tree changes with them.
+
+import { Split } from '../../core/bytes.ts'
+import { IDEMPOTENCY_WINDOW_MS, tombstonesSince } from '../../core/causality/attempts.ts'
+import type { Dot } from '../../core/causality/dot.ts'
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
+import {
+  EMPTY_RECORD,
+  type KeyRecord,
+  contextFromClock,
+  type Merged,
+  mergeIntoRecord,
+} from '../../core/causality/record.ts'
+import { splitRecord } from '../../core/causality/record-encoding.ts'
+import { expiryOf } from '../../core/causality/steady-record.ts'
+import type { Version } from '../../core/causality/version.ts'
+import { type Conflict, holds, type KeyState } from '../../core/causality/key-state.ts'
+import { keyHash } from '../../core/ring/key-hash.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
+import { invariant } from '../../errors.ts'
+import type { MemtableEntry } from '../storage/memtable.ts'
+import type { Lsn, Storage } from '../storage/storage.ts'
+import type { CacheBucket } from './eviction/cache-bucket.ts'
+import type { Evictor } from './eviction/evictor.ts'
+import type { PartitionIndexes } from './partition-index.ts'
+import type { CheckOptions } from './write-checks.ts'
+
+const NO_VERSIONS: readonly Version[] = []
+
+export interface RecordsDeps {
+  readonly storage: Storage
+  readonly indexes: PartitionIndexes
+  readonly evictor: Evictor
+  readonly nowMs: () => number
+}
+
+export class Records {
+  readonly #storage: Storage
+  readonly #indexes: PartitionIndexes
+  readonly #evictor: Evictor
+  readonly #nowMs: () => number
+
+  constructor(deps: RecordsDeps) {
+    this.#storage = deps.storage
+    this.#indexes = deps.indexes
+    this.#evictor = deps.evictor
+    this.#nowMs = deps.nowMs
+  }
+
+  /** The entry's bytes are not copied, and are valid only until the next change. */
+  entry(name: KeyName): MemtableEntry | undefined {
+    return this.#storage.memtable.peek(name.partition, name.bucket, name.key)
+  }
+
+  /**
+   * Does the work of caches and of values on disk that must precede a merge, because it can change the key's record.
+   * Returns the key's bucket if that has eviction.
+   */
+  prepareFor(name: KeyName, keyState: KeyState, intent: CheckOptions['intent']): CacheBucket | undefined {
+    const cache = this.#evictor.of(name.bucket)
+    this.#evictor.makeRoom(cache, name.key, keyState)
+    // Another node's copy of a version may replace a value that is damaged here.
+    if (intent !== 'client') this.#storage.values?.restore(name, keyState.versions)
+    return cache
+  }
+
+  /** Computes the merge by the bucket's rule, and does not store it. `peerClock` is given in a full sync. */
+  merge(
+    { partition }: KeyName,
+    before: KeyRecord | undefined,
+    partitionClock: DotSet,
+    keyState: KeyState,
+    conflict: Conflict,
+    cache: CacheBucket | undefined,
+    peerClock?: DotSet,
+  ): Merged {
+    const arriving = this.withoutOldTokens(keyState)
+    if (cache === undefined) return mergeIntoRecord(before, partitionClock, arriving, conflict, peerClock)
+    return cache.merge(partition, before, arriving, peerClock)
+  }
+
+  /**
+   * Drops expired token tombstones. Replicas forget them at different moments and would otherwise pass them back and
+   * forth forever.
+   */
+  withoutOldTokens(keyState: KeyState): KeyState {
+    if (keyState.tokenTombstones.length === 0) return keyState
+    const tokenTombstones = tombstonesSince(
+      keyState.tokenTombstones,
+      hybridFromMs(this.#nowMs() - IDEMPOTENCY_WINDOW_MS),
+    )
+    return tokenTombstones === keyState.tokenTombstones ? keyState : { ...keyState, tokenTombstones }
+  }
+
+  /** Stores the result of a merge. */
+  commit(
+    name: KeyName,
+    entry: MemtableEntry | undefined,
+    before: KeyRecord | undefined,
+    merged: Merged,
+    cache: CacheBucket | undefined,
+  ): Lsn {
+    const { record, received, stored } = merged
+    const lsn = this.put(name, entry, before ?? EMPTY_RECORD, record, received)
+    if (record && stored) cache?.noteStored(name.partition, keyHash(name.bucket, name.key).hi, record, before)
+    return lsn
+  }
+
+  /** Replaces the record, and adds the `received` dots to the clock. Nobody waits for a change that `isDeferred`. */
+  put(
+    name: KeyName,
+    entry: MemtableEntry | undefined,
+    before: KeyRecord,
+    after: KeyRecord | null,
+    received: readonly Dot[],
+    isDeferred = false,
+  ): Lsn {
+    const bytes = after && splitRecord(after)
+    const dueAtMs = pruningDueAtMsOf(bytes)
+    const { partition, bucket, key } = name
+    const partitionClock = this.#storage.clockOf(partition)
+    // A key's first record has no causal history that is implied by the clock.
+    const seen = entry && after && this.#storage.durable ? contextFromClock(after, partitionClock) : null
+    const lsn = this.#storage.putRecord(partition, bucket, key, bytes, received, seen, isDeferred)
+    if (entry || after) {
+      const position = entry ?? { bucket, key, hash: keyHash(bucket, key) }
+      this.#indexes.update(partition, position, before, after, dueAtMs)
+    }
+    for (const { dot } of after?.versions ?? NO_VERSIONS)
+      invariant(partitionClock.has(dot) || holds(before.versions, dot), 'a newly stored dot is in the partition clock')
+    return lsn
+  }
+}
+
+/** When tombstone GC must next visit a record with this encoding. `bytes` is null for a removed record. */
+function pruningDueAtMsOf(bytes: Buffer | Split | null): number {
+  if (bytes === null) return Infinity
+  return expiryOf(bytes instanceof Split ? bytes.head : bytes, 0)
+}

@@ -1,0 +1,177 @@
+// Decides whether a replica takes a write or keeps a hint. It chooses which of the limits apply (`write-limits.ts`,
+// `disk-room.ts` and `memory-room.ts`), by who sends the write and by how full the storage is.
+
+import { type HybridClock, type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { EMPTY_RECORD, type KeyRecord, mergeIntoRecord } from '../../core/causality/record.ts'
+import type { Conflict, KeyState } from '../../core/causality/key-state.ts'
+import type { ConflictMode } from '../../core/causality/merge-policy.ts'
+import type { KeyName } from '../../core/ring/partition.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { RefusalReason } from '../../support/protocol/messages.ts'
+import { MERGED_BYTES_MAX } from '../storage/hint-store.ts'
+import type { Storage } from '../storage/storage.ts'
+import { mergeFitsOnDisk } from './disk-room.ts'
+import type { CacheBucket } from './eviction/cache-bucket.ts'
+import type { Evictor } from './eviction/evictor.ts'
+import { mergeFitsInMemory } from './memory-room.ts'
+import { onlyRemoves } from './removals.ts'
+import {
+  bringsValue,
+  loggedBytesOf,
+  outgrowsFrames,
+  type Proposed,
+  reasonToRefuse,
+  recordsExpiry,
+  type ReplicaLimits,
+} from './write-limits.ts'
+import { type PriorState, priorStateOf } from './written.ts'
+
+export interface CheckOptions {
+  /**
+   * Limits apply to client writes. Repair and handoff bypass most of them, because the write may already be
+   * acknowledged. No write bypasses the disk's reserve or the memory budget.
+   */
+  readonly intent: 'client' | 'repair' | 'handoff'
+  readonly relaxesLimits?: boolean | undefined
+  readonly conflict: Conflict
+  /** The bucket's mode, where it is not the same as its merge rule. */
+  readonly mode?: ConflictMode
+  /**
+   * The sender is leaving the cluster, and no node can join to add capacity until it has left. So its hint may use the
+   * room that a full storage keeps for repair.
+   */
+  readonly isFinalHandoff?: boolean
+}
+
+/** The time and storage state against which a client's write is checked. A batch reads them once. */
+export interface Moment {
+  readonly wallMs: number
+  readonly time: HybridTime
+  readonly isFull: boolean
+  /** `StorageSpace.diskRoomBytes`. Each write subtracts from it. */
+  diskRoomBytes: number
+}
+
+export interface WriteChecksDeps {
+  readonly storage: Storage
+  readonly evictor: Evictor
+  readonly limits: ReplicaLimits
+  readonly clock: Clock
+  readonly hybrid: HybridClock
+  readonly isClockOff: () => boolean
+  /** Counts a client's write for which there is room. */
+  readonly onClientWrite: (loggedBytes: number) => void
+}
+
+export class WriteChecks {
+  readonly #storage: Storage
+  readonly #evictor: Evictor
+  readonly #limits: ReplicaLimits
+  readonly #clock: Clock
+  readonly #hybrid: HybridClock
+  readonly #isClockOff: () => boolean
+  readonly #onClientWrite: (loggedBytes: number) => void
+
+  constructor(deps: WriteChecksDeps) {
+    this.#storage = deps.storage
+    this.#evictor = deps.evictor
+    this.#limits = deps.limits
+    this.#clock = deps.clock
+    this.#hybrid = deps.hybrid
+    this.#isClockOff = deps.isClockOff
+    this.#onClientWrite = deps.onClientWrite
+  }
+
+  moment(): Moment {
+    const wallMs = this.#clock.now()
+    const { isFull, diskRoomBytes } = this.#storage.space
+    return { wallMs, time: this.#hybrid.read(wallMs), isFull, diskRoomBytes }
+  }
+
+  /** Checks a write against the room that binds every writer, and then against the limits of its intent. */
+  whyNotWrite(
+    proposed: Proposed,
+    moment: Moment,
+    options: CheckOptions,
+    cache: CacheBucket | undefined,
+  ): RefusalReason | null {
+    const { before, merged } = proposed
+    const loggedBytes = loggedBytesOf(merged.record?.versions)
+    moment.diskRoomBytes -= loggedBytes
+    const isShortOfRoom = moment.isFull || moment.diskRoomBytes < 0
+    // Recognizing a removal may decode the value, so it is done only where the answer matters.
+    const isRemoval = isShortOfRoom && onlyRemoves(proposed, options.mode ?? options.conflict)
+    const isRetry = options.intent === 'client' && !merged.stored
+    if (isShortOfRoom && !isRetry && !mergeFitsOnDisk(this.#storage.space, before, merged, isRemoval))
+      return 'storage-full'
+    const isOverQuota = moment.isFull && !isRemoval
+    const needsMemory = isOverQuota && options.intent !== 'client' && cache === undefined
+    if (needsMemory && !mergeFitsInMemory(this.#storage.space, before, merged, isRemoval)) return 'storage-full'
+
+    switch (options.intent) {
+      case 'client':
+        this.#onClientWrite(loggedBytes)
+        return this.#whyNotClientWrite(proposed, moment, isOverQuota)
+      case 'repair':
+        return this.#whyNotRepair(proposed)
+      case 'handoff':
+        return this.#whyNotHandoff(proposed, options, isOverQuota)
+    }
+  }
+
+  #whyNotClientWrite(proposed: Proposed, moment: Moment, isOverQuota: boolean): RefusalReason | null {
+    const reason = reasonToRefuse(this.#limits, isOverQuota, proposed, moment)
+    if (reason !== 'clock-ahead' || !this.#isClockOff()) return reason
+    // A replica whose wall clock is wrong cannot judge timestamps, so only the other limits apply.
+    return reasonToRefuse(this.#limits, isOverQuota, proposed, { wallMs: Infinity, time: moment.time })
+  }
+
+  #whyNotRepair(proposed: Proposed): RefusalReason | null {
+    // On a full disk, do not record a read's expiry: later reads of the key would wait for that change to be durable.
+    return recordsExpiry(proposed) && this.#isDiskFull() ? 'storage-full' : null
+  }
+
+  #whyNotHandoff({ before, merged }: Proposed, options: CheckOptions, isOverQuota: boolean): RefusalReason | null {
+    if (outgrowsFrames(this.#limits, before, merged)) return 'too-many-siblings'
+    // Hinted handoff must not bypass the storage quota of a full primary.
+    if (merged.stored && isOverQuota && !options.isFinalHandoff) return 'storage-full'
+    return null
+  }
+
+  /** The size limit for a hint that grows by merging. A hint must fit in one message. */
+  get hintBytesMax(): number {
+    return Math.max(MERGED_BYTES_MAX, this.#limits.siblingBytesMax)
+  }
+
+  /**
+   * Checks a client's write against the hint `held` for its key, with a primary's limits. Returns the refusal or the
+   * prior state.
+   */
+  checkAgainstHint(
+    held: KeyState,
+    keyState: KeyState,
+    conflict: Conflict,
+    relaxesLimits?: boolean,
+  ): PriorState | RefusalReason {
+    const before: KeyRecord = { ...EMPTY_RECORD, versions: held.versions, tokenTombstones: held.tokenTombstones }
+    const merged = mergeIntoRecord(before, held.seen, keyState, conflict)
+    const moment = this.moment()
+    const reason = this.#whyNotClientWrite({ before, merged, keyState, relaxesLimits }, moment, moment.isFull)
+    return reason ?? priorStateOf({ before, merged, keyState, nowMs: msFromHybrid(moment.time) })
+  }
+
+  /** Whether the disk and the key's bucket have room for a hint, and if not, the reason to refuse it. */
+  whyNoHint(name: KeyName, keyState: KeyState): RefusalReason | null {
+    const isRemoval = !bringsValue(keyState)
+    const replacesHint = isRemoval && this.#storage.hints.get(name).length > 0
+    const heldBytes = replacesHint ? 0 : null
+    if (!this.#storage.space.fitsOnDisk(loggedBytesOf(keyState.versions), heldBytes, isRemoval)) return 'storage-full'
+    return this.#evictor.hasRoomForHint(name, keyState) ? null : 'hints-full'
+  }
+
+  #isDiskFull(): boolean {
+    if (!this.#storage.space.isFull) return false
+    const { disk, log } = this.#storage.status.capacity.exceeded
+    return disk || log
+  }
+}
