@@ -92,8 +92,8 @@ export function cancel(state: State, by: string, name: string): boolean {
   if (refusalOfCancel(table, name, silent, proposerOf(state, by))) return false
   const publisher = [by, ...peersOf(state, by)].find((member) => transitions.mayCancel(member))
   if (publisher === undefined) return false
-  const round = transitions.cancellationsOf(name)
-  return adopt(state, publisher, withCancellation(state.node(publisher).table, publisher, name, round))
+  const serial = transitions.cancellationsOf(name)
+  return adopt(state, publisher, withCancellation(state.node(publisher).table, publisher, name, serial))
 }
 
 /** Any node can raise `w`. Writes under a lower one are strict only once a cover has it, so it is lowered only then. */

@@ -35,7 +35,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     guarantee: 'G19',
     edits: [
       edit(
-        'extensions/atomic/round.ts',
+        'extensions/atomic/paxos-round.ts',
         'this.primaries = ring.quorumsOf(partition)',
         'this.primaries = { ...ring.quorumsOf(partition), readers: ring.quorumsOf(partition).readers.filter(deps.canAsk) }',
       ),

@@ -147,7 +147,7 @@ export class Observation {
     if (isDue || this.valueCopies.hasDamage) this.valueCopies.check()
   }
 
-  /** Takes a snapshot of the key's state before an operation begins. */
+  /** Copies the key's state before an operation begins. */
   before(
     key: KeyHistory,
   ): Pick<ObservedRead, 'startedAt' | 'ringsAtStart' | 'bootstrappingAtStart' | 'strictAtStart' | 'reportedAtStart'> {

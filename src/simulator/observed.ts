@@ -1,4 +1,4 @@
-// The input of the checkers: one operation as its client saw it, with a snapshot of the key's state at its start.
+// The input of the checkers: one operation as its client saw it, with a copy of the key's state at its start.
 
 import type { DotSet } from '../core/causality/dot-set.ts'
 import type {

@@ -31,7 +31,7 @@ const TIME_LEFT_SHARE = 1 / 5
 export async function afterConflict(
   call: Call,
   described: string,
-  round: number,
+  retries: number,
   tryMs: number,
   { triesMin, triesMax, msMax }: Backoff = SHORT_BACKOFF,
 ): Promise<void> {
@@ -39,10 +39,10 @@ export async function afterConflict(
   const spareMs = leftMs - tryMs - call.timeoutMs * RESERVE_SHARE
   if (spareMs > 0) {
     const isOld = call.timeoutMs - leftMs >= OLD_MS
-    const tries = Math.min(triesMin * 2 ** round, isOld ? OLD_TRIES_MAX : triesMax)
+    const tries = Math.min(triesMin * 2 ** retries, isOld ? OLD_TRIES_MAX : triesMax)
     return call.pause(Math.random() * Math.min(tries * tryMs, msMax, spareMs * TIME_LEFT_SHARE))
   }
   const what = `${described} timed out after ${call.timeoutMs} ms`
-  const why = `another write came first in each of ${round + 1} tries; nothing was written`
+  const why = `another write came first in each of ${retries + 1} tries; nothing was written`
   throw new TimeoutError('contended', `${what}: ${why}`, { outcome: 'not-applied' })
 }

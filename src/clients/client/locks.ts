@@ -42,7 +42,7 @@ interface Waiter extends LockRequest {
   readonly gone: AbortSignal
   /** The value of the other holder that was seen last. */
   holder: string | null
-  /** The ETag of that holder's value, if the next round should watch it. */
+  /** The ETag of that holder's value, if the next try should watch it. */
   etag: string | null
   /** No watch is tried before this time. */
   pollsUntil: number
@@ -90,10 +90,10 @@ export class Locks {
   }
 
   async #wait(call: Call, waiter: Waiter): Promise<Lock> {
-    for (let round = 0; ; round++) {
+    for (let retries = 0; ; retries++) {
       call.throwIfStopped()
       try {
-        const grant = round === 0 ? await this.#create(call, waiter) : await this.#poll(call, waiter)
+        const grant = retries === 0 ? await this.#create(call, waiter) : await this.#poll(call, waiter)
         const lock = grant && (await this.#hold(call, waiter, grant))
         if (lock !== null) return lock
       } catch (error) {
@@ -103,9 +103,9 @@ export class Locks {
         call.isInDoubt ||= error.outcome === 'unknown'
         if (!waiter.waitMs) throw Object.assign(error, { outcome: call.isInDoubt ? 'unknown' : 'not-applied' })
       }
-      if (waiter.waitMs === 0 && round > 0) throw stillHeld(waiter, 'not-applied')
+      if (waiter.waitMs === 0 && retries > 0) throw stillHeld(waiter, 'not-applied')
       if (clock.now() < waiter.pollsUntil)
-        await call.pause(Math.min(POLL_MS_MAX, POLL_MS_MIN * 2 ** round) * (0.5 + Math.random() / 2))
+        await call.pause(Math.min(POLL_MS_MAX, POLL_MS_MIN * 2 ** retries) * (0.5 + Math.random() / 2))
     }
   }
 

@@ -100,7 +100,7 @@ export class BucketOpening<T> {
 
   /** Returns the bucket's settings. */
   async #open(call: Call): Promise<Fields> {
-    for (let round = 0; ; round++) {
+    for (let retries = 0; ; retries++) {
       const found = await this.#find(call)
       if (found.state !== 'free' && !this.#hasMode(found.settings)) throw this.#otherMode(found)
       if (found.state === 'configured') {
@@ -116,9 +116,9 @@ export class BucketOpening<T> {
         return await this.#create(call)
       } catch (error) {
         // Another process may have created the bucket or written to it, and the node that was asked may not have known yet.
-        const mayBeOutdated = round === 0 && (error instanceof AuthError || isConflict(error, 'bucket-fixed'))
+        const mayBeOutdated = retries === 0 && (error instanceof AuthError || isConflict(error, 'bucket-fixed'))
         if (mayBeOutdated) await call.pause(Math.min(SETTINGS_SPREAD_MS, call.timeoutMs / 4))
-        else if (isConflict(error, 'precondition-failed')) await backOff(call, round, 0)
+        else if (isConflict(error, 'precondition-failed')) await backOff(call, retries, 0)
         else throw error instanceof AuthError && error.code === 'forbidden' ? this.#mayNotCreate(error) : error
       }
     }

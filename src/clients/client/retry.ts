@@ -38,7 +38,7 @@ export async function withRetries<T extends { readonly ok: true }>(
   attempts: Attempts<T>,
 ): Promise<T> {
   let tried: Endpoint[] = []
-  let rounds = 0
+  let waits = 0
   let retryAfterMs = 0
   let attemptMsMax = ATTEMPT_MS_MAX
   for (;;) {
@@ -47,7 +47,7 @@ export async function withRetries<T extends { readonly ok: true }>(
     const endpoint = topology.choose(attempts.route, tried, now)
     if (endpoint === null) {
       if (tried.length === 0) await untilUsable(topology, call, now)
-      else await backOff(call, rounds++, retryAfterMs)
+      else await backOff(call, waits++, retryAfterMs)
       tried = []
       retryAfterMs = 0
       continue
@@ -78,7 +78,7 @@ export async function withRetries<T extends { readonly ok: true }>(
     if (typeof nodeTime === 'number') endpoint.clock.hasPassed(nodeTime)
     const step = typeof nodeTime === 'number' ? 'later' : attempts.onFailure?.(result)
     if (step === 'again') tried = []
-    else if (step === 'later') await backOff(call, rounds++, 0)
+    else if (step === 'later') await backOff(call, waits++, 0)
     else if (step === 'fail' || result.fault === 'request') throw call.refused(result)
     else if (!isBreakerFault) {
       tried.push(endpoint)
@@ -97,9 +97,9 @@ export const NOT_SENT: Failure = {
 }
 
 /** Exponential backoff with jitter. A node's `Retry-After` is a lower bound. */
-export async function backOff(call: Call, round: number, retryAfterMs: number): Promise<void> {
+export async function backOff(call: Call, waits: number, retryAfterMs: number): Promise<void> {
   const leftMs = call.deadline - clock.now() - MARGIN_MS
-  const backoffMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** round, leftMs / 2) * (0.5 + Math.random() / 2)
+  const backoffMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** waits, leftMs / 2) * (0.5 + Math.random() / 2)
   if (leftMs < BACKOFF_MS_MIN || retryAfterMs >= leftMs) throw call.exhausted()
   await call.pause(Math.max(backoffMs, retryAfterMs))
 }

@@ -47,18 +47,18 @@ export async function transact<T, R>(
     const backoff = burdensNodes ? LONG_BACKOFF : SHORT_BACKOFF
     return afterConflict(call, `transaction in bucket ${shown(name)}`, conflicts++, tryMs, backoff)
   }
-  let snapshotKeys: readonly string[] = []
+  let keysToReread: readonly string[] = []
   for (;;) {
     const startedAt = clock.now()
-    const snapshot = await readSnapshot(session, call, name, snapshotKeys)
-    const draft = await run({ reads: snapshot, writes: [] })
+    const atomicReads = await readAtomically(session, call, name, keysToReread)
+    const draft = await run({ reads: atomicReads, writes: [] })
     const { reads, writes } = draft
-    const sawOneInstant = [...reads.keys()].every((key) => snapshot.has(key))
+    const sawOneInstant = [...reads.keys()].every((key) => atomicReads.has(key))
     if (draft.isRecorded || (writes.length === 0 && sawOneInstant)) return resultOf(draft)
-    snapshotKeys = writes.length === 0 ? [...reads.keys()] : []
+    keysToReread = writes.length === 0 ? [...reads.keys()] : []
     if (!member.shouldJoinAtOnce(draft)) {
       if (await member.commitAlone(draft)) return resultOf(draft)
-      if (writes.length > 0 || snapshot.size > 0) await backOff(draft, startedAt)
+      if (writes.length > 0 || atomicReads.size > 0) await backOff(draft, startedAt)
     }
     for (let tries = 0; tries < GROUP_TRIES_MAX && member.mayJoin(draft); tries++) {
       const joinedAt = clock.now()
@@ -75,7 +75,7 @@ function resultOf<R>({ outcome }: Draft<R>): R {
 }
 
 /** Leaves out the keys whose values do not fit in one response. */
-async function readSnapshot(session: Session, call: Call, bucket: string, keys: readonly string[]): Promise<Reads> {
+async function readAtomically(session: Session, call: Call, bucket: string, keys: readonly string[]): Promise<Reads> {
   if (keys.length === 0) return new Map()
   const gets = keys.map((key): Operation => ({ op: 'get', bucket, key }))
   return sendTransaction(session, call, bucket, [], gets).catch((error: unknown) => {

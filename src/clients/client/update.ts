@@ -24,7 +24,7 @@ export async function update(
   hasMerge: boolean,
   change: (found: Success) => Promise<Pick<Operation, 'content'> & Expiry>,
 ): Promise<void> {
-  for (let round = 0; ; round++) {
+  for (let retries = 0; ; retries++) {
     const startedAt = clock.now()
     const found = await read(session, call, { ...get })
     const next = { ...put, ...(await change(found)) }
@@ -47,8 +47,8 @@ export async function update(
         : isConflict(error, 'too-many-siblings')
       if (!isOutdated && !hasKeptExpiryPassed(error, [next])) throw error
     }
-    if (!isAtomic) await backOff(call, round, 0)
-    else await afterConflict(call, `update of ${shownKey(put.bucket, put.key)}`, round, clock.now() - startedAt)
+    if (!isAtomic) await backOff(call, retries, 0)
+    else await afterConflict(call, `update of ${shownKey(put.bucket, put.key)}`, retries, clock.now() - startedAt)
   }
 }
 

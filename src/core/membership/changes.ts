@@ -28,7 +28,7 @@ interface Succession {
    * How many times a replacement of this member had been cancelled when this one was requested; absent for 0. It tells a
    * new request from a cancelled one that names the same replacement.
    */
-  readonly round?: number
+  readonly serial?: number
 }
 
 export function isDeparture(change: Change): change is Departure {
@@ -52,8 +52,8 @@ export const textOf: (change: Change) => string = memoByIdentity((change: Change
   const { type, name } = change
   if (change.type === 'join' || change.type === 'set') return JSON.stringify([type, name, change.weight, change.zone])
   const replacement = change.replacement === undefined ? [] : [change.replacement]
-  const round = change.round === undefined ? [] : [change.round]
-  return JSON.stringify([type, name, ...replacement, ...round, ...(change.type === 'remove' ? [change.isForced] : [])])
+  const serial = change.serial === undefined ? [] : [change.serial]
+  return JSON.stringify([type, name, ...replacement, ...serial, ...(change.type === 'remove' ? [change.isForced] : [])])
 })
 
 /** Whether both lists have the same changes in the same order. */
@@ -77,8 +77,8 @@ export const changeOf: (text: string) => Change = memoByText(CHANGES_REMEMBERED,
   }
   const [type, name, ...values] = Array.isArray(fields) ? (fields as readonly unknown[]) : []
   const [last] = values.slice(-1)
-  const round = typeof values[1] === 'number' && { round: values[1] }
-  const replacement = typeof values[0] === 'string' && { replacement: values[0], ...round }
+  const serial = typeof values[1] === 'number' && { serial: values[1] }
+  const replacement = typeof values[0] === 'string' && { replacement: values[0], ...serial }
   const change =
     type === 'leave'
       ? { type, name, ...replacement }
@@ -98,17 +98,17 @@ export function isChange(change: Change): boolean {
 function isValid(change: Change): boolean {
   const replacement = replacementOf(change)
   if (replacement !== null && (!isMemberName(replacement) || replacement === change.name)) return false
-  if (isDeparture(change) && change.round !== undefined && (replacement === null || !isRound(change.round)))
+  if (isDeparture(change) && change.serial !== undefined && (replacement === null || !isSerial(change.serial)))
     return false
   if (change.type === 'leave') return true
   if (change.type === 'remove') return typeof change.isForced === 'boolean'
   return isWeight(change.weight) && isZone(change.zone)
 }
 
-const ROUND_MAX = 2 ** 32 - 1
+const SERIAL_MAX = 2 ** 32 - 1
 
-export function isRound(value: unknown): value is number {
-  return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= ROUND_MAX
+export function isSerial(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= SERIAL_MAX
 }
 
 /**

@@ -101,13 +101,13 @@ function withIntentOnly(table: MemberTable, by: Proposer, name: string): MemberT
   return after
 }
 
-/** Cancels the member's replacement of this round, if `by` may. */
-export function withCancellation(table: MemberTable, by: string, name: string, round: number): MemberTable {
-  let transitions = table.transitions.cancel(by, name, round)
+/** Cancels the member's replacement with this serial number, if `by` may. */
+export function withCancellation(table: MemberTable, by: string, name: string, serial: number): MemberTable {
+  let transitions = table.transitions.cancel(by, name, serial)
   if (transitions === table.transitions) return table
-  // Another member may be turning a waiting removal into the `leave` of the next round.
+  // Another member may be turning a waiting removal into the `leave` with the next serial number.
   if (waitingRemovals(table).some((removal) => removal.name === name))
-    transitions = transitions.cancel(by, name, round + 1)
+    transitions = transitions.cancel(by, name, serial + 1)
   return withWriteOff(table.moved(transitions), name, 'ended')
 }
 
@@ -127,8 +127,8 @@ export function withRequest(table: MemberTable, by: Proposer, changes: readonly 
 
 function withChange(given: MemberTable, by: Proposer, change: Change): MemberTable {
   const { name } = change
-  const round = given.transitions.cancellationsOf(name)
-  const table = supersedes(given, change) ? withCancellation(given, by.name, name, round) : given
+  const serial = given.transitions.cancellationsOf(name)
+  const table = supersedes(given, change) ? withCancellation(given, by.name, name, serial) : given
   if (change.type === 'leave') return withNewRequest(withWriteOff(table, name, 'ended'), by, change)
   if (change.type !== 'remove' || change.replacement === undefined || !storesIntents(by, name))
     return withNewRequest(table, by, change)

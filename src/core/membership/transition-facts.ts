@@ -3,7 +3,7 @@
 
 import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { RingLayout } from '../ring/placement.ts'
-import { type Change, changeOf, isRound, textOf } from './changes.ts'
+import { type Change, changeOf, isSerial, textOf } from './changes.ts'
 import { isMemberName, sortedByName } from './identity.ts'
 import { rankOf, writeOffOf, type WriteOff, type WriteOffs } from './write-offs.ts'
 
@@ -32,7 +32,7 @@ export interface Facts {
   /** Changes for transitions that are not agreed yet. */
   readonly proposals: readonly ProposedChange[]
   readonly acks: ReadonlyMap<string, StepAck>
-  /** By member, how many times its replacement was cancelled. The requests of those rounds are void. */
+  /** By member, how many times its replacement was cancelled. Requests with a lower `serial` are void. */
   readonly cancellations: ReadonlyMap<string, number>
   readonly writeOffs: WriteOffs
 }
@@ -129,6 +129,6 @@ function readAck(reader: ByteReader): StepAck {
 function readCancellation(reader: ByteReader): [name: string, count: number] {
   const name = reader.text()
   const count = reader.varint()
-  if (!isMemberName(name) || !isRound(count)) throw new MalformedBytes('invalid cancellation')
+  if (!isMemberName(name) || !isSerial(count)) throw new MalformedBytes('invalid cancellation')
   return [name, count]
 }

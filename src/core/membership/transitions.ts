@@ -200,8 +200,8 @@ export class Transitions {
 
   /** The change as a new request, which no earlier cancellation applies to. */
   asNewRequest(change: Change): Change {
-    const round = this.cancellationsOf(change.name)
-    return isDeparture(change) && change.replacement !== undefined && round > 0 ? { ...change, round } : change
+    const serial = this.cancellationsOf(change.name)
+    return isDeparture(change) && change.replacement !== undefined && serial > 0 ? { ...change, serial } : change
   }
 
   /** Only a member whose acknowledgement every set needs may cancel. */
@@ -209,10 +209,10 @@ export class Transitions {
     return this.mayPropose(name) && !this.removed.has(name)
   }
 
-  /** Cancels the requests of this round to replace the member, unless one has begun or `by` may not cancel. */
-  cancel(by: string, name: string, round: number): Transitions {
-    if (!this.mayCancel(by) || this.isBeingReplaced(name) || round !== this.cancellationsOf(name)) return this
-    return this.#with({ cancellations: new Map(this.#facts.cancellations).set(name, round + 1) })
+  /** Cancels the member's replacements with this serial number, unless one has begun or `by` may not cancel. */
+  cancel(by: string, name: string, serial: number): Transitions {
+    if (!this.mayCancel(by) || this.isBeingReplaced(name) || serial !== this.cancellationsOf(name)) return this
+    return this.#with({ cancellations: new Map(this.#facts.cancellations).set(name, serial + 1) })
   }
 
   /** Whether the member may add any change to the set that is streaming. */
@@ -467,7 +467,7 @@ function normal(facts: Facts): Facts {
   const isCancelled = (change: Change): boolean =>
     isDeparture(change) &&
     change.replacement !== undefined &&
-    (change.round ?? 0) < (cancellations.get(change.name) ?? 0)
+    (change.serial ?? 0) < (cancellations.get(change.name) ?? 0)
   const textsOf = memoByIdentity((changes: readonly Change[]) => new Set(changes.map(textOf)))
   const open = facts.proposals.flatMap(({ transition, change }) => {
     const isDone = agreed.slice(transition - 1).some((changes) => textsOf(changes).has(textOf(change)))

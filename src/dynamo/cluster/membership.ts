@@ -365,9 +365,9 @@ export class Membership {
     await propose(null)
   }
 
-  /** Cancels the member's replacement of this round, if this node may. Resolves once that is durable. */
-  cancelReplacement(name: string, round: number): Promise<void> {
-    return this.#publish((table) => withCancellation(table, this.#self.name, name, round))
+  /** Cancels the member's replacement with this serial number, if this node may. Resolves once that is durable. */
+  cancelReplacement(name: string, serial: number): Promise<void> {
+    return this.#publish((table) => withCancellation(table, this.#self.name, name, serial))
   }
 
   /** Proposes a change of the ring layout, without the guard. Resolves once the proposal is durable on this node. */

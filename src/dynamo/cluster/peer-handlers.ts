@@ -34,8 +34,8 @@ export function registerClusterHandlers(
   }))
   requests.register('level', (_from, { storage }) => ({ type: 'level', level: featureLevels.ofStorage(storage) }))
   requests.register('intent', (from, request) => ({ type: 'intent', others: intents.answer(from.name, request) }))
-  requests.register('cancel', async (_from, { member, round }) => {
-    await membership.cancelReplacement(member, round)
+  requests.register('cancel', async (_from, { member, serial }) => {
+    await membership.cancelReplacement(member, serial)
     return { type: 'cancel' }
   })
   requests.register('removal-notes', () => ({ type: 'removal-notes', notes: removedMembers.notes }))

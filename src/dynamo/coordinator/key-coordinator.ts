@@ -23,7 +23,7 @@ import {
   valuesOf,
   writeReceipt,
 } from './answers.ts'
-import type { RequestBatch } from './batch.ts'
+import type { RequestBatch } from './request-batch.ts'
 import { type Call, optionsAt } from './calls.ts'
 import { answer } from '../../core/receiver.ts'
 import { alreadyDeleted, countSuperseded, givenContextOf, mayCoverUnread, tombstoneToReplicate } from './deleting.ts'

@@ -5,7 +5,7 @@
 import { EMPTY_KEY_STATE } from '../../core/causality/key-state.ts'
 import { sameVersions } from '../../core/causality/key-state-digest.ts'
 import type { AdoptableRequests } from './adoptable-requests.ts'
-import type { RequestBatch } from './batch.ts'
+import type { RequestBatch } from './request-batch.ts'
 import { FanOut } from './fan-out.ts'
 import type { ReadableReplicas } from './read-round.ts'
 import { slowLast } from './read-targets.ts'

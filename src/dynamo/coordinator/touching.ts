@@ -34,8 +34,8 @@ export interface TouchDeps extends ReadingDeps, WritingDeps {
   readonly featureLevels: FeatureSupport
 }
 
-// A round is repeated only after an expiry, a delete or a lagging replica in the previous one.
-const ROUNDS_MAX = 4
+// A touch is tried again only after an expiry, a delete or a lagging replica.
+const TRIES_MAX = 4
 
 export class Touching {
   readonly #deps: TouchDeps
@@ -50,11 +50,11 @@ export class Touching {
 
   /** The plan must not be sloppy. */
   async touch(started: StartedRequest, options: TouchOptions, arrivedAt: HybridTime): Promise<TouchOutcome> {
-    const outcome = await this.#inRounds(started, options, arrivedAt)
+    const outcome = await this.#withRetries(started, options, arrivedAt)
     return started.explanation ? { ...outcome, explain: started.explanation.entries } : outcome
   }
 
-  async #inRounds(
+  async #withRetries(
     { plan: first, explanation }: StartedRequest,
     options: TouchOptions,
     at: HybridTime,
@@ -63,11 +63,11 @@ export class Touching {
     if (refusal) return refusal
     const { clock } = this.#deps
     const mustInclude = options.context?.seen ?? null
-    /** The failure of an earlier round whose touch some replica may hold. */
+    /** The failure of an earlier try whose touch some replica may hold. */
     let partial: Failure | null = null
     let current = first
-    for (let round = 1; ; round++) {
-      const readPlanOf = (plan: KeyPlan): KeyPlan => baseReadPlan(withLatestVersion(plan, round), clock.monotonic())
+    for (let tries = 1; ; tries++) {
+      const readPlanOf = (plan: KeyPlan): KeyPlan => baseReadPlan(withLatestVersion(plan, tries), clock.monotonic())
       const read = await readUnderCurrentSettings(
         this.#deps,
         this.#reach,
@@ -84,12 +84,12 @@ export class Touching {
       const versions = shown(found)
       const [held] = versions
       if (held === undefined || preconditionFails(options.precondition, versions, found.keyState.versions)) {
-        const outcome = await this.#untouched(withLatestVersion(plan, round), found, options)
+        const outcome = await this.#untouched(withLatestVersion(plan, tries), found, options)
         // After a strict read, whatever ended or replaced the value is on a quorum and beats the partial touch.
         return outcome.receipt.guarantee === 'strict' ? outcome : (partial ?? outcome)
       }
       if (isValueLost(found)) return partial ?? { type: 'value-lost', receipt: readReceipt(plan, found) }
-      if (round > 1) {
+      if (tries > 1) {
         // Send the value first: the replicas that refused lack it, as new primaries do until streaming delivers it.
         const attempt = { version: held, keyState: found.keyState, intent: 'repair' } as const
         await write(this.#deps, this.#reach, { plan, explanation }, attempt)
@@ -98,7 +98,7 @@ export class Touching {
       if (outcome.type === 'touched') return outcome
       if ('outcome' in outcome && outcome.outcome === 'unknown') partial = outcome
       const isMissed = outcome.type === 'quorum-not-met' && outcome.replicas.some(({ answer }) => answer === NOT_LIVE)
-      if (!isMissed || round === ROUNDS_MAX || clock.monotonic() >= plan.deadlineAt) return partial ?? outcome
+      if (!isMissed || tries === TRIES_MAX || clock.monotonic() >= plan.deadlineAt) return partial ?? outcome
       current = plan
     }
   }
@@ -154,10 +154,10 @@ const NOT_LIVE = 'refused:not-live'
 
 /**
  * Raises R towards a quorum that overlaps the bucket's writes, since a touch of an outdated version has no effect. It
- * stays within W, which the touch has to reach anyway. Later rounds read W replicas. Only that can prove strictly that
+ * stays within W, which the touch has to reach anyway. Later tries read W replicas. Only that can prove strictly that
  * a delete has beaten a partial touch, or find that a replica evicts the value again as it arrives.
  */
-function withLatestVersion(plan: KeyPlan, round: number): KeyPlan {
-  const r = round > 1 ? plan.w : Math.min(plan.w, plan.n - plan.bucketW + 1)
+function withLatestVersion(plan: KeyPlan, tries: number): KeyPlan {
+  const r = tries > 1 ? plan.w : Math.min(plan.w, plan.n - plan.bucketW + 1)
   return r > plan.r ? { ...plan, r } : plan
 }

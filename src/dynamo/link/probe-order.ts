@@ -1,11 +1,11 @@
-// Chooses which members to probe next: each one once per round, in a newly shuffled order (SWIM, section 4.3). The cost
-// per interval does not grow with the cluster, and every member is probed within two rounds.
+// Chooses which members to probe next: each one once per pass, in a newly shuffled order (SWIM, section 4.3). The cost
+// per interval does not grow with the cluster, and every member is probed within two passes.
 
 import type { Random } from '../../support/ports/random.ts'
 
 export class ProbeOrder {
   readonly #random: Random
-  /** The members still to be probed in this round; the last one is next. */
+  /** The members still to be probed in this pass; the last one is next. */
   #waiting: string[] = []
 
   constructor(random: Random) {

@@ -9,7 +9,7 @@ import type { FinishedRound } from '../replica/resync-state.ts'
 import type { Shortage } from '../storage/storage-space.ts'
 import { DigestComparison, type DigestComparisonDeps } from './digest-comparison.ts'
 import { Skips } from './page-merge.ts'
-import { PartitionSync, type PartitionSyncDeps, type Round, type TreeWalk } from './partition-sync.ts'
+import { PartitionSync, type PartitionSyncDeps, type AntiEntropyRound, type TreeWalk } from './partition-sync.ts'
 import { requireClusterView, SyncRequests, type SyncRequestsDeps } from './sync-requests.ts'
 import { RepairThrottle } from './throttle.ts'
 
@@ -79,7 +79,7 @@ export class AntiEntropy {
 
     this.#throttle.notePeerLoad(0)
     this.#skips = new Skips()
-    const round: Round = {
+    const round: AntiEntropyRound = {
       requests: new SyncRequests(this.#deps, this.#throttle, peer),
       throttle: this.#throttle,
       skips: this.#skips,
@@ -135,7 +135,7 @@ export class AntiEntropy {
   }
 
   /** Syncs the partitions, a few at a time. After a failure, rejects once all running syncs have ended. */
-  async #syncAll(round: Round, partitions: readonly PartitionId[]): Promise<number> {
+  async #syncAll(round: AntiEntropyRound, partitions: readonly PartitionId[]): Promise<number> {
     let merged = 0
     const left = [...partitions].reverse()
     const worker = async (): Promise<void> => {

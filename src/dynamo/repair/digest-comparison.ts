@@ -25,7 +25,7 @@ export interface DigestComparisonDeps extends SyncServiceDeps {
 }
 
 /** This node's side of one comparison. */
-interface Snapshot {
+interface OwnSide {
   readonly peer: string
   readonly clusterView: ClusterView
   /** The wall time before the first digest was computed. */
@@ -55,7 +55,7 @@ export class DigestComparison {
       clocks.set(partition, partitionClock.clone())
     })
     await storage.synced(storage.lastLsn)
-    const snapshot = { peer, clusterView, startedAtMs, entries, clocks }
+    const own = { peer, clusterView, startedAtMs, entries, clocks }
     const { syncDigest } = clusterView
     const digest = digestOf(entries)
 
@@ -65,7 +65,7 @@ export class DigestComparison {
     if (expectsEqual) {
       const { equal } = await requests.ask({ type: 'compare', digest, entries: null, syncDigest })
       if (equal) {
-        this.#reportEqualClocks(snapshot, new Set())
+        this.#reportEqualClocks(own, new Set())
         return []
       }
     }
@@ -78,14 +78,14 @@ export class DigestComparison {
     if (differing.size > 0) this.#differed.add(peer)
     else this.#differed.delete(peer)
 
-    this.#applyToRebuild(snapshot, differing)
-    this.#reportEqualClocks(snapshot, differing)
-    this.#leaveOutArrivingAtPeer(snapshot, differing)
-    return [...differing].filter((partition) => this.#maySyncNow(snapshot, partition)).sort((a, b) => a - b)
+    this.#applyToRebuild(own, differing)
+    this.#reportEqualClocks(own, differing)
+    this.#leaveOutArrivingAtPeer(own, differing)
+    return [...differing].filter((partition) => this.#maySyncNow(own, partition)).sort((a, b) => a - b)
   }
 
   /** Counts the bootstrapping partitions that are equal as synced, and adds those that the comparison did not cover. */
-  #applyToRebuild({ peer, entries }: Snapshot, differing: Set<PartitionId>): void {
+  #applyToRebuild({ peer, entries }: OwnSide, differing: Set<PartitionId>): void {
     const { replica, rebuildTracker } = this.#deps
     // With equal clocks and trees a sync would transfer nothing (causality README, rule 8). Only a complete peer
     // reports "equal".
@@ -98,7 +98,7 @@ export class DigestComparison {
   }
 
   /** Records the local clock as the peer's for each complete partition that does not differ. */
-  #reportEqualClocks({ peer, clusterView, clocks, startedAtMs }: Snapshot, differing: ReadonlySet<PartitionId>): void {
+  #reportEqualClocks({ peer, clusterView, clocks, startedAtMs }: OwnSide, differing: ReadonlySet<PartitionId>): void {
     const { replica, reported } = this.#deps
     const theirStorage = clusterView.storageOf(peer) ?? ''
     for (const [partition, clock] of clocks) {
@@ -111,7 +111,7 @@ export class DigestComparison {
    * A peer that is still receiving a partition has nothing for a complete replica. Syncing hundreds of them would cost a
    * round trip each, and delay the acknowledgement that other members are waiting for.
    */
-  #leaveOutArrivingAtPeer({ peer, clusterView }: Snapshot, differing: Set<PartitionId>): void {
+  #leaveOutArrivingAtPeer({ peer, clusterView }: OwnSide, differing: Set<PartitionId>): void {
     const { replica, reported } = this.#deps
     for (const partition of differing) {
       if (replica.isBootstrapping(partition) || !clusterView.ring.isArriving(partition, peer)) continue
@@ -120,7 +120,7 @@ export class DigestComparison {
     }
   }
 
-  #maySyncNow({ peer, clusterView }: Snapshot, partition: PartitionId): boolean {
+  #maySyncNow({ peer, clusterView }: OwnSide, partition: PartitionId): boolean {
     const { replica, rebuildTracker, bootstrap, peers } = this.#deps
     const { ring, self } = clusterView
     const isReachable = (member: string): boolean => peers.reachable(member)

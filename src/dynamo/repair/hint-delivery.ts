@@ -35,7 +35,7 @@ interface Pass {
   hasSkipped: boolean
 }
 
-/** The batch size for hints whose target is this node, which needs no grant. */
+/** How much is delivered at a time if the target is this node, which needs no grant. */
 const OWN_BYTES = 1 << 20
 /** The position before the first hint of a queue. */
 const QUEUE_START = 0
@@ -68,9 +68,9 @@ export class HintDelivery {
 
     const pass = this.#passFor(target)
     const hints = storage.hints.next(target, grantedBytes, pass.position)
-    for (const batch of batchesOf(hints, this.#deps.concurrency)) {
-      const delivered = await Promise.all(batch.map((hint) => this.#deliverOne(hint)))
-      pass.position = (batch.at(-1) as Hint).position
+    for (const group of groupsOf(hints, this.#deps.concurrency)) {
+      const delivered = await Promise.all(group.map((hint) => this.#deliverOne(hint)))
+      pass.position = (group.at(-1) as Hint).position
       const areAllDelivered = !delivered.includes(false)
       if (areAllDelivered) continue
       pass.hasSkipped = true
@@ -128,8 +128,8 @@ export class HintDelivery {
   }
 }
 
-function batchesOf(hints: readonly Hint[], size: number): Hint[][] {
-  const batches: Hint[][] = []
-  for (let i = 0; i < hints.length; i += size) batches.push(hints.slice(i, i + size))
-  return batches
+function groupsOf(hints: readonly Hint[], size: number): Hint[][] {
+  const groups: Hint[][] = []
+  for (let i = 0; i < hints.length; i += size) groups.push(hints.slice(i, i + size))
+  return groups
 }

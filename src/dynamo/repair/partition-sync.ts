@@ -6,7 +6,7 @@
 //    find the differences that clocks cannot: records lost to corruption, and obsolete versions that a bootstrapping
 //    replica accepted.
 //
-// Invariant: the clocks are joined only after every record in the peer's snapshot that the local clock lacked has been
+// Invariant: the clocks are joined only after every record with a dot that only the peer's clock has is
 // merged and the writes that the peer has evicted are accounted for, and never if the peer is bootstrapping.
 //
 // While the disk or memory is full, a sync skips the records that do not fit, and so joins no clock. It still merges the
@@ -35,7 +35,7 @@ export interface PartitionSyncDeps extends SyncServiceDeps {
 }
 
 /** What the syncs of one round share. */
-export interface Round {
+export interface AntiEntropyRound {
   readonly requests: SyncRequests
   readonly throttle: RepairThrottle
   /** What the round has skipped for lack of room. */
@@ -73,14 +73,14 @@ const ROUTINE_SYNC_MS = 2.5
 
 export class PartitionSync {
   readonly #deps: PartitionSyncDeps
-  readonly #round: Round
+  readonly #round: AntiEntropyRound
   readonly #partition: PartitionId
   /** Whether the local replica was bootstrapping when the sync began. */
   readonly #wasBootstrapping: boolean
   /** Identifies the local copy of the partition with which the sync began. */
   readonly #copyId: string
 
-  constructor(deps: PartitionSyncDeps, round: Round, partition: PartitionId) {
+  constructor(deps: PartitionSyncDeps, round: AntiEntropyRound, partition: PartitionId) {
     this.#deps = deps
     this.#round = round
     this.#partition = partition

@@ -2,7 +2,7 @@
 // There is one entry per partition, covering its clock and Merkle root, and one digest over all entries.
 //
 // Invariant: barring hash collisions, equal entries mean equal clocks and the same dots for every key. Each entry is a
-// consistent snapshot, but the set of entries is not, because it is computed over several time slices.
+// consistent view, but the set of entries is not, because it is computed over several time slices.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'

@@ -187,7 +187,7 @@ export class SyncService {
   /**
    * Returns the cluster view, provided that it lists the requester's storage for that member. This node then refuses
    * writes built on the member's previous storage. Otherwise an acknowledgement from that storage could form a quorum
-   * for a write that this snapshot does not include.
+   * for a write that this copy of the clock does not include.
    */
   #clusterViewWith(from: Sender): ClusterView {
     const clusterView = this.#deps.clusterView()

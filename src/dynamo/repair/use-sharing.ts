@@ -18,7 +18,7 @@ export interface UseSharingDeps extends Pick<SyncServiceDeps, 'clock' | 'cluster
 }
 
 /** Counts are collected for this long, or until a bucket has this many. */
-const BATCH = { ms: 10, keys: 1024 }
+const SEND_AFTER = { ms: 10, keys: 1024 }
 /** An entry is the upper half of a key's hash, followed by one byte for its count. */
 const HASH_BYTES = 4
 const ENTRY_BYTES = HASH_BYTES + 1
@@ -34,19 +34,19 @@ export class UseSharing {
 
   note(bucket: CacheBucket, hash: number, uses: number): void {
     if (bucket.settings.n === 1) return
-    if (this.#pending.size === 0) this.#deps.clock.after(BATCH.ms, () => this.#sendAll())
+    if (this.#pending.size === 0) this.#deps.clock.after(SEND_AFTER.ms, () => this.#sendAll())
     let counts = this.#pending.get(bucket)
     if (counts === undefined) {
       counts = new Map()
       this.#pending.set(bucket, counts)
     }
     counts.set(hash, uses)
-    if (counts.size >= BATCH.keys) this.#send(bucket, counts)
+    if (counts.size >= SEND_AFTER.keys) this.#send(bucket, counts)
   }
 
   receive({ bucket: name, uses }: UsesRequest): UsesReply {
     const bucket = this.#deps.replica.evictor.of(name)
-    const bytes = Buffer.from(uses.buffer, uses.byteOffset, Math.min(uses.length, BATCH.keys * ENTRY_BYTES))
+    const bytes = Buffer.from(uses.buffer, uses.byteOffset, Math.min(uses.length, SEND_AFTER.keys * ENTRY_BYTES))
     for (let at = 0; at + ENTRY_BYTES <= bytes.length; at += ENTRY_BYTES)
       bucket?.policy.raise(bytes.readUInt32LE(at), bytes.readUInt8(at + HASH_BYTES))
     return { type: 'uses' }

@@ -146,7 +146,7 @@ class ChangesScan {
   *#scanPartition(partition: PartitionId, seen: DotSet | null, after: string): Generator<void> {
     const { storage } = this.#deps
     const { bucket, limit } = this.#request
-    let snapshot = storage.clockOf(partition).clone()
+    let reported = storage.clockOf(partition).clone()
     const start = after === '' ? null : { hash: keyHash(bucket, after), key: after, bucket }
     const keys: ChangedKey[] = []
     let isComplete = true
@@ -159,7 +159,7 @@ class ChangesScan {
           isComplete = false
           break
         }
-        snapshot = withoutHiddenVersions(snapshot, record)
+        reported = withoutHiddenVersions(reported, record)
         if (!dots.isEmpty) {
           keys.push(this.#changedKeyOf(entry.key, record, dots))
           this.#keysFound++
@@ -170,7 +170,7 @@ class ChangesScan {
     if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
 
     this.#isCursorExpired = seen !== null && this.#isBelowFloor(partition, seen)
-    this.#changed.push({ partition, clock: encodeDotSet(snapshot), keys, isComplete })
+    this.#changed.push({ partition, clock: encodeDotSet(reported), keys, isComplete })
   }
 
   /** The records that the consumer may lack, in scan order. A full scan also yields null wherever it may pause. */
@@ -226,8 +226,8 @@ function dotsLacking(record: KeyRecord, clock: DotSet, seen: DotSet | null): Dot
 }
 
 /** A lock may hide a committed write, so the consumer reads the key again on every page until the lock is gone. */
-function withoutHiddenVersions(snapshot: DotSet, record: KeyRecord): DotSet {
-  let rest = snapshot
+function withoutHiddenVersions(reported: DotSet, record: KeyRecord): DotSet {
+  let rest = reported
   for (const version of record.versions) if (isHidden(version)) rest = rest.subtract(DotSet.of(version.dot))
   return rest
 }

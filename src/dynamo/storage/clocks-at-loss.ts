@@ -1,4 +1,4 @@
-// Snapshots of the partition clocks at each gap that recovery finds in the WAL.
+// Copies of the partition clocks at each gap that recovery finds in the WAL.
 //
 // A stored record leaves most of its causal context to the partition clock. A record from before a gap may have been
 // overwritten inside the gap, and later clock entries can include the dot of that lost write. Read with the current
@@ -28,7 +28,7 @@ export class ClocksAtLoss {
     return this.#losses.length > 0
   }
 
-  /** Records a gap that ends at `last`. `clocks` returns the snapshots; a partition without one gets an empty clock. */
+  /** Records a gap that ends at `last`. `clocks` returns the copies; a partition without one gets an empty clock. */
   note(last: Lsn, clocks: () => ReadonlyMap<PartitionId, DotSet>): void {
     const isOneTooMany = this.#losses.length === LOSSES_MAX
     if (isOneTooMany) this.#losses.pop()
@@ -36,7 +36,7 @@ export class ClocksAtLoss {
   }
 
   /**
-   * The clock that supplies the causal context of a record last written at `lsn`: the snapshot at the first later gap,
+   * The clock that supplies the causal context of a record last written at `lsn`: the copy at the first later gap,
    * or `now` if there is none.
    */
   clockFor(partition: PartitionId, lsn: Lsn, now: DotSet): DotSet {

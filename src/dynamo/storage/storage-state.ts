@@ -77,7 +77,7 @@ export class StorageState implements EntryTarget {
 
   /**
    * Records, during recovery, a WAL gap that ends at `last`. `isReportedBy` says whether a partition's clock matches
-   * its records at this point; only those clocks are snapshotted.
+   * its records at this point; only those clocks are copied.
    */
   noteLoss(last: Lsn, isReportedBy: (partition: PartitionId) => boolean): void {
     this.#atLoss.note(last, () => {
@@ -94,7 +94,7 @@ export class StorageState implements EntryTarget {
     return this.#atLoss.clockFor(partition, lsn, clock)
   }
 
-  /** Drops the clock snapshots once the corruption has been resolved. */
+  /** Drops the copies of the clocks once the corruption has been resolved. */
   forgetLosses(): void {
     this.#atLoss.clear()
   }

@@ -43,7 +43,7 @@ export interface MoverOptions {
  */
 const FILE = { shareOfValues: 1 / 16, shareOfDisk: 1 / 64, bytesMax: 1 << 30 }
 /** One append and sync. It is small, so that a WAL sync never waits long behind it. */
-const BATCH = { shareOfFile: 1 / 4, bytesMax: 2 << 20, valuesMax: 1024 }
+const APPEND = { shareOfFile: 1 / 4, bytesMax: 2 << 20, valuesMax: 1024 }
 
 export class ValueMover {
   readonly #options: MoverOptions
@@ -59,12 +59,12 @@ export class ValueMover {
     return Math.min(wanted, FILE.bytesMax, diskBytes() * FILE.shareOfDisk)
   }
 
-  get batchBytes(): number {
-    return Math.min(BATCH.bytesMax, this.fileBytes * BATCH.shareOfFile)
+  get appendBytes(): number {
+    return Math.min(APPEND.bytesMax, this.fileBytes * APPEND.shareOfFile)
   }
 
-  isBatch(values: number, bytes: number): boolean {
-    return values >= BATCH.valuesMax || bytes >= this.batchBytes
+  fillsAppend(values: number, bytes: number): boolean {
+    return values >= APPEND.valuesMax || bytes >= this.appendBytes
   }
 
   /** Resolves with the number of bytes moved. Rejects with the disk's error, in which case nothing has moved. */

@@ -38,9 +38,9 @@ export class ValueSpiller {
   readonly #appender: Appender = { file: null }
   /** Values are copied here, because the arena may change while they are written. */
   #staging = Buffer.alloc(0)
-  /** The arena reports each value only once, so a batch that found no disk space is kept for the next attempt. */
+  /** The arena reports each value only once, so moves that found no disk space are kept for the next attempt. */
   #moves: Move[] = []
-  /** Whether the last batch was full, so that more values are waiting. */
+  /** Whether the last append was full, so that more values are waiting. */
   #hasBacklog = false
   /** Whether the last search under memory pressure took every value that may move. */
   #isDrained = false
@@ -127,8 +127,8 @@ export class ValueSpiller {
     let bytes = 0
     let staged = 0
     const stage = (value: Uint8Array): Uint8Array => {
-      if (this.#staging.length < mover.batchBytes)
-        this.#staging = Buffer.allocUnsafeSlow(2 * Math.ceil(mover.batchBytes))
+      if (this.#staging.length < mover.appendBytes)
+        this.#staging = Buffer.allocUnsafeSlow(2 * Math.ceil(mover.appendBytes))
       if (staged + value.length > this.#staging.length) return Buffer.from(value)
       const copy = this.#staging.subarray(staged, staged + value.length)
       copy.set(value)
@@ -146,7 +146,7 @@ export class ValueSpiller {
         this.#moves.push({ name, dot: version.dot, from: null, bytes: isTail ? value : stage(value) })
         bytes += value.length
       }
-      return mover.isBatch(this.#moves.length, bytes)
+      return mover.fillsAppend(this.#moves.length, bytes)
     })
     this.#isDrained = isPressed && !this.#hasBacklog
   }

@@ -207,7 +207,7 @@ export class ValueStore {
   /** Called after every WAL sync with the number of bytes synced. */
   noteWritten(bytes: number): void {
     this.#writtenBytes += bytes
-    if (this.#writtenBytes < Math.min(this.#mover.batchBytes, this.spiller.marginBytes / 2)) return
+    if (this.#writtenBytes < Math.min(this.#mover.appendBytes, this.spiller.marginBytes / 2)) return
     this.#writtenBytes = 0
     this.#wakers.get('spill')?.()
   }

@@ -107,7 +107,7 @@ export class ValueSweeper {
 
   /** Which resource is too short to reload a value. It goes to the WAL and a checkpoint before its file is removed. */
   shortageForReload(
-    bytes: number = Math.max(this.#options.mover.batchBytes, this.#tooLargeBytes),
+    bytes: number = Math.max(this.#options.mover.appendBytes, this.#tooLargeBytes),
   ): 'memory' | 'disk' | null {
     const { spiller, diskSpareBytes } = this.#options
     if (spiller.roomBytes(2) <= 0) return 'memory'
@@ -163,8 +163,8 @@ export class ValueSweeper {
     const mayRewrite = ({ file, length }: ValueRef): boolean =>
       toEmpty.has(file) && (!damaged.includes(file) || length < disk.roomBytes)
     const counts = { moved: 0, unreadable: 0 }
-    const batch: Move[] = []
-    let batchBytes = 0
+    const toAppend: Move[] = []
+    let appendBytes = 0
     for await (const group of this.#scan((ref, bucket) => mayRewrite(ref) || mayReload(ref, bucket), signal)) {
       const values = await Promise.all(group.map(async (read) => read.bytes ?? (await reader.fetchCopy(read))))
       for (const [at, { name, dot, ref, bytes: localCopy }] of group.entries()) {
@@ -177,17 +177,17 @@ export class ValueSweeper {
         const move = { name, dot, from: ref, bytes: value }
         // Memory may have filled up while the value was read.
         if (mayReload(ref, name.bucket)) mover.toMemory(move)
-        else if (toEmpty.has(ref.file)) batch.push(move)
+        else if (toEmpty.has(ref.file)) toAppend.push(move)
         else continue
         if (localCopy === null) this.repaired++
-        batchBytes += value.length
+        appendBytes += value.length
         counts.moved++
       }
-      if (!mover.isBatch(batch.length, batchBytes)) continue
-      await this.#flush(batch.splice(0), signal)
-      batchBytes = 0
+      if (!mover.fillsAppend(toAppend.length, appendBytes)) continue
+      await this.#flush(toAppend.splice(0), signal)
+      appendBytes = 0
     }
-    await this.#flush(batch, signal)
+    await this.#flush(toAppend, signal)
     return counts
   }
 

@@ -2,7 +2,7 @@
 // `Transaction`. R, W, `sloppy` and contexts have no effect here.
 
 import { emptyResult } from '../../dynamo/coordinator/answers.ts'
-import type { RequestBatch } from '../../dynamo/coordinator/batch.ts'
+import type { RequestBatch } from '../../dynamo/coordinator/request-batch.ts'
 import { type Call, optionsAt } from '../../dynamo/coordinator/calls.ts'
 import { answer, type Item, type Receiver } from '../../core/receiver.ts'
 import { ReadFastPath } from '../../dynamo/coordinator/fast-read.ts'

@@ -15,7 +15,7 @@ import { ageOf, hidesValue, isStale, type Lock, takesLock } from '../../core/ato
 import type { Timer } from '../../support/ports/clock.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Job } from '../key-commands/job.ts'
-import type { ProposalBatchDeps } from './batch.ts'
+import type { ProposalBatchDeps } from './proposal-batch.ts'
 
 export interface LockQueueDeps extends Pick<ProposalBatchDeps, 'clock' | 'nowMs' | 'canAsk'> {
   readonly featureLevels: FeatureSupport

@@ -15,7 +15,7 @@ import { invariant } from '../../errors.ts'
 import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
 import { failureOf, type Job } from '../key-commands/job.ts'
 import { type CellStore, hasProgram, type Programs, SerialBatch } from '../key-commands/serial-batch.ts'
-import { type BatchKey, type OwnCopy, ProposalBatch, type ProposalBatchDeps } from './batch.ts'
+import { type BatchKey, type OwnCopy, ProposalBatch, type ProposalBatchDeps } from './proposal-batch.ts'
 import { LockQueue, type Waiter } from './lock-queue.ts'
 import { registerStore } from './register-store.ts'
 

@@ -27,9 +27,9 @@ import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import type { Refused } from '../../dynamo/replica/replica.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { CommandTally } from '../key-commands/job.ts'
-import { type OwnCopy, ownCopyOf, type ProposalBatchDeps } from './batch.ts'
+import { type OwnCopy, ownCopyOf, type ProposalBatchDeps } from './proposal-batch.ts'
 import { DEADLINES_APART_MS, type Proposer } from './proposer.ts'
-import { PaxosRound, type PaxosRoundDeps } from './round.ts'
+import { PaxosRound, type PaxosRoundDeps } from './paxos-round.ts'
 
 export interface RouterDeps
   extends

@@ -20,10 +20,10 @@ import { decodeRegister, isLocked } from '../../core/atomic/register.ts'
 import { OpenWindow } from '../../core/atomic/result-window.ts'
 import { idOf, type KeyName } from '../../core/ring/partition.ts'
 import { BATCH_KEYS_MAX } from '../../support/protocol/batch-messages.ts'
-import type { ProposalBatchDeps } from './batch.ts'
+import type { ProposalBatchDeps } from './proposal-batch.ts'
 import type { Locks } from './locks.ts'
 import type { Proposer } from './proposer.ts'
-import { PaxosRound, type PaxosRoundDeps } from './round.ts'
+import { PaxosRound, type PaxosRoundDeps } from './paxos-round.ts'
 import { SweepQueue } from './sweep-queue.ts'
 
 export interface SweeperDeps

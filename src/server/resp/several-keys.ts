@@ -96,7 +96,7 @@ export async function runTransaction(
       const mayShare = used.length === 0 && commands.length <= COMMIT_GROUP_COMMANDS_MAX
       await (mayShare ? lanesOf(shared).commit(commit) : commitAlone(commit, shared))
     } else {
-      ran = await runner.run(await snapshot(keys, execution, endsAt))
+      ran = await runner.run(await readAtomically(keys, execution, endsAt))
     }
     if (ran === null) return null
 
@@ -150,7 +150,10 @@ class Runner {
   }
 }
 
-/** The error that ends the transaction after this run. A run that explores saw no snapshot, so its sizes prove nothing. */
+/**
+ * The error that ends the transaction after this run. A run that explores did not read its keys at one instant, so its
+ * sizes prove nothing.
+ */
 function finalErrorOf({ type }: Run, explores: boolean): ReplyError | null {
   if (type === 'stopped') return tryAgain(`nothing was written, because ${TOO_MANY_REPLIES}`)
   if (explores) return null
@@ -203,7 +206,7 @@ function lanesOf(shared: Shared): CommitLanes {
 }
 
 /** Reads the keys at one instant. Unlike a commit, it needs no permission to write. */
-async function snapshot(keys: readonly string[], execution: Execution, endsAt: number): Promise<Cells> {
+async function readAtomically(keys: readonly string[], execution: Execution, endsAt: number): Promise<Cells> {
   const ops = keys.map((key) => ({ op: 'get', key }) as const)
   const outcome = await execution.shared.service.call('transact', { ...requestOf(execution.target, endsAt), ops })
   if (outcome.type !== 'committed') throw errorOf(outcome)

@@ -1,5 +1,5 @@
 // Checks G9, and G4 between strict reads: a strict read includes everything from the strict operations that ended
-// before it began. Each key keeps a running join of those operations, and a read takes a snapshot of it when it begins.
+// before it began. Each key keeps a running join of those operations, and a read takes a copy of it when it begins.
 // In a bucket with eviction, a read may miss instead, and a failure is one of G18.
 
 import { formatDot } from '../../core/causality/dot.ts'

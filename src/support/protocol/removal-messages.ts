@@ -62,7 +62,7 @@ export const CANCEL = {
   request: {
     member: NAME,
     /** Names the request for the replacement (core/membership/changes.ts). */
-    round: INTEGER,
+    serial: INTEGER,
   },
   /** The member table shows the outcome. */
   reply: {},

@@ -54,7 +54,7 @@ export const SYNC = {
     clock: BINARY,
     /** Whether the requester is bootstrapping. Only the clock of a complete replica counts as its reported clock. */
     bootstrapping: BOOLEAN,
-    /** Echoed in the reply. It ties every page to one snapshot and to the requester's current storage. */
+    /** Echoed in the reply. It ties every page to one sync and to the requester's current storage. */
     syncId: LABEL,
     /** The opaque position at which to continue; null for the first page. */
     cursor: nullable(BINARY),

@@ -185,7 +185,7 @@ test('a cancellation voids one request, survives encoding, and leaves the next r
   expect(cancelled.merge(requested).pendingReplacements).toEqual([])
   const again = cancelled.propose('a', cancelled.asNewRequest(replaceC))
   const decoded = Transitions.read(new ByteReader(encoded(again)))
-  expect(decoded.merge(cancelled).cancel('b', 'c', 0).pendingReplacements).toEqual([{ ...replaceC, round: 1 }])
+  expect(decoded.merge(cancelled).cancel('b', 'c', 0).pendingReplacements).toEqual([{ ...replaceC, serial: 1 }])
   expect(committed(decoded.propose('a', join)).names).toEqual(new Set(['a', 'b', 'd']))
 })
 

@@ -2,7 +2,7 @@
 // answers at its `readyMs` and then at fixed intervals, so asking it again after a batch takes no time and keeps the
 // order of the members' answers.
 
-import { RequestBatch } from '../../../src/dynamo/coordinator/batch.ts'
+import { RequestBatch } from '../../../src/dynamo/coordinator/request-batch.ts'
 import { type Call, optionsAt } from '../../../src/dynamo/coordinator/calls.ts'
 import { DotAllocator } from '../../../src/dynamo/coordinator/dot-allocator.ts'
 import { SharedFanOuts } from '../../../src/dynamo/coordinator/fan-out.ts'

@@ -330,7 +330,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('probe' as const), member: bucket }),
   fc.record({ type: fc.constant('attempt' as const), attempt: label }),
   fc.record({ type: fc.constant('level' as const), storage: label }),
-  fc.record({ type: fc.constant('cancel' as const), member: bucket, round: fc.nat() }),
+  fc.record({ type: fc.constant('cancel' as const), member: bucket, serial: fc.nat() }),
   fc.record({ type: fc.constant('removal-notes' as const) }),
   fc.record({ type: fc.constant('lower-quorums' as const) }),
   fc.record({

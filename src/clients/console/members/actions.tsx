@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Member } from '../api/types.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { Store, useStore } from '../state/store.ts'
 import { Button, Card, Notice } from '../ui/parts.tsx'
 import { type Change, ChangeDialog } from './change-dialog.tsx'
@@ -31,9 +31,9 @@ interface Actions {
   readonly dialog: ComponentChildren
 }
 
-export function useActions(snapshot: Snapshot): Actions {
+export function useActions(polled: Polled): Actions {
   const [change, setChange] = useState<Change | null>(null)
-  const isAlone = snapshot.cluster.members.length === 1 && 'A cluster needs at least one member.'
+  const isAlone = polled.cluster.members.length === 1 && 'A cluster needs at least one member.'
   const buttonsOf = (member: Member): ComponentChildren => {
     const button = (kind: Change['kind'], label: string, whyNot: string | false) => (
       <Button
@@ -51,14 +51,14 @@ export function useActions(snapshot: Snapshot): Actions {
         {button('weight', 'Weight', member.status === 'leaving' && 'It is leaving.')}
         {button('leave', 'Leave', isAlone || whyNotLeave(member))}
         {button('replace', 'Replace', member.status === 'leaving' && 'It is leaving.')}
-        {button('remove', 'Remove', snapshot.servers.includes(member.name) && 'It serves this page, so let it leave.')}
+        {button('remove', 'Remove', polled.servers.includes(member.name) && 'It serves this page, so let it leave.')}
       </>
     )
   }
   const dialog = change && (
     <ChangeDialog
       change={change}
-      snapshot={snapshot}
+      polled={polled}
       onClose={() => setChange(null)}
       onStarted={() => {
         last.set({ started: { ...change, atMs: Date.now() } })
@@ -70,16 +70,16 @@ export function useActions(snapshot: Snapshot): Actions {
 }
 
 /** With `member`, the outcome of a change to another member is left out. */
-export function Progress({ snapshot, member }: { snapshot: Snapshot; member?: string }) {
+export function Progress({ polled, member }: { polled: Polled; member?: string }) {
   const { started } = useStore(last)
-  if (isMoving(snapshot))
+  if (isMoving(polled))
     return (
       <Card title="Progress">
-        <Transfers snapshot={snapshot} />
+        <Transfers polled={polled} />
       </Card>
     )
-  const awaited = snapshot.cluster.replacements.filter((one) => member === undefined || one.member === member)
-  const contact = snapshot.cluster.members.find(({ name }) => name === snapshot.node)
+  const awaited = polled.cluster.replacements.filter((one) => member === undefined || one.member === member)
+  const contact = polled.cluster.members.find(({ name }) => name === polled.node)
   if (awaited.length > 0)
     return (
       <Card title="Progress">
@@ -93,8 +93,8 @@ export function Progress({ snapshot, member }: { snapshot: Snapshot; member?: st
     )
   if (started === null || (member !== undefined && member !== started.member.name)) return null
   const isDone =
-    snapshot.askedAtMs > started.atMs &&
-    (started.kind === 'weight' || !snapshot.cluster.members.some(({ name }) => name === started.member.name))
+    polled.askedAtMs > started.atMs &&
+    (started.kind === 'weight' || !polled.cluster.members.some(({ name }) => name === started.member.name))
   return (
     <Card title="Progress">
       {isDone ? (

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import { request, segment } from '../api/http.ts'
 import type { Member, Plan } from '../api/types.ts'
 import { MemberName } from '../overview/member-state.tsx'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { useAction, useDebounced, useLoad } from '../state/hooks.ts'
 import { CheckField, Dialog, Form, Submit, TextField } from '../ui/form.tsx'
 import { byName, counted, formatCount, formatShare, listed, subject, sum } from '../ui/format.ts'
@@ -17,15 +17,15 @@ export interface Change {
 
 interface Props {
   readonly change: Change
-  readonly snapshot: Snapshot
+  readonly polled: Polled
   readonly onClose: () => void
   readonly onStarted: () => void
 }
 
-export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onStarted }: Props) {
+export function ChangeDialog({ change: { kind, member }, polled, onClose, onStarted }: Props) {
   const { name } = member
-  const joining = snapshot.cluster.change?.joining.find((other) => other !== name)
-  const isRunning = snapshot.cluster.members.some(
+  const joining = polled.cluster.change?.joining.find((other) => other !== name)
+  const isRunning = polled.cluster.members.some(
     (one) => one.name === name && ['here', 'others'].includes(one.reachableFrom),
   )
   // A member that is replaced leaves if it is running, and is removed otherwise.
@@ -40,7 +40,7 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
   const isValid = weight >= 0.01 && weight <= 100
   const isPlannable = kind === 'weight' ? isValid && weight !== member.weight : kind !== 'replace' || replacement !== ''
   // A plan depends on who is a member and who is reachable.
-  const reachability = snapshot.cluster.members.map((one) => `${one.name} ${one.status === 'unreachable'}`).join()
+  const reachability = polled.cluster.members.map((one) => `${one.name} ${one.status === 'unreachable'}`).join()
   const plan = useLoad(
     async (signal) => {
       const json =
@@ -59,7 +59,7 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
     ...(isRemoval ? [name] : []),
     ...setsOff.filter(({ change }) => change === 'remove').map((one) => one.member),
   ]
-  const blocking = snapshot.cluster.members
+  const blocking = polled.cluster.members
     .filter((one) => one.status === 'unreachable' && !removed.includes(one.name))
     .map((one) => one.name)
 
@@ -108,7 +108,7 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
         {kind === 'remove' && (
           <p>The other members rebuild the replicas of {name}. Writes that only it holds are lost.</p>
         )}
-        {kind !== 'weight' && name === snapshot.node && !snapshot.isShared && (
+        {kind !== 'weight' && name === polled.node && !polled.isShared && (
           <Notice tone="warn">{name} serves this page, so you will have to open the console on another member.</Notice>
         )}
         {kind === 'remove' && isRunning && (
@@ -120,7 +120,7 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
         {plan.value === null && kind === 'weight' && (
           <Empty title={isValid ? 'Enter another weight to see the plan' : 'A weight is a number from 0.01 to 100'} />
         )}
-        {plan.value && <PlanView plan={plan.value} snapshot={snapshot} />}
+        {plan.value && <PlanView plan={plan.value} polled={polled} />}
         {setsOff.map((one) => (
           <Notice key={one.member} tone="warn">
             {`This also carries out the pending replacement of ${one.member}, which ${one.change === 'remove' ? 'is removed without a handover' : 'hands over its data and leaves'}.`}
@@ -149,7 +149,7 @@ export function ChangeDialog({ change: { kind, member }, snapshot, onClose, onSt
   )
 }
 
-function PlanView({ plan, snapshot }: { plan: Plan; snapshot: Snapshot }) {
+function PlanView({ plan, polled }: { plan: Plan; polled: Polled }) {
   const most = Math.max(1, ...plan.members.flatMap(({ before, after }) => [before, after]))
   const dropped = sum(plan.members.map(({ before, after }) => before - after))
   return (
@@ -167,7 +167,7 @@ function PlanView({ plan, snapshot }: { plan: Plan; snapshot: Snapshot }) {
             .map(({ name, before, after }) => (
               <tr key={name}>
                 <th scope="row">
-                  <MemberName snapshot={snapshot} name={name} />
+                  <MemberName polled={polled} name={name} />
                 </th>
                 <td class="number">{formatCount(before)}</td>
                 <td class="number">{formatCount(after)}</td>

@@ -9,7 +9,7 @@ import { findingsAbout } from '../overview/health.ts'
 import { MemberLink, MemberName, MemberState } from '../overview/member-state.tsx'
 import { Gauge, whyNoReport } from '../overview/member-table.tsx'
 import { Storage } from '../overview/storage.tsx'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { hostOf, onHostOf } from '../state/hosts.ts'
 import { consoleOf, hrefOf } from '../state/route.ts'
 import { counted, byName, formatCount, formatShare, formatSpan, listed, sentence } from '../ui/format.ts'
@@ -24,23 +24,23 @@ const REACHABLE_FROM: Readonly<Record<Member['reachableFrom'], (node: string) =>
   unknown: (node) => `Not reachable from ${node}`,
 }
 
-export function MemberPage({ snapshot, identity, name }: { snapshot: Snapshot; identity: Identity; name: string }) {
-  const { buttonsOf, dialog } = useActions(snapshot)
-  const member = snapshot.cluster.members.find((one) => one.name === name)
-  const vitals = snapshot.reports.find((report) => report.name === name)?.vitals ?? null
-  const history = snapshot.historyByMember.get(name) ?? []
+export function MemberPage({ polled, identity, name }: { polled: Polled; identity: Identity; name: string }) {
+  const { buttonsOf, dialog } = useActions(polled)
+  const member = polled.cluster.members.find((one) => one.name === name)
+  const vitals = polled.reports.find((report) => report.name === name)?.vitals ?? null
+  const history = polled.historyByMember.get(name) ?? []
   return (
     <>
       <header class="heading spread">
         <div>
           <a href={hrefOf({ screen: 'members' })}>All members</a>
-          <h1>{member ? <MemberName snapshot={snapshot} name={name} /> : <Visible text={name} />}</h1>
+          <h1>{member ? <MemberName polled={polled} name={name} /> : <Visible text={name} />}</h1>
         </div>
         {member && isAdmin(identity) && <div class="row">{buttonsOf(member)}</div>}
       </header>
       {member && (
         <ul class="stack tight" aria-label="Alerts">
-          {findingsAbout(snapshot, name, history).map(({ tone, what, advice }) => (
+          {findingsAbout(polled, name, history).map(({ tone, what, advice }) => (
             <li>
               <Notice tone={tone}>
                 <strong>{what}</strong> {advice}
@@ -49,32 +49,32 @@ export function MemberPage({ snapshot, identity, name }: { snapshot: Snapshot; i
           ))}
         </ul>
       )}
-      <Progress snapshot={snapshot} member={name} />
+      <Progress polled={polled} member={name} />
       {member ? (
         <div class="thirds">
-          <Details snapshot={snapshot} member={member} vitals={vitals} />
-          {snapshot.isMonitored && <Resources member={member} vitals={vitals} />}
-          {snapshot.isMonitored && (
-            <Storage snapshot={snapshot} member={name}>
-              <OwnConsole snapshot={snapshot} member={member} />
+          <Details polled={polled} member={member} vitals={vitals} />
+          {polled.isMonitored && <Resources member={member} vitals={vitals} />}
+          {polled.isMonitored && (
+            <Storage polled={polled} member={name}>
+              <OwnConsole polled={polled} member={member} />
             </Storage>
           )}
         </div>
       ) : (
         <Empty title="The cluster has no member of this name">It may have left, or have been removed.</Empty>
       )}
-      {member && snapshot.isMonitored && (
+      {member && polled.isMonitored && (
         <>
           {(vitals || history.some(({ reads }) => reads !== undefined)) && <Charts history={history} />}
           <div class="thirds">
-            <Hints snapshot={snapshot} title="Hints for it" only={({ node }) => node === name} />
-            {vitals && <Hints snapshot={snapshot} title="Hints that it holds" only={({ holder }) => holder === name} />}
+            <Hints polled={polled} title="Hints for it" only={({ node }) => node === name} />
+            {vitals && <Hints polled={polled} title="Hints that it holds" only={({ holder }) => holder === name} />}
             {vitals && <Repair repair={vitals.repair} />}
           </div>
         </>
       )}
-      {snapshot.isMonitored ? (
-        <Events snapshot={snapshot} member={name} />
+      {polled.isMonitored ? (
+        <Events polled={polled} member={name} />
       ) : (
         <Notice tone="info">
           Resources, traffic, hints, repair and events need a token with the <code>monitor</code> scope.
@@ -85,21 +85,21 @@ export function MemberPage({ snapshot, identity, name }: { snapshot: Snapshot; i
   )
 }
 
-function Details({ snapshot, member, vitals }: { snapshot: Snapshot; member: Member; vitals: Vitals | null }) {
+function Details({ polled, member, vitals }: { polled: Polled; member: Member; vitals: Vitals | null }) {
   const { name, ownedPartitions } = member
-  const { members, partitions } = snapshot.cluster
+  const { members, partitions } = polled.cluster
   const neighbours = onHostOf(members, name).filter((one) => one.name !== name)
-  const isServing = name === snapshot.node && !snapshot.isShared
+  const isServing = name === polled.node && !polled.isShared
   return (
     <Card title="Details">
       <dl class="facts">
         <dt>State</dt>
         <dd>
-          <MemberState snapshot={snapshot} member={member} />
+          <MemberState polled={polled} member={member} />
         </dd>
         <dt>Reachability</dt>
         <dd>
-          {isServing ? 'It serves this page' : REACHABLE_FROM[member.reachableFrom](snapshot.node)}
+          {isServing ? 'It serves this page' : REACHABLE_FROM[member.reachableFrom](polled.node)}
           {vitals && vitals.unreachable.length > 0 && <small>It cannot reach {listed(vitals.unreachable)}.</small>}
         </dd>
         <dt>Client address</dt>
@@ -115,7 +115,7 @@ function Details({ snapshot, member, vitals }: { snapshot: Snapshot; member: Mem
               {neighbours
                 .sort((a, b) => byName(a.name, b.name))
                 .map((one) => (
-                  <MemberLink key={one.name} snapshot={snapshot} name={one.name} />
+                  <MemberLink key={one.name} polled={polled} name={one.name} />
                 ))}
             </dd>
           </>
@@ -156,10 +156,10 @@ function Resources({ member, vitals }: { member: Member; vitals: Vitals | null }
   )
 }
 
-function OwnConsole({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
+function OwnConsole({ polled, member }: { polled: Polled; member: Member }) {
   const url = consoleOf(member)
   if (url === null) return <Empty title="No report." />
-  if (member.name === snapshot.node && !snapshot.isShared) return null
+  if (member.name === polled.node && !polled.isShared) return null
   return (
     <Empty title="Only the member itself reports its values on disk">
       <a href={url + hrefOf({ screen: 'members', member: member.name })}>Open this page on {member.name}</a>

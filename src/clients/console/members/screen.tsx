@@ -5,14 +5,14 @@ import type { Identity, Member } from '../api/types.ts'
 import { removals } from '../overview/health.ts'
 import { MemberGroups } from '../overview/member-groups.tsx'
 import { MemberLink, MemberState, sortedMembers } from '../overview/member-state.tsx'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { formatCount } from '../ui/format.ts'
 import { Card, Notice, Table } from '../ui/parts.tsx'
 import { Progress, useActions } from './actions.tsx'
 
-export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; identity: Identity }) {
-  const { buttonsOf, dialog } = useActions(snapshot)
-  const members = sortedMembers(snapshot)
+export function MembersScreen({ polled, identity }: { polled: Polled; identity: Identity }) {
+  const { buttonsOf, dialog } = useActions(polled)
+  const members = sortedMembers(polled)
   const mayChange = isAdmin(identity)
   const head = [
     'Member',
@@ -27,10 +27,10 @@ export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; iden
   const row = (member: Member) => (
     <tr key={member.name}>
       <th scope="row">
-        <MemberLink snapshot={snapshot} name={member.name} />
+        <MemberLink polled={polled} name={member.name} />
       </th>
       <td>
-        <MemberState snapshot={snapshot} member={member} />
+        <MemberState polled={polled} member={member} />
       </td>
       <td data-label="Zone">{member.zone ?? '–'}</td>
       <td data-label="Address">{member.clientUrl.replace(/^http:\/\//, '')}</td>
@@ -58,13 +58,13 @@ export function MembersScreen({ snapshot, identity }: { snapshot: Snapshot; iden
             : 'Changing the members needs a token with the admin scope.'}
         </p>
       </header>
-      {removals(snapshot).map(({ tone, what, advice }) => (
+      {removals(polled).map(({ tone, what, advice }) => (
         <Notice tone={tone}>{`${what} ${advice}`}</Notice>
       ))}
-      <Progress snapshot={snapshot} />
+      <Progress polled={polled} />
       <section class="card">
         <Table label="Members" head={head}>
-          <MemberGroups snapshot={snapshot} columns={head.length} showsZones={false} row={row} />
+          <MemberGroups polled={polled} columns={head.length} showsZones={false} row={row} />
         </Table>
       </section>
       {mayChange && (

@@ -2,21 +2,21 @@
 
 import type { Pace } from '../../../support/schemas/status.ts'
 import { changeInWords, waiting } from '../overview/health.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { counted, formatBytes, formatSpan, listed } from '../ui/format.ts'
 import { Bar, Empty, Notice, Status } from '../ui/parts.tsx'
 
 const STEPS = ['Stream', 'Cut over', 'Clean up']
 
-export function isMoving({ cluster, reports }: Snapshot): boolean {
+export function isMoving({ cluster, reports }: Polled): boolean {
   return cluster.change !== null || reports.some(({ progress }) => progress && progress.open + progress.leaving > 0)
 }
 
-export function Transfers({ snapshot }: { snapshot: Snapshot }) {
-  if (!isMoving(snapshot)) return <Empty title="No data is moving" />
-  const { change } = snapshot.cluster
-  const blocked = waiting(snapshot)
-  const isReceiving = snapshot.reports.some(({ progress }) => progress?.open)
+export function Transfers({ polled }: { polled: Polled }) {
+  if (!isMoving(polled)) return <Empty title="No data is moving" />
+  const { change } = polled.cluster
+  const blocked = waiting(polled)
+  const isReceiving = polled.reports.some(({ progress }) => progress?.open)
   const current = change ? (change.step === 'gathering' ? 0 : 1) : isReceiving ? 0 : 2
   return (
     <>
@@ -29,13 +29,13 @@ export function Transfers({ snapshot }: { snapshot: Snapshot }) {
       </ol>
       {change && (
         <p class="note">
-          {changeInWords(snapshot.cluster)}.
+          {changeInWords(polled.cluster)}.
           {!blocked && change.waitingFor.length > 0 && ` This step is waiting for ${listed(change.waitingFor)}.`}
         </p>
       )}
       {blocked && <Notice tone="warn">{`${blocked.what} ${blocked.advice}`}</Notice>}
       <ul class="progress">
-        {snapshot.reports.map(({ name, progress }) => {
+        {polled.reports.map(({ name, progress }) => {
           if (!progress) return null
           const { open, done, keys, bytes, leaving, pace } = progress
           if (open === 0 && (done === 0 || !change))

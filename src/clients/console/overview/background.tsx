@@ -2,7 +2,7 @@
 
 import { useRef, useState } from 'preact/hooks'
 import { request } from '../api/http.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { useAction } from '../state/hooks.ts'
 import { byName, counted, formatBytes, formatCount, formatSpan, listed, sum } from '../ui/format.ts'
 import { Bar, Button, Card, Empty, Failure, Notice } from '../ui/parts.tsx'
@@ -11,14 +11,14 @@ import { Bar, Button, Card, Empty, Failure, Notice } from '../ui/parts.tsx'
 const RECENT_SYNC_MS = 30_000
 
 interface HintsProps {
-  readonly snapshot: Snapshot
+  readonly polled: Polled
   readonly title?: string
   /** Chooses the backlogs to show. `holder` keeps the hints for `node`. */
   readonly only?: (backlog: { readonly holder: string; readonly node: string }) => boolean
 }
 
-export function Hints({ snapshot, title = 'Hints', only = () => true }: HintsProps) {
-  const held = snapshot.reports.flatMap(({ name, vitals }) =>
+export function Hints({ polled, title = 'Hints', only = () => true }: HintsProps) {
+  const held = polled.reports.flatMap(({ name, vitals }) =>
     (vitals?.hints ?? []).map((one) => ({ ...one, holder: name })).filter(only),
   )
   const targets = [...new Set(held.map(({ node }) => node))].sort(byName)
@@ -35,9 +35,7 @@ export function Hints({ snapshot, title = 'Hints', only = () => true }: HintsPro
       <ul class="progress">
         {targets.map((target) => {
           const parts = held.filter(({ node }) => node === target)
-          const isAway = snapshot.cluster.members.some(
-            ({ name, status }) => name === target && status === 'unreachable',
-          )
+          const isAway = polled.cluster.members.some(({ name, status }) => name === target && status === 'unreachable')
           const backlog = backlogOf(target)
           const peak = peaks.current.get(target) ?? 1
           return (
@@ -58,17 +56,17 @@ export function Hints({ snapshot, title = 'Hints', only = () => true }: HintsPro
   )
 }
 
-export function Repair({ snapshot, mayStart }: { snapshot: Snapshot; mayStart: boolean }) {
+export function Repair({ polled, mayStart }: { polled: Polled; mayStart: boolean }) {
   const action = useAction()
   const [failed, setFailed] = useState<readonly string[] | null>(null)
-  const all = snapshot.reports.flatMap(({ vitals }) => vitals?.repair ?? [])
+  const all = polled.reports.flatMap(({ vitals }) => vitals?.repair ?? [])
   const ages = all.flatMap(({ oldestSyncMs }) => oldestSyncMs ?? [])
   const synced = ages.filter((ageMs) => ageMs < RECENT_SYNC_MS).length
   const start = async (): Promise<void> => {
     setFailed(null)
     setFailed((await request<{ failed: string[] }>('v1/repair', { method: 'POST', timeoutMs: 3_600_000 })).failed)
   }
-  const who = snapshot.isShared ? `One member of ${snapshot.node}` : snapshot.node
+  const who = polled.isShared ? `One member of ${polled.node}` : polled.node
   const button = mayStart && ages.length > 0 && (
     <Button
       disabled={action.isBusy}

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import type { ClusterEvent } from '../api/types.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { formatTime } from '../ui/format.ts'
 import { Button, Card, Empty, Status } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
@@ -21,9 +21,9 @@ const KINDS: Readonly<Record<ClusterEvent['kind'], readonly [Tone, string]>> = {
   cleared: ['ok', 'Cleared'],
 }
 
-export function Events({ snapshot, member }: { snapshot: Snapshot; member?: string }) {
+export function Events({ polled, member }: { polled: Polled; member?: string }) {
   const [showsAll, setShowsAll] = useState(false)
-  const events = snapshot.events.filter((event) => member === undefined || event.member === member).reverse()
+  const events = polled.events.filter((event) => member === undefined || event.member === member).reverse()
   const toggle = events.length > SHOWN_AT_FIRST && (
     <Button onClick={() => setShowsAll(!showsAll)}>{showsAll ? 'Show fewer' : `Show all ${events.length}`}</Button>
   )
@@ -31,9 +31,9 @@ export function Events({ snapshot, member }: { snapshot: Snapshot; member?: stri
     <Card
       title="Recent events"
       note={
-        snapshot.isShared
+        polled.isShared
           ? 'What the members of this host have seen, newest first.'
-          : `What ${snapshot.node} has seen since it started, newest first.`
+          : `What ${polled.node} has seen since it started, newest first.`
       }
       actions={toggle}
     >

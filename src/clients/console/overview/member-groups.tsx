@@ -2,21 +2,21 @@
 
 import type { ComponentChildren } from 'preact'
 import type { Member } from '../api/types.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { hasSharedHost, hostOf } from '../state/hosts.ts'
 import { byName } from '../ui/format.ts'
 import { sortedMembers } from './member-state.tsx'
 
 interface Props {
-  readonly snapshot: Snapshot
+  readonly polled: Polled
   readonly columns: number
   /** False for a table that has a column for the zone. */
   readonly showsZones: boolean
   readonly row: (member: Member) => ComponentChildren
 }
 
-export function MemberGroups({ snapshot, columns, showsZones, row }: Props) {
-  const members = sortedMembers(snapshot)
+export function MemberGroups({ polled, columns, showsZones, row }: Props) {
+  const members = sortedMembers(polled)
   const byHost = hasSharedHost(members)
   const byZone = showsZones && members.some(({ zone }) => zone !== null)
   const titleOf = (member: Member): string => {

@@ -1,7 +1,7 @@
 // A member's name with its colour, and its state in one word.
 
 import type { Member } from '../api/types.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { hrefOf } from '../state/route.ts'
 import { byName, formatSpan } from '../ui/format.ts'
 import { Status } from '../ui/parts.tsx'
@@ -11,34 +11,34 @@ import { beingRemoved, notServing } from './health.ts'
 /** Mid-tones that work on both themes. Red is left out, because it marks unreachable members. */
 const COLOURS = ['#5b6cf0', '#2aa6a0', '#d9a13b', '#a377d9', '#58a7e0', '#7fae4e', '#d983b4', '#8a94a6']
 
-export function sortedMembers({ cluster }: Snapshot): Member[] {
+export function sortedMembers({ cluster }: Polled): Member[] {
   return cluster.members.toSorted((a, b) => byName(a.name, b.name))
 }
 
-export function colourOf(snapshot: Snapshot, member: string): string {
-  const index = sortedMembers(snapshot).findIndex(({ name }) => name === member)
+export function colourOf(polled: Polled, member: string): string {
+  const index = sortedMembers(polled).findIndex(({ name }) => name === member)
   return COLOURS[Math.max(0, index) % COLOURS.length] ?? ''
 }
 
-export function MemberName({ snapshot, name }: { snapshot: Snapshot; name: string }) {
+export function MemberName({ polled, name }: { polled: Polled; name: string }) {
   return (
     <span class="member">
-      <i class="swatch" style={{ background: colourOf(snapshot, name) }} />
+      <i class="swatch" style={{ background: colourOf(polled, name) }} />
       {name}
     </span>
   )
 }
 
-export function MemberLink({ snapshot, name }: { snapshot: Snapshot; name: string }) {
+export function MemberLink({ polled, name }: { polled: Polled; name: string }) {
   return (
     <a href={hrefOf({ screen: 'members', member: name })}>
-      <MemberName snapshot={snapshot} name={name} />
+      <MemberName polled={polled} name={name} />
     </a>
   )
 }
 
-export function MemberState({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
-  const [tone, word] = stateOf(snapshot, member)
+export function MemberState({ polled, member }: { polled: Polled; member: Member }) {
+  const [tone, word] = stateOf(polled, member)
   const { status, lastHeartbeatMs } = member
   return (
     <>
@@ -51,7 +51,7 @@ export function MemberState({ snapshot, member }: { snapshot: Snapshot; member: 
 }
 
 function stateOf(
-  { cluster, reports, node }: Snapshot,
+  { cluster, reports, node }: Polled,
   { name, status, reachableFrom, slow }: Member,
 ): readonly [Tone, string] {
   const report = reports.find((one) => one.name === name)

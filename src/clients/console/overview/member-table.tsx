@@ -1,7 +1,7 @@
 // The members by host or zone, with their reachability, memory and disk.
 
 import type { Member, Vitals } from '../api/types.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { hasSharedHost, hostOf } from '../state/hosts.ts'
 import { counted, formatBytes, formatCount } from '../ui/format.ts'
 import { Bar, Card, Table } from '../ui/parts.tsx'
@@ -9,34 +9,34 @@ import { isNearlyFull, shareOf } from './health.ts'
 import { MemberGroups, reachable } from './member-groups.tsx'
 import { MemberLink, MemberState } from './member-state.tsx'
 
-export function MemberTable({ snapshot }: { snapshot: Snapshot }) {
-  const { members } = snapshot.cluster
+export function MemberTable({ polled }: { polled: Polled }) {
+  const { members } = polled.cluster
   const zones = new Set(members.map(({ zone }) => zone))
   const spread = hasSharedHost(members)
     ? `, on ${counted(new Set(members.map(hostOf)).size, 'host')}`
     : members.some(({ zone }) => zone !== null)
       ? `, in ${counted(zones.size, 'zone')}`
       : ''
-  const head = ['Member', 'State', ...(snapshot.isMonitored ? ['Memory', 'Disk', '>Keys'] : [])]
-  const row = (member: Member) => <Row key={member.name} snapshot={snapshot} member={member} />
+  const head = ['Member', 'State', ...(polled.isMonitored ? ['Memory', 'Disk', '>Keys'] : [])]
+  const row = (member: Member) => <Row key={member.name} polled={polled} member={member} />
   return (
     <Card title="Members" note={`${reachable(members)}${spread}.`}>
       <Table label="Members" head={head}>
-        <MemberGroups snapshot={snapshot} columns={head.length} showsZones row={row} />
+        <MemberGroups polled={polled} columns={head.length} showsZones row={row} />
       </Table>
     </Card>
   )
 }
 
-function Row({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
-  const vitals = snapshot.reports.find(({ name }) => name === member.name)?.vitals
+function Row({ polled, member }: { polled: Polled; member: Member }) {
+  const vitals = polled.reports.find(({ name }) => name === member.name)?.vitals
   return (
     <tr>
       <th scope="row">
-        <MemberLink snapshot={snapshot} name={member.name} />
+        <MemberLink polled={polled} name={member.name} />
       </th>
       <td>
-        <MemberState snapshot={snapshot} member={member} />
+        <MemberState polled={polled} member={member} />
       </td>
       {vitals ? (
         <>
@@ -51,7 +51,7 @@ function Row({ snapshot, member }: { snapshot: Snapshot; member: Member }) {
           </td>
         </>
       ) : (
-        snapshot.isMonitored && (
+        polled.isMonitored && (
           <td colSpan={3} class="note">
             {whyNoReport(member)}
           </td>

@@ -1,12 +1,12 @@
 // The Redis commands that the members have refused, which client libraries often hide from their applications.
 
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { formatCount, listed, sum } from '../ui/format.ts'
 import { Card, Table } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
 
-export function RefusedCommands({ snapshot }: { snapshot: Snapshot }) {
-  const all = snapshot.reports.flatMap(({ name, refused = [] }) => refused.map((one) => ({ ...one, member: name })))
+export function RefusedCommands({ polled }: { polled: Polled }) {
+  const all = polled.reports.flatMap(({ name, refused = [] }) => refused.map((one) => ({ ...one, member: name })))
   const commands = [...new Set(all.map(({ command }) => command))].sort()
   if (commands.length === 0) return null
   return (

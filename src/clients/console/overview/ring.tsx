@@ -2,7 +2,7 @@
 
 import { useMemo, useState } from 'preact/hooks'
 import type { Ring } from '../api/types.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { Segments } from '../ui/form.tsx'
 import { byName, counted, formatCount, formatShare } from '../ui/format.ts'
 import { Button, Card, Loading, Status } from '../ui/parts.tsx'
@@ -11,31 +11,27 @@ import { INNER, orderOf, OUTER, pathsOf, sector } from './ring-shape.ts'
 
 const ORDERS = ['By owner', 'By hash'] as const
 
-export function RingCard({ snapshot }: { snapshot: Snapshot }) {
+export function RingCard({ polled }: { polled: Polled }) {
   const [order, setOrder] = useState<(typeof ORDERS)[number]>('By owner')
-  const { ring } = snapshot
+  const { ring } = polled
   return (
     <Card
       title="Ring"
       actions={<Segments label="Order of the partitions" options={ORDERS} value={order} onChange={setOrder} />}
     >
-      {ring ? (
-        <RingView snapshot={snapshot} ring={ring} isGrouped={order === 'By owner'} />
-      ) : (
-        <Loading what="the ring" />
-      )}
+      {ring ? <RingView polled={polled} ring={ring} isGrouped={order === 'By owner'} /> : <Loading what="the ring" />}
       <small>A slice is a partition, and each track one of its replicas. Click a member to see what it stores.</small>
     </Card>
   )
 }
 
-function RingView({ snapshot, ring, isGrouped }: { snapshot: Snapshot; ring: Ring; isGrouped: boolean }) {
+function RingView({ polled, ring, isGrouped }: { polled: Polled; ring: Ring; isGrouped: boolean }) {
   const [chosen, setChosen] = useState<string | null>(null)
   const [position, setPosition] = useState(-1)
   const order = useMemo(() => orderOf(ring, isGrouped), [ring, isGrouped])
   const paths = useMemo(() => pathsOf(ring, order), [ring, order])
   const isAway = (member: string): boolean =>
-    snapshot.cluster.members.some(({ name, status }) => name === member && status === 'unreachable')
+    polled.cluster.members.some(({ name, status }) => name === member && status === 'unreachable')
   const point = (event: PointerEvent & { currentTarget: SVGSVGElement }): void => {
     const { left, top, width, height } = event.currentTarget.getBoundingClientRect()
     const x = event.clientX - left - width / 2
@@ -66,7 +62,7 @@ function RingView({ snapshot, ring, isGrouped }: { snapshot: Snapshot; ring: Rin
         {ring.members.map(({ name }, index) => (
           <path
             d={paths[index]}
-            fill={isAway(name) ? 'url(#away)' : colourOf(snapshot, name)}
+            fill={isAway(name) ? 'url(#away)' : colourOf(polled, name)}
             opacity={owner && owner.name !== name ? 0.12 : 1}
           />
         ))}
@@ -91,7 +87,7 @@ function RingView({ snapshot, ring, isGrouped }: { snapshot: Snapshot; ring: Rin
                 title={`${name} stores ${counted(owned, 'partition')}`}
                 onClick={() => setChosen(name === chosen ? null : name)}
               >
-                {isAway(name) ? <Status tone="bad">{name}</Status> : <MemberName snapshot={snapshot} name={name} />}
+                {isAway(name) ? <Status tone="bad">{name}</Status> : <MemberName polled={polled} name={name} />}
                 <span class="note">{formatShare(owned, ring.partitions)}</span>
               </Button>
             </li>

@@ -3,7 +3,7 @@
 import { isAdmin, mayReadAny } from '../api/scopes.ts'
 import type { Identity } from '../api/types.ts'
 import { Transfers } from '../members/transfers.tsx'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Card, Notice, Status } from '../ui/parts.tsx'
 import { Hints, Repair } from './background.tsx'
@@ -16,9 +16,9 @@ import { RefusedCommands } from './refused-commands.tsx'
 import { RingCard } from './ring.tsx'
 import { Storage } from './storage.tsx'
 
-export function OverviewScreen(props: { snapshot: Snapshot; identity: Identity; isStale: boolean }) {
-  const { snapshot, identity, isStale } = props
-  const [worst, ...others] = findingsOf(snapshot)
+export function OverviewScreen(props: { polled: Polled; identity: Identity; isStale: boolean }) {
+  const { polled, identity, isStale } = props
+  const [worst, ...others] = findingsOf(polled)
   return (
     <>
       {!isStale && (
@@ -39,30 +39,30 @@ export function OverviewScreen(props: { snapshot: Snapshot; identity: Identity; 
           </div>
         </section>
       )}
-      {snapshot.isMonitored ? (
-        <Charts history={snapshot.history} />
+      {polled.isMonitored ? (
+        <Charts history={polled.history} />
       ) : (
         <Notice tone="info">
           Traffic, memory, disk, hints, repair and events need a token with the <code>monitor</code> scope.
         </Notice>
       )}
       <div class="split">
-        <MemberTable snapshot={snapshot} />
-        <RingCard snapshot={snapshot} />
+        <MemberTable polled={polled} />
+        <RingCard polled={polled} />
       </div>
-      <RefusedCommands snapshot={snapshot} />
-      {snapshot.isMonitored && (
+      <RefusedCommands polled={polled} />
+      {polled.isMonitored && (
         <div class="split">
-          <Events snapshot={snapshot} />
-          <Storage snapshot={snapshot} />
+          <Events polled={polled} />
+          <Storage polled={polled} />
         </div>
       )}
-      {snapshot.isMonitored && (
+      {polled.isMonitored && (
         <div class="thirds">
-          <Hints snapshot={snapshot} />
-          <Repair snapshot={snapshot} mayStart={isAdmin(identity)} />
+          <Hints polled={polled} />
+          <Repair polled={polled} mayStart={isAdmin(identity)} />
           <Card title="Transfers" note="Partitions that move between members.">
-            <Transfers snapshot={snapshot} />
+            <Transfers polled={polled} />
           </Card>
         </div>
       )}

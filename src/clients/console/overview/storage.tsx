@@ -3,7 +3,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { request } from '../api/http.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { useLoad } from '../state/hooks.ts'
 import { Store, useStore } from '../state/store.ts'
 import { byName, counted, formatBytes, formatSpan } from '../ui/format.ts'
@@ -28,24 +28,24 @@ const FRESH_MS = 30_000
 const latest = new Store<{ readings: ReadonlyMap<string, Reading> }>({ readings: new Map() })
 
 /** Shows `member`, or without it every member that has answered. `children` stand in for a missing reading. */
-export function Storage(props: { snapshot: Snapshot; member?: string; children?: ComponentChildren }) {
-  const { snapshot, member, children } = props
+export function Storage(props: { polled: Polled; member?: string; children?: ComponentChildren }) {
+  const { polled, member, children } = props
   const { readings } = useStore(latest)
   const poll = async (signal: AbortSignal): Promise<void> => {
-    const { node = snapshot.node, storage } = await request<Stats>('v1/stats', { signal })
+    const { node = polled.node, storage } = await request<Stats>('v1/stats', { signal })
     latest.set({ readings: new Map(latest.state.readings).set(node, { ...storage, atMs: Date.now() }) })
   }
   const { error } = useLoad(poll, [], () => POLL_MS)
   const shown = [...readings]
-    .filter(([name]) => snapshot.cluster.members.some((one) => one.name === name) && name === (member ?? name))
+    .filter(([name]) => polled.cluster.members.some((one) => one.name === name) && name === (member ?? name))
     .sort(([a], [b]) => byName(a, b))
-  const whose = member === undefined ? `The data of ${snapshot.node}. ` : ''
+  const whose = member === undefined ? `The data of ${polled.node}. ` : ''
   return (
     <Card title="Storage" note={`${whose}Values move to disk when memory runs short.`}>
       {shown.length === 0 && (error ? <Failure error={error} /> : children)}
       {shown.map(([name, reading]) => (
         <div key={name} class="stack tight">
-          {member === undefined && (shown.length > 1 || snapshot.isShared) && <h3>{name}</h3>}
+          {member === undefined && (shown.length > 1 || polled.isShared) && <h3>{name}</h3>}
           <ReadingView reading={reading} />
         </div>
       ))}

@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks'
 import type { DevRepairStatus } from '../../../support/schemas/status.ts'
 import { request } from '../api/http.ts'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { asError, useLoad } from '../state/hooks.ts'
 import { CheckField } from '../ui/form.tsx'
 import { formatCount, sum } from '../ui/format.ts'
@@ -29,7 +29,7 @@ function send(switches: Switches): Promise<unknown> {
   return change
 }
 
-export function RepairCard({ snapshot, hints }: { snapshot: Snapshot; hints: number }) {
+export function RepairCard({ polled, hints }: { polled: Polled; hints: number }) {
   const [wanted, setWanted] = useState<Wanted | null>(null)
   const [error, setError] = useState<Error>()
   const poll = useLoad(
@@ -50,7 +50,7 @@ export function RepairCard({ snapshot, hints }: { snapshot: Snapshot; hints: num
       )
   }
 
-  const repairs = snapshot.reports.flatMap(({ vitals }) => vitals?.repair ?? [])
+  const repairs = polled.reports.flatMap(({ vitals }) => vitals?.repair ?? [])
   return (
     <Card title="Repairs" note="Pause both, write across a cut link, heal it, and resume one at a time.">
       <Failure error={error ?? poll.error} />

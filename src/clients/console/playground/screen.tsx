@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import { sortedMembers } from '../overview/member-state.tsx'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { asError, useDebounced, useLoad } from '../state/hooks.ts'
 import { useStore } from '../state/store.ts'
 import { counted, sentence, sum } from '../ui/format.ts'
@@ -20,13 +20,13 @@ import { STEPS } from './walk.ts'
 const POLL_MS = 1500
 const VALUE_CHARS_MAX = 200
 
-export function PlaygroundScreen({ snapshot }: { snapshot: Snapshot }) {
+export function PlaygroundScreen({ polled }: { polled: Polled }) {
   const { key, log, wanted } = useStore(lab)
   const { walk, outcomes } = useStore(walking)
-  const names = sortedMembers(snapshot).map(({ name }) => name)
-  const [choice, setChoice] = useState(snapshot.node)
+  const names = sortedMembers(polled).map(({ name }) => name)
+  const [choice, setChoice] = useState(polled.node)
   const [error, setError] = useState<Error>()
-  const chosen = names.includes(choice) ? choice : snapshot.node
+  const chosen = names.includes(choice) ? choice : polled.node
   const poll = useLoad(
     async (signal) => ({ askedAtMs: Date.now(), ...(await readLinks(signal)) }),
     [],
@@ -108,7 +108,7 @@ export function PlaygroundScreen({ snapshot }: { snapshot: Snapshot }) {
       <WalkCard />
       <div class="controls">
         <RequestCard names={names} chosen={chosen} onChoose={setChoice} />
-        <RepairCard snapshot={snapshot} hints={hints} />
+        <RepairCard polled={polled} hints={hints} />
       </div>
       <div class="results">
         <Card title="Responses" note="Newest first.">

@@ -10,7 +10,7 @@ import { MembersScreen } from '../members/screen.tsx'
 import { findingsOf } from '../overview/health.ts'
 import { OverviewScreen } from '../overview/screen.tsx'
 import { PlaygroundScreen } from '../playground/screen.tsx'
-import { type Snapshot, useFeed } from '../state/feed.ts'
+import { type Polled, useFeed } from '../state/feed.ts'
 import { asError, type Loaded } from '../state/hooks.ts'
 import { hrefOf, type Route, useRoute } from '../state/route.ts'
 import { Logo } from '../ui/icon.tsx'
@@ -31,14 +31,14 @@ export function App({ identity }: { identity: Identity }) {
   const route = useRoute()
   const feed = useFeed(identity)
   const main = useRef<HTMLElement>(null)
-  const snapshot = feed.value
+  const polled = feed.value
   const titles = new Map([
     ['overview', 'Overview'],
     ...(mayReadAny(identity) ? [['data', 'Data'] as const] : []),
     ['members', 'Members'],
-    ...(snapshot?.dev && isAdmin(identity) ? [['playground', 'Playground'] as const] : []),
+    ...(polled?.dev && isAdmin(identity) ? [['playground', 'Playground'] as const] : []),
   ])
-  const tone = feed.error ? 'bad' : snapshot ? findingsOf(snapshot)[0].tone : 'idle'
+  const tone = feed.error ? 'bad' : polled ? findingsOf(polled)[0].tone : 'idle'
   const health = feed.error ? 'No data' : HEALTH[tone]
   const title = `${route.member ?? titles.get(route.screen) ?? 'Console'} · ${health} · Quorate`
   useEffect(() => void (document.title = title), [title])
@@ -62,7 +62,7 @@ export function App({ identity }: { identity: Identity }) {
           <a href="docs">API</a>
         </nav>
         <div class="row tools">
-          {snapshot && <span class="note served">{`${snapshot.cluster.name} · through ${snapshot.node}`}</span>}
+          {polled && <span class="note served">{`${polled.cluster.name} · through ${polled.node}`}</span>}
           <a class={`pill ${tone}`} href="#/overview">
             <Status tone={tone}>{health}</Status>
           </a>
@@ -71,34 +71,34 @@ export function App({ identity }: { identity: Identity }) {
         </div>
       </header>
       <main ref={main} tabIndex={-1} class="stack">
-        {feed.error && <Disconnected error={feed.error} snapshot={snapshot} />}
+        {feed.error && <Disconnected error={feed.error} polled={polled} />}
         <Screen key={route.screen} route={route} feed={feed} identity={identity} isOffered={titles.has(route.screen)} />
       </main>
     </>
   )
 }
 
-function Screen(props: { route: Route; feed: Loaded<Snapshot>; identity: Identity; isOffered: boolean }) {
+function Screen(props: { route: Route; feed: Loaded<Polled>; identity: Identity; isOffered: boolean }) {
   const { route, feed, identity, isOffered } = props
   const [crash, recover] = useErrorBoundary() as [unknown, () => void]
   // The data screen does not depend on the feed, so polls do not render it again.
   const data = useMemo(() => <DataScreen route={route} identity={identity} />, [route.bucket, route.key, identity])
   if (crash !== undefined) return <Failure error={asError(crash)} retry={recover} />
   if (route.screen === 'data' && isOffered) return data
-  const snapshot = feed.value
-  if (!snapshot) return feed.error ? null : <Loading what="the cluster" />
+  const polled = feed.value
+  if (!polled) return feed.error ? null : <Loading what="the cluster" />
   if (!isOffered) return <NotOffered screen={route.screen} />
   const isStale = feed.error !== undefined
   return (
     <div class={isStale ? 'stack stale' : 'stack'}>
-      {route.screen === 'overview' && <OverviewScreen snapshot={snapshot} identity={identity} isStale={isStale} />}
+      {route.screen === 'overview' && <OverviewScreen polled={polled} identity={identity} isStale={isStale} />}
       {route.screen === 'members' &&
         (route.member === undefined ? (
-          <MembersScreen snapshot={snapshot} identity={identity} />
+          <MembersScreen polled={polled} identity={identity} />
         ) : (
-          <MemberPage key={route.member} snapshot={snapshot} identity={identity} name={route.member} />
+          <MemberPage key={route.member} polled={polled} identity={identity} name={route.member} />
         ))}
-      {route.screen === 'playground' && <PlaygroundScreen snapshot={snapshot} />}
+      {route.screen === 'playground' && <PlaygroundScreen polled={polled} />}
     </div>
   )
 }

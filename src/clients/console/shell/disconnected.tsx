@@ -2,18 +2,18 @@
 
 import { ApiError } from '../api/http.ts'
 import { wasToldToLeave } from '../members/actions.tsx'
-import type { Snapshot } from '../state/feed.ts'
+import type { Polled } from '../state/feed.ts'
 import { consoleOf } from '../state/route.ts'
 import { formatTime, sentence } from '../ui/format.ts'
 import { Icon } from '../ui/icon.tsx'
 
-export function Disconnected({ error, snapshot }: { error: Error; snapshot: Snapshot | undefined }) {
-  const node = snapshot?.node ?? 'The node'
+export function Disconnected({ error, polled }: { error: Error; polled: Polled | undefined }) {
+  const node = polled?.node ?? 'The node'
   const isSilent = !(error instanceof ApiError) || error.status === 0
-  const members = snapshot?.cluster.members ?? []
-  const others = members.filter((member) => !snapshot?.servers.includes(member.name) && consoleOf(member) !== null)
-  const own = members.find(({ name }) => name === snapshot?.servers[0])
-  const hasLeft = snapshot !== undefined && own === undefined
+  const members = polled?.cluster.members ?? []
+  const others = members.filter((member) => !polled?.servers.includes(member.name) && consoleOf(member) !== null)
+  const own = members.find(({ name }) => name === polled?.servers[0])
+  const hasLeft = polled !== undefined && own === undefined
   const [tone, state] = hasLeft
     ? (['info', 'has left the cluster'] as const)
     : own?.status === 'leaving' || wasToldToLeave(node)
@@ -27,7 +27,7 @@ export function Disconnected({ error, snapshot }: { error: Error; snapshot: Snap
         <p>
           {!isSilent && `${sentence(error.message)} `}
           {!hasLeft && 'The console keeps trying.'}
-          {snapshot && ` What you see is from ${formatTime(snapshot.askedAtMs)}.`}
+          {polled && ` What you see is from ${formatTime(polled.askedAtMs)}.`}
         </p>
         {others.length > 0 && (
           <p class="row">

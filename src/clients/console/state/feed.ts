@@ -1,6 +1,6 @@
 // Polls the cluster's state for every screen, and keeps the events and the history that the charts draw.
 //
-// The members of a host share its client port, so consecutive polls may be answered by different members. A snapshot
+// The members of a host share its client port, so consecutive polls may be answered by different members. This file
 // hides that, so that the screens stay still.
 
 import { useRef } from 'preact/hooks'
@@ -17,7 +17,7 @@ const RING_FRESH_MS = 60_000
 /** How long polls of a host with several members may fail before that is shown. The next poll may reach another member. */
 const SHARED_PORT_GRACE_MS = 5000
 
-export interface Snapshot extends Overview {
+export interface Polled extends Overview {
   /** The member that serves this page or, if `isShared`, the host. */
   readonly node: string
   /** Whether several members of one host have answered the polls. */
@@ -34,12 +34,12 @@ export interface Snapshot extends Overview {
   readonly historyByMember: ReadonlyMap<string, readonly Sample[]>
 }
 
-export function useFeed(identity: Identity): Loaded<Snapshot> {
-  const last = useRef<Snapshot | null>(null)
+export function useFeed(identity: Identity): Loaded<Polled> {
+  const last = useRef<Polled | null>(null)
   const ringCache = useRef<{ layout: string; atMs: number; ring: Ring } | null>(null)
   const isMonitored = mayMonitor(identity)
 
-  const load = async (signal: AbortSignal): Promise<Snapshot> => {
+  const load = async (signal: AbortSignal): Promise<Polled> => {
     const askedAtMs = Date.now()
     const options = { signal, timeoutMs: TIMEOUT_MS }
     const overview = isMonitored
@@ -62,7 +62,7 @@ export function useFeed(identity: Identity): Loaded<Snapshot> {
       (await request<{ node: string }>('healthz', { signal })).node
     return { node, dev: false, latencyBounds: [], cluster, reports: [], events: [] }
   }
-  const loadOrKeep = (signal: AbortSignal): Promise<Snapshot> =>
+  const loadOrKeep = (signal: AbortSignal): Promise<Polled> =>
     load(signal).catch((error: unknown) => {
       const kept = last.current
       const isRecent = kept !== null && Date.now() - kept.askedAtMs < SHARED_PORT_GRACE_MS
@@ -71,11 +71,11 @@ export function useFeed(identity: Identity): Loaded<Snapshot> {
     })
 
   // A poll costs the node one peer request for each member, so a larger cluster is polled less often.
-  return useLoad(loadOrKeep, [isMonitored], (snapshot) => ((snapshot?.cluster.members.length ?? 0) > 8 ? 2000 : 1000))
+  return useLoad(loadOrKeep, [isMonitored], (polled) => ((polled?.cluster.members.length ?? 0) > 8 ? 2000 : 1000))
 }
 
 /** Adds what the earlier polls have shown to the latest overview. */
-function continued(last: Snapshot | null, overview: Overview): Omit<Snapshot, 'askedAtMs' | 'ring' | 'isMonitored'> {
+function continued(last: Polled | null, overview: Overview): Omit<Polled, 'askedAtMs' | 'ring' | 'isMonitored'> {
   // A node that was rolled back after it served this page reports no events.
   const { node, cluster, reports, events } = overview
   const nowMs = Date.now()

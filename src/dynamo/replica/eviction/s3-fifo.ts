@@ -1,6 +1,6 @@
 // Chooses which key of a bucket to evict: S3-FIFO (Yang, Zhang, Qiu, Yue, Vinayak, "FIFO queues are all you need for
 // cache eviction", SOSP 2023). A new key waits in a small queue, and moves to the main queue only if it is used there,
-// so a scan cannot flush the keys that are in demand. The main queue gives a key one more round for each of its recent
+// so a scan cannot flush the keys that are in demand. The main queue gives a key one more pass for each of its recent
 // uses. A ghost table remembers evicted keys, which go straight to the main queue when they return. As in ARC (Megiddo
 // and Modha, FAST 2003), those returns also shift space towards the queue that evicted them.
 //
@@ -47,7 +47,7 @@ export class S3Fifo {
   readonly #justLeftMain = new Ghosts()
   #smallShare = SMALL_SHARE.first
   #ticket = 0
-  /** How many entries of each queue the current round of weeding still has to visit. */
+  /** How many entries of each queue the current pass of weeding still has to visit. */
   readonly #toWeed = { small: 0, main: 0 }
 
   constructor(tags: Tags) {
@@ -107,7 +107,7 @@ export class S3Fifo {
   }
 
   /**
-   * Drops a few entries whose key has left, given the number of `keys` that exist. A round of weeding rotates each
+   * Drops a few entries whose key has left, given the number of `keys` that exist. A pass of weeding rotates each
    * queue once, which restores its order. Returns false if there is nothing to do.
    */
   weed(keys: number): boolean {

@@ -147,7 +147,7 @@ export function setOffBy(table: MemberTable, changes: readonly Change[]): readon
 /** Adds the departures that the changes set off. A member whose replacement does not join departs without one. */
 export function withSetOff(table: MemberTable, changes: readonly Change[]): readonly Change[] {
   const setOff = setOffBy(table, changes).map((pending): Change => {
-    const { replacement, round: _, ...alone } = pending
+    const { replacement, serial: _, ...alone } = pending
     return joins(withReplacements(table, changes), replacement) ? pending : alone
   })
   return [...changes, ...setOff]

@@ -27,13 +27,13 @@ export async function cancelReplacement(
   const refusal = refusalOfCancel(table, name, silent, membership.proposer)
   if (refusal) return refusal
 
-  const round = transitions.cancellationsOf(name)
+  const serial = transitions.cancellationsOf(name)
   const mayCancel = (member: string): boolean => transitions.mayCancel(member)
   const publisher = [options.name, ...ringMembersOf(transitions)].find(mayCancel) ?? options.name
   if (publisher === options.name) {
-    await membership.cancelReplacement(name, round)
+    await membership.cancelReplacement(name, serial)
   } else {
-    await poll(links, publisher, { type: 'cancel', member: name, round }, options.timings.repairBudgetMs)
+    await poll(links, publisher, { type: 'cancel', member: name, serial }, options.timings.repairBudgetMs)
     await exchangeMemberTableWith(components, options, publisher)
   }
 

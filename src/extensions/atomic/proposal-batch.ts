@@ -25,7 +25,7 @@ import { type CommandTally, failureOf, type Job, NO_TALLY } from '../key-command
 import type { Stored } from './acceptor.ts'
 import type { Collisions } from './collisions.ts'
 import type { GenerationFloors } from './generation-floors.ts'
-import { PaxosRound, type PaxosRoundDeps } from './round.ts'
+import { PaxosRound, type PaxosRoundDeps } from './paxos-round.ts'
 
 export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly clusterView: () => ClusterView
