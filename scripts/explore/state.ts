@@ -7,7 +7,7 @@ import type { Identity } from '../../src/core/membership/identity.ts'
 import { MemberTable } from '../../src/core/membership/member-table.ts'
 
 export const PARTITIONS = 8
-export const INITIAL_NAMES: readonly string[] = ['a', 'b', 'c', 'd', 'e', 'f']
+const INITIAL_NAMES: readonly string[] = ['a', 'b', 'c', 'd', 'e', 'f']
 /** The nodes that can join. */
 export const SPARE_NAMES: readonly string[] = ['x', 'y']
 const NAMES = [...INITIAL_NAMES, ...SPARE_NAMES]

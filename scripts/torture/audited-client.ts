@@ -41,7 +41,7 @@ export interface WriteOptions {
 }
 
 /** The fraction of sloppy puts that must be acknowledged while their coordinator can reach W nodes. */
-export const SLOPPY_SUCCESS_MIN = 0.999
+const SLOPPY_SUCCESS_MIN = 0.999
 const TIMEOUT_MS = 20_000
 const FILLER = 'abcdefghijklmnopqrstuvwxyz012345'
 

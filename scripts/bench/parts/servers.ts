@@ -77,7 +77,7 @@ function redisEnvironment(): NodeJS.ProcessEnv {
 }
 
 /** Sends an inline command and returns the first line of the reply. */
-export function redisReports(port: number, command: string): Promise<string> {
+function redisReports(port: number, command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host: '127.0.0.1', port }, () => socket.write(`${command}\r\n`))
     let received = ''

@@ -11,7 +11,7 @@ const VERSION_DIGITS = 10
 const SPACE = 0x20
 
 /** The MurmurHash3 finalizer: a bijection on 32-bit integers that scatters consecutive inputs. */
-export function mix32(number: number): number {
+function mix32(number: number): number {
   let x = number | 0
   x = Math.imul(x ^ (x >>> 16), 0x85eb_ca6b)
   x = Math.imul(x ^ (x >>> 13), 0xc2b2_ae35)

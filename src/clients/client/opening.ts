@@ -198,7 +198,7 @@ function modeText({ conflict, eviction }: Fields): string {
 }
 
 /** The call that opens a bucket with these settings. `bucket` serves a mode that this client does not know. */
-export function openerOf({ conflict, eviction }: Fields): string {
+function openerOf({ conflict, eviction }: Fields): string {
   if (eviction === true) return 'cache'
   return Object.entries(KINDS).find(([, { needs }]) => needs.conflict === conflict)?.[0] ?? 'bucket'
 }

@@ -271,6 +271,6 @@ export function parseReceipt(text: string | undefined): Receipt | null {
   return fields
 }
 
-export function isReceipt(fields: unknown): fields is Receipt {
+function isReceipt(fields: unknown): fields is Receipt {
   return isRecord(fields) && typeof fields['guarantee'] === 'string' && typeof fields['ring'] === 'number'
 }

@@ -38,7 +38,7 @@ export interface Command {
 }
 
 /** A first attempt that has waited longer than this is treated as a retry, since its client may have retried elsewhere. */
-export const FRESH_MS = 1000
+const FRESH_MS = 1000
 
 /**
  * Adds a wait to the command's age, unless it is a first attempt and the wait was short. Every wait of a retry must be

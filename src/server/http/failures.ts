@@ -234,7 +234,7 @@ export function problemOfMiss(lease?: LeaseResult): Problem {
   return { code, detail: 'the key has no live value' }
 }
 
-export function upgradeRequired({ feature, members }: UpgradeRequired): Problem {
+function upgradeRequired({ feature, members }: UpgradeRequired): Problem {
   return {
     code: 'upgrade-required',
     detail: `${feature} needs a newer version of Quorate on every member; upgrade these first: ${members.join(', ')}`,

@@ -5,7 +5,7 @@ const PATH_LENGTH_MAX = 1024
 export const MASK = '********'
 
 /** Replaces control characters, line separators and invisible formatting characters with `\u…` escapes. */
-export function escapeText(text: string): string {
+function escapeText(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
     character
       .split('')

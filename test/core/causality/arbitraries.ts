@@ -37,7 +37,7 @@ export const anyDots: fc.Arbitrary<Dot[]> = fc.array(anyDot, { maxLength: 30 })
 
 export const anyDotSet: fc.Arbitrary<DotSet> = anyDots.map((dots) => DotSet.of(...dots))
 
-export const anyToken: fc.Arbitrary<AttemptToken> = fc.record({
+const anyToken: fc.Arbitrary<AttemptToken> = fc.record({
   id: fc.constantFrom('1111111111111111', '2222222222222222', '3333333333333333'),
   fingerprint: fc.constantFrom('aaaaaaaa', 'bbbbbbbb'),
   contextTimestamp: fc.nat(),
@@ -52,7 +52,7 @@ const anyContent: fc.Arbitrary<Content> = fc.record({
 
 const anyTime = fc.oneof(fc.nat(), fc.maxSafeNat())
 
-export function anyVersion(dot: fc.Arbitrary<Dot> = anyDot): fc.Arbitrary<Version> {
+function anyVersion(dot: fc.Arbitrary<Dot> = anyDot): fc.Arbitrary<Version> {
   return fc.record({
     dot,
     timestamp: anyTime,

@@ -124,7 +124,7 @@ const atomicReply: Arbitrary<AtomicReply> = fc.oneof(
   }),
 )
 
-export const request: Arbitrary<Request> = fc.oneof(
+const request: Arbitrary<Request> = fc.oneof(
   fc
     .record({
       type: fc.constant('write' as const),
@@ -372,7 +372,7 @@ export const request: Arbitrary<Request> = fc.oneof(
   }),
 )
 
-export const reply: Arbitrary<Reply> = fc.oneof(
+const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({
     type: fc.constant('write' as const),
     outcome: fc.constantFrom('stored' as const, 'already' as const, 'hinted' as const),

@@ -47,9 +47,9 @@ function sending(...pieces: readonly string[]): Kind {
   }
 }
 
-export const put = (key: string, ...headers: readonly string[]): string =>
+const put = (key: string, ...headers: readonly string[]): string =>
   [`PUT ${KEY}${key} HTTP/1.1`, 'Host: x', ...headers, '', ''].join('\r\n')
-export const get = (key: string): string => `GET ${KEY}${key} HTTP/1.1\r\nHost: x\r\n\r\n`
+const get = (key: string): string => `GET ${KEY}${key} HTTP/1.1\r\nHost: x\r\n\r\n`
 
 export const silent: Kind = sending()
 export const halfHead: Kind = sending(`PUT ${KEY}half-head HTTP/1.1\r\nHost: x\r\nConte`)

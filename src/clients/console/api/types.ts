@@ -9,7 +9,6 @@ export type {
   Identity,
   KeyPlacement as Placement,
   MemberPlan as Plan,
-  MemberReport as Report,
   MemberStatus as Member,
   Overview,
   RingStatus as Ring,
