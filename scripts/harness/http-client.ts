@@ -105,10 +105,16 @@ export async function resendAfterPause(send: () => Promise<Answer>): Promise<Ans
   const giveUpAt = performance.now() + TIMEOUT_MS
   for (;;) {
     const answer = await send()
-    const wasPaused = problemCode(answer) === 'not-ready' && answer.body.includes('while a node was paused')
-    if (!wasPaused || performance.now() > giveUpAt) return answer
+    if (!isRefusedAfterPause(answer) || performance.now() > giveUpAt) return answer
     await delay(100)
   }
+}
+
+function isRefusedAfterPause(answer: Answer): boolean {
+  const code = problemCode(answer)
+  if (code === 'not-ready') return answer.body.includes('while a node was paused')
+  // The reply to a forwarded increment has no verdict for this refusal, so it arrives as a quorum without replicas.
+  return code === 'quorum-not-met' && isNotApplied(answer) && answer.body.includes('"replicas":[]')
 }
 
 export function jsonBody(body: object, headers: CallOptions['headers'] = {}): CallOptions {
