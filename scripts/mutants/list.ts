@@ -77,7 +77,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G9',
     edits: [
       edit('dynamo/coordinator/fast-read.ts', '!reply.same && !sameVersions(theirs, held)', 'false'),
-      edit('dynamo/coordinator/fast-read.ts', '!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'false'),
+      edit('dynamo/coordinator/fast-read.ts', 'sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'true'),
     ],
   },
   {

@@ -6,13 +6,13 @@
 // - Its span: for each actor, the highest counter in the key's history. A record is *stripped* if the dots of its
 //   versions imply the span.
 //
-// The key's seen dots, which a client gets as its context, are K up to the counters of the span, and the past. Cutting
-// K off there keeps the context small.
+// A client gets the key's seen dots as its context: seen = (K, cut off at the span) ∪ past. Cutting K off keeps the
+// context small.
 //
 // For example, let K be a:1-9, and let this key have been written at a:3 and overwritten at a:7. The record holds the
-// version a:7, and its context is a:1-7. If a write arrives that has also seen b:2, which K lacks, b:2 goes into the past.
-// The context includes dots of other keys, such as a:4. That is harmless: a dot names one write of one key, so it can
-// supersede nothing else.
+// version a:7. Its span is a:7 too, so it is stripped, and its context is a:1-7. That includes dots of other keys, such
+// as a:4, which is harmless: a dot names one write of one key, so it can supersede nothing else. If a write arrives that
+// has also seen b:2, which K lacks, b:2 goes into the past.
 //
 // Invariants: dots(S) ⊆ K, and past ∩ K = ∅. The second is restored lazily, whenever the record is touched, since K
 // only grows.

@@ -10,6 +10,7 @@ import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../core/causa
 import { sameVersions } from '../../core/causality/key-state-digest.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
+import { invariant } from '../../errors.ts'
 import type { LocalRead } from '../replica/replica.ts'
 import type { Reader } from '../replica/replica-service.ts'
 import { AdoptableRequests } from './adoptable-requests.ts'
@@ -22,6 +23,7 @@ import { asksAll, slowLast } from './read-targets.ts'
 import type { ReadingDeps } from './reading.ts'
 import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './read-handover.ts'
+import type { Answered } from './read-round.ts'
 import type { Expectation, ReadAnswer, ReplicaRead } from './replica-answers.ts'
 import type { Queued } from './replica-batches.ts'
 
@@ -36,7 +38,10 @@ export interface ReadRules {
   inFull(at: number, sent: SentReads): void
 }
 
-/** State shared by the reads of one call. `plan` is the plan of an arbitrary one of its keys. */
+/**
+ * State shared by the reads of one call. A call has an item for each key that it reads, and `at` is an item's index.
+ * `plan` is the plan of an arbitrary one of those keys.
+ */
 export class ReadFastPath {
   readonly deps: ReadingDeps
   readonly batch: RequestBatch
@@ -73,8 +78,11 @@ export class ReadFastPath {
     const name = nameOfOtherKey(this.plan, key)
     const { readers, others } = ring.quorumsOf(name.partition)
     if (others !== null || this.#local === null) return false
-    const own = readers.includes(self) ? this.#local(name, null) : undefined
-    if (own === null || own === true) return false
+    const isPrimary = readers.includes(self)
+    const own = isPrimary ? this.#local(name, null) : undefined
+    invariant(own !== true, 'a replica answers "as expected" only to a read that expects a version')
+    // The local copy cannot answer at once, for example because it is not durable yet.
+    if (own === null) return false
     const fanOut = this.deps.fanOuts.get(this.plan.deadlineAt, this.batch.startedAt)
     fanOut.run(new FastRead(this, name, readers, at, own))
     return true
@@ -144,6 +152,7 @@ class FastRead
 
   #askOthers(): void {
     const { deps, width, rules, plan } = this.#fastPath
+    // Reads that start together prefer the same peer, so that they share one message.
     const preferred = rules.quorum === 1 ? undefined : deps.replicas.preferredReader
     const { slow } = deps.replicas
     let asked = this.#agreeing
@@ -166,23 +175,30 @@ class FastRead
   }
 
   protected take(reply: ReadAnswer, member: string): void {
-    const { deps, plan, rules, withSeen } = this.#fastPath
+    const { deps, plan, rules } = this.#fastPath
     const held = this.keyState ?? EMPTY_KEY_STATE
     if (reply.type !== 'answered' || reply.bootstrapping) return this.#handOver()
     if (this.#hasConcluded) return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, held)
     if (this.#fanOut === null) return
+    if (reply.resyncing || !this.#mergeIfEqual(reply, held)) return this.#handOver()
+    if (reply.time > this.#latestTime) this.#latestTime = reply.time
+    this.#agreeing++
+    if (this.#agreeing >= rules.quorum) this.#conclude()
+  }
+
+  /** Returns whether the replica has the same versions as those that answered before it, which are `held`. */
+  #mergeIfEqual(reply: Answered, held: KeyState): boolean {
+    const { plan, withSeen } = this.#fastPath
     const theirs = reply.keyState ?? EMPTY_KEY_STATE
     const isFirst = this.#agreeing === 0
-    const differs = !isFirst && !reply.same && !sameVersions(theirs, held)
-    if (reply.resyncing || differs) return this.#handOver()
-    // Equal versions are merged all the same, for their `seen`, and because a token tombstone may drop a version.
+    // A replica answers `same`, and sends no value, if it holds what the request told it to expect.
+    if (!isFirst && !reply.same && !sameVersions(theirs, held)) return false
+    // Equal versions are still merged, for their `seen` and their token tombstones.
     if (isFirst && theirs.tokenTombstones.length === 0) this.keyState = theirs
     else if (!reply.same && reply.keyState && (withSeen || isFirst))
       this.keyState = mergeKeyStates(held, theirs, policyOf(plan.settings).rule)
-    if (reply.time > this.#latestTime) this.#latestTime = reply.time
-    if (!sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)) return this.#handOver()
-    this.#agreeing++
-    if (this.#agreeing >= rules.quorum) this.#conclude()
+    // A token tombstone may have dropped a version in that merge.
+    return sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)
   }
 
   #conclude(): void {

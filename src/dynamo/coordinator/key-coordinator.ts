@@ -133,7 +133,7 @@ export class KeyCoordinator {
     if (refusal) return Promise.resolve(refusal)
     if (options.lease) return this.#putWithLease(started, options, options.lease)
     const arrivedAt = this.#arrival(batch)
-    // The base names the versions to supersede. The client's context gives it, or else the key is read first.
+    // The base names the versions to supersede. Only `latest`, a precondition or an idempotency key needs a read for it.
     const base = givenBase(started, options)
     return base ? this.#putOn(base, options, arrivedAt) : this.#readAndPut(started, options, arrivedAt)
   }

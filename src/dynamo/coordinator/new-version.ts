@@ -102,7 +102,7 @@ function allocateAndWrite(
   // 2. Write it to W replicas.
   const sentAt = deps.clock.monotonic()
   return write(deps, reach, started, attempt).then(({ result, effectivePlan, hadLiveValue }) => {
-    // These two rare cases keep the receipt from being strict.
+    // If the context may lack a version that the write should supersede, the receipt must not be strict.
     const isUnproven = skew?.mayLeaveDuplicate === true || read?.mayMissWrites === true
     const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
     if (!isLww || result.verdict.state === 'lost') return written

@@ -90,7 +90,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   readonly #params: ReadRoundParams
   readonly #explanation: Explanation | null
   readonly #onLate: OnLate
-  readonly #primaries: PrimaryAnswer[] = []
+  readonly #primaryAnswers: PrimaryAnswer[] = []
   /** Whether this node is a primary. If so, it is asked first, regardless of preference order. */
   readonly #isPrimary: boolean
   /** The next positions in the lists of primaries and fallbacks. */
@@ -143,7 +143,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     this.#askEveryPrimary()
     if (this.open === 0) return
     // A primary is slow or down, so ask one fallback for each primary that has not answered.
-    for (let missing = this.#params.primaries.length - this.#primaries.length; missing > 0; missing--) {
+    for (let missing = this.#params.primaries.length - this.#primaryAnswers.length; missing > 0; missing--) {
       const fallback = this.#nextFallback()
       if (fallback === undefined) break
       this.#offer(fallback, 'fallback')
@@ -177,20 +177,20 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
         continue
       }
       // A fallback counts towards R, but cannot replace a resyncing primary.
-      const fallback = this.#repliesWanted() > this.open ? this.#nextFallback() : undefined
+      const fallback = this.#neededForQuorumOrContext() > this.open ? this.#nextFallback() : undefined
       if (fallback === undefined) return
       this.#offer(fallback, 'fallback')
     }
   }
 
   #requestsNeeded(): number {
-    return Math.max(this.#repliesWanted(), this.#neededForResyncing())
+    return Math.max(this.#neededForQuorumOrContext(), this.#neededForResyncing())
   }
 
   /**
    * How many more answers the read needs. Once R is met, it asks one replica at a time until the context is covered.
    */
-  #repliesWanted(): number {
+  #neededForQuorumOrContext(): number {
     const missing = repliesMissing(this.#tally, this.#isLive())
     return missing === 0 && !this.#mustIncludeLeft.isEmpty ? 1 : missing
   }
@@ -198,7 +198,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   /** How many more primaries must answer in place of resyncing ones. */
   #neededForResyncing(): number {
     if (this.#resyncing === 0) return 0
-    const upToDate = this.#primaries.length - this.#resyncing
+    const upToDate = this.#primaryAnswers.length - this.#resyncing
     return (this.#params.overlap ?? 0) - upToDate
   }
 
@@ -268,7 +268,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   }
 
   #notePrimary(member: string, answer: Answered): void {
-    this.#primaries.push({ member, answer })
+    this.#primaryAnswers.push({ member, answer })
     this.#expect ??= { keyState: answer.keyState, digest: null }
     if (answer.evictedUpTo) this.#evictedUpTo = Math.max(this.#evictedUpTo, answer.evictedUpTo)
   }
@@ -317,13 +317,16 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   }
 
   #finish(verdict: ReadRoundResult['verdict']): void {
-    invariant(verdict.counts.primaries <= this.#primaries.length, 'every primary that counts towards R has been merged')
+    invariant(
+      verdict.counts.primaries <= this.#primaryAnswers.length,
+      'every primary that counts towards R has been merged',
+    )
     // Close the tally, so that further answers are treated as late.
     this.#note(DEADLINE)
     this.end()
-    let knownTime = this.#primaries[0]?.answer.time ?? 0
+    let knownTime = this.#primaryAnswers[0]?.answer.time ?? 0
     let latestTime = 0
-    for (const { answer } of this.#primaries) {
+    for (const { answer } of this.#primaryAnswers) {
       knownTime = Math.min(knownTime, answer.time)
       latestTime = Math.max(latestTime, answer.time)
     }
@@ -332,7 +335,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
       keyState: this.#keyState,
       evictedUpTo: this.#evictedUpTo,
       contextReached: this.#mustIncludeLeft.isEmpty,
-      primaries: this.#primaries,
+      primaries: this.#primaryAnswers,
       mayMissWrites: this.#neededForResyncing() > 0,
       knownTime,
       latestTime,

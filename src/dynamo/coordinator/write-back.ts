@@ -67,7 +67,7 @@ export function writeBack(
   // A version that was found only in a hint may have been superseded long ago. Only a primary's partition clock can
   // tell, so the read waits to see whether a primary refuses that version.
   const hasHintOnlyVersion = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
-  // No further replica is contacted only to make the result strict.
+  // Only the primaries that answered are written to, so they must be enough.
   const canBeStrict = aimsAtStrict && result.primaries.length >= needed
   const mustWait = agreeing < needed && (canBeStrict || hasHintOnlyVersion)
   if (!mustWait) {

@@ -46,7 +46,8 @@ export interface RoundOwner {
 
 /**
  * - `awaiting-w`: the caller waits until W is met, or cannot be met any more.
- * - `awaiting-undoubted`: W is met, but only with a doubted replica. The other primaries get one hedge delay to answer.
+ * - `awaiting-undoubted`: W is met, but only with a doubted replica, which is one that cannot count towards a strict
+ *   receipt, as when it is resyncing. The other primaries get one hedge delay to answer.
  * - `met`, `lost`: the caller has the verdict. The round collects the remaining answers, to know who needs a hint.
  *   What is `lost` is the quorum: some replicas may still hold the write.
  */
@@ -110,7 +111,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     for (const primary of plan.writeTargets) if (plan.silent.has(primary)) this.#fallbacks.replacePrimary(primary)
   }
 
-  /** Asks the member, unless it is unreachable or has to wait for its turn. */
+  /** Asks the member, unless it is unreachable or the request is deferred because another member is full. */
   #offer(member: string, hintFor: HintFor): void {
     const { replicas, clock } = this.#deps
     if (!replicas.reachable(member)) {

@@ -6,8 +6,8 @@
 //    find the differences that clocks cannot: records lost to corruption, and obsolete versions that a bootstrapping
 //    replica accepted.
 //
-// Invariant: the clocks are joined only after every record with a dot that only the peer's clock has is
-// merged and the writes that the peer has evicted are accounted for, and never if the peer is bootstrapping.
+// Invariants: this node joins the peer's clock only after it has merged every record that it lacked, and has accounted
+// for the writes that the peer has evicted. It never joins the clock of a bootstrapping peer.
 //
 // While the disk or memory is full, a sync skips the records that do not fit, and so joins no clock. It still merges the
 // deletes, which are what frees the room. Tombstones that take space are purged only once their partition is synced
@@ -94,6 +94,8 @@ export class PartitionSync {
     const { requests, throttle } = this.#round
     const partition = this.#partition
     if (!this.#wasBootstrapping) throttle.charge(ROUTINE_SYNC_MS)
+    // This node sends its clock. The peer answers with its own clock, its Merkle root, and the first page of the records
+    // whose dots this node lacks.
     const query = { partition, clock: await replica.sync.durableClock(partition), leaves: null }
     const startedAtMs = clock.now()
     const first = await requests.page(query)
@@ -124,8 +126,8 @@ export class PartitionSync {
       page = await requests.nextPageOfCompletePeer(query, page.next)
     }
 
-    // 2. Join the clocks. Versions that the peer has superseded are refused from then on, so none can arrive behind the
-    // tree walk.
+    // 2. Join the clocks. Versions that the peer has superseded are refused from then on, so none can reappear in a
+    // leaf that step 3 has already checked.
     this.#assertStillOwned()
     invariant(!this.#hasSkipped, "a peer's clock is joined only if none of its records was skipped")
     const joinedLsn = replica.sync.joinClock(partition, theirs)

@@ -1,5 +1,5 @@
 // One node's copy of its partitions. It merges incoming key states into records, persists them with the partition
-// clock, and answers reads. It never allocates dots or contacts peers.
+// clock, and answers reads. It never allocates dots or coordinates a request.
 //
 // Invariant: nothing is acknowledged or returned before it is as durable as its bucket promises.
 
@@ -49,7 +49,7 @@ export interface WriteOptions extends CheckOptions {
   readonly mergedAway?: DotSet | undefined
   /** Whether the caller needs this replica's context. A caller that is itself a primary does not. */
   readonly returnContext: boolean
-  /** Set for the writes of a batch, which are all checked against the same moment. */
+  /** The time and the free room, read once for all writes of a batch. If it is set, the caller awaits the fsync. */
   readonly momentOfBatch?: Moment | undefined
 }
 
@@ -186,9 +186,8 @@ export class Replica {
     // A write that changes nothing still waits for the earlier change that it repeats.
     let lsn = entry?.lsn ?? this.#storage.lastLsn
     if (merged.changed) lsn = this.#records.commit(name, entry, before, merged, cache)
-    // `commit` has logged the write's own dots with the record. A hint may also bring the dots of writes that were
-    // overwritten inside it. They follow in a second entry, so that after a crash between the two, the clock claims
-    // nothing that the record does not cover.
+    // The hints for one key merge, so a write can be overwritten before it is delivered, and only its dot arrives. Such
+    // dots are logged after the record, so that a crash between the two leaves no clock that claims too much.
     if (options.mergedAway && !options.mergedAway.isEmpty) lsn = this.sync.joinClock(name.partition, options.mergedAway)
 
     // Build the result before waiting for the fsync, because the record may change meanwhile.
@@ -210,13 +209,18 @@ export class Replica {
     result: T,
     options: Pick<WriteOptions, 'durable' | 'budgetMs'>,
   ): T | Promise<T> {
-    const spillLag = options.durable ? this.#storage.space.spillLag : null
-    // Writers wait while checkpoints or value files have fallen behind. `lag` resolves when they have caught up.
-    const lag = spillLag ?? this.#storage.space.checkpointLag
+    const lag = this.#lagOfStorage(options.durable)
     if (lag)
       return this.waits.until(lag, null, options.budgetMs).then(() => this.waits.synced(lsn, result, options.budgetMs))
     const mustWait = options.durable || this.#isCacheAheadOfDisk(bucket)
     return mustWait && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result
+  }
+
+  /** Writers wait while checkpoints or value files have fallen behind. The result resolves when they have caught up. */
+  #lagOfStorage(durable: boolean): Promise<void> | null {
+    const { space } = this.#storage
+    const spillLag = durable ? space.spillLag : null
+    return spillLag ?? space.checkpointLag
   }
 
   /** A cache is slowed down to the pace of the disk instead of being refused. */
