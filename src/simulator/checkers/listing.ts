@@ -1,5 +1,6 @@
 // Checks key listings. A key that was acknowledged before the first page and stays live is listed exactly once,
-// provided that the bucket's read and write quorums overlap. A key that was never written is not listed.
+// provided that the bucket's read and write quorums overlap, and that no page says `resyncing`. A key that was never
+// written is not listed.
 
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import { primariesOf } from '../holdings.ts'
@@ -35,8 +36,8 @@ export function checkListing(
   host: string,
   expected: readonly ListExpectation[],
   listed: readonly string[],
+  isResyncing: boolean,
 ): void {
-  world.violations.judges('listings')
   const counts = new Map<string, number>()
   for (const key of listed) counts.set(key, (counts.get(key) ?? 0) + 1)
   for (const [key, count] of counts) {
@@ -44,6 +45,7 @@ export function checkListing(
     if (!world.history.keys.get(`${bucket}/${key}`)?.writes.some((write) => write.fate !== 'void'))
       world.violations.add('listing', `${bucket}/${key} is listed, but no client wrote it`)
   }
+  if (!world.violations.judges('listings', isResyncing && 'not strict')) return
   for (const { key, writes } of expected) {
     const untouched = key.writes.length === writes && !key.suspended
     if (untouched && !counts.has(key.key))

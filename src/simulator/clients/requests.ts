@@ -166,6 +166,7 @@ export class Requests {
   async #pages(bucket: string, limit: number, host: Host): Promise<void> {
     const expected = expectListed(this.#world, bucket)
     const listed: string[] = []
+    let isResyncing = false
     let cursor: string | null = null
     for (let page = 0; page < PAGES_MAX; page++) {
       const options = { bucket, prefix: '', limit, cursor, timeoutMs: LIST_TIMEOUT_MS }
@@ -174,8 +175,9 @@ export class Requests {
       tally(this.#world.operations, `list ${outcome?.type ?? 'broken'}`)
       if (outcome?.type !== 'page') return
       listed.push(...outcome.keys)
+      if (outcome.resyncing) isResyncing = true
       cursor = outcome.cursor
-      if (!outcome.more) return checkListing(this.#world, bucket, host.name, expected, listed)
+      if (!outcome.more) return checkListing(this.#world, bucket, host.name, expected, listed, isResyncing)
     }
     this.#world.violations.add('listing', `the listing of ${bucket} through ${host.name} does not end`)
   }

@@ -24,7 +24,7 @@ function write(scene: Scene, id: string, spec: WriteSpec = {}): StagedWrite {
 function list(scene: Scene, listed: readonly string[], meanwhile: () => void = () => {}): string[] {
   const expected = expectListed(scene.world, 'b')
   meanwhile()
-  checkListing(scene.world, 'b', 'node-0', expected, listed)
+  checkListing(scene.world, 'b', 'node-0', expected, listed, false)
   return scene.guarantees
 }
 
@@ -35,6 +35,15 @@ test('reports a key that is listed twice', async () =>
   expect(list((await withKey()).scene, ['k', 'k'])).toEqual(['listing']))
 test('reports a listed key that was never written', async () =>
   expect(list((await withKey()).scene, ['k', 'x'])).toEqual(['listing']))
+
+test('a listing that says `resyncing` may omit a key, but may not repeat one', async () => {
+  const { scene } = await withKey()
+  const expected = expectListed(scene.world, 'b')
+  checkListing(scene.world, 'b', 'node-0', expected, [], true)
+  expect(scene.guarantees).toEqual([])
+  checkListing(scene.world, 'b', 'node-0', expected, ['k', 'k'], true)
+  expect(scene.guarantees).toEqual(['listing'])
+})
 
 test('reports a listed key whose writes were all refused', async () => {
   const scene = await Scene.open()
