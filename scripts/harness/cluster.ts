@@ -61,6 +61,8 @@ export interface RepairJson {
   readonly bytesReceived: number
   readonly keysRepaired: number
   readonly readRepairs: number
+  /** The number of versions that tombstone GC has purged. */
+  readonly collected: number
   readonly lastError: string | null
   readonly peers: readonly { readonly node: string; readonly differing: number; readonly lastRoundMs: number | null }[]
 }

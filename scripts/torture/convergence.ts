@@ -2,7 +2,8 @@
 // the number of divergent keys. Replicas that have not converged after a multiple of that time abort the scenario.
 //
 // A long run only observes the nodes until they report that they agree, so that it tests background repair. It then
-// triggers a repair, which must find nothing more.
+// triggers a repair, which must find nothing more. That repair also purges tombstones, and a replica that learns of a
+// purge from a peer counts the key as repaired, so those keys are allowed for.
 
 import type { Cluster } from '../harness/cluster.ts'
 import { until } from '../harness/waiting.ts'
@@ -13,6 +14,8 @@ const KEYS = 100_000
 /** The timeout as a multiple of the bound. It is large so that slow repair can be told apart from no repair. */
 const TIMEOUT = 6
 const POLL_MS = 250
+/** With N=3, this many replicas can learn of one purge. */
+const OTHER_REPLICAS = 2
 
 export interface ConvergenceParams {
   /** Triggers repair at once, because the background rounds are ten seconds apart. The time is then not judged. */
@@ -30,6 +33,8 @@ interface Sample {
   readonly bootstrapping: number
   /** The number of keys that anti-entropy and read repair have repaired so far. */
   readonly repaired: number
+  /** The number of versions that tombstone GC has purged so far. */
+  readonly purged: number
   /** The time (`performance.now()`) since which every node has synced with every other and found no difference. */
   readonly inSyncSince: number
 }
@@ -41,8 +46,8 @@ export async function converge(cluster: Cluster, verdict: Verdict, params: Conve
   const timeoutMs = TIMEOUT * boundMs(first.hints)
   const unaided = params.short ? null : await repairsByItself(cluster, timeoutMs)
   await cluster.quiet(timeoutMs)
-  const { repaired } = await sampleCluster(cluster)
-  const isDone = unaided?.repaired === repaired
+  const { repaired, purged } = await sampleCluster(cluster)
+  const isDone = unaided !== null && repaired - unaided.repaired <= OTHER_REPLICAS * (purged - unaided.purged)
   const seconds = ((isDone ? unaided.repairedAt : performance.now()) - startedAt) / 1000
   const keys = first.hints + (params.hintsMin === undefined ? repaired - first.repaired : 0)
   verdict.convergences.push({ keys, seconds })
@@ -65,9 +70,10 @@ function boundMs(keys: number): number {
  * Waits until background anti-entropy has found every pair of nodes equal. `repairedAt` is the time of the last poll
  * that saw repair activity.
  */
-async function repairsByItself(cluster: Cluster, withinMs: number): Promise<{ repairedAt: number; repaired: number }> {
+async function repairsByItself(cluster: Cluster, withinMs: number): Promise<Sample & { repairedAt: number }> {
   let last = await sampleCluster(cluster)
   let repairedAt = performance.now()
+  let purgedAt = repairedAt
   await until(
     () => `background repair has finished: ${JSON.stringify(last)}`,
     async () => {
@@ -75,12 +81,13 @@ async function repairsByItself(cluster: Cluster, withinMs: number): Promise<{ re
       last = await sampleCluster(cluster)
       const isRepairing = [before, last].some(({ hints, bootstrapping }) => hints + bootstrapping > 0)
       if (isRepairing || last.repaired !== before.repaired) repairedAt = performance.now()
-      return last.inSyncSince > repairedAt
+      if (last.purged !== before.purged) purgedAt = performance.now()
+      return last.inSyncSince > Math.max(repairedAt, purgedAt)
     },
     withinMs,
     POLL_MS,
   )
-  return { repairedAt, repaired: last.repaired }
+  return { ...last, repairedAt }
 }
 
 async function sampleCluster(cluster: Cluster): Promise<Sample> {
@@ -94,6 +101,7 @@ async function sampleCluster(cluster: Cluster): Promise<Sample> {
     hints,
     bootstrapping: repairs.reduce((sum, each) => sum + each.filling, 0),
     repaired: repairs.reduce((sum, each) => sum + each.keysRepaired + each.readRepairs, 0),
+    purged: repairs.reduce((sum, each) => sum + each.collected, 0),
     inSyncSince: rounds.length < nodes.length * (nodes.length - 1) ? -Infinity : askedAt - Math.max(...ages),
   }
 }
