@@ -13,7 +13,7 @@ import { until } from './waiting.ts'
 
 /** The entry point of this working tree. */
 export const MAIN: string = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
-const READY_WITHIN_MS = 60_000
+export const READY_WITHIN_MS = 60_000
 const EXIT_WITHIN_MS = 60_000
 const POLL_MS = 20
 export const WITHOUT_SETTINGS: NodeJS.ProcessEnv = withoutSettings()
