@@ -76,6 +76,8 @@ function createNode(options: Partial<NodeOptions>, cleanUp: CleanUp = onTestFini
     ...{ logger: SILENT_LOGGER, limits: DEFAULT_LIMITS, repairOptions: DEFAULT_REPAIR_OPTIONS },
     // A cluster forms within a heartbeat. A busy machine must not look like a failed member.
     timings: { ...DEFAULT_TIMINGS, heartbeatMs: 20, failureTimeoutMs: 30_000 },
+    // The test's own work blocks this process too, and must not look like a pause, after which writes may be refused.
+    processCpuMs: () => performance.now(),
     ...options,
   })
   cleanUp(() => node.lifecycle.stop())
