@@ -38,7 +38,8 @@ export function App({ identity }: { identity: Identity }) {
     ['members', 'Members'],
     ...(polled?.dev && isAdmin(identity) ? [['playground', 'Playground'] as const] : []),
   ])
-  const tone = feed.error ? 'bad' : polled ? findingsOf(polled)[0].tone : 'idle'
+  const clusterTone = polled ? findingsOf(polled)[0].tone : 'idle'
+  const tone = feed.error ? 'bad' : clusterTone
   const health = feed.error ? 'No data' : HEALTH[tone]
   const title = `${route.member ?? titles.get(route.screen) ?? 'Console'} · ${health} · Quorate`
   useEffect(() => void (document.title = title), [title])
