@@ -11,19 +11,21 @@ import { etcdBank } from './accounts/etcd.ts'
 import { quorateBank } from './accounts/quorate.ts'
 import { EARLIER_WRITES } from './parts/busy-keys.ts'
 import { etcdVersion } from './parts/etcd.ts'
+import { figuresOf } from './parts/figures.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
+import { roundsOf, warmUntilSteady } from './parts/rounds.ts'
 import { inSession } from './parts/session.ts'
-import { publishBlock } from './requests/publish.ts'
 
-const USAGE = 'npm run bench -- accounts [--rounds 3] [--seconds 2] [--earlier-writes 5000] [--write]'
+const USAGE = 'npm run bench -- accounts [--rounds 5] [--seconds 2] [--earlier-writes 5000] [--write]'
 const options = {
-  rounds: { type: 'string', default: '3' },
+  rounds: { type: 'string', default: '5' },
   seconds: { type: 'string', default: '2' },
   'earlier-writes': EARLIER_WRITES,
-  write: { type: 'boolean', default: false },
+  write: WRITE,
 } as const
 const { values: flags } = readArguments({ options }, USAGE)
-const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
+const rounds = roundsOf(flags, USAGE)
 const seconds = wholeNumber('seconds', flags.seconds, 1, USAGE)
 const earlierWrites = wholeNumber('earlier-writes', flags['earlier-writes'], 1, USAGE)
 const etcd = etcdVersion()
@@ -68,20 +70,17 @@ await inSession(async (session) => {
   const results = LOADS.flatMap((load) =>
     [...banks].map(([store, bank]) => ({ load, store, bank, turns: [] as Figures[] })),
   )
-  // Round 0 warms up.
-  for (let round = 0; round <= rounds; round++)
-    for (const { load, bank, turns } of round % 2 === 0 ? results : results.toReversed()) {
-      const figures = await turn(bank, load)
-      if (round > 0) turns.push(figures)
-    }
-  const rows = results.map(({ load, store, turns }) => {
-    const middle = (figure: keyof Figures): number => median(turns.map((figures) => figures[figure]))
-    const latencies = [middle('p50Ms').toFixed(1), middle('p99Ms').toFixed(1)]
-    return [load.name, store, whole(middle('perSecond')), whole(middle('cpuMicroseconds')), ...latencies]
-  })
-  const head = ['Callers', 'Store', 'Transfers a second', 'CPU µs', 'p50 ms', 'p99 ms']
+  for (const { load, bank } of results) await warmUntilSteady(async () => (await turn(bank, load)).cpuMicroseconds)
+  for (let round = 0; round < rounds; round++)
+    for (const { load, bank, turns } of round % 2 === 0 ? results : results.toReversed())
+      turns.push(await turn(bank, load))
+  const rows = results.map(({ load, store, turns }) => [
+    load.name,
+    store,
+    ...figuresOf(turns, ['perSecond', 'cpuMicroseconds', 'p50Ms', 'p99Ms']),
+  ])
+  const table = markdown(['Callers', 'Store', 'Transfers a second', 'CPU µs', 'p50 ms', 'p99 ms'], rows)
   const settings = `Rounds: ${rounds}. Earlier writes of each account: ${whole(earlierWrites)}.`
-  const report = `${markdown(head, rows)}\n\n${settings} Machine: ${machineLine()}, ${etcd ?? 'no etcd'}.`
-  process.stdout.write(`${report}\n`)
-  if (flags.write) publishBlock('accounts', report)
+  process.stdout.write(`${machineLine()}, ${etcd ?? 'no etcd'}\n${settings}\n\n${table}\n`)
+  if (flags.write) publishWithCaption('accounts', table, etcd)
 })

@@ -6,19 +6,23 @@ import { readArguments, wholeNumber } from '../command-line.ts'
 import { Cluster } from '../harness/cluster.ts'
 import type { NodeProcess } from '../harness/node-process.ts'
 import { median } from '../harness/statistics.ts'
+import { figure } from './parts/figures.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine, markdown, printStatus, verdict } from './parts/report.ts'
+import { roundsOf } from './parts/rounds.ts'
 import { inSession } from './parts/session.ts'
 
-const USAGE = 'npm run bench -- failures [--seconds 6] [--rounds 3] [--rate 400] [--period-ms 1000]'
+const USAGE = 'npm run bench -- failures [--seconds 6] [--rounds 3] [--rate 400] [--period-ms 1000] [--write]'
 const options = {
   seconds: { type: 'string', default: '6' },
   rounds: { type: 'string', default: '3' },
   rate: { type: 'string', default: '400' },
   'period-ms': { type: 'string', default: '1000' },
+  write: WRITE,
 } as const
 const { values: flags } = readArguments({ options }, USAGE)
 const seconds = wholeNumber('seconds', flags.seconds, 1, USAGE)
-const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
+const rounds = roundsOf(flags, USAGE)
 const rate = wholeNumber('rate', flags.rate, 10, USAGE)
 const periodMs = wholeNumber('period-ms', flags['period-ms'], 10, USAGE)
 
@@ -43,8 +47,8 @@ await inSession(async (session) => {
     // This also brings a restarted node up to date.
     for (const mode of MODES) await db.bucket(mode).setMany(KEYS.map((key) => [key, VALUE] as const))
     await untilUsed(db, victim)
-    // Code that is not optimized yet would raise the healthy figure, and so flatter the others.
-    if (round === 1) await measure(db)
+    // A node that has just started runs unoptimized code, which would raise the healthy figure and flatter the others.
+    await measure(db)
     p99s.healthy.push(await measure(db))
     p99s.stalled.push(await whileStalling(victim, measure(db)))
     await untilUsed(db, victim)
@@ -58,15 +62,20 @@ await inSession(async (session) => {
           .join(' and ')} ms`,
       )
   }
-  const rows = MODES.map((mode, at) => {
-    const medianOf = (all: readonly number[][]): number => median(all.map((one) => one[at] ?? Number.NaN))
-    const [healthy, ...faulty] = [medianOf(p99s.healthy), medianOf(p99s.stalled), medianOf(p99s.dead)]
-    const cells = faulty.map((ms) => `${ms.toFixed(1)} ms (${(ms / healthy).toFixed(2)} times)`)
-    return [`\`${mode}\``, `${healthy.toFixed(1)} ms`, ...cells, verdict('2 times', Math.max(...faulty) <= 2 * healthy)]
-  })
+  const rows: string[][] = []
+  const aims: string[] = []
+  for (const [at, mode] of MODES.entries()) {
+    const ofMode = (all: readonly number[][]): number[] => all.map((one) => one[at] ?? Number.NaN)
+    const healthy = ofMode(p99s.healthy)
+    const faulty = [p99s.stalled, p99s.dead].map(ofMode)
+    rows.push([`\`${mode}\``, figure(healthy), ...faulty.map(figure)])
+    const ratio = Math.max(...faulty.map(median)) / median(healthy)
+    aims.push(verdict(`${mode}: a fault multiplies the p99 by ${ratio.toFixed(2)}, so the aim of 2 is`, ratio <= 2))
+  }
   const settings = `${rate} calls a second, ${rounds} rounds of ${seconds} s, stalls of ${STALLED_SHARE * periodMs} in ${periodMs} ms`
-  const head = ['Bucket', 'p99, healthy', 'One member stalled', 'One member dead', 'Aim']
-  process.stdout.write(`${machineLine()}\n${settings}\n\n${markdown(head, rows)}\n`)
+  const table = markdown(['p99 ms', 'Healthy', 'One member stalled', 'One member dead'], rows)
+  process.stdout.write(`${machineLine()}\n${settings}\n\n${table}\n\n${aims.join('\n')}\n`)
+  if (flags.write) publishWithCaption('failures', table)
 })
 
 /** Returns the p99 of each mode. Calls do not wait for each other, or a stall would hide the calls that it delays. */

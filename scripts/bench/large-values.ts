@@ -7,12 +7,13 @@ import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { BUCKET } from '../harness/load/dialects.ts'
 import { runLoad } from '../harness/load/loop.ts'
 import { threadCpuSeconds } from '../harness/proc.ts'
-import { median } from '../harness/statistics.ts'
 import { startCluster } from './parts/cluster.ts'
+import { figuresOf } from './parts/figures.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
+import { roundsOf, warmUntilSteady } from './parts/rounds.ts'
 import { redisName, startReplicatedRedis } from './parts/servers.ts'
 import { inSession, type Session } from './parts/session.ts'
-import { publishBlock } from './requests/publish.ts'
 
 const USAGE =
   'npm run bench -- large-values [--value-bytes 660000] [--members 30000] [--rounds 5] [--turn-ms 2000] [--write]'
@@ -21,18 +22,17 @@ const options = {
   members: { type: 'string', default: '30000' },
   rounds: { type: 'string', default: '5' },
   'turn-ms': { type: 'string', default: '2000' },
-  write: { type: 'boolean', default: false },
+  write: WRITE,
 } as const
 const { values: flags } = readArguments({ options }, USAGE)
 const value = Buffer.alloc(wholeNumber('value-bytes', flags['value-bytes'], 1, USAGE), 'v')
 const members = wholeNumber('members', flags.members, 1, USAGE)
-const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
+const rounds = roundsOf(flags, USAGE)
 const turnSeconds = wholeNumber('turn-ms', flags['turn-ms'], 1, USAGE) / 1000
 const redis = redisName()
 if (flags.write && redis === null) refuse('--write needs redis-server on the PATH', USAGE)
 
 const CALLERS_MAX = 16
-const WARM_UP_ROUNDS = 1
 const MEMBERS_PER_COMMAND = 10_000
 /** The replica that a write did not wait for still works for its turn. */
 const SETTLE_MS = 100
@@ -51,7 +51,7 @@ interface Row {
 }
 
 interface Turn {
-  readonly cpuMs: number
+  readonly cpuMicroseconds: number
   readonly perSecond: number
 }
 
@@ -118,22 +118,16 @@ async function turnOf({ pids, clients }: Store, row: Row): Promise<Turn> {
   })
   const seconds = (performance.now() - from) / 1000
   await delay(SETTLE_MS)
-  return { cpuMs: (1000 * (threadCpuSeconds(pids) - cpuBefore)) / commands, perSecond: commands / seconds }
+  return { cpuMicroseconds: (1e6 * (threadCpuSeconds(pids) - cpuBefore)) / commands, perSecond: commands / seconds }
 }
 
 /** The CPU time and the rate of each store. */
 async function cellsOf(stores: readonly Store[], row: Row): Promise<string[]> {
+  for (const store of stores) await warmUntilSteady(async () => (await turnOf(store, row)).cpuMicroseconds)
   const turns = stores.map((): Turn[] => [])
-  for (let round = -WARM_UP_ROUNDS; round < rounds; round++) {
-    for (const [at, store] of stores.entries()) {
-      const turn = await turnOf(store, row)
-      if (round >= 0) turns[at]?.push(turn)
-    }
-  }
-  return turns.flatMap((own) => [
-    median(own.map(({ cpuMs }) => cpuMs)).toPrecision(3),
-    whole(median(own.map(({ perSecond }) => perSecond))),
-  ])
+  for (let round = 0; round < rounds; round++)
+    for (const [at, store] of stores.entries()) turns[at]?.push(await turnOf(store, row))
+  return turns.flatMap((own) => figuresOf(own, ['cpuMicroseconds', 'perSecond']))
 }
 
 await inSession(async (session) => {
@@ -144,9 +138,9 @@ await inSession(async (session) => {
     rows.push([row.name, String(row.callers), ...(await cellsOf(stores, row))])
   }
   const names = ['Quorate', 'Redis'].slice(0, stores.length)
-  const head = ['Command', 'Callers', ...names.flatMap((name) => [`${name}, CPU ms`, 'Per second'])]
-  const setting = `Members: ${whole(members)}. Rounds: ${rounds}. Machine: ${machineLine()}, ${redis ?? 'no Redis'}.`
-  const report = `${markdown(head, rows)}\n\n${setting}`
-  process.stdout.write(`${report}\n`)
-  if (flags.write) publishBlock('large-values', report)
+  const head = ['Command', 'Callers', ...names.flatMap((name) => [`${name}, CPU µs`, 'Per second'])]
+  const table = markdown(head, rows)
+  const settings = `Members: ${whole(members)}. Rounds: ${rounds}.`
+  process.stdout.write(`${machineLine()}, ${redis ?? 'no Redis'}\n${settings}\n\n${table}\n`)
+  if (flags.write) publishWithCaption('large-values', table, redis)
 })

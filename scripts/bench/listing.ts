@@ -10,18 +10,26 @@ import { checked, drive } from '../harness/load/driver.ts'
 import { socketCallers } from '../harness/load/socket-caller.ts'
 import { loading } from '../harness/load/tasks.ts'
 import { threadCpuSeconds } from '../harness/proc.ts'
-import { median } from '../harness/statistics.ts'
 import { startCluster } from './parts/cluster.ts'
+import { figure } from './parts/figures.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
+import { inRounds, roundsOf, warmUntilSteady } from './parts/rounds.ts'
 import { inSession } from './parts/session.ts'
 
-const USAGE = 'npm run bench -- listing [--keys 200000]'
-const { values: flags } = readArguments({ options: { keys: { type: 'string', default: '200000' } } }, USAGE)
+const USAGE = 'npm run bench -- listing [--keys 200000] [--rounds 5] [--write]'
+const options = {
+  keys: { type: 'string', default: '200000' },
+  rounds: { type: 'string', default: '5' },
+  write: WRITE,
+} as const
+const { values: flags } = readArguments({ options }, USAGE)
+const rounds = roundsOf(flags, USAGE)
 const keys = wholeNumber('keys', flags.keys, 1000, USAGE)
 
 const SMALL_BUCKETS = [
-  { bucket: 'small', database: 1, size: 50, samples: 300 },
-  { bucket: 'medium', database: 2, size: 5000, samples: 15 },
+  { bucket: 'small', database: 1, size: 50, runs: 500 },
+  { bucket: 'medium', database: 2, size: 5000, runs: 10 },
 ]
 /** The time that the nodes get for the background work that follows a load. */
 const SETTLE_MS = 5000
@@ -33,22 +41,24 @@ await inSession(async (session) => {
   using redis = await RawClient.connect(respPort)
   const rows: string[][] = []
 
-  /** Reports the median of `samples` runs, after as many to warm up. `count` must find `size` keys. */
-  const measure = async (what: string, size: number, samples: number, count: () => Promise<number>): Promise<void> => {
+  /** A turn calls `count` as often as `runs` says, and each call must find `size` keys. */
+  const measure = async (what: string, size: number, runs: number, count: () => Promise<number>): Promise<void> => {
     printStatus(what)
-    const seconds: number[] = []
-    for (let run = 0; run < 2 * samples; run++) {
+    const turn = async (): Promise<number> => {
       const before = threadCpuSeconds(cluster.pids)
-      const found = await count()
-      seconds.push(threadCpuSeconds(cluster.pids) - before)
-      if (found !== size) throw new Error(`${what} found ${found} of ${size} keys`)
+      for (let run = 0; run < runs; run++) {
+        const found = await count()
+        if (found !== size) throw new Error(`${what} found ${found} of ${size} keys`)
+      }
+      return (1000 * (threadCpuSeconds(cluster.pids) - before)) / runs
     }
-    const ms = 1000 * median(seconds.slice(samples))
-    rows.push([what, `${ms.toFixed(1)} ms`, `${((1000 * ms) / size).toFixed(1)} µs`])
+    await warmUntilSteady(turn)
+    const costsMs = await inRounds(rounds, turn)
+    rows.push([what, figure(costsMs), figure(costsMs.map((ms) => (1000 * ms) / size))])
   }
   const measureSmall = async (where: string): Promise<void> => {
-    for (const { bucket, size, samples } of SMALL_BUCKETS)
-      await measure(`Listing ${whole(size)} keys${where}`, size, samples, () => countListed(cluster, bucket))
+    for (const { bucket, size, runs } of SMALL_BUCKETS)
+      await measure(`Listing ${whole(size)} keys${where}`, size, runs, () => countListed(cluster, bucket))
   }
 
   for (const { bucket, database, size } of SMALL_BUCKETS) {
@@ -67,8 +77,10 @@ await inSession(async (session) => {
   const ofAll = `of ${whole(keys)} keys`
   await measure(`\`SCAN\` ${ofAll}`, keys, 1, async () => (await scanAll([redis])).length)
   await measure('The same with `COUNT 1000`', keys, 1, async () => (await scanAll([redis], 'COUNT', 1000)).length)
-  await measure(`\`DBSIZE\` ${ofAll}`, keys, 5, async () => Number((await redis.send('DBSIZE')).slice(1)))
-  process.stdout.write(`${machineLine()}\n\n${markdown(['Operation', 'CPU time of all nodes', 'Per key'], rows)}\n`)
+  await measure(`\`DBSIZE\` ${ofAll}`, keys, 2, async () => Number((await redis.send('DBSIZE')).slice(1)))
+  const table = markdown(['Operation', 'CPU ms of all nodes', 'µs per key'], rows)
+  process.stdout.write(`${machineLine()}\n\n${table}\n`)
+  if (flags.write) publishWithCaption('listing', table)
 })
 
 async function countListed(cluster: Cluster, bucket: string): Promise<number> {

@@ -1,26 +1,29 @@
-// One host with one process and with two, on a bucket with n=1: requests per second, and per CPU-second of the
-// members. The two nodes take turns, and only `quorate/client` sends each key to the member that holds it.
+// One host with one process and with two, on a bucket with n=1: the rate of requests, and the members' CPU time
+// for each. The two nodes take turns, and only `quorate/client` sends each key to the member that holds it.
 
 import { readFileSync } from 'node:fs'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments } from '../command-line.ts'
 import { BUCKET, HttpDialect, RedisDialect } from '../harness/load/dialects.ts'
 import { socketCallers } from '../harness/load/socket-caller.ts'
-import { median } from '../harness/statistics.ts'
 import { until } from '../harness/waiting.ts'
 import { PROJECT_ROOT } from '../release/checkout.ts'
 import { startCluster } from './parts/cluster.ts'
 import { connectClient } from './parts/client.ts'
-import { machineLine, markdown, whole } from './parts/report.ts'
+import { figure } from './parts/figures.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
+import { machineLine, markdown } from './parts/report.ts'
+import { roundsOf } from './parts/rounds.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { measure } from './requests/measure.ts'
 import { clientCallers } from './requests/quorate.ts'
 import { rowsOf, type Scenario } from './requests/rows.ts'
 import { loadedStore, type Store } from './requests/store.ts'
+import { valuesOf } from './requests/tables.ts'
 
-const USAGE = 'npm run bench -- processes [--rounds 7]'
-const options = { rounds: { type: 'string', default: '7' } } as const
+const USAGE = 'npm run bench -- processes [--rounds 7] [--write]'
+const options = { rounds: { type: 'string', default: '7' }, write: WRITE } as const
 const { values: flags } = readArguments({ options }, USAGE)
-const schedule = { rounds: wholeNumber('rounds', flags.rounds, 1, USAGE), warmUp: { operations: 50_000, seconds: 5 } }
+const schedule = { rounds: roundsOf(flags, USAGE), warmUp: { operations: 50_000, seconds: 5 } }
 const SETTLED_WITHIN_MS = 60_000
 const LWW = { operations: ['get', 'put'], bucket: { conflict: 'lww' }, keys: 10_000, depth: 1, turnSeconds: 1 } as const
 const SCENARIOS: readonly Scenario[] = [
@@ -60,26 +63,13 @@ await inSession(async (run) => {
       for (const { row, sides } of await measure(contests, schedule)) {
         const failure = sides.flatMap(({ failures }) => failures)[0]
         if (failure !== undefined) throw new Error(`requests failed: ${failure}`)
-        const [one = 0, several = 0] = sides.map(({ turns }) => median(turns.map(({ perSecond }) => perSecond)))
-        const perCpuSecond = sides.map(({ turns }) => whole(1e6 / median(turns.map((turn) => turn.cpuMicroseconds))))
-        rows.push([
-          scenario.name,
-          row.operation,
-          whole(one),
-          whole(several),
-          (several / one).toFixed(2),
-          ...perCpuSecond,
-        ])
+        const costs = sides.map((side) => figure(valuesOf(side, 'cpuMicroseconds')))
+        const rates = sides.map((side) => figure(valuesOf(side, 'perSecond')))
+        rows.push([`${scenario.name}, ${row.operation}`, ...costs, ...rates])
       }
     })
   }
-  const counts = ['1 process', '2 processes']
-  const head = [
-    '',
-    '',
-    ...counts.map((of) => `Per second, ${of}`),
-    'Ratio',
-    ...counts.map((of) => `Per CPU-second, ${of}`),
-  ]
-  process.stdout.write(`${machineLine()}\n\n${markdown(head, rows)}\n`)
+  const table = markdown(['Load', 'CPU µs, one process', 'Two', 'Per second, one process', 'Two'], rows)
+  process.stdout.write(`${machineLine()}\n\n${table}\n`)
+  if (flags.write) publishWithCaption('processes', table)
 })

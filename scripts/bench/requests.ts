@@ -8,13 +8,15 @@ import { checkOut, PROJECT_ROOT, whyUnavailable } from '../release/checkout.ts'
 import { releaseOf } from '../release/releases.ts'
 import { EARLIER_WRITES } from './parts/busy-keys.ts'
 import { etcdVersion } from './parts/etcd.ts'
+import { publishBlock, WRITE } from './parts/manual.ts'
 import { machineLine, printStatus } from './parts/report.ts'
+import { roundsOf } from './parts/rounds.ts'
 import { redisName } from './parts/servers.ts'
 import { inSession, type Session } from './parts/session.ts'
 import { startEtcd } from './requests/etcd.ts'
 import { BUILD_PATHS, footprintsOf } from './requests/footprint.ts'
 import { type Contest, measure, profile, type Result } from './requests/measure.ts'
-import { publishBlock, publishFootprints, publishPlans, publishTable } from './requests/publish.ts'
+import { publishFootprints, publishPlans, publishTable } from './requests/publish.ts'
 import { startQuorate, type Tree } from './requests/quorate.ts'
 import { startRedis } from './requests/redis.ts'
 import { type Row, selected, type Stage, STAGES } from './requests/rows.ts'
@@ -41,7 +43,7 @@ const { values: flags, positionals } = readArguments(
       keys: { type: 'string', default: '1000000' },
       'earlier-writes': EARLIER_WRITES,
       profile: { type: 'string' },
-      write: { type: 'boolean', default: false },
+      write: WRITE,
     },
   },
   USAGE,
@@ -54,7 +56,7 @@ const RIVALS = {
   redis: { start: startRedis, version: redisName() },
 }
 
-const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
+const rounds = roundsOf(flags, USAGE)
 const warmUp = { operations: wholeNumber('warm-up', flags['warm-up'], 0, USAGE), seconds: WARM_UP_STEP_SECONDS_MAX }
 const keysMax = wholeNumber('keys', flags.keys, KEYS_MIN, USAGE)
 const earlierWrites = wholeNumber('earlier-writes', flags['earlier-writes'], 0, USAGE)

@@ -12,21 +12,26 @@ import { socketCallers } from '../harness/load/socket-caller.ts'
 import { loading } from '../harness/load/tasks.ts'
 import { Versions } from '../harness/load/versions.ts'
 import { startCluster } from './parts/cluster.ts'
+import { figuresOf } from './parts/figures.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine, markdown, printStatus, verdict, whole } from './parts/report.ts'
+import { roundsOf } from './parts/rounds.ts'
 import { inSession } from './parts/session.ts'
 import { type Interval, machineMs, overlaps, type Period, WORKS } from './tail/periods.ts'
 
-const USAGE = 'npm run bench -- tail [--keys 1000000] [--rounds 4] [--seconds 15] [--put-rate 1200] [--get-rate 3000]'
+const USAGE =
+  'npm run bench -- tail [--keys 1000000] [--rounds 4] [--seconds 15] [--put-rate 1200] [--get-rate 3000] [--write]'
 const options = {
   keys: { type: 'string', default: '1000000' },
   rounds: { type: 'string', default: '4' },
   seconds: { type: 'string', default: '15' },
   'put-rate': { type: 'string', default: '1200' },
   'get-rate': { type: 'string', default: '3000' },
+  write: WRITE,
 } as const
 const { values: flags } = readArguments({ options }, USAGE)
 const keys = wholeNumber('keys', flags.keys, 1000, USAGE)
-const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
+const rounds = roundsOf(flags, USAGE)
 const seconds = wholeNumber('seconds', flags.seconds, 1, USAGE)
 const rates = {
   put: wholeNumber('put-rate', flags['put-rate'], 10, USAGE),
@@ -65,7 +70,10 @@ await inSession(async (session) => {
   }
   const settings = `${whole(keys)} keys, ${rounds} rounds of ${seconds} s for each kind of request`
   const tables = KINDS.map((kind) => reportOf(kind, requests[kind].flat(), periods))
-  process.stdout.write(`${machineLine()}\n${settings}\n\n${tables.join('\n\n')}\n`)
+  const rows = KINDS.map((kind) => summaryOf(kind, requests[kind], periods))
+  const summary = markdown(['Load', 'p50 ms', 'p99 ms', 'p99 ms without background work'], rows)
+  process.stdout.write(`${machineLine()}\n${settings}\n\n${[...tables, summary].join('\n\n')}\n`)
+  if (flags.write) publishWithCaption('tail', summary)
 })
 
 /** Returns the time from when each request was due until its response. It sends all that were due, however late. */
@@ -84,6 +92,16 @@ async function paced(callers: readonly Caller[], versions: Versions, kind: Kind)
   return requests
 }
 
+function summaryOf(kind: Kind, turns: readonly Interval[][], periods: readonly Period[]): string[] {
+  const latencies = turns.map((all) => {
+    const quiet = all.filter((request) => !overlaps(request, periods))
+    const ofAll = { p50: percentileMs(all, 50), p99: percentileMs(all, 99) }
+    return quiet.length === 0 ? ofAll : { ...ofAll, quietP99: percentileMs(quiet, 99) }
+  })
+  return [`${whole(rates[kind])} ${kind.toUpperCase()}s a second`, ...figuresOf(latencies, ['p50', 'p99', 'quietP99'])]
+}
+
+/** The requests of all rounds together, by the work that they overlap. */
 function reportOf(kind: Kind, all: readonly Interval[], periods: readonly Period[]): string {
   const quiet = all.filter((request) => !overlaps(request, periods))
   const rowOf = (name: string, requests: readonly Interval[]): string[] => [

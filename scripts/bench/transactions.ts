@@ -13,25 +13,32 @@ import { PROJECT_ROOT } from '../release/checkout.ts'
 import { EARLIER_WRITES, makeBusy } from './parts/busy-keys.ts'
 import { connectClient } from './parts/client.ts'
 import { startCluster } from './parts/cluster.ts'
-import { machineLine, markdown, whole } from './parts/report.ts'
+import { figure } from './parts/figures.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
+import { machineLine, markdown } from './parts/report.ts'
+import { inRounds, roundsOf, warmUntilSteady } from './parts/rounds.ts'
 import { inSession } from './parts/session.ts'
 
-const USAGE = 'npm run bench -- transactions [--rounds 7] [--requests 1000] [--earlier-writes 5000]'
+const USAGE = 'npm run bench -- transactions [--rounds 7] [--requests 1000] [--earlier-writes 5000] [--write]'
 const options = {
   rounds: { type: 'string', default: '7' },
   requests: { type: 'string', default: '1000' },
   'earlier-writes': EARLIER_WRITES,
+  write: WRITE,
 } as const
 const { values: flags } = readArguments({ options }, USAGE)
-const rounds = wholeNumber('rounds', flags.rounds, 1, USAGE)
+const rounds = roundsOf(flags, USAGE)
 const requests = wholeNumber('requests', flags.requests, 1, USAGE)
 const earlierWrites = wholeNumber('earlier-writes', flags['earlier-writes'], 0, USAGE)
-const WARM_UP_ROUNDS = 3
 const KEYS = 1000
 const BUSY_KEYS = ['busy-first', 'busy-second'] as const
 const VALUE = 'x'.repeat(100)
 /** A transaction releases its keys after its answer, and that work belongs to its turn. */
 const SETTLE_MS = 50
+const FIGURES = [
+  ['ms', 'p50 ms'],
+  ['cpu', 'CPU µs'],
+] as const
 
 await inSession(async (session) => {
   const cluster = await startCluster(session, {})
@@ -45,10 +52,10 @@ await inSession(async (session) => {
   const bucket = (await connectClient(session, PROJECT_ROOT, cluster.nodes)).bucket(BUCKET, { codec: 'text' })
   await makeBusy(BUSY_KEYS, earlierWrites, (key) => bucket.set(key, VALUE))
   const loads = [
-    { title: '16 in flight', callers: 16, write, transact },
-    { title: '1 in flight', callers: 1, write, transact },
+    { title: '16', callers: 16, write, transact },
+    { title: '1', callers: 1, write, transact },
     {
-      title: '1 in flight, busy keys through the client',
+      title: '1, busy keys through the client',
       callers: 1,
       write: () => bucket.set(BUSY_KEYS[0], VALUE),
       transact: () => bucket.transaction((tx) => BUSY_KEYS.forEach((key) => tx.set(key, VALUE))),
@@ -70,20 +77,20 @@ await inSession(async (session) => {
   }
   const rows: string[][] = []
   for (const load of loads) {
-    const pairs = []
-    for (let round = -WARM_UP_ROUNDS; round < rounds; round++) {
-      const pair = { write: await turn(load.write, load.callers), transaction: await turn(load.transact, load.callers) }
-      if (round >= 0) pairs.push(pair)
-    }
-    for (const [figure, name, format] of [
-      ['ms', 'p50 ms', (ms: number) => ms.toFixed(2)],
-      ['cpu', 'CPU µs', whole],
-    ] as const) {
-      const one = median(pairs.map((pair) => pair.write[figure]))
-      const two = median(pairs.map((pair) => pair.transaction[figure]))
-      rows.push([`${name}, ${load.title}`, format(one), format(two), (two / one).toFixed(1)])
+    const round = async () => ({
+      write: await turn(load.write, load.callers),
+      transaction: await turn(load.transact, load.callers),
+    })
+    await warmUntilSteady(async () => (await round()).transaction.cpu)
+    const pairs = await inRounds(rounds, round)
+    for (const [field, name] of FIGURES) {
+      const writes = pairs.map((pair) => pair.write[field])
+      const transactions = pairs.map((pair) => pair.transaction[field])
+      const ratios = pairs.map((pair) => pair.transaction[field] / pair.write[field])
+      rows.push([load.title, name, ...[writes, transactions, ratios].map(figure)])
     }
   }
-  const head = ['', 'Atomic write', 'Transaction on two keys', 'Ratio']
-  process.stdout.write(`${machineLine()}\n\n${markdown(head, rows)}\n`)
+  const table = markdown(['Callers', 'Figure', 'Atomic write', 'Transaction', 'Ratio'], rows)
+  process.stdout.write(`${machineLine()}\n\n${table}\n`)
+  if (flags.write) publishWithCaption('transactions', table)
 })

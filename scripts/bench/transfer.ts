@@ -1,8 +1,8 @@
-// The transfer benchmark: runs `quorate import`, `export`, `backup` and `restore` on three local nodes, once with some
-// records and once with ten times as many, and compares the time and the peak memory of each command. It also
+// The transfer benchmark: runs `quorate import`, `export`, `backup` and `restore` on three local nodes, with some
+// records and with ten times as many, and compares the time and the peak memory of each command. It also
 // compares the nodes' CPU time for the restore with that for pipelined `SET`s of the same keys.
 
-import { readFileSync } from 'node:fs'
+import { mkdtempDisposableSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { RawClient } from '../../test/server/resp/raw-client.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
@@ -12,53 +12,64 @@ import type { NodeProcess } from '../harness/node-process.ts'
 import { threadCpuSeconds } from '../harness/proc.ts'
 import { until } from '../harness/waiting.ts'
 import { startCluster } from './parts/cluster.ts'
+import { figure, figuresOf } from './parts/figures.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
-import { inSession, type Session } from './parts/session.ts'
+import { inRounds, roundsOf, warmUntilSteady } from './parts/rounds.ts'
+import { inSession } from './parts/session.ts'
 
-const USAGE = 'npm run bench -- transfer [--records 10000] [--atomic]'
-const { values: flags } = readArguments(
-  { options: { records: { type: 'string', default: '10000' }, atomic: { type: 'boolean' } } },
-  USAGE,
-)
+const USAGE = 'npm run bench -- transfer [--records 10000] [--rounds 3] [--atomic] [--write]'
+const options = {
+  records: { type: 'string', default: '10000' },
+  rounds: { type: 'string', default: '3' },
+  atomic: { type: 'boolean' },
+  write: WRITE,
+} as const
+const { values: flags } = readArguments({ options }, USAGE)
+const rounds = roundsOf(flags, USAGE)
 const few = wholeNumber('records', flags.records, 100, USAGE)
 const many = 10 * few
 const conflict = flags.atomic ? 'atomic' : 'lww'
 const PIPELINE_DEPTH = 500
+const BUCKET = 'users'
+const DATABASE = 1
+const COMMANDS = ['import', 'export', 'backup', 'restore'] as const
 
 interface Measured {
-  readonly command: string
   readonly perSecond: number
-  readonly peakBytes: number
+  readonly peakMegabytes: number
   /** The CPU time of all nodes for one record. */
   readonly cpuMicros: number
 }
 
-interface Run {
-  readonly commands: readonly Measured[]
+interface Round extends Readonly<Record<(typeof COMMANDS)[number], Measured>> {
   readonly restoreOverSets: number
 }
 
 await inSession(async (session) => {
-  const small = await session.scoped((scope) => measure(scope, few))
-  const large = await session.scoped((scope) => measure(scope, many))
-  const rows = large.commands.map((ofMany, at) => {
-    const ofFew = small.commands[at] as Measured
-    return [
-      `\`${ofMany.command}\``,
-      `${whole(ofFew.perSecond)} and ${whole(ofMany.perSecond)}`,
-      `${whole(ofFew.cpuMicros)} and ${whole(ofMany.cpuMicros)} µs`,
-      `${whole(ofFew.peakBytes / 1e6)} and ${whole(ofMany.peakBytes / 1e6)} MB`,
-    ]
-  })
-  const head = [`${whole(few)} and ${whole(many)} records`, 'Records a second', "Nodes' CPU per record", 'Peak memory']
-  const ratios = `${small.restoreOverSets.toFixed(2)} and ${large.restoreOverSets.toFixed(2)}`
-  process.stdout.write(`${machineLine()}\n\n${markdown(head, rows)}\n\n`)
-  process.stdout.write(`A restore costs the nodes ${ratios} times the CPU time of pipelined \`SET\`s.\n`)
+  const cluster = await startCluster(session, { args: ['--resp-databases', `${DATABASE}=${BUCKET}`] }, true)
+  await warmUntilSteady(async () => (await measure(cluster, few)).import.cpuMicros)
+  const rows: string[][] = []
+  const ratios: string[] = []
+  for (const count of [few, many]) {
+    const results = await inRounds(rounds, () => measure(cluster, count))
+    for (const command of COMMANDS) {
+      const turns = results.map((round) => round[command])
+      rows.push([whole(count), `\`${command}\``, ...figuresOf(turns, ['perSecond', 'cpuMicros', 'peakMegabytes'])])
+    }
+    ratios.push(figure(results.map((round) => round.restoreOverSets)))
+  }
+  const head = ['Records', 'Command', 'Records a second', "Nodes' CPU µs per record", "Command's peak memory, MB"]
+  const table = markdown(head, rows)
+  process.stdout.write(`${machineLine()}\n\n${table}\n\n`)
+  process.stdout.write(`A restore costs the nodes ${ratios.join(' and ')} times the CPU time of pipelined \`SET\`s.\n`)
+  if (flags.write) publishWithCaption('transfer', table)
 })
 
-async function measure(session: Session, count: number): Promise<Run> {
-  const cluster = await startCluster(session, { args: ['--resp-databases', '0=warm-up,1=sets'] }, true)
-  const file = (name: string): string => join(cluster.folder, name)
+/** Begins and ends with an empty cluster. */
+async function measure(cluster: Cluster, count: number): Promise<Round> {
+  using folder = mkdtempDisposableSync(join(cluster.folder, 'round-'))
+  const file = (name: string): string => join(folder.path, name)
   const cpuMicros = (): number => (1e6 * threadCpuSeconds(cluster.pids)) / count
   const run = async (counter: string, command: string, ...words: string[]): Promise<Measured> => {
     printStatus(`${command} of ${whole(count)} records`)
@@ -67,29 +78,34 @@ async function measure(session: Session, count: number): Promise<Run> {
     if (summary[counter] !== count)
       throw new Error(`${command} did not handle ${count} records: ${JSON.stringify(summary)}`)
     return {
-      command,
       perSecond: count / (summary['seconds'] ?? Number.NaN),
-      peakBytes,
+      peakMegabytes: peakBytes / 1e6,
       cpuMicros: cpuMicros() - before,
     }
   }
   writeRecords(file('in'), 0, count)
-  for (const bucket of ['users', 'warm-up', 'sets']) await cluster.configure(bucket, { conflict })
-  const commands = [
-    await run('created', 'import', file('in'), '--bucket', 'users'),
-    await run('keys', 'export', file('out'), '--bucket', 'users'),
-    await run('keys', 'backup', file('backup')),
-  ]
-  await cluster.http.call(cluster.node(0).url, 'DELETE', '/v1/buckets/users')
-  // Freeing the deleted records is no part of the restore's cost.
-  for (const node of cluster.nodes) await until('the deleted records are freed', () => isEmpty(cluster, node), 300_000)
-  const restore = await run('created', 'restore', file('backup'))
+  await cluster.configure(BUCKET, { conflict })
+  const imported = await run('created', 'import', file('in'), '--bucket', BUCKET)
+  const exported = await run('keys', 'export', file('out'), '--bucket', BUCKET)
+  const backup = await run('keys', 'backup', file('backup'))
+  await deleteBucket(cluster)
 
+  const restore = await run('created', 'restore', file('backup'))
+  await deleteBucket(cluster)
+
+  await cluster.configure(BUCKET, { conflict })
   const sets = setsOf(file('in'))
-  await sendPipelined(cluster, 0, sets.slice(0, few))
   const before = cpuMicros()
-  await sendPipelined(cluster, 1, sets)
-  return { commands: [...commands, restore], restoreOverSets: restore.cpuMicros / (cpuMicros() - before) }
+  await sendPipelined(cluster, sets)
+  const restoreOverSets = restore.cpuMicros / (cpuMicros() - before)
+  await deleteBucket(cluster)
+  return { import: imported, export: exported, backup, restore, restoreOverSets }
+}
+
+/** Waits until the records are freed, which is no part of the next command's cost. */
+async function deleteBucket(cluster: Cluster): Promise<void> {
+  await cluster.call(cluster.node(0), 'DELETE', `/v1/buckets/${BUCKET}`)
+  for (const node of cluster.nodes) await until('the deleted records are freed', () => isEmpty(cluster, node), 300_000)
 }
 
 async function isEmpty(cluster: Cluster, node: NodeProcess): Promise<boolean> {
@@ -106,9 +122,9 @@ function setsOf(file: string): string[][] {
   })
 }
 
-async function sendPipelined(cluster: Cluster, database: number, sets: readonly string[][]): Promise<void> {
+async function sendPipelined(cluster: Cluster, sets: readonly string[][]): Promise<void> {
   using client = await RawClient.connect(cluster.node(0).respPort)
-  await client.send('SELECT', database)
+  await client.send('SELECT', DATABASE)
   for (let at = 0; at < sets.length; at += PIPELINE_DEPTH) {
     const replies = await client.pipeline(...sets.slice(at, at + PIPELINE_DEPTH))
     const failure = replies.find((reply) => reply !== '+OK')

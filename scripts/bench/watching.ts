@@ -12,12 +12,13 @@ import { cpuSeconds } from '../harness/proc.ts'
 import { median } from '../harness/statistics.ts'
 import { startCluster } from './parts/cluster.ts'
 import { readerCosts } from './parts/feed-readers.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
 import { inSession } from './parts/session.ts'
 
-const USAGE = 'npm run bench -- watching [--keys 1000000] [--readers-only]'
+const USAGE = 'npm run bench -- watching [--keys 1000000] [--readers-only] [--write]'
 const { values: flags } = readArguments(
-  { options: { keys: { type: 'string', default: '1000000' }, 'readers-only': { type: 'boolean' } } },
+  { options: { keys: { type: 'string', default: '1000000' }, 'readers-only': { type: 'boolean' }, write: WRITE } },
   USAGE,
 )
 const keys = wholeNumber('keys', flags.keys, 10_000, USAGE)
@@ -66,7 +67,11 @@ await inSession(async (session) => {
 
   await cluster.configure(BUCKET, { conflict: 'lww', ordered: true, changesSeconds: 3600 })
   await load(0, Math.min(KEYS_BESIDE_READERS, keys / 10))
-  process.stdout.write(`${machineLine()}\n\n${await readerCosts(cluster)}\n`)
+  // The background work that follows a load would count towards the first readers.
+  await delay(IDLE_SECONDS * 1000)
+  const table = await readerCosts(cluster)
+  process.stdout.write(`${machineLine()}\n\n${table}\n`)
+  if (flags.write) publishWithCaption('readers', table)
   if (flags['readers-only']) return
 
   await load(0, keys / 10)

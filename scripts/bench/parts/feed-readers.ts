@@ -4,15 +4,18 @@ import { setMaxListeners } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Cluster } from '../../harness/cluster.ts'
 import { BUCKET } from '../../harness/load/dialects.ts'
-import { cpuSeconds } from '../../harness/proc.ts'
+import { threadCpuSeconds } from '../../harness/proc.ts'
 import { peerBytesOf } from './cluster.ts'
+import { figuresOf } from './figures.ts'
 import { markdown, printStatus } from './report.ts'
+import { inRounds, warmUntilSteady } from './rounds.ts'
 
 /** Calls `onAnswer` for each response or event until `signal` aborts. */
 type Reader = (url: string, onAnswer: (keys: number) => void, signal: AbortSignal) => Promise<void>
 
 const READERS = 50
-const WRITES = { warmUp: 20, measured: 60 }
+const ROUNDS = 5
+const WRITES_PER_TURN = 20
 /** Lets the readers return to waiting before the next write. */
 const PAUSE_MS = 60
 const DEADLINE_MS = 120_000
@@ -66,7 +69,7 @@ export async function readerCosts(cluster: Cluster): Promise<string> {
     printStatus(one.name)
     rows.push([one.name, ...(await measure(cluster, one))])
   }
-  return markdown([`${READERS} readers`, 'CPU time of all nodes for a write', 'Sent between nodes'], rows)
+  return markdown([`${READERS} readers`, 'CPU ms of all nodes for a write', 'kB between nodes'], rows)
 }
 
 async function measure(cluster: Cluster, { read, path, seesWrites }: Case): Promise<string[]> {
@@ -95,15 +98,18 @@ async function measure(cluster: Cluster, { read, path, seesWrites }: Case): Prom
       await delay(PAUSE_MS)
     }
   }
+  async function turn(): Promise<{ ms: number; kilobytes: number }> {
+    const bytesBefore = await peerBytesOf(cluster)
+    const secondsBefore = threadCpuSeconds(cluster.pids)
+    await write(WRITES_PER_TURN)
+    const ms = 1000 * (threadCpuSeconds(cluster.pids) - secondsBefore)
+    const kilobytes = ((await peerBytesOf(cluster)) - bytesBefore) / 1000
+    return { ms: ms / WRITES_PER_TURN, kilobytes: kilobytes / WRITES_PER_TURN }
+  }
   async function costs(): Promise<string[]> {
     await until(() => started.size === READERS)
-    await write(WRITES.warmUp)
-    const bytesBefore = await peerBytesOf(cluster)
-    const secondsBefore = cpuSeconds(cluster.pids)
-    await write(WRITES.measured)
-    const ms = 1000 * (cpuSeconds(cluster.pids) - secondsBefore)
-    const kilobytes = ((await peerBytesOf(cluster)) - bytesBefore) / 1000
-    return [`${(ms / WRITES.measured).toFixed(1)} ms`, `${(kilobytes / WRITES.measured).toFixed(1)} kB`]
+    await warmUntilSteady(async () => (await turn()).ms)
+    return figuresOf(await inRounds(ROUNDS, turn), ['ms', 'kilobytes'])
   }
   try {
     const measured = costs()

@@ -3,10 +3,13 @@
 import { cpus, release, totalmem } from 'node:os'
 import Table from 'cli-table3'
 
+export function processorName(): string {
+  return cpus()[0]?.model ?? 'an unknown processor'
+}
+
 export function machineLine(): string {
-  const [cpu] = cpus()
   const memory = (totalmem() / 2 ** 30).toFixed(0)
-  return `${cpu?.model ?? 'unknown'}, ${cpus().length} cores, ${memory} GiB, Linux ${release()}, Node ${process.version}`
+  return `${processorName()}, ${cpus().length} cores, ${memory} GiB, Linux ${release()}, Node ${process.version}`
 }
 
 export function verdict(target: string, met: boolean): string {

@@ -2,6 +2,7 @@
 // whether its page is light or dark, so it has no background, and its colours are of medium brightness.
 
 import { median } from '../../harness/statistics.ts'
+import { isUnsteady } from '../parts/figures.ts'
 import { whole } from '../parts/report.ts'
 import type { Result } from './measure.ts'
 import { valuesOf } from './tables.ts'
@@ -69,18 +70,23 @@ function* panelOf(
   for (const [at, { row }] of rows.entries()) yield text(xOf(at), PANEL.bottom + 20, whole(row.ratePerSecond ?? 0))
   for (const [store, colour] of COLOURS.slice(0, rows[0]?.sides.length).entries()) {
     for (const [percentile, { field, dashes }] of PERCENTILES.entries()) {
-      const points: string[] = []
+      // The line has a gap at an unsteady figure, because a line across it would suggest a value.
+      const points = new Map<number, string>()
       for (const [at, { row, sides }] of rows.entries()) {
         const values = valuesOf(sides[store], field)
         // The series are shifted a little, so that their bars do not hide each other.
         const x = xOf(at) - 6 + 8 * store + 4 * percentile
+        yield path([`${x} ${yOf(Math.min(...values))}`, `${x} ${yOf(Math.max(...values))}`], colour, 'opacity="0.7"')
+        if (isUnsteady(values)) continue
         const y = yOf(median(values))
         const keptUp = median(valuesOf(sides[store], 'perSecond')) >= KEPT_UP_SHARE * (row.ratePerSecond ?? 0)
-        points.push(`${x} ${y}`)
-        yield path([`${x} ${yOf(Math.min(...values))}`, `${x} ${yOf(Math.max(...values))}`], colour, 'opacity="0.7"')
+        const point = `${x} ${y}`
+        points.set(at, point)
+        const previous = points.get(at - 1)
+        if (previous !== undefined)
+          yield path([previous, point], colour, `stroke-width="2" stroke-dasharray="${dashes}"`)
         yield dot(x, y, colour, keptUp)
       }
-      yield path(points, colour, `stroke-width="2" stroke-dasharray="${dashes}"`)
     }
   }
 }

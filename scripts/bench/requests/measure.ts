@@ -12,6 +12,7 @@ import type { RunResult } from '../../harness/load/driver.ts'
 import { threadCpuSeconds } from '../../harness/proc.ts'
 import { summaryOf } from '../parts/profiles.ts'
 import { printStatus } from '../parts/report.ts'
+import { ROUNDS_MIN, warmUntilSteady } from '../parts/rounds.ts'
 import type { Question } from './probe.ts'
 import type { Row } from './rows.ts'
 import type { Store, Traffic } from './store.ts'
@@ -46,12 +47,8 @@ export interface Result {
   readonly sides: readonly Side[]
 }
 
-const ROUNDS_MIN = 3
 /** A turn is charged for the work of replicas that its last operations did not wait for. */
 const SETTLE_MS = 25
-/** The warm-up ends with the first step that costs at least this share of the one before. */
-const STEADY_SHARE = 0.95
-const WARM_UP_STEPS_MAX = 8
 /** Servers are idle when they use less than this share of a core. */
 const IDLE_CORE_SHARE = 0.25
 const IDLE_WAIT_MS_MAX = 2000
@@ -70,7 +67,7 @@ export async function measure(contests: readonly Contest[], schedule: Schedule):
     if (first === undefined || warmUp.operations === 0) continue
     const { row, sides } = first
     const busiest = { ...row, callers: Math.max(...row.scenario.callers), ratePerSecond: undefined }
-    for (const side of sides) await warmUntilSteady(side, busiest, warmUp)
+    for (const side of sides) await warmUntilSteady(() => warmUpStep(side, busiest, warmUp))
   }
   for (let round = 1; round <= rounds; round++) {
     const from = performance.now()
@@ -83,17 +80,13 @@ export async function measure(contests: readonly Contest[], schedule: Schedule):
   return results
 }
 
-async function warmUntilSteady(side: Side, row: Row, { operations, seconds }: Schedule['warmUp']): Promise<void> {
+/** Returns the CPU time of one operation. */
+async function warmUpStep(side: Side, row: Row, { operations, seconds }: Schedule['warmUp']): Promise<number> {
   const { store } = side
-  let lastCost = Infinity
-  for (let step = 1; step <= WARM_UP_STEPS_MAX; step++) {
-    const cpuBefore = threadCpuSeconds(store.pids)
-    const run = await store.run(row, seconds, operations)
-    noteFailures(side, run)
-    const cost = (threadCpuSeconds(store.pids) - cpuBefore) / run.operations
-    if (cost >= STEADY_SHARE * lastCost) return
-    lastCost = cost
-  }
+  const cpuBefore = threadCpuSeconds(store.pids)
+  const run = await store.run(row, seconds, operations)
+  noteFailures(side, run)
+  return (threadCpuSeconds(store.pids) - cpuBefore) / run.operations
 }
 
 /** A turn of one caller has so few operations that the work left over from a busy turn would multiply their cost. */

@@ -1,42 +1,21 @@
-// Writes results into the manual and the capacity planner, so that nobody copies a figure by hand. A page marks a
-// generated block with the lines `<!-- bench NAME -->` and `<!-- end -->`.
+// Writes the results of the requests benchmark into the manual and the capacity planner.
 
 import { execFileSync } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { MEASURED_ROWS, MEASURED_TRAFFIC } from '../../../src/tools/capacity/measured.ts'
 import { MAIN } from '../../harness/node-process.ts'
 import { PROJECT_ROOT } from '../../release/checkout.ts'
+import { roundedMedian } from '../parts/figures.ts'
+import { publishBlock, rewrite } from '../parts/manual.ts'
 import { latencyChart } from './chart.ts'
 import type { Footprint } from './footprint.ts'
 import type { Result, Turn } from './measure.ts'
-import {
-  footprintTable,
-  headlineTable,
-  roundedMedian,
-  trafficTable,
-  valuesOf,
-  withoutUnsteadyFigures,
-} from './tables.ts'
+import { footprintTable, headlineTable, trafficTable, valuesOf } from './tables.ts'
 
-const PAGES = ['docs/reference/performance.md', 'README.md']
 const CHART = 'docs/reference/latency.svg'
 const COSTS = 'src/tools/capacity/measured.ts'
 const EXAMPLES = 'docs/operations/capacity.md'
-
-function rewrite(file: string, change: (text: string) => string): void {
-  const path = join(PROJECT_ROOT, file)
-  writeFileSync(path, change(readFileSync(path, 'utf8')))
-}
-
-export function withBlock(page: string, name: string, content: string): string {
-  const block = new RegExp(`(?<=<!-- bench ${name} -->\n)[^]*?(?=<!-- end -->)`)
-  return page.replace(block, () => `\n${content}\n\n`)
-}
-
-export function publishBlock(name: string, content: string): void {
-  for (const page of PAGES) rewrite(page, (text) => withBlock(text, name, withoutUnsteadyFigures(content)))
-}
 
 /** Publishes a table of rows, and whatever else is derived from them. */
 export function publishTable(name: string, table: string, results: readonly Result[], release: string): void {

@@ -1,8 +1,9 @@
 // Formats the results of the requests benchmark as Markdown. Each table is a block that the manual has under its name.
 
 import { MEASURED_TRAFFIC } from '../../../src/tools/capacity/measured.ts'
-import { median, spreadOf } from '../../harness/statistics.ts'
-import { markdown, whole } from '../parts/report.ts'
+import { median } from '../../harness/statistics.ts'
+import { figure, headlineFigure } from '../parts/figures.ts'
+import { markdown } from '../parts/report.ts'
 import type { Footprint } from './footprint.ts'
 import type { Result, Side, Turn } from './measure.ts'
 
@@ -13,36 +14,9 @@ const RATE: Column = ['Per second', 'perSecond']
 const COLUMNS: readonly Column[] = [CPU, RATE, ['p50 ms', 'p50Ms'], ['p99 ms', 'p99Ms']]
 /** Two runs of the same code differ by up to this ratio. */
 const NOISE = 1.1
-/** The manual has the word `UNSTEADY` in place of a figure whose spread is larger. */
-const SPREAD_PERCENT_MAX = 33
-const UNSTEADY = 'varies'
 
 export function valuesOf(side: Side | undefined, field: keyof Turn): number[] {
   return side?.turns.map((turn) => turn[field]) ?? []
-}
-
-/** The median as the tables have it, with three digits or as a whole number. */
-export function roundedMedian(values: readonly number[]): number {
-  const middle = median(values)
-  return middle < 100 ? Number(middle.toPrecision(3)) : Math.round(middle)
-}
-
-function figure(values: readonly number[]): string {
-  const middle = roundedMedian(values)
-  if (Number.isNaN(middle)) return ''
-  const text = middle < 100 ? middle.toFixed(middle < 10 ? 2 : 1) : whole(middle)
-  return values.length < 2 ? text : `${text} ±${whole(100 * spreadOf(values))}%`
-}
-
-export function withoutUnsteadyFigures(table: string): string {
-  return table.replace(/\**[\d.,]+ ±([\d,]+)%\**/g, (cell, percent: string) =>
-    Number(percent.replaceAll(',', '')) > SPREAD_PERCENT_MAX ? UNSTEADY : cell,
-  )
-}
-
-function headlineFigure(values: readonly number[]): string {
-  if (Math.round(100 * spreadOf(values)) > SPREAD_PERCENT_MAX) return UNSTEADY
-  return Number(median(values).toPrecision(2)).toLocaleString('en')
 }
 
 /** How many times better `value` is than `other`. */

@@ -16,6 +16,7 @@ import type { Disk } from '../../../src/support/ports/disk.ts'
 import { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { diskUsage } from '../parts/disk.ts'
+import { inRounds } from '../parts/rounds.ts'
 import type { Total } from './costs.ts'
 
 /** The number of writes per fsync. */
@@ -28,8 +29,8 @@ export interface Kept {
   /** Peak disk use as a multiple of the live data. `diskWriteFactor` is the write amplification. */
   readonly diskFactor: number
   readonly diskWriteFactor: number
-  /** The CPU seconds taken to reopen the storage. */
-  readonly restart: Total
+  /** The CPU seconds taken to reopen the storage, in each round. */
+  readonly restarts: readonly Total[]
 }
 
 /** Measures the memory growth from half of the keys to all of them, which excludes the engine's fixed overhead. */
@@ -49,7 +50,7 @@ export async function memoryOf(keys: number, valueBytes: number): Promise<Total>
 }
 
 /** Loads the keys, overwrites them at random to reach a steady state, and measures a further round of overwrites. */
-export async function keptOf(folder: string, keys: number, valueBytes: number): Promise<Kept> {
+export async function keptOf(folder: string, keys: number, valueBytes: number, rounds: number): Promise<Kept> {
   const disk = await FileDisk.open(folder)
   const storage = await open(disk)
   const records = new Records(storage, keys, valueBytes)
@@ -74,15 +75,20 @@ export async function keptOf(folder: string, keys: number, valueBytes: number): 
   await round(atRandom)
   const diskWriteFactor = (writtenBytes() - before) / (records.written - written)
   await storage.close()
-  const cpu = process.cpuUsage()
-  const again = await open(disk)
-  const { user, system } = process.cpuUsage(cpu)
-  if (again.memtable.totalKeys !== keys)
-    throw new Error(`only ${again.memtable.totalKeys} of ${keys} keys were recovered`)
-  await again.close()
+  const seconds = await inRounds(rounds, () => cpuSecondsToOpen(disk, keys))
   await disk.close()
-  const restart = { records: keys, bytes: records.bytes, total: (user + system) / 1e6 }
-  return { diskFactor: diskBytes / records.bytes, diskWriteFactor, restart }
+  const restarts = seconds.map((total) => ({ records: keys, bytes: records.bytes, total }))
+  return { diskFactor: diskBytes / records.bytes, diskWriteFactor, restarts }
+}
+
+async function cpuSecondsToOpen(disk: Disk, keys: number): Promise<number> {
+  const cpu = process.cpuUsage()
+  const storage = await open(disk)
+  const { user, system } = process.cpuUsage(cpu)
+  if (storage.memtable.totalKeys !== keys)
+    throw new Error(`only ${storage.memtable.totalKeys} of ${keys} keys were recovered`)
+  await storage.close()
+  return (user + system) / 1e6
 }
 
 /** Writes values of 0.5 to 1.5 times `valueBytes`, so that overwrites change record sizes and cause fragmentation. */

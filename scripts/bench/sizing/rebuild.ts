@@ -14,8 +14,10 @@ import { loading } from '../../harness/load/tasks.ts'
 import { Versions } from '../../harness/load/versions.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
 import { cpuSeconds } from '../../harness/proc.ts'
+import { median } from '../../harness/statistics.ts'
 import { until } from '../../harness/waiting.ts'
 import { startCluster } from '../parts/cluster.ts'
+import { inRounds } from '../parts/rounds.ts'
 import type { Session } from '../parts/session.ts'
 import type { Total } from './costs.ts'
 
@@ -25,11 +27,12 @@ export interface Records {
 }
 
 export interface Rebuild {
-  /** The rebuild's CPU seconds for each value size. */
-  readonly totals: readonly Total[]
-  /** The size of all records. The rebuild took `seconds` under a load of `writesPerSecond`. */
+  /** The rebuild's CPU seconds for each value size, in each round. */
+  readonly totals: readonly Total[][]
+  /** The number and the size of all records. Their rebuilds took `seconds` under a load of `writesPerSecond`. */
+  readonly items: number
   readonly bytes: number
-  readonly seconds: number
+  readonly seconds: readonly number[]
   readonly writesPerSecond: number
 }
 
@@ -41,31 +44,34 @@ const WRITES_PER_SECOND = 100
 const FULL_WITHIN_MS = 1_800_000
 const POLL_MS = 200
 
-export async function rebuildOf(session: Session, sizes: readonly Records[]): Promise<Rebuild> {
+export async function rebuildOf(session: Session, sizes: readonly Records[], rounds: number): Promise<Rebuild> {
   const cluster = await startCluster(session, { nodes: NODES })
   await cluster.configure(BUCKET, { sloppy: false })
   const [emptied, ...others] = cluster.nodes as [NodeProcess, ...NodeProcess[]]
   const ports = others.map((node) => node.plan.clientPort)
   const callersFor = (valueBytes: number): Caller[] =>
     socketCallers(ports, new HttpDialect({ context: 'latest', valueBytes }), { connections: 64, depth: 1 })
-  const totals: Total[] = []
+  const totals: Total[][] = []
+  let loadedBytes = 0
   let loaded = 0
   let cpuBefore = 0
   for (const { keys, valueBytes } of [FEW, ...sizes]) {
     checked('loading the keys', await drive(callersFor(valueBytes), loading(loaded, loaded + keys, null)))
     loaded += keys
-    const { cpu } = await rebuilt(cluster, emptied)
-    totals.push({ records: keys, bytes: keys * (KEY_BYTES + valueBytes), total: cpu - cpuBefore })
-    cpuBefore = cpu
+    const bytes = keys * (KEY_BYTES + valueBytes)
+    loadedBytes += bytes
+    const cpus = await inRounds(rounds, async () => (await rebuilt(cluster, emptied)).cpu)
+    totals.push(cpus.map((cpu) => ({ records: keys, bytes, total: cpu - cpuBefore })))
+    cpuBefore = median(cpus)
   }
   let isFull = false
   const versions = new Versions(FEW.keys, null)
   const next = (): Task | null => (isFull ? null : versions.take('put'))
   const writing = drive(callersFor(FEW.valueBytes), next, { ratePerSecond: WRITES_PER_SECOND, onJudged: versions.done })
-  const { seconds } = await rebuilt(cluster, emptied).finally(() => (isFull = true))
+  const rebuilding = inRounds(rounds, async () => (await rebuilt(cluster, emptied)).seconds)
+  const seconds = await rebuilding.finally(() => (isFull = true))
   checked('writes during the rebuild', await writing)
-  const bytes = totals.reduce((sum, total) => sum + total.bytes, 0)
-  return { totals: totals.slice(1), bytes, seconds, writesPerSecond: WRITES_PER_SECOND }
+  return { totals: totals.slice(1), items: loaded, bytes: loadedBytes, seconds, writesPerSecond: WRITES_PER_SECOND }
 }
 
 async function rebuilt(
@@ -85,8 +91,7 @@ async function rebuilt(
 }
 
 /** The capacity planner's estimate for the same rebuild. */
-export function estimatedRebuild({ totals, bytes, writesPerSecond }: Rebuild, costModel: CostModel): Span {
-  const items = totals.reduce((sum, { records }) => sum + records, 0)
+export function estimatedRebuild({ items, bytes, writesPerSecond }: Rebuild, costModel: CostModel): Span {
   const query: CapacityQuery = {
     useCase: {
       items,

@@ -8,8 +8,9 @@ import { kvPath } from '../../harness/http-client.ts'
 import { scattered } from '../../harness/load/key-space.ts'
 import { repeat, startLoad } from '../../harness/load/loop.ts'
 import { median } from '../../harness/statistics.ts'
+import { figure } from '../parts/figures.ts'
 import { markdown, printStatus, verdict, whole } from '../parts/report.ts'
-import { inTurns } from './turns.ts'
+import { cellsOf, inTurns, type Report } from './turns.ts'
 
 const CALLERS = 32
 const RATIO_MAX = 1.2
@@ -22,8 +23,7 @@ export interface Dataset {
   readonly rate: number
 }
 
-/** Returns the report. */
-export async function measureBackups(cluster: Cluster, datasets: readonly Dataset[], rounds: number): Promise<string> {
+export async function measureBackups(cluster: Cluster, datasets: readonly Dataset[], rounds: number): Promise<Report> {
   const rows: string[][] = []
   const ratios: number[] = []
   for (const dataset of datasets) {
@@ -40,15 +40,14 @@ export async function measureBackups(cluster: Cluster, datasets: readonly Datase
       )
       const pairs = await inTurns(rounds, (usesSnapshot) => secondsOfBackup(cluster, dataset, usesSnapshot))
       await writers.stop()
-      const ratio = median(pairs.map((pair) => pair.with / pair.without))
-      const seconds = [median(pairs.map((pair) => pair.without)), median(pairs.map((pair) => pair.with))]
-      rows.push([values, load, ...[...seconds, ratio].map((figure) => figure.toFixed(2))])
-      ratios.push(ratio)
+      const ofRounds = pairs.map((pair) => pair.with / pair.without)
+      rows.push([values, load, ...cellsOf(pairs, (seconds) => seconds), figure(ofRounds)])
+      ratios.push(median(ofRounds))
     }
   }
   const head = ['Backup of', 'Load', '`--no-snapshot`, s', 'With a snapshot, s', 'Ratio']
   const isMet = ratios.every((ratio) => ratio <= RATIO_MAX)
-  return `${markdown(head, rows)}\n\n${verdict(`Backups: the aim of ${RATIO_MAX} is`, isMet)}`
+  return { table: markdown(head, rows), remarks: [verdict(`Backups: the aim of ${RATIO_MAX} is`, isMet)] }
 }
 
 /** The value is random text, because a backup is compressed. */

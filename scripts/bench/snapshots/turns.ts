@@ -1,5 +1,13 @@
 // Runs a measurement with and without snapshots in turns.
 
+import { figure } from '../parts/figures.ts'
+
+export interface Report {
+  readonly table: string
+  /** Lines that are printed, but not published. */
+  readonly remarks: readonly string[]
+}
+
 export interface Pair<T> {
   readonly with: T
   readonly without: T
@@ -15,4 +23,9 @@ export async function inTurns<T>(rounds: number, turn: (usesSnapshots: boolean) 
     pairs.push(startsWith ? { with: first, without: second } : { with: second, without: first })
   }
   return pairs.slice(1)
+}
+
+/** The figure without snapshots, and that with them. */
+export function cellsOf<T>(pairs: readonly Pair<T>[], valueOf: (turn: T) => number): string[] {
+  return [figure(pairs.map((pair) => valueOf(pair.without))), figure(pairs.map((pair) => valueOf(pair.with)))]
 }

@@ -5,9 +5,9 @@ import type { Cluster } from '../../harness/cluster.ts'
 import { jsonBody, kvPath } from '../../harness/http-client.ts'
 import { runLoad } from '../../harness/load/loop.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
-import { median, quantile } from '../../harness/statistics.ts'
+import { quantile } from '../../harness/statistics.ts'
 import { markdown, printStatus, verdict } from '../parts/report.ts'
-import { inTurns, type Pair } from './turns.ts'
+import { cellsOf, inTurns, type Report } from './turns.ts'
 
 const BUCKET = 'waits'
 const KEYS = 1000
@@ -17,6 +17,7 @@ const CALLERS = 64
 const SNAPSHOTS_PER_SECOND = 2
 const OPEN_MS = 400
 const WAIT_MS_MAX = 50
+const QUANTILES = { p50: 0.5, p99: 0.99, Longest: 1 }
 
 export interface WaitOptions {
   readonly rounds: number
@@ -26,8 +27,7 @@ export interface WaitOptions {
 
 type Write = (node: NodeProcess, index: number) => Promise<unknown>
 
-/** Returns the report. */
-export async function measureWaits(cluster: Cluster, options: WaitOptions): Promise<string> {
+export async function measureWaits(cluster: Cluster, options: WaitOptions): Promise<Report> {
   await cluster.configure(BUCKET, { conflict: 'atomic' })
   const put: Write = (node, index) =>
     cluster.call(node, 'PUT', kvPath(BUCKET, `single-${index % KEYS}`), { body: VALUE })
@@ -46,19 +46,15 @@ export async function measureWaits(cluster: Cluster, options: WaitOptions): Prom
     const pairs = await inTurns(options.rounds, (usesSnapshots) =>
       turn(cluster, write, { ...options, rate }, usesSnapshots),
     )
-    const figures = { with: figuresOf(pairs, 'with'), without: figuresOf(pairs, 'without') }
-    for (const [figure, label] of LABELS) {
-      const withMs = figures.with[figure]
-      const withoutMs = figures.without[figure]
-      const cells = [withoutMs.toFixed(1), withMs.toFixed(1), (withMs / withoutMs).toFixed(2)]
-      rows.push([`${rate} ${name} a second`, label, ...cells])
-    }
-    const excuse = figures.without.longest > WAIT_MS_MAX ? ', as it is without snapshots' : ''
-    const isMet = figures.with.longest <= WAIT_MS_MAX
+    for (const [label, fraction] of Object.entries(QUANTILES))
+      rows.push([`${rate} ${name} a second`, label, ...cellsOf(pairs, (latencies) => quantile(latencies, fraction))])
+    const isMet = pairs.every((pair) => quantile(pair.with, 1) <= WAIT_MS_MAX)
+    const isMetWithout = pairs.every((pair) => quantile(pair.without, 1) <= WAIT_MS_MAX)
+    const excuse = isMetWithout ? '' : ', as it is without snapshots'
     verdicts.push(verdict(`${name}: the aim of ${WAIT_MS_MAX} ms is`, isMet) + (isMet ? '' : excuse))
   }
-  const head = ['Load', 'Latency', 'Without snapshots, ms', `With ${SNAPSHOTS_PER_SECOND} a second, ms`, 'Ratio']
-  return [markdown(head, rows), '', await describeHolds(cluster), ...verdicts].join('\n')
+  const head = ['Load', 'Latency', 'Without snapshots, ms', `With ${SNAPSHOTS_PER_SECOND} a second, ms`]
+  return { table: markdown(head, rows), remarks: [await describeHolds(cluster), ...verdicts] }
 }
 
 /** Returns the latency of each write, from the time at which it was due. */
@@ -82,22 +78,6 @@ async function turn(
   })
   await Promise.all([writing, taking])
   return latencies
-}
-
-type Figure = 'p50' | 'p99' | 'longestOfTurn' | 'longest'
-
-const LABELS: readonly (readonly [Figure, string])[] = [
-  ['p50', 'p50'],
-  ['p99', 'p99'],
-  ['longestOfTurn', 'Longest of a turn, median'],
-  ['longest', 'Longest of all'],
-]
-
-function figuresOf(pairs: readonly Pair<number[]>[], side: keyof Pair<unknown>): Record<Figure, number> {
-  const turns = pairs.map((pair) => pair[side])
-  const all = turns.flat()
-  const longest = turns.map((latencies) => quantile(latencies, 1))
-  return { p50: median(all), p99: quantile(all, 0.99), longestOfTurn: median(longest), longest: Math.max(...longest) }
 }
 
 async function describeHolds(cluster: Cluster): Promise<string> {

@@ -2,12 +2,15 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { figuresOf, withoutUnsteadyFigures } from '../../../scripts/bench/parts/figures.ts'
+import { withBlock } from '../../../scripts/bench/parts/manual.ts'
+import { warmUntilSteady } from '../../../scripts/bench/parts/rounds.ts'
 import { latencyChart } from '../../../scripts/bench/requests/chart.ts'
 import type { Result, Side, Turn } from '../../../scripts/bench/requests/measure.ts'
-import { excerptsOf, withBlock } from '../../../scripts/bench/requests/publish.ts'
+import { excerptsOf } from '../../../scripts/bench/requests/publish.ts'
 import { type Row, selected, STAGES } from '../../../scripts/bench/requests/rows.ts'
 import { loadedStore } from '../../../scripts/bench/requests/store.ts'
-import { headlineTable, rowsTable, withoutUnsteadyFigures } from '../../../scripts/bench/requests/tables.ts'
+import { headlineTable, rowsTable } from '../../../scripts/bench/requests/tables.ts'
 import { MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts'
 
 const rowsNamed = (name: string): Row[] => STAGES.flatMap((stage) => selected(stage, [name]))
@@ -55,6 +58,14 @@ test('the chart draws a point hollow if the store fell behind the rate', () => {
   expect(chart.match(/<circle [^>]*fill="none"/g)).toHaveLength(5)
 })
 
+test('the chart draws only the range of an unsteady figure', () => {
+  const side = sideOf('Quorate', { p99Ms: 10 }, { p99Ms: 50 }, { p99Ms: 90 })
+  const chart = latencyChart(rowsNamed('latency-put').map((row): Result => ({ row, sides: [side] })))
+  // Each of five rates has two bars and the point of its p50, and the legend has one point.
+  expect(chart.match(/<path [^>]*opacity="0.7"/g)).toHaveLength(10)
+  expect(chart.match(/<circle /g)).toHaveLength(6)
+})
+
 test.each([
   ['resp-get-1', 3],
   ['resp-get-16', 16],
@@ -98,6 +109,25 @@ test('the manual has a block for each table, and the benchmark a row for each co
   const tables = new Set(STAGES.flatMap(({ scenarios }) => scenarios.map(({ table = '' }) => table)))
   expect([...tables].filter((table) => withBlock(page, table, 'new') === page)).toEqual(['latency'])
   expect(rowsNamed('all').map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(MEASURED_ROWS)))
+})
+
+test('the manual has no figure whose spread is over a third of it', () => {
+  const page = readFileSync(new URL('../../../docs/reference/performance.md', import.meta.url), 'utf8')
+  expect(withoutUnsteadyFigures(page)).toBe(page)
+})
+
+test('a figure leaves out the turns that did not measure it', () => {
+  const turns = [{ seconds: 8, p99: 2 }, { seconds: 10 }, { seconds: 12, p99: 2 }]
+  expect(figuresOf(turns, ['seconds', 'p99', 'p50'])).toEqual(['10.0 ±10%', '2.00 ±0%', ''])
+})
+
+test.each([
+  ['the cost is steady', [100, 50, 40, 39, 10], 4],
+  ['its last step', [512, 256, 128, 64, 32, 16, 8, 4, 2, 1], 8],
+])('a warm-up goes on until %s', async (_, costs, expected) => {
+  let steps = 0
+  await warmUntilSteady(() => Promise.resolve(costs[steps++] ?? 0))
+  expect(steps).toBe(expected)
 })
 
 test('a block is replaced without changing the rest of its page', () => {

@@ -2,9 +2,13 @@
 // The arguments choose among the faults below; by default all are run.
 
 import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
-import { machineLine, markdown, whole } from '../bench/parts/report.ts'
-import { inSession, type Session } from '../bench/parts/session.ts'
-import { GuideClient, LIBRARIES, redisFlags } from './clients.ts'
+import { readArguments, refuse } from '../command-line.ts'
+import { GuideClient, LIBRARIES, redisFlags } from '../failover/clients.ts'
+import { figure } from './parts/figures.ts'
+import { publishWithCaption, WRITE } from './parts/manual.ts'
+import { machineLine, markdown } from './parts/report.ts'
+import { inRounds, roundsOf } from './parts/rounds.ts'
+import { inSession, type Session } from './parts/session.ts'
 
 type Fault = (cluster: TestCluster, session: Session) => Promise<void> | void
 
@@ -19,6 +23,13 @@ const FAULTS = new Map<string, Fault>(
     },
   }),
 )
+
+const USAGE = `npm run bench -- failover [${[...FAULTS.keys()].join(' ')}] [--rounds 3] [--write]`
+const options = { rounds: { type: 'string', default: '3' }, write: WRITE } as const
+const { values: flags, positionals } = readArguments({ options, allowPositionals: true }, USAGE)
+const rounds = roundsOf(flags, USAGE)
+for (const name of positionals) if (!FAULTS.has(name)) refuse(`there is no fault "${name}"`, USAGE)
+const chosen = [...FAULTS].filter(([name]) => positionals.length === 0 || positionals.includes(name))
 
 async function outagesMs(fault: Fault, session: Session): Promise<number[]> {
   const cluster = await startCluster({ nodes: 3, args: redisFlags })
@@ -41,10 +52,12 @@ async function outagesMs(fault: Fault, session: Session): Promise<number[]> {
 
 await inSession(async (session) => {
   const rows: string[][] = []
-  for (const name of process.argv.length > 2 ? process.argv.slice(2) : FAULTS.keys()) {
-    const fault = FAULTS.get(name)
-    if (!fault) throw new Error(`unknown fault "${name}"; choose from: ${[...FAULTS.keys()].join(', ')}`)
-    rows.push([name, ...(await session.scoped((scope) => outagesMs(fault, scope))).map(whole)])
+  for (const [name, fault] of chosen) {
+    const outages = await inRounds(rounds, () => session.scoped((scope) => outagesMs(fault, scope)))
+    const cells = LIBRARIES.map((_, at) => figure(outages.flatMap((ofRound) => ofRound[at] ?? [])))
+    rows.push([`\`${name}\``, ...cells])
   }
-  process.stdout.write(`${machineLine()}; three nodes\n\n${markdown(['Outage in ms', ...LIBRARIES], rows)}\n`)
+  const table = markdown(['Outage in ms', ...LIBRARIES], rows)
+  process.stdout.write(`${machineLine()}\n\n${table}\n`)
+  if (flags.write) publishWithCaption('failover', table)
 })
