@@ -24,7 +24,7 @@ const WAL = { share: 1 / 4, memoryShareMax: 1 / 2 }
 /** Hints take at most this part of the memory of a node that has values on disk. */
 export const DISK_HINT_SHARE_MAX: number = 1 / 16
 /** The CPU time that a read from disk adds (docs/reference/performance.md). Only one replica does that for a read. */
-export const DISK_READ_SECONDS = 110e-6
+export const DISK_READ_SECONDS = 130e-6
 
 /** The demand if only each item's key and value reference stay in memory. */
 export function keysOf(demand: Demand): Demand {

@@ -39,14 +39,14 @@ export interface CostModel {
 
 /** The CPU microseconds of one operation, summed over three nodes, by benchmark row. */
 export const MEASURED_ROWS = {
-  'http-get-64': 209,
-  'http-put-64': 551,
-  'pipelined-lww-get': 31.9,
-  'pipelined-lww-put': 124,
-  'large-get': 239,
-  'large-put': 1691,
-  'hot-get': 218,
-  'hot-cached-get': 121,
+  'http-get-64': 269,
+  'http-put-64': 489,
+  'pipelined-lww-get': 34.9,
+  'pipelined-lww-put': 133,
+  'large-get': 294,
+  'large-put': 1640,
+  'hot-get': 240,
+  'hot-cached-get': 136,
 }
 /**
  * The planner assumes an AMD EPYC core, so that a plan does not change with the machine that ran the benchmark. On that
@@ -55,8 +55,8 @@ export const MEASURED_ROWS = {
 export const REFERENCE_CORE_SHARE = 0.6
 /** The bytes of one operation between the client and its node, and between the nodes. */
 export const MEASURED_TRAFFIC = {
-  'http-get-64': { clientBytes: 793, peerBytes: 45 },
-  'http-put-64': { clientBytes: 728, peerBytes: 357 },
+  'http-get-64': { clientBytes: 792, peerBytes: 43.5 },
+  'http-put-64': { clientBytes: 717, peerBytes: 347 },
 }
 /** The replicas that those reads and writes reached, and the sizes of their keys and values. */
 export const MEASURED_COPIES = { read: 2, write: 3 }
@@ -87,9 +87,9 @@ export const MEASURED: CostModel = {
     read: Math.round(read.peerBytes / (1 + READ_ALL_RATE)),
   },
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
-  restart: { each: 4e-6, perByte: 8e-9 },
-  rebuild: { each: 15e-6, perByte: 9e-9 },
-  processBytes: 186e6,
+  restart: { each: 4e-6, perByte: 5e-9 },
+  rebuild: { each: 12e-6, perByte: 20e-9 },
+  processBytes: 189e6,
 }
 
 export function costFor(cost: Cost, bytes: number): number {
