@@ -148,7 +148,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'dynamo/coordinator/write-back.ts',
         '  const answered = repairUntil(deps, plan, keyState, { first: members }, (answers) => isEnough(soFar(answers)))\n  return answered.then(soFar)',
-        '  void repairUntil(deps, plan, keyState, members, [], () => false)\n  return { holding: needed, refused: [], hasMovedOn: false }',
+        '  void repairUntil(deps, plan, keyState, { first: members }, () => false)\n  return { holding: needed, refused: [] }',
       ),
     ],
   },

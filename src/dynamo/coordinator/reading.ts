@@ -6,7 +6,8 @@
 // A GET comes here unless the fast path (`fast-read.ts`) can answer it. So does the read before a DELETE, or before a
 // PUT with a precondition, `latest` or an idempotency key.
 //
-// Invariant: a result marked strict is held by at least the bucket's W primaries, and by at least N − R + 1.
+// Invariants: a result marked strict is held by at least the bucket's W primaries, and by at least N − R + 1. A result
+// leaves out a superseded version only if it includes the answer of a replica that knew the successor.
 
 import { liveOf } from '../../core/causality/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -33,12 +34,13 @@ import { asksAll, readOrder, type ReadTargetDeps, slowLast } from './read-target
 import type { QuorumReachability } from './quorum-reachability.ts'
 import {
   bypassingFull,
+  isOnlyInHints,
+  type RefusedVersion,
   repairIfBehind,
   wantsStrict,
   writeBack,
   type WriteBackDeps,
   writeBackToOthers,
-  type WrittenBack,
 } from './write-back.ts'
 
 export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps {
@@ -88,6 +90,7 @@ export async function read(
   explanation: Explanation | null,
   setUpFirst: SetUpRound = setUpRound,
 ): Promise<ReadResult | Failure> {
+  const refusedEarlier: RefusedVersion[] = []
   for (let round = 1; ; round++) {
     // 1. Merge the key states of R replicas.
     const setup = round === 1 ? setUpFirst(deps, plan, round) : setUpRound(deps, plan, round)
@@ -106,12 +109,14 @@ export async function read(
     let back = writeBack(deps, plan, merged, aimsAtStrict)
     if (back instanceof Promise) back = await bypassingFull(deps, plan, merged, await back)
 
-    // 4. A primary may have refused a version of step 3 as superseded. If a newer write has overtaken the read, read
-    // again. If no round is left, return the overtaken value, which the key did have when the primaries were asked.
-    // If the version came from an outdated hint, leave it out.
-    const refusal = refusalIn(back, merged)
-    if (refusal === 'overtaken' && mayRepeat(deps, plan, round)) continue
-    const result = refusal === 'old-hints' ? withoutOldHints(merged, back.refused, nowMs) : merged
+    // 4. A primary may have refused a version of step 3 as superseded. A newer write may have overtaken the read, so read
+    // again. If no round is left, return the overtaken value, which the key did have when the replicas were asked.
+    // If the next round still finds the version, and only in a hint, that hint is outdated: leave it out.
+    const oldHints = oldHintsIn(merged, refusedEarlier)
+    const isOvertaken = back.refused.some(({ dot }) => !oldHints.has(dot))
+    refusedEarlier.push(...back.refused)
+    if (isOvertaken && mayRepeat(deps, plan, round)) continue
+    const result = oldHints.isEmpty ? merged : withoutOldHints(merged, oldHints, nowMs)
     const shortfall = failureOf(plan, result, explanation)
     // A fallback's answer ended the round early, so another primary may still be able to answer.
     if (shortfall && mayRepeat(deps, plan, round)) continue
@@ -120,7 +125,7 @@ export async function read(
     // 5. Decide the guarantee. If the member table changed, a storage may have been replaced, and what it held or
     // acknowledged no longer counts. While the partition moves, the other ring layout must hold the result too.
     const { keyState } = result
-    const isStable = !isExpiryDisputed && refusal !== 'overtaken'
+    const isStable = !isExpiryDisputed && !isOvertaken && oldHints.isEmpty
     let mayBeStrict = aimsAtStrict && isStable && !hasClusterChanged(plan, setup.membersDigest, deps.clusterView())
     if (mayBeStrict && plan.others !== null)
       mayBeStrict = plan.isBinding && (await writeBackToOthers(deps, plan, plan.others, merged, keyState, nowMs))
@@ -190,17 +195,22 @@ function hasDisputedExpiry({ keyState, knownTime, latestTime }: ReadRoundResult,
 }
 
 /**
- * Why a primary refused versions of the write-back. `overtaken`: it has a newer version, which another round can fetch.
- * `old-hints`: they came from a fallback, and had been superseded before the read.
+ * The hinted versions that a primary had refused before it answered this round, so that its answer has whatever took
+ * their place. A refusal after the answer does not show that: the successor may have arrived in between, and a result
+ * with neither version would claim to have seen writes that it lacks.
  */
-function refusalIn(back: WrittenBack, { verdict }: ReadRoundResult): 'none' | 'overtaken' | 'old-hints' {
-  if (back.refused.length === 0) return 'none'
-  return verdict.counts.fallbackCount === 0 || back.hasMovedOn ? 'overtaken' : 'old-hints'
+function oldHintsIn(result: ReadRoundResult, refusedEarlier: readonly RefusedVersion[]): DotSet {
+  const dots = DotSet.empty()
+  for (const { member, dot } of refusedEarlier) {
+    const hasAnsweredSince = result.primaries.some((primary) => primary.member === member)
+    if (hasAnsweredSince && isOnlyInHints(result, dot)) dots.add(dot)
+  }
+  return dots
 }
 
 /** If no live value is left, R is counted again, because only primaries count towards "not found". */
-function withoutOldHints(result: ReadRoundResult, refused: WrittenBack['refused'], nowMs: number): ReadRoundResult {
-  const keyState = without(result.keyState, DotSet.of(...refused))
+function withoutOldHints(result: ReadRoundResult, oldHints: DotSet, nowMs: number): ReadRoundResult {
+  const keyState = without(result.keyState, oldHints)
   const isLive = hasLiveVersion(keyState, nowMs)
   if (isLive) return { ...result, keyState }
   const verdict = readVerdict(result.tally, isLive)

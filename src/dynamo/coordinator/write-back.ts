@@ -9,7 +9,7 @@ import { sameVersions } from '../../core/causality/key-state-digest.ts'
 import { strictPrimariesNeeded } from '../../core/quorum/guarantee.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { OtherPrimaries, KeyPlan } from './plan.ts'
-import type { Answered, PrimaryAnswer, ReadRoundResult } from './read-round.ts'
+import type { Answered, ReadRoundResult } from './read-round.ts'
 import { quorumCall } from './quorum-call.ts'
 import { slowLast } from './read-targets.ts'
 import type { WriteAnswer } from './replica-answers.ts'
@@ -32,13 +32,16 @@ export function wantsStrict(plan: KeyPlan, result: ReadRoundResult): boolean {
   return counts.fallbackCount === 0 && counts.primaries >= plan.r && overlaps
 }
 
+/** A primary did not take a version of the merged key state, because it knew that version to be superseded. */
+export interface RefusedVersion {
+  readonly member: string
+  readonly dot: Version['dot']
+}
+
 export interface WrittenBack {
   /** The number of primaries that hold the merged key state. */
   readonly holding: number
-  /** Dots in the merged key state that a primary had already superseded. */
-  readonly refused: readonly Version['dot'][]
-  /** A primary superseded one of those dots after it answered the read, so its answer lacks the newer version. */
-  readonly hasMovedOn: boolean
+  readonly refused: readonly RefusedVersion[]
   /** A primary had no space for the key state. */
   readonly isAnyFull?: boolean
 }
@@ -66,7 +69,7 @@ export function writeBack(
   const needed = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW)
   // A version that was found only in a hint may have been superseded long ago. Only a primary's partition clock can
   // tell, so the read waits to see whether a primary refuses that version.
-  const hasHintOnlyVersion = differing.length > 0 && keyState.versions.some(({ dot }) => !isHeldByPrimary(result, dot))
+  const hasHintOnlyVersion = differing.length > 0 && keyState.versions.some(({ dot }) => isOnlyInHints(result, dot))
   // Only the primaries that answered are written to, so they must be enough.
   const canBeStrict = aimsAtStrict && result.primaries.length >= needed
   const mustWait = agreeing < needed && (canBeStrict || hasHintOnlyVersion)
@@ -76,41 +79,35 @@ export function writeBack(
   }
   const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
   const soFar = (answers: ReadonlyMap<string, WriteAnswer>): WrittenBack =>
-    tallyWriteBack(keyState, agreeing, differing, answers, nowMs)
-  // If a primary has a newer version, stop waiting and let the caller read again.
-  const isEnough = ({ holding, hasMovedOn }: WrittenBack): boolean => holding >= needed || hasMovedOn
+    tallyWriteBack(keyState, agreeing, answers, nowMs)
+  // After a refusal the result cannot be strict, and the caller may need the time to read again.
+  const isEnough = ({ holding, refused }: WrittenBack): boolean => holding >= needed || refused.length > 0
   const members = differing.map(({ member }) => member)
   const answered = repairUntil(deps, plan, keyState, { first: members }, (answers) => isEnough(soFar(answers)))
   return answered.then(soFar)
 }
 
 function heldBy(holding: number): WrittenBack {
-  return { holding, refused: [], hasMovedOn: false }
+  return { holding, refused: [] }
 }
 
-/** Sums up the `answers` that the `differing` primaries have given to the write-back so far. */
+/** Sums up the `answers` that the primaries have given to the write-back so far. */
 function tallyWriteBack(
   keyState: KeyState,
   agreeing: number,
-  differing: readonly PrimaryAnswer[],
   answers: ReadonlyMap<string, WriteAnswer>,
   nowMs: number,
 ): WrittenBack {
   const isDead = (dot: Version['dot']): boolean =>
     !keyState.versions.some((version) => sameDot(version.dot, dot) && isLive(version, nowMs))
-  const back = { holding: agreeing, refused: [] as Version['dot'][], hasMovedOn: false, isAnyFull: false }
-  for (const { member, answer: read } of differing) {
-    const answer = answers.get(member)
-    if (answer?.type === 'refused' && answer.reason === 'storage-full') back.isAnyFull = true
-    if (answer?.type !== 'written') continue
+  const back = { holding: agreeing, refused: [] as RefusedVersion[], isAnyFull: false }
+  for (const [member, answer] of answers) {
+    if (answer.type === 'refused' && answer.reason === 'storage-full') back.isAnyFull = true
+    if (answer.type !== 'written') continue
     // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the result.
     const hasPurged = !answer.hadLiveValue && answer.refused.every(isDead)
-    if (answer.refused.length === 0 || hasPurged) {
-      back.holding++
-      continue
-    }
-    back.refused.push(...answer.refused)
-    if (answer.refused.some((dot) => read.missing.has(dot) || isIn(read.keyState, dot))) back.hasMovedOn = true
+    if (answer.refused.length === 0 || hasPurged) back.holding++
+    else back.refused.push(...answer.refused.map((dot) => ({ member, dot })))
   }
   return back
 }
@@ -123,7 +120,7 @@ export async function bypassingFull(
   back: WrittenBack,
 ): Promise<WrittenBack> {
   const missing = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW) - back.holding
-  if (!back.isAnyFull || missing <= 0 || back.hasMovedOn || !wantsStrict(plan, result)) return back
+  if (!back.isAnyFull || missing <= 0 || back.refused.length > 0 || !wantsStrict(plan, result)) return back
   const unread = plan.primaries.filter((primary) => !result.primaries.some(({ member }) => member === primary))
   const answers = await repairUntil(
     deps,
@@ -193,12 +190,10 @@ function repairUntil(
   })
 }
 
-function isHeldByPrimary(result: ReadRoundResult, dot: Version['dot']): boolean {
-  return result.primaries.some(({ answer }) => isIn(answer.keyState, dot))
-}
-
-function isIn(keyState: KeyState | null, dot: Version['dot']): boolean {
-  return keyState !== null && holds(keyState.versions, dot)
+/** Whether the merged key state has this version from fallbacks alone. */
+export function isOnlyInHints({ keyState, primaries }: ReadRoundResult, dot: Version['dot']): boolean {
+  const isAtPrimary = primaries.some(({ answer }) => answer.keyState !== null && holds(answer.keyState.versions, dot))
+  return !isAtPrimary && holds(keyState.versions, dot)
 }
 
 function repair(

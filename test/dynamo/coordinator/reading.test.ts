@@ -1,9 +1,10 @@
 // A read's write-back, when primaries have newer versions or a membership change is moving the partition.
 
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { Dot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { HybridClock } from '../../../src/core/causality/hybrid-clock.ts'
+import { type KeyState, mergeKeyStates } from '../../../src/core/causality/key-state.ts'
 import { Ring } from '../../../src/core/ring/ring.ts'
 import { SharedFanOuts } from '../../../src/dynamo/coordinator/fan-out.ts'
 import { type KeyPlan, planFor } from '../../../src/dynamo/coordinator/plan.ts'
@@ -147,6 +148,60 @@ test('a read is repeated if a fallback answers before a primary, with a version 
   }
   const result = await readFrom(replicas, { ...plan, primaries: ['x', 'y', 'z'], fallbacks: ['fallback'] })
   expect(result).toMatchObject({ type: 'read', keyState: { versions: [{ dot: third }] } })
+})
+
+describe('when the only primary within reach refuses the version of a hint', () => {
+  const sibling = write(version({ actor: B, counter: 1 }, 'sibling'))
+  const nth = (counter: number): KeyState =>
+    write(version({ actor: A, counter }, `write ${counter}`), counter > 1 ? nth(counter - 1).seen : DotSet.empty())
+
+  /** `recordAt` and `hintAt` give the answers of x and of the fallback after a number of refusals. */
+  async function readBeside(recordAt: (refusals: number) => KeyState, hintAt: (refusals: number) => KeyState) {
+    const { time, plan, readFrom } = await stage()
+    let refusals = 0
+    const replicas: Played = {
+      reachable: (member) => member === 'x' || member === 'fallback',
+      slow: new Set(),
+      onChange: () => () => {},
+      read: (member, _question, _deadlineAt, done) => {
+        const keyState = member === 'x' ? recordAt(refusals) : hintAt(refusals)
+        const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }
+        time.after(1, () => done({ type: 'answered', keyState, ...facts }))
+      },
+      write: (member, _hintFor, request) => {
+        const refused = hintAt(refusals++).versions.map(({ dot }) => dot)
+        const facts = { stored: false, durable: true, hadLiveValue: true, siblings: 2, context: null }
+        time.after(1, () => request.done({ type: 'written', refused, bootstrapping: false, ...facts }, member))
+      },
+    }
+    return readFrom(replicas, { ...plan, fallbacks: ['fallback'] })
+  }
+  const besideSibling = (keyState: KeyState) => mergeKeyStates(keyState, sibling, 'siblings')
+
+  // A set or map takes an element that a result has seen and does not hold for removed.
+  test('the read fetches a successor that arrived after the primary had answered', async () => {
+    const result = await readBeside(
+      (refusals) => (refusals === 0 ? sibling : besideSibling(nth(2))),
+      () => nth(1),
+    )
+    expect(result).toMatchObject({ keyState: { versions: besideSibling(nth(2)).versions } })
+  })
+
+  test('the read keeps the version if a write overtakes every round', async () => {
+    const result = await readBeside(
+      (refusals) => (refusals === 0 ? sibling : besideSibling(nth(2 * refusals))),
+      (refusals) => nth(2 * refusals + 1),
+    )
+    expect(result).toMatchObject({ keyState: { versions: besideSibling(nth(7)).versions }, guarantee: 'sloppy' })
+  })
+
+  test('the read leaves the version out if it was superseded before', async () => {
+    const result = await readBeside(
+      () => sibling,
+      () => nth(1),
+    )
+    expect(result).toMatchObject({ keyState: { versions: sibling.versions }, guarantee: 'sloppy' })
+  })
 })
 
 test.each([
