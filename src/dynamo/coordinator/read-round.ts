@@ -275,8 +275,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
 
   #merge(answer: Answered): void {
     if (answer.keyState && !answer.same) this.#keyState = union(this.#keyState, answer.keyState, this.#params.conflict)
-    const mayBeOutdated = this.#evictedUpTo > 0 && greatestTimestamp(this.#keyState.versions) <= this.#evictedUpTo
-    if (mayBeOutdated) this.#keyState = EMPTY_KEY_STATE
+    this.#keyState = unlessOutdated(this.#keyState, this.#evictedUpTo)
     if (!this.#mustIncludeLeft.isEmpty) this.#mustIncludeLeft = this.#mustIncludeLeft.intersect(answer.missing)
     if (answer.resyncing) this.#resyncing++
   }
@@ -342,6 +341,26 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
       tally: this.#tally,
     })
   }
+}
+
+/** What a round would have found if no fallback had held a hint. */
+export function mergeOfPrimaries(
+  { primaries, evictedUpTo }: ReadRoundResult,
+  conflict: Conflict,
+  mustInclude: DotSet | null,
+): Pick<ReadRoundResult, 'keyState' | 'contextReached'> {
+  let keyState = EMPTY_KEY_STATE
+  let uncovered = mustInclude ?? NOTHING_MISSING
+  for (const { answer } of primaries) {
+    if (answer.keyState) keyState = union(keyState, answer.keyState, conflict)
+    uncovered = uncovered.intersect(answer.missing)
+  }
+  return { keyState: unlessOutdated(keyState, evictedUpTo), contextReached: uncovered.isEmpty }
+}
+
+/** The empty key state if a primary may have evicted a later version. */
+function unlessOutdated(keyState: KeyState, evictedUpTo: HybridTime): KeyState {
+  return evictedUpTo > 0 && greatestTimestamp(keyState.versions) <= evictedUpTo ? EMPTY_KEY_STATE : keyState
 }
 
 /** Skips the merge for the first key state, unless it has token tombstones, which may make the merge drop a version. */

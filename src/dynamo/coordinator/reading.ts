@@ -6,10 +6,11 @@
 // A GET comes here unless the fast path (`fast-read.ts`) can answer it. So does the read before a DELETE, or before a
 // PUT with a precondition, `latest` or an idempotency key.
 //
-// Invariants: a result marked strict is held by at least the bucket's W primaries, and by at least N − R + 1. A result
-// leaves out a superseded version only if it includes the answer of a replica that knew the successor.
+// Invariants: a result marked strict is held by at least the bucket's W primaries, and by at least N − R + 1. Every
+// result is a merge of whole key states.
 
 import { liveOf } from '../../core/causality/attempts.ts'
+import type { Dot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
@@ -24,6 +25,7 @@ import type { FanOut, SharedFanOuts } from './fan-out.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from './plan.ts'
 import {
+  mergeOfPrimaries,
   type OnLate,
   type ReadableReplicas,
   ReadRound,
@@ -35,7 +37,6 @@ import type { QuorumReachability } from './quorum-reachability.ts'
 import {
   bypassingFull,
   isOnlyInHints,
-  type RefusedVersion,
   repairIfBehind,
   wantsStrict,
   writeBack,
@@ -90,7 +91,7 @@ export async function read(
   explanation: Explanation | null,
   setUpFirst: SetUpRound = setUpRound,
 ): Promise<ReadResult | Failure> {
-  const refusedEarlier: RefusedVersion[] = []
+  const superseded = DotSet.empty()
   for (let round = 1; ; round++) {
     // 1. Merge the key states of R replicas.
     const setup = round === 1 ? setUpFirst(deps, plan, round) : setUpRound(deps, plan, round)
@@ -109,14 +110,15 @@ export async function read(
     let back = writeBack(deps, plan, merged, aimsAtStrict)
     if (back instanceof Promise) back = await bypassingFull(deps, plan, merged, await back)
 
-    // 4. A primary may have refused a version of step 3 as superseded. A newer write may have overtaken the read, so read
-    // again. If no round is left, return the overtaken value, which the key did have when the replicas were asked.
-    // If the next round still finds the version, and only in a hint, that hint is outdated: leave it out.
-    const oldHints = oldHintsIn(merged, refusedEarlier)
-    const isOvertaken = back.refused.some(({ dot }) => !oldHints.has(dot))
-    refusedEarlier.push(...back.refused)
+    // 4. A primary may have refused a version of step 3 as superseded. A newer write may have overtaken the read, so
+    // read again, unless it is a hinted version that was refused before. If no round is left, return what the
+    // primaries had when they were asked. A hint may be much older than that, so a refused one is never returned.
+    const isOldHint = (dot: Dot): boolean => superseded.has(dot) && isOnlyInHints(merged, dot)
+    const isOvertaken = !back.refused.every(isOldHint)
+    for (const dot of back.refused) superseded.add(dot)
     if (isOvertaken && mayRepeat(deps, plan, round)) continue
-    const result = oldHints.isEmpty ? merged : withoutOldHints(merged, oldHints, nowMs)
+    const hasOldHint = merged.keyState.versions.some(({ dot }) => isOldHint(dot))
+    const result = hasOldHint ? withoutHints(plan, merged, mustInclude, nowMs) : merged
     const shortfall = failureOf(plan, result, explanation)
     // A fallback's answer ended the round early, so another primary may still be able to answer.
     if (shortfall && mayRepeat(deps, plan, round)) continue
@@ -125,7 +127,7 @@ export async function read(
     // 5. Decide the guarantee. If the member table changed, a storage may have been replaced, and what it held or
     // acknowledged no longer counts. While the partition moves, the other ring layout must hold the result too.
     const { keyState } = result
-    const isStable = !isExpiryDisputed && !isOvertaken && oldHints.isEmpty
+    const isStable = !isExpiryDisputed && !isOvertaken && !hasOldHint
     let mayBeStrict = aimsAtStrict && isStable && !hasClusterChanged(plan, setup.membersDigest, deps.clusterView())
     if (mayBeStrict && plan.others !== null)
       mayBeStrict = plan.isBinding && (await writeBackToOthers(deps, plan, plan.others, merged, keyState, nowMs))
@@ -195,27 +197,21 @@ function hasDisputedExpiry({ keyState, knownTime, latestTime }: ReadRoundResult,
 }
 
 /**
- * The hinted versions that a primary had refused before it answered this round, so that its answer has whatever took
- * their place. A refusal after the answer does not show that: the successor may have arrived in between, and a result
- * with neither version would claim to have seen writes that it lacks.
+ * Leaves the hints out whole. If only the refused version went, the result would have seen its writes without holding
+ * them or their successor, and a set or map would count its elements as removed. The write-back gives the other hinted
+ * versions to the primaries, where the next round or read finds them.
  */
-function oldHintsIn(result: ReadRoundResult, refusedEarlier: readonly RefusedVersion[]): DotSet {
-  const dots = DotSet.empty()
-  for (const { member, dot } of refusedEarlier) {
-    const hasAnsweredSince = result.primaries.some((primary) => primary.member === member)
-    if (hasAnsweredSince && isOnlyInHints(result, dot)) dots.add(dot)
-  }
-  return dots
-}
-
-/** If no live value is left, R is counted again, because only primaries count towards "not found". */
-function withoutOldHints(result: ReadRoundResult, oldHints: DotSet, nowMs: number): ReadRoundResult {
-  const keyState = without(result.keyState, oldHints)
-  const isLive = hasLiveVersion(keyState, nowMs)
-  if (isLive) return { ...result, keyState }
-  const verdict = readVerdict(result.tally, isLive)
+function withoutHints(
+  plan: KeyPlan,
+  result: ReadRoundResult,
+  mustInclude: DotSet | null,
+  nowMs: number,
+): ReadRoundResult {
+  const { keyState, contextReached } = mergeOfPrimaries(result, policyOf(plan.settings).rule, mustInclude)
+  // R is counted again, because only primaries count towards "not found".
+  const verdict = readVerdict(result.tally, hasLiveVersion(keyState, nowMs))
   invariant(verdict.state !== 'pending', 'a read round closes its tally before it reports')
-  return { ...result, keyState, verdict }
+  return { ...result, keyState, contextReached, verdict }
 }
 
 function readResultOf(plan: KeyPlan, result: ReadRoundResult, asOfMs: number, primariesHolding: number): ReadResult {
@@ -335,10 +331,6 @@ function failureOf(plan: KeyPlan, result: ReadRoundResult, explanation: Explanat
     outcome: 'not-applied',
     ...diagnostics,
   }
-}
-
-function without(keyState: KeyState, dots: DotSet): KeyState {
-  return { ...keyState, versions: keyState.versions.filter((version) => !dots.has(version.dot)) }
 }
 
 function hasLiveVersion(keyState: KeyState, nowMs: number): boolean {

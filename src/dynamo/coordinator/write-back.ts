@@ -32,16 +32,11 @@ export function wantsStrict(plan: KeyPlan, result: ReadRoundResult): boolean {
   return counts.fallbackCount === 0 && counts.primaries >= plan.r && overlaps
 }
 
-/** A primary did not take a version of the merged key state, because it knew that version to be superseded. */
-export interface RefusedVersion {
-  readonly member: string
-  readonly dot: Version['dot']
-}
-
 export interface WrittenBack {
   /** The number of primaries that hold the merged key state. */
   readonly holding: number
-  readonly refused: readonly RefusedVersion[]
+  /** Dots in the merged key state that a primary had already superseded. */
+  readonly refused: readonly Version['dot'][]
   /** A primary had no space for the key state. */
   readonly isAnyFull?: boolean
 }
@@ -100,14 +95,14 @@ function tallyWriteBack(
 ): WrittenBack {
   const isDead = (dot: Version['dot']): boolean =>
     !keyState.versions.some((version) => sameDot(version.dot, dot) && isLive(version, nowMs))
-  const back = { holding: agreeing, refused: [] as RefusedVersion[], isAnyFull: false }
-  for (const [member, answer] of answers) {
+  const back = { holding: agreeing, refused: [] as Version['dot'][], isAnyFull: false }
+  for (const answer of answers.values()) {
     if (answer.type === 'refused' && answer.reason === 'storage-full') back.isAnyFull = true
     if (answer.type !== 'written') continue
     // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the result.
     const hasPurged = !answer.hadLiveValue && answer.refused.every(isDead)
     if (answer.refused.length === 0 || hasPurged) back.holding++
-    else back.refused.push(...answer.refused.map((dot) => ({ member, dot })))
+    else back.refused.push(...answer.refused)
   }
   return back
 }
@@ -190,10 +185,9 @@ function repairUntil(
   })
 }
 
-/** Whether the merged key state has this version from fallbacks alone. */
-export function isOnlyInHints({ keyState, primaries }: ReadRoundResult, dot: Version['dot']): boolean {
-  const isAtPrimary = primaries.some(({ answer }) => answer.keyState !== null && holds(answer.keyState.versions, dot))
-  return !isAtPrimary && holds(keyState.versions, dot)
+/** `dot` names a version of the merged key state. */
+export function isOnlyInHints({ primaries }: ReadRoundResult, dot: Version['dot']): boolean {
+  return !primaries.some(({ answer }) => answer.keyState !== null && holds(answer.keyState.versions, dot))
 }
 
 function repair(

@@ -154,53 +154,70 @@ describe('when the only primary within reach refuses the version of a hint', () 
   const sibling = write(version({ actor: B, counter: 1 }, 'sibling'))
   const nth = (counter: number): KeyState =>
     write(version({ actor: A, counter }, `write ${counter}`), counter > 1 ? nth(counter - 1).seen : DotSet.empty())
+  const besideSibling = (keyState: KeyState) => mergeKeyStates(keyState, sibling, 'siblings')
 
-  /** `recordAt` and `hintAt` give the answers of x and of the fallback after a number of refusals. */
-  async function readBeside(recordAt: (refusals: number) => KeyState, hintAt: (refusals: number) => KeyState) {
+  /** `record` and `hint` give the answers of x and of the fallbacks after a number of refusals. Null cuts x off. */
+  async function readWith(play: {
+    record: (refusals: number) => KeyState | null
+    hint: (refusals: number) => KeyState
+    context?: DotSet
+  }) {
     const { time, plan, readFrom } = await stage()
+    const { record, hint, context = DotSet.empty() } = play
+    const fallbacks = ['f', 'g']
     let refusals = 0
     const replicas: Played = {
-      reachable: (member) => member === 'x' || member === 'fallback',
+      reachable: (member) => fallbacks.includes(member),
       slow: new Set(),
       onChange: () => () => {},
       read: (member, _question, _deadlineAt, done) => {
-        const keyState = member === 'x' ? recordAt(refusals) : hintAt(refusals)
-        const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }
-        time.after(1, () => done({ type: 'answered', keyState, ...facts }))
+        const keyState = member === 'x' ? record(refusals) : hint(refusals)
+        if (keyState === null) return done({ type: 'failed' })
+        const facts = { same: false, bootstrapping: false, predatesMove: false, time: 1 }
+        time.after(1, () => done({ type: 'answered', keyState, missing: context.subtract(keyState.seen), ...facts }))
       },
       write: (member, _hintFor, request) => {
-        const refused = hintAt(refusals++).versions.map(({ dot }) => dot)
+        const refused = hint(refusals++).versions.map(({ dot }) => dot)
         const facts = { stored: false, durable: true, hadLiveValue: true, siblings: 2, context: null }
         time.after(1, () => request.done({ type: 'written', refused, bootstrapping: false, ...facts }, member))
       },
     }
-    return readFrom(replicas, { ...plan, fallbacks: ['fallback'] })
+    return readFrom(replicas, { ...plan, fallbacks }, context)
   }
-  const besideSibling = (keyState: KeyState) => mergeKeyStates(keyState, sibling, 'siblings')
 
-  // A set or map takes an element that a result has seen and does not hold for removed.
+  const alwaysOvertaken = {
+    record: (refusals: number) => (refusals === 0 ? sibling : besideSibling(nth(2 * refusals))),
+    hint: (refusals: number) => nth(2 * refusals + 1),
+  }
+
   test('the read fetches a successor that arrived after the primary had answered', async () => {
-    const result = await readBeside(
-      (refusals) => (refusals === 0 ? sibling : besideSibling(nth(2))),
-      () => nth(1),
-    )
+    const result = await readWith({
+      record: (refusals) => (refusals === 0 ? sibling : besideSibling(nth(2))),
+      hint: () => nth(1),
+    })
     expect(result).toMatchObject({ keyState: { versions: besideSibling(nth(2)).versions } })
   })
 
-  test('the read keeps the version if a write overtakes every round', async () => {
-    const result = await readBeside(
-      (refusals) => (refusals === 0 ? sibling : besideSibling(nth(2 * refusals))),
-      (refusals) => nth(2 * refusals + 1),
-    )
-    expect(result).toMatchObject({ keyState: { versions: besideSibling(nth(7)).versions }, guarantee: 'sloppy' })
+  // A set or map treats an element as removed if the result has seen it but does not hold it.
+  test.each([
+    { when: 'the hint is old', play: { record: () => sibling, hint: () => nth(1) }, expected: sibling },
+    { when: 'a write overtakes every round', play: alwaysOvertaken, expected: besideSibling(nth(6)) },
+  ])('the result neither holds nor has seen the version if $when', async ({ play, expected }) => {
+    const result = await readWith(play)
+    invariant(result.type === 'read', 'the read succeeds')
+    expect(result).toMatchObject({ keyState: { versions: expected.versions }, guarantee: 'sloppy' })
+    expect(String(result.keyState.seen)).toBe(String(expected.seen))
   })
 
-  test('the read leaves the version out if it was superseded before', async () => {
-    const result = await readBeside(
-      () => sibling,
-      () => nth(1),
-    )
-    expect(result).toMatchObject({ keyState: { versions: sibling.versions }, guarantee: 'sloppy' })
+  test("the hint does not cover the client's context", async () => {
+    const context = DotSet.of({ actor: B, counter: 2 })
+    const hint = () => ({ ...nth(1), seen: nth(1).seen.union(context) })
+    expect(await readWith({ record: () => sibling, hint, context })).toMatchObject({ type: 'context-not-reached' })
+  })
+
+  test('the fallbacks alone do not answer with the version in a later round', async () => {
+    const result = await readWith({ record: (refusals) => (refusals === 0 ? sibling : null), hint: () => nth(1) })
+    expect(result).toMatchObject({ type: 'quorum-not-met' })
   })
 })
 
