@@ -118,7 +118,8 @@ export async function read(
     for (const dot of back.refused) superseded.add(dot)
     if (isOvertaken && mayRepeat(deps, plan, round)) continue
     const hasOldHint = merged.keyState.versions.some(({ dot }) => isOldHint(dot))
-    const result = hasOldHint ? withoutHints(plan, merged, mustInclude, nowMs) : merged
+    const distrustsHints = hasOldHint || (back.holding === 0 && mayHintUndoContext(merged, mustInclude))
+    const result = distrustsHints ? withoutHints(plan, merged, mustInclude, nowMs) : merged
     const shortfall = failureOf(plan, result, explanation)
     // A fallback's answer ended the round early, so another primary may still be able to answer.
     if (shortfall && mayRepeat(deps, plan, round)) continue
@@ -127,7 +128,7 @@ export async function read(
     // 5. Decide the guarantee. If the member table changed, a storage may have been replaced, and what it held or
     // acknowledged no longer counts. While the partition moves, the other ring layout must hold the result too.
     const { keyState } = result
-    const isStable = !isExpiryDisputed && !isOvertaken && !hasOldHint
+    const isStable = !isExpiryDisputed && !isOvertaken && !distrustsHints
     let mayBeStrict = aimsAtStrict && isStable && !hasClusterChanged(plan, setup.membersDigest, deps.clusterView())
     if (mayBeStrict && plan.others !== null)
       mayBeStrict = plan.isBinding && (await writeBackToOthers(deps, plan, plan.others, merged, keyState, nowMs))
@@ -194,6 +195,16 @@ function hasDisputedExpiry({ keyState, knownTime, latestTime }: ReadRoundResult,
     if (hasExpiredHere ? !hasExpiredAtAll : hasExpiredAtSome) return true
   }
   return false
+}
+
+/**
+ * A primary may know a write of the client's context only from its partition clock, as after a DELETE was purged. The
+ * merge then cannot tell whether that write superseded a hinted version. Only an answer to the write-back shows that.
+ */
+function mayHintUndoContext(result: ReadRoundResult, mustInclude: DotSet | null): boolean {
+  const { seen, versions } = result.keyState
+  if (mustInclude === null || result.primaries.length === 0 || mustInclude.subtract(seen).open().isEmpty) return false
+  return versions.some(({ dot }) => isOnlyInHints(result, dot))
 }
 
 /**

@@ -222,6 +222,29 @@ describe('when the only primary within reach refuses the version of a hint', () 
 })
 
 test.each([
+  { context: 'a DELETE that the primary has purged', counter: 2, expected: { type: 'quorum-not-met' } },
+  { context: 'the hinted write', counter: 1, expected: { keyState: { versions: [{ dot: { counter: 1 } }] } } },
+])('a hint whose write-back fails does not undo the context of $context', async ({ counter, expected }) => {
+  const { time, plan, readFrom } = await stage()
+  const hint = write(version({ actor: A, counter: 1 }, 'value'))
+  const context = hint.seen.union(DotSet.of({ actor: A, counter }))
+  const primarysClock = counter === 2 ? context : DotSet.empty()
+  const replicas: Played = {
+    reachable: (member) => member === 'fallback',
+    slow: new Set(),
+    onChange: () => () => {},
+    read: (member, _question, _deadlineAt, done) => {
+      const keyState = member === 'fallback' ? hint : null
+      const missing = context.subtract(keyState?.seen ?? primarysClock)
+      const facts = { same: false, bootstrapping: false, predatesMove: false, time: 1 }
+      time.after(1, () => done({ type: 'answered', keyState, missing, ...facts }))
+    },
+    write: (member, _hintFor, request) => void time.after(1, () => request.done({ type: 'failed' }, member)),
+  }
+  expect(await readFrom(replicas, { ...plan, fallbacks: ['fallback'] }, context)).toMatchObject(expected)
+})
+
+test.each([
   // This node is a future primary, so it and the primary that stays make a quorum.
   { others: ['y', 'w', 'x'], silent: [], asked: ['x'], withinMs: 50 },
   { others: ['x', 'v', 'w'], silent: [], asked: ['x', 'v'], withinMs: 50 },
