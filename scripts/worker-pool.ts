@@ -17,6 +17,7 @@ const PROCESS_FLAGS = [
 ]
 const THREAD_HEAP_MIB_MAX = 1024
 const IDLE_MS_MAX = 600_000
+const EXIT_MS_MAX = 60_000
 
 export interface PoolOptions {
   /** The maximum number of workers. They start on demand. */
@@ -59,8 +60,10 @@ export class WorkerPool<Task, Result> {
   }
 
   /** Ends all workers. Unfinished tasks are rejected. */
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.#pool.destroy()
+  async [Symbol.asyncDispose](): Promise<void> {
+    // Idle workers do not keep this process alive, so it would exit with 13 while it awaits one that is slow to end.
+    const keepAlive = setTimeout(() => {}, EXIT_MS_MAX)
+    await this.#pool.destroy().finally(() => clearTimeout(keepAlive))
   }
 }
 

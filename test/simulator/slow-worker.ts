@@ -1,0 +1,13 @@
+// A script whose worker is slow to exit, as on a busy machine.
+
+import { WorkerPool } from '../../scripts/worker-pool.ts'
+
+export function ignoreTermination(answer: string): Promise<string> {
+  process.on('SIGTERM', () => {})
+  return Promise.resolve(answer)
+}
+
+if (process.argv[1] === import.meta.filename) {
+  await using pool = new WorkerPool(import.meta.url, ignoreTermination, { jobs: 1 })
+  console.log(await pool.run('done'))
+}
