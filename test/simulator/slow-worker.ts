@@ -9,5 +9,5 @@ export function ignoreTermination(answer: string): Promise<string> {
 
 if (process.argv[1] === import.meta.filename) {
   await using pool = new WorkerPool(import.meta.url, ignoreTermination, { jobs: 1 })
-  console.log(await pool.run('done'))
+  process.stdout.write(await pool.run('done'))
 }
