@@ -157,7 +157,10 @@ function awaitedRemoved(state: State, name: string): readonly string[] {
   return removalsToCheck(transitions).filter((one) => one !== name && !state.passed.has(passNote(transitions, one)))
 }
 
-/** The check of each removal when it takes effect, which needs all participants. It is where rule 2 is decided. */
+/**
+ * The check of each removal when it takes effect, which needs all participants. It is where rule 2 is decided. The model
+ * leaves out the second check, after another change has joined the transition (`membersToSyncWithAgain`).
+ */
 function checkRemovals(state: State): void {
   for (const { name, table } of state.nodes.values()) {
     const { transitions } = table

@@ -43,9 +43,27 @@ export function membersToSyncWith({ transitions, ring, buckets, isForced, reache
   })
 }
 
+/**
+ * After its removal has passed the check, a member that is up can still take writes that no other old replica has. They
+ * go to the new replicas too, but a change that joins the transition may choose other new replicas. Of the members that
+ * were up during their removal, this returns those that may hold such writes.
+ */
+export function membersToSyncWithAgain({ ring, buckets }: RemovalFacts, wereUp: readonly string[]): readonly string[] {
+  return holdersOfOnlyCopies(ring, buckets, wereUp)
+}
+
 /** A pass holds for one transition, and only until the removal is cancelled. */
 export function passNote(transitions: Transitions, name: string): string {
   return `passed ${name} ${transitions.layouts.length} ${transitions.cancellationsOf(name)}`
+}
+
+export function wasUpNote(transitions: Transitions, name: string): string {
+  return `up ${name} ${transitions.layouts.length} ${transitions.cancellationsOf(name)}`
+}
+
+/** This note holds only until another change joins the transition. */
+export function clearedNote(transitions: Transitions, name: string): string {
+  return `cleared ${name} ${transitions.digest}`
 }
 
 function removedRingMembers(transitions: Transitions): readonly string[] {

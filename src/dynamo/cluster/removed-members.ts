@@ -8,9 +8,11 @@
 // it syncs with them before it acknowledges, as with a member that leaves, and waits for them if they are down. It also
 // syncs with a replaced member that is up again (`removal-check.ts`).
 //
-// A member keeps two kinds of notes on disk, and the check begins by collecting those of all others:
-// - A removal has *passed* the check. Buckets that are created later do not matter, because their writes already go to
-//   the new replicas too. One member's pass therefore holds for all.
+// A member keeps notes on disk, and the check begins by collecting those of all others:
+// - A removal is *cleared* for the current set of changes. Buckets that are created later do not matter, because their
+//   writes already go to the new replicas too. One member's note therefore holds for all.
+// - A removal has *passed* the check for some set of changes, and its member was *up* while it was streaming. When the
+//   set grows, a removal that has passed can be held up only by a member that was up.
 // - The member of a forced replacement has *returned*. The operator forced it for a member that was gone, so the force
 //   no longer counts.
 
@@ -26,7 +28,15 @@ import type { BucketRegistry } from './bucket-registry.ts'
 import type { Membership } from './membership.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
 import type { RaisedQuorums } from './raised-quorums.ts'
-import { membersToSyncWith, passNote, removalsToCheck } from './removal-check.ts'
+import {
+  clearedNote,
+  membersToSyncWith,
+  membersToSyncWithAgain,
+  passNote,
+  type RemovalFacts,
+  removalsToCheck,
+  wasUpNote,
+} from './removal-check.ts'
 
 /** Followed by a note. */
 const CATALOG_PREFIX = 'removal-note/'
@@ -63,7 +73,9 @@ export class RemovedMembers {
     const { self, membership } = this.#deps
     const transitions = membership.table?.transitions
     if (transitions?.step !== 'streaming') return []
-    return removalsToCheck(transitions).filter((name) => name !== self && !this.#notes.has(passNote(transitions, name)))
+    return removalsToCheck(transitions).filter(
+      (name) => name !== self && !this.#notes.has(clearedNote(transitions, name)),
+    )
   }
 
   /** Those of them that the last check has found to be needed. */
@@ -85,7 +97,11 @@ export class RemovedMembers {
     if (!transitions) return
     const forced = transitions.removals.filter(({ isForced, replacement }) => isForced && replacement !== undefined)
     for (const change of forced) if (peers.reachable(change.name)) this.#addNote(returnNote(change))
-    const relevant = [...forced.map(returnNote), ...[...transitions.removed].map((name) => passNote(transitions, name))]
+    for (const name of removalsToCheck(transitions))
+      if (peers.reachable(name)) this.#addNote(wasUpNote(transitions, name))
+    const relevant = forced.map(returnNote)
+    for (const name of transitions.removed)
+      relevant.push(clearedNote(transitions, name), passNote(transitions, name), wasUpNote(transitions, name))
     for (const note of this.#notes) if (!relevant.includes(note)) this.#dropNote(note)
   }
 
@@ -114,14 +130,26 @@ export class RemovedMembers {
     const { ring, table } = membership
     if (!buckets || !ring || table?.transitions.digest !== before.digest) return
     const { transitions } = table
-    this.#needed = membersToSyncWith({
+    this.#needed = this.#findNeeded({
       transitions,
       ring,
       buckets,
       isForced: (removal) => this.isForced(removal),
       reaches: (member) => peers.reachable(member),
     })
-    for (const name of this.awaited) if (!this.#needed.includes(name)) this.#addNote(passNote(transitions, name))
+    for (const name of this.awaited) {
+      if (this.#needed.includes(name)) continue
+      this.#addNote(passNote(transitions, name))
+      this.#addNote(clearedNote(transitions, name))
+    }
+  }
+
+  #findNeeded(facts: RemovalFacts): readonly string[] {
+    const { transitions } = facts
+    const passed = removalsToCheck(transitions).filter((name) => this.#notes.has(passNote(transitions, name)))
+    const wereUp = passed.filter((name) => this.#notes.has(wasUpNote(transitions, name)))
+    const neededAtFirst = membersToSyncWith(facts).filter((name) => !passed.includes(name))
+    return [...neededAtFirst, ...membersToSyncWithAgain(facts, wereUp)]
   }
 
   /**

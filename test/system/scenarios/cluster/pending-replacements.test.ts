@@ -1,8 +1,9 @@
 // A replacement can take effect long after it was requested. It removes its member only if that has been dead ever since,
 // and it can be cancelled or superseded before.
 
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import type { Change } from '../../../../src/core/membership/changes.ts'
+import { Transitions } from '../../../../src/core/membership/transitions.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { configure, hears, nodeOf, Scenario } from './scenario.ts'
 
@@ -314,6 +315,29 @@ test('a bucket with w=1 that is created while a removal streams does not hold it
   await scenario.restart(r0)
   await scenario.until(() => !namesAt(r0).includes(r2.name))
 })
+
+test.each(['is up', 'is down again'])(
+  'a change that joins a removal keeps the writes that the removed member took meanwhile, if it %s',
+  async (state) => {
+    const scenario = await Scenario.begin({ nodes: 3 })
+    const { r0, r2, cluster } = scenario
+    await scenario.kill(r2)
+    // As with much data, no member finishes streaming for a while.
+    const slowStreaming = vi.spyOn(Transitions.prototype, 'acknowledge').mockReturnThis()
+    onTestFinished(() => slowStreaming.mockRestore())
+    expect((await ask(scenario, r0, { type: 'remove', name: r2.name, isForced: false })).type).toBe('ok')
+    await cluster.time.runFor(2000)
+    await returnWithOnlyCopies(scenario)
+    if (state === 'is down again') await scenario.kill(r2)
+
+    expect((await ask(scenario, r0, { ...weightOf(r0), weight: 8 })).type).toBe('ok')
+    slowStreaming.mockRestore()
+    await cluster.time.runFor(10_000)
+    if (state === 'is down again') cluster.start(r2)
+    await scenario.until(() => !namesAt(r0).includes(r2.name))
+    await expectAllKeys(scenario)
+  },
+)
 
 test('the force of a replacement ends on all members, also on those that missed the return', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { n: 1 } })
