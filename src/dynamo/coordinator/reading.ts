@@ -11,7 +11,7 @@
 
 import { liveOf } from '../../core/causality/attempts.ts'
 import type { Dot } from '../../core/causality/dot.ts'
-import { DotSet } from '../../core/causality/dot-set.ts'
+import type { DotSet } from '../../core/causality/dot-set.ts'
 import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
@@ -22,6 +22,7 @@ import { readVerdict } from '../../core/quorum/read-tally.ts'
 import { invariant } from '../../errors.ts'
 import { diagnosticsOf, type Explanation } from './explanation.ts'
 import type { FanOut, SharedFanOuts } from './fan-out.ts'
+import { hasOldHint, isOldHint, mayHintUndoContext } from './old-hints.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from './plan.ts'
 import {
@@ -36,7 +37,6 @@ import { asksAll, readOrder, type ReadTargetDeps, slowLast } from './read-target
 import type { QuorumReachability } from './quorum-reachability.ts'
 import {
   bypassingFull,
-  isOnlyInHints,
   repairIfBehind,
   wantsStrict,
   writeBack,
@@ -77,7 +77,7 @@ export interface RoundSetup {
 
 export type SetUpRound = (deps: ReadingDeps, plan: KeyPlan, round: number) => RoundSetup
 
-/** Nearly every read needs one round. Steps 2 and 4 of `read` have the reasons for another. */
+/** Nearly every read needs one round. Steps 2, 4 and 5 of `read` have the reasons for another. */
 const ROUNDS_MAX = 4
 
 /**
@@ -91,7 +91,7 @@ export async function read(
   explanation: Explanation | null,
   setUpFirst: SetUpRound = setUpRound,
 ): Promise<ReadResult | Failure> {
-  const superseded = DotSet.empty()
+  const refused: Dot[] = []
   for (let round = 1; ; round++) {
     // 1. Merge the key states of R replicas.
     const setup = round === 1 ? setUpFirst(deps, plan, round) : setUpRound(deps, plan, round)
@@ -110,22 +110,23 @@ export async function read(
     let back = writeBack(deps, plan, merged, aimsAtStrict)
     if (back instanceof Promise) back = await bypassingFull(deps, plan, merged, await back)
 
-    // 4. A primary may have refused a version of step 3 as superseded. A newer write may have overtaken the read, so
-    // read again, unless it is a hinted version that was refused before. If no round is left, return what the
-    // primaries had when they were asked. A hint may be much older than that, so a refused one is never returned.
-    const isOldHint = (dot: Dot): boolean => superseded.has(dot) && isOnlyInHints(merged, dot)
-    const isOvertaken = !back.refused.every(isOldHint)
-    for (const dot of back.refused) superseded.add(dot)
+    // 4. If a primary refused a version of step 3 as superseded, a newer write may have overtaken the read, so read
+    // again. That does not help against an old hint, which an earlier round has already seen refused.
+    const isOvertaken = back.refused.some((dot) => !isOldHint(merged, refused, dot))
+    refused.push(...back.refused)
     if (isOvertaken && mayRepeat(deps, plan, round)) continue
-    const hasOldHint = merged.keyState.versions.some(({ dot }) => isOldHint(dot))
-    const distrustsHints = hasOldHint || (back.holding === 0 && mayHintUndoContext(merged, mustInclude))
+
+    // 5. Leave out the hints if one may be superseded (`old-hints.ts`). What the primaries had when they were asked is
+    // recent enough to return.
+    const isUnconfirmed = back.holding === 0
+    const distrustsHints = hasOldHint(merged, refused) || (isUnconfirmed && mayHintUndoContext(merged, mustInclude))
     const result = distrustsHints ? withoutHints(plan, merged, mustInclude, nowMs) : merged
     const shortfall = failureOf(plan, result, explanation)
     // A fallback's answer ended the round early, so another primary may still be able to answer.
     if (shortfall && mayRepeat(deps, plan, round)) continue
     if (shortfall) return shortfall
 
-    // 5. Decide the guarantee. If the member table changed, a storage may have been replaced, and what it held or
+    // 6. Decide the guarantee. If the member table changed, a storage may have been replaced, and what it held or
     // acknowledged no longer counts. While the partition moves, the other ring layout must hold the result too.
     const { keyState } = result
     const isStable = !isExpiryDisputed && !isOvertaken && !distrustsHints
@@ -195,16 +196,6 @@ function hasDisputedExpiry({ keyState, knownTime, latestTime }: ReadRoundResult,
     if (hasExpiredHere ? !hasExpiredAtAll : hasExpiredAtSome) return true
   }
   return false
-}
-
-/**
- * A primary may know a write of the client's context only from its partition clock, as after a DELETE was purged. The
- * merge then cannot tell whether that write superseded a hinted version. Only an answer to the write-back shows that.
- */
-function mayHintUndoContext(result: ReadRoundResult, mustInclude: DotSet | null): boolean {
-  const { seen, versions } = result.keyState
-  if (mustInclude === null || result.primaries.length === 0 || mustInclude.subtract(seen).open().isEmpty) return false
-  return versions.some(({ dot }) => isOnlyInHints(result, dot))
 }
 
 /**

@@ -4,10 +4,11 @@
 import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { sameDot } from '../../core/causality/dot.ts'
 import { greatestTimestamp, isLive, type Version } from '../../core/causality/version.ts'
-import { EMPTY_KEY_STATE, holds, type KeyState } from '../../core/causality/key-state.ts'
+import { EMPTY_KEY_STATE, type KeyState } from '../../core/causality/key-state.ts'
 import { sameVersions } from '../../core/causality/key-state-digest.ts'
 import { strictPrimariesNeeded } from '../../core/quorum/guarantee.ts'
 import type { Clock } from '../../support/ports/clock.ts'
+import { isOnlyInHints } from './old-hints.ts'
 import type { OtherPrimaries, KeyPlan } from './plan.ts'
 import type { Answered, ReadRoundResult } from './read-round.ts'
 import { quorumCall } from './quorum-call.ts'
@@ -183,11 +184,6 @@ function repairUntil(
     ask: (member, done) => repair(deps, plan, member, keyState, done),
     judge: (answers) => (isEnough(answers) ? 'enough' : 'open'),
   })
-}
-
-/** `dot` names a version of the merged key state. */
-export function isOnlyInHints({ primaries }: ReadRoundResult, dot: Version['dot']): boolean {
-  return !primaries.some(({ answer }) => answer.keyState !== null && holds(answer.keyState.versions, dot))
 }
 
 function repair(
