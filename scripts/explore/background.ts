@@ -159,7 +159,7 @@ function awaitedRemoved(state: State, name: string): readonly string[] {
 
 /**
  * The check of each removal when it takes effect, which needs all participants. It is where rule 2 is decided. The model
- * leaves out the second check, after another change has joined the transition (`membersToSyncWithAgain`).
+ * leaves out the repeated check after the new replicas have changed (`holdersOfLateWrites`).
  */
 function checkRemovals(state: State): void {
   for (const { name, table } of state.nodes.values()) {

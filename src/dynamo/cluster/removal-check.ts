@@ -3,6 +3,7 @@
 
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { MemberRemoval } from '../../core/membership/changes.ts'
+import type { MemberTable } from '../../core/membership/member-table.ts'
 import type { Transitions } from '../../core/membership/transitions.ts'
 import { holdersOfOnlyCopies } from '../../core/quorum/cover.ts'
 import type { Ring } from '../../core/ring/ring.ts'
@@ -45,11 +46,16 @@ export function membersToSyncWith({ transitions, ring, buckets, isForced, reache
 
 /**
  * After its removal has passed the check, a member that is up can still take writes that no other old replica has. They
- * go to the new replicas too, but a change that joins the transition may choose other new replicas. Of the members that
- * were up during their removal, this returns those that may hold such writes.
+ * go to the new replicas too, but those may lose their disks, or an added change may choose others. Of the members that
+ * were up during their removal, this returns those that may hold such writes, unless an operator has given them up.
  */
-export function membersToSyncWithAgain({ ring, buckets }: RemovalFacts, wereUp: readonly string[]): readonly string[] {
-  return holdersOfOnlyCopies(ring, buckets, wereUp)
+export function holdersOfLateWrites(
+  { transitions, ring, buckets, isForced }: RemovalFacts,
+  wereUp: readonly string[],
+): readonly string[] {
+  const forced = transitions.removals.filter(isForced).map(({ name }) => name)
+  const unforced = wereUp.filter((name) => !forced.includes(name))
+  return holdersOfOnlyCopies(ring, buckets, unforced)
 }
 
 /** A pass holds for one transition, and only until the removal is cancelled. */
@@ -61,9 +67,9 @@ export function wasUpNote(transitions: Transitions, name: string): string {
   return `up ${name} ${transitions.layouts.length} ${transitions.cancellationsOf(name)}`
 }
 
-/** This note holds only until another change joins the transition. */
-export function clearedNote(transitions: Transitions, name: string): string {
-  return `cleared ${name} ${transitions.digest}`
+/** This note holds until a change is added or cancelled, or a member's storage is replaced. */
+export function notNeededNote(table: MemberTable, name: string): string {
+  return `not-needed ${name} ${table.digest}`
 }
 
 function removedRingMembers(transitions: Transitions): readonly string[] {

@@ -9,10 +9,10 @@
 // syncs with a replaced member that is up again (`removal-check.ts`).
 //
 // A member keeps notes on disk, and the check begins by collecting those of all others:
-// - A removal is *cleared* for the current set of changes. Buckets that are created later do not matter, because their
-//   writes already go to the new replicas too. One member's note therefore holds for all.
-// - A removal has *passed* the check for some set of changes, and its member was *up* while it was streaming. When the
-//   set grows, a removal that has passed can be held up only by a member that was up.
+// - The member is *not needed* as long as the new replicas stay the same. Buckets that are created later do not matter,
+//   because their writes already go to the new replicas too. One member's note therefore holds for all.
+// - The removal has *passed* the check before. When the new replicas change, only the writes since then matter.
+// - The member *was up* during its removal. Otherwise it has taken no such writes.
 // - The member of a forced replacement has *returned*. The operator forced it for a member that was gone, so the force
 //   no longer counts.
 
@@ -29,9 +29,9 @@ import type { Membership } from './membership.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
 import type { RaisedQuorums } from './raised-quorums.ts'
 import {
-  clearedNote,
+  holdersOfLateWrites,
   membersToSyncWith,
-  membersToSyncWithAgain,
+  notNeededNote,
   passNote,
   type RemovalFacts,
   removalsToCheck,
@@ -71,10 +71,10 @@ export class RemovedMembers {
   /** The removed members that this node must sync with before it acknowledges, unless a check finds that it need not. */
   get awaited(): readonly string[] {
     const { self, membership } = this.#deps
-    const transitions = membership.table?.transitions
-    if (transitions?.step !== 'streaming') return []
-    return removalsToCheck(transitions).filter(
-      (name) => name !== self && !this.#notes.has(clearedNote(transitions, name)),
+    const { table } = membership
+    if (table?.transitions.step !== 'streaming') return []
+    return removalsToCheck(table.transitions).filter(
+      (name) => name !== self && !this.#notes.has(notNeededNote(table, name)),
     )
   }
 
@@ -93,15 +93,16 @@ export class RemovedMembers {
   /** Notes the members that have returned, and drops obsolete notes. Call it when the member table or a link changes. */
   update(): void {
     const { peers, membership } = this.#deps
-    const transitions = membership.table?.transitions
-    if (!transitions) return
+    const { table } = membership
+    if (!table) return
+    const { transitions } = table
     const forced = transitions.removals.filter(({ isForced, replacement }) => isForced && replacement !== undefined)
     for (const change of forced) if (peers.reachable(change.name)) this.#addNote(returnNote(change))
     for (const name of removalsToCheck(transitions))
       if (peers.reachable(name)) this.#addNote(wasUpNote(transitions, name))
     const relevant = forced.map(returnNote)
     for (const name of transitions.removed)
-      relevant.push(clearedNote(transitions, name), passNote(transitions, name), wasUpNote(transitions, name))
+      relevant.push(notNeededNote(table, name), passNote(transitions, name), wasUpNote(transitions, name))
     for (const note of this.#notes) if (!relevant.includes(note)) this.#dropNote(note)
   }
 
@@ -121,14 +122,14 @@ export class RemovedMembers {
   /** Call whenever the member table changes, and periodically. */
   async check(): Promise<void> {
     const { membership, peers } = this.#deps
-    const before = membership.table?.transitions
+    const before = membership.table
     if (!before || this.awaited.length === 0 || this.#isChecking) return
     this.#isChecking = true
-    const buckets = await this.#hearParticipants(before).finally(() => {
+    const buckets = await this.#hearParticipants(before.transitions).finally(() => {
       this.#isChecking = false
     })
     const { ring, table } = membership
-    if (!buckets || !ring || table?.transitions.digest !== before.digest) return
+    if (!buckets || !ring || table?.digest !== before.digest) return
     const { transitions } = table
     this.#needed = this.#findNeeded({
       transitions,
@@ -140,7 +141,7 @@ export class RemovedMembers {
     for (const name of this.awaited) {
       if (this.#needed.includes(name)) continue
       this.#addNote(passNote(transitions, name))
-      this.#addNote(clearedNote(transitions, name))
+      this.#addNote(notNeededNote(table, name))
     }
   }
 
@@ -149,7 +150,7 @@ export class RemovedMembers {
     const passed = removalsToCheck(transitions).filter((name) => this.#notes.has(passNote(transitions, name)))
     const wereUp = passed.filter((name) => this.#notes.has(wasUpNote(transitions, name)))
     const neededAtFirst = membersToSyncWith(facts).filter((name) => !passed.includes(name))
-    return [...neededAtFirst, ...membersToSyncWithAgain(facts, wereUp)]
+    return [...neededAtFirst, ...holdersOfLateWrites(facts, wereUp)]
   }
 
   /**

@@ -12,7 +12,7 @@ export function isOnlyInHints({ primaries }: ReadRoundResult, dot: Dot): boolean
   return !primaries.some(({ answer }) => answer.keyState !== null && holds(answer.keyState.versions, dot))
 }
 
-/** `refused` are the dots that primaries have refused as superseded during this read. */
+/** Whether only hints hold the version `dot`, and a primary has `refused` it as superseded during this read. */
 export function isOldHint(result: ReadRoundResult, refused: readonly Dot[], dot: Dot): boolean {
   return refused.some((one) => sameDot(one, dot)) && isOnlyInHints(result, dot)
 }

@@ -111,7 +111,7 @@ export async function read(
     if (back instanceof Promise) back = await bypassingFull(deps, plan, merged, await back)
 
     // 4. If a primary refused a version of step 3 as superseded, a newer write may have overtaken the read, so read
-    // again. That does not help against an old hint, which an earlier round has already seen refused.
+    // again. That does not help if only hints hold the version and a primary refused it in an earlier round.
     const isOvertaken = back.refused.some((dot) => !isOldHint(merged, refused, dot))
     refused.push(...back.refused)
     if (isOvertaken && mayRepeat(deps, plan, round)) continue

@@ -316,26 +316,60 @@ test('a bucket with w=1 that is created while a removal streams does not hold it
   await scenario.until(() => !namesAt(r0).includes(r2.name))
 })
 
-test.each(['is up', 'is down again'])(
-  'a change that joins a removal keeps the writes that the removed member took meanwhile, if it %s',
-  async (state) => {
-    const scenario = await Scenario.begin({ nodes: 3 })
-    const { r0, r2, cluster } = scenario
-    await scenario.kill(r2)
-    // As with much data, no member finishes streaming for a while.
-    const slowStreaming = vi.spyOn(Transitions.prototype, 'acknowledge').mockReturnThis()
-    onTestFinished(() => slowStreaming.mockRestore())
-    expect((await ask(scenario, r0, { type: 'remove', name: r2.name, isForced: false })).type).toBe('ok')
-    await cluster.time.runFor(2000)
-    await returnWithOnlyCopies(scenario)
-    if (state === 'is down again') await scenario.kill(r2)
+/** `r2` returns while its removal streams, takes writes with n=1, and stops again. Then `disturb` runs. */
+async function withWritesDuringRemoval(disturb: (scenario: Scenario) => Promise<unknown>): Promise<Scenario> {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const { r0, r2, cluster } = scenario
+  await scenario.kill(r2)
+  // As with much data, no member finishes streaming for a while.
+  const slowStreaming = vi.spyOn(Transitions.prototype, 'acknowledge').mockReturnThis()
+  onTestFinished(() => slowStreaming.mockRestore())
+  expect((await ask(scenario, r0, { type: 'remove', name: r2.name, isForced: false })).type).toBe('ok')
+  await cluster.time.runFor(2000)
+  await returnWithOnlyCopies(scenario)
+  await scenario.kill(r2)
+  await disturb(scenario)
+  slowStreaming.mockRestore()
+  await cluster.time.runFor(10_000)
+  return scenario
+}
 
-    expect((await ask(scenario, r0, { ...weightOf(r0), weight: 8 })).type).toBe('ok')
-    slowStreaming.mockRestore()
-    await cluster.time.runFor(10_000)
-    if (state === 'is down again') cluster.start(r2)
+const reweigh = (scenario: Scenario) => ask(scenario, scenario.r0, { ...weightOf(scenario.r0), weight: 8 })
+
+test('the writes that a member took during its removal survive a change that chooses other new replicas', async () => {
+  const scenario = await withWritesDuringRemoval(reweigh)
+  const { r0, r2, cluster } = scenario
+  cluster.start(r2)
+  await scenario.until(() => !namesAt(r0).includes(r2.name))
+  await expectAllKeys(scenario)
+})
+
+test('the writes that a member took during its removal survive the lost disk of their new replica', async () => {
+  let keys: string[] = []
+  const scenario = await withWritesDuringRemoval(async (during) => {
+    const { r0, r1, r2 } = during
+    keys = KEYS.filter((key) => nodeOf(r0).status.place('kitchen', key).preferenceList.includes(r2.name))
+    await during.kill(r1)
+    r1.disk.wipe()
+    await during.restart(r1)
+  })
+  const { r0, r2, cluster } = scenario
+  cluster.start(r2)
+  await scenario.until(() => !namesAt(r0).includes(r2.name))
+  expect(keys).not.toEqual([])
+  for (const key of keys) expect(await scenario.shows(r0, {}, key)).toEqual([key])
+})
+
+test.each(['removal', 'replacement'])(
+  'a forced %s gives up the writes that a member took during its removal',
+  async (kind) => {
+    const scenario = await withWritesDuringRemoval(reweigh)
+    const { r0, r2 } = scenario
+    expect(namesAt(r0)).toContain(r2.name)
+    const change: Change =
+      kind === 'removal' ? { type: 'remove', name: r2.name, isForced: true } : replacementOf(r2, true)
+    expect((await ask(scenario, r0, change)).type).toBe('ok')
     await scenario.until(() => !namesAt(r0).includes(r2.name))
-    await expectAllKeys(scenario)
   },
 )
 
