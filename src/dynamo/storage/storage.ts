@@ -85,6 +85,8 @@ export type RecordListener = (
 ) => void
 
 export interface RecoveryReport extends Pick<Recovered, 'isNew' | 'wasClean' | 'corrupted' | 'tornBytes'> {
+  /** The storage has the only copy, and the operator has agreed to start without what `corrupted` has cost. */
+  readonly isLossAccepted: boolean
   readonly keys: number
   readonly hints: number
   readonly elapsedMs: number
@@ -191,6 +193,7 @@ export class Storage {
       wasClean,
       corrupted,
       tornBytes,
+      isLossAccepted: false,
       keys: state.memtable.totalKeys,
       hints: state.hints.count,
       elapsedMs: clock.monotonic() - startedAt,
@@ -251,7 +254,16 @@ export class Storage {
 
   static #inMemory(options: StorageOptions, state: StorageState): Storage {
     const { identity } = newKeys(options.random)
-    const report = { isNew: true, wasClean: true, corrupted: [], tornBytes: 0, keys: 0, hints: 0, elapsedMs: 0 }
+    const report = {
+      isNew: true,
+      wasClean: true,
+      corrupted: [],
+      isLossAccepted: false,
+      tornBytes: 0,
+      keys: 0,
+      hints: 0,
+      elapsedMs: 0,
+    }
     const storage = new Storage(options, identity, state, report, memoryBudget(options, state), null)
     storage.#capacity.begin()
     return storage
