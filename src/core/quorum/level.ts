@@ -32,3 +32,12 @@ export function lowerLevelsAfter(lower: readonly Level[], before: Level, { n, w 
     sizes.some((size) => effectiveQuorum(level, size) < effectiveQuorum(w, size))
   return [...new Set([...lower, before])].filter(isLower)
 }
+
+/** A level that asks for no more than either of these, also in a cluster with fewer members than `n`. It prefers `a`. */
+export function lowerLevel(a: Level, b: Level, n: number): Level {
+  const sizes = Array.from({ length: n }, (_, i) => i + 1)
+  if (sizes.every((size) => effectiveQuorum(a, size) <= effectiveQuorum(b, size))) return a
+  if (sizes.every((size) => effectiveQuorum(b, size) <= effectiveQuorum(a, size))) return b
+  // Only `quorum` and a count above 2 can each be the lower one at some size.
+  return 2
+}

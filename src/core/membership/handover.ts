@@ -1,0 +1,62 @@
+// Decides whether a member may acknowledge a cutover. The last acknowledgement commits the transition, and then the old
+// replicas drop their partitions and the leaving members exit.
+//
+// That all members have acknowledged streaming proves no copy, because a disk can be lost afterwards. So there are two
+// rules, and `repair/handover.ts` gathers their facts:
+//
+// 1. The successors of each partition that the member gives up durably hold what it holds of that partition.
+// 2. Every member that stays has just answered that it is intact. Any acknowledgement may be the last one, long after the
+//    proofs of the others. A successor that has lost its disk since then rebuilds while the old replicas still exist.
+
+import type { PartitionId } from '../ring/partition.ts'
+import type { Ring } from '../ring/ring.ts'
+import type { Transitions } from './transitions.ts'
+
+/** One member's view of a transition that is in its cutover. */
+export interface Cutover {
+  readonly self: string
+  readonly transitions: Transitions
+  readonly ring: Ring
+}
+
+export interface HandoverFacts extends Cutover {
+  /** The partitions in which this member has records. */
+  readonly held: readonly PartitionId[]
+  /** Whether the successor durably holds what this member held of the partition at some time during the cutover. */
+  readonly hasCopy: (successor: string, partition: PartitionId) => boolean
+  /** Whether the member has just answered, from the storage that the member table lists, that it is not rebuilding. */
+  readonly isIntact: (member: string) => boolean
+}
+
+/** The members that keep this one from acknowledging the cutover. It may acknowledge if there is none. */
+export function handoverWaitsFor(facts: HandoverFacts): readonly string[] {
+  const lacking = facts.held.flatMap((partition) =>
+    successorsOf(facts, partition).filter((successor) => !facts.hasCopy(successor, partition)),
+  )
+  const notIntact = membersToProbe(facts).filter((member) => !facts.isIntact(member))
+  return [...new Set([...lacking, ...notIntact])].sort()
+}
+
+/** The members that must be intact. This member is among them, because it passes nothing on while it rebuilds. */
+export function membersToProbe({ self, transitions, ring }: Cutover): readonly string[] {
+  return transitions.participants.filter(
+    (member) => member === self || (ring.members.includes(member) && !ring.isGoing(member)),
+  )
+}
+
+/** The replicas that must hold this member's copy of the partition. There are none unless it gives the partition up. */
+export function successorsOf({ self, transitions, ring }: Cutover, partition: PartitionId): readonly string[] {
+  const { readers: next, others: former } = ring.quorumsOf(partition)
+  if (!former?.includes(self) || next.includes(self)) return []
+
+  const remaining = next.filter((member) => transitions.participants.includes(member))
+  if (remaining.length === 0) {
+    const isLossAccepted = transitions.removals.some(({ name, isForced }) => isForced && next.includes(name))
+    return isLossAccepted ? [] : next
+  }
+  // If every copy that goes is replaced, the other replicas may lag. A full one then does not hold up the join that
+  // would relieve it.
+  const arriving = remaining.filter((member) => !former.includes(member))
+  const going = former.filter((member) => !next.includes(member))
+  return arriving.length >= going.length ? arriving : remaining
+}
