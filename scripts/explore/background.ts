@@ -2,22 +2,26 @@
 // after every step. Acknowledgements and anti-entropy take time, so they are steps of their own.
 
 import { FEATURE_LEVEL } from '../../src/core/feature-levels.ts'
-import type { Change, MemberRemoval } from '../../src/core/membership/changes.ts'
-import { namesInRemoval } from '../../src/core/membership/disputed-removal.ts'
+import type { Change } from '../../src/core/membership/changes.ts'
+import { namesInRemoval, withNewsOfRemoved } from '../../src/core/removal/disputes.ts'
 import type { MemberTable } from '../../src/core/membership/member-table.ts'
-import { type Proposer, withNewsOfRemoved, withOverdueRemovals } from '../../src/core/membership/proposals.ts'
+import { type Proposer, withOverdueRemovals } from '../../src/core/membership/proposals.ts'
 import {
   dueRemovals,
-  isStillForced,
   membersTakenForDead,
   withoutLeftoverRemovals,
   withReturns,
-} from '../../src/core/membership/replacements.ts'
+} from '../../src/core/removal/replacements.ts'
 import { lowerLevelsAfter } from '../../src/core/quorum/level.ts'
-import { membersToSyncWith, passNote, removalsToCheck } from '../../src/dynamo/cluster/removal-check.ts'
-import { SystemClock } from '../../src/server/io/system-clock.ts'
+import {
+  awaitedRemoved,
+  checkRemovals,
+  countsAsForced,
+  type RemovalView,
+  updatedNotes,
+} from '../../src/core/removal/check.ts'
 import { haveAllSynced } from '../../src/server/node/membership/survivor-sync.ts'
-import { type GuardFacts, judge, type Verdict } from '../../src/server/node/membership/verdict.ts'
+import { type GuardFacts, judge, type Verdict } from '../../src/core/removal/verdict.ts'
 import { levelRequiredFor, type MessageOrFeature } from '../../src/support/protocol/feature-support.ts'
 import type { AbsenceReply } from '../../src/support/protocol/removal-messages.ts'
 import { BrokenRule, bucketWith, type Node, SIDES, type State } from './state.ts'
@@ -59,15 +63,12 @@ export function factsAt(state: State, name: string): GuardFacts {
     conditions: new Map(table.names.map((member) => [member, up.includes(member) ? 'complete' : 'away'])),
     up,
     buckets: bucketsAt(state, name),
-    isForced: (removal) => isStillForced(table, removal),
+    isForced: (removal) => countsAsForced(viewAt(state, name), removal),
   }
 }
 
-/** A plan yields only between replication factors, and there is one. */
-const clock = new SystemClock()
-
 export function verdictAt(state: State, name: string, changes: readonly Change[]): Promise<Verdict> {
-  return judge(factsAt(state, name), changes, clock)
+  return judge(factsAt(state, name), changes, () => Promise.resolve())
 }
 
 /** Gives the node a new table. Returns whether it differs from the one that it had. */
@@ -98,7 +99,8 @@ function layoutsIn({ transitions }: MemberTable): number {
 export async function settle(state: State): Promise<void> {
   for (let round = 0; round < ROUNDS_MAX; round++) {
     while (gossip(state));
-    if (!(await proposeWhatIsDue(state))) return checkRemovals(state)
+    updateNotes(state)
+    if (!(await proposeWhatIsDue(state)) && !runChecks(state)) return
   }
   throw new BrokenRule(5, 'the nodes never stop changing their tables')
 }
@@ -125,8 +127,7 @@ function tell(state: State, from: string, to: string): boolean {
   if (sender.wVersion > receiver.wVersion) adoptW(state, to, sender)
   if (!receiver.table.transitions.isBeingRemoved(from)) return adopt(state, to, merged)
   noteRemovalOfSelf(state, to, sender.table)
-  const isNeeded = merged !== receiver.table && awaitedRemoved(state, to).includes(from)
-  return isNeeded && adopt(state, to, withNewsOfRemoved(receiver.table, to, sender.table))
+  return false
 }
 
 export function adoptW(state: State, name: string, { w, wVersion }: Pick<Node, 'w' | 'wVersion'>): void {
@@ -152,30 +153,43 @@ async function proposeWhatIsDue(state: State): Promise<boolean> {
   return false
 }
 
-function awaitedRemoved(state: State, name: string): readonly string[] {
-  const { transitions } = state.node(name).table
-  return removalsToCheck(transitions).filter((one) => one !== name && !state.passed.has(passNote(transitions, one)))
+function viewAt(state: State, self: string): RemovalView {
+  const { table, notes } = state.node(self)
+  return { self, table, notes, reaches: (member) => member !== self && state.areLinked(self, member) }
+}
+
+function updateNotes(state: State): void {
+  for (const { name, place } of state.nodes.values())
+    if (place !== 'dead') state.update(name, { notes: updatedNotes(viewAt(state, name)) })
 }
 
 /**
- * The check of each removal when it takes effect, which needs all participants. It is where rule 2 is decided. The model
- * leaves out the repeated check after the new replicas have changed (`holdersOfLateWrites`).
+ * Runs the check of removals on each node that reaches all participants. It is where rule 2 is decided. Returns whether a
+ * node has taken over the table of a member that it needs.
  */
-function checkRemovals(state: State): void {
+function runChecks(state: State): boolean {
   for (const { name, table } of state.nodes.values()) {
-    const { transitions } = table
-    const { reaches } = proposerOf(state, name)
-    const awaited = awaitedRemoved(state, name)
-    if (awaited.length === 0 || !transitions.participants.every(reaches)) continue
-    const buckets = bucketsAt(state, name)
-    const isForced = (removal: MemberRemoval): boolean => isStillForced(table, removal)
-    const needed = membersToSyncWith({ transitions, ring: ringIn(table), buckets, isForced, reaches })
-    for (const member of awaited.filter((one) => !needed.includes(one))) {
-      if (reaches(member) && state.removalsBegun.get(member) === 'up' && !state.named.has(member))
-        state.breakRule(2, `${member} is up and goes without a handover, although no removal named it`)
-      state.passed.add(passNote(transitions, member))
+    const { participants } = table.transitions
+    if (awaitedRemoved(viewAt(state, name)).length === 0) continue
+    if (!participants.every((member) => state.areLinked(name, member))) continue
+    const collected = participants.reduce((all, one) => all.merge(state.node(one).notes), state.node(name).notes)
+    const view = { ...viewAt(state, name), notes: updatedNotes({ ...viewAt(state, name), notes: collected }) }
+    const { needed, notes } = checkRemovals({ ...view, ring: ringIn(table), buckets: bucketsAt(state, name) })
+    state.update(name, { notes })
+    for (const member of awaitedRemoved(view)) {
+      if (!needed.includes(member)) notePass(state, name, member)
+      else if (view.reaches(member) && adopt(state, name, withNewsOfRemoved(table, name, state.node(member).table)))
+        return true
     }
   }
+  return false
+}
+
+function notePass(state: State, checker: string, member: string): void {
+  if (state.removalsBegun.get(member) !== 'up' || state.named.has(member)) return
+  if (state.areLinked(checker, member))
+    state.breakRule(2, `${member} is up and goes without a handover, although no removal named it`)
+  state.removalsBegun.set(member, 'away')
 }
 
 /** Lets the node acknowledge the current step of a transition, after the syncs that it needs. Returns whether it could. */
@@ -184,7 +198,7 @@ export function acknowledge(state: State, name: string): boolean {
   if (!node || node.place === 'dead' || !node.table.transitions.waitingFor.includes(name)) return false
   const { table } = node
   if (table.transitions.step === 'streaming') {
-    const sources = [...table.transitions.participants, ...awaitedRemoved(state, name)]
+    const sources = [...table.transitions.participants, ...awaitedRemoved(viewAt(state, name))]
     const serves = (source: string): boolean =>
       state.areLinked(name, source) && state.node(source).table.digest === table.digest
     if (!sources.every(serves)) return false

@@ -5,12 +5,13 @@
 import type { Level } from '../../src/core/membership/bucket-settings.ts'
 import { type Change, replacementOf } from '../../src/core/membership/changes.ts'
 import type { MemberTable } from '../../src/core/membership/member-table.ts'
-import { membersGivenUp, withCancellation } from '../../src/core/membership/replacements.ts'
+import { membersGivenUp, withCancellation } from '../../src/core/removal/replacements.ts'
 import { isCoverWithout } from '../../src/core/quorum/cover.ts'
+import { RemovalNotes } from '../../src/core/removal/notes.ts'
 import { Ring } from '../../src/core/ring/ring.ts'
-import { obstacleAmongMembers, obstacleInPlan } from '../../src/server/node/membership/removal-obstacles.ts'
+import { obstacleAmongMembers, obstacleInPlan } from '../../src/core/removal/obstacles.ts'
 import { refusalOfCancel } from '../../src/server/node/membership/replacement-cancel.ts'
-import type { Verdict } from '../../src/server/node/membership/verdict.ts'
+import type { Verdict } from '../../src/core/removal/verdict.ts'
 import {
   absenceReplyOf,
   adopt,
@@ -60,7 +61,7 @@ export async function join(state: State, by: string, name: string): Promise<bool
   if (verdict.refusal) return false
   const invite = (before: MemberTable): MemberTable => before.invite(by, identityOf(name, zone), change)
   carryOut(state, by, change, verdict, verdict.apply(table, invite))
-  state.nodes.set(name, { ...state.node(by), name, namedInRemovalAt: 0, lowerW: [] })
+  state.nodes.set(name, { ...state.node(by), name, namedInRemovalAt: 0, lowerW: [], notes: RemovalNotes.NONE })
   return true
 }
 

@@ -5,6 +5,7 @@ import { hash } from 'node:crypto'
 import { type BucketSettings, DEFAULT_BUCKET, type Level } from '../../src/core/membership/bucket-settings.ts'
 import type { Identity } from '../../src/core/membership/identity.ts'
 import { MemberTable } from '../../src/core/membership/member-table.ts'
+import { RemovalNotes } from '../../src/core/removal/notes.ts'
 
 export const PARTITIONS = 8
 const INITIAL_NAMES: readonly string[] = ['a', 'b', 'c', 'd', 'e', 'f']
@@ -30,6 +31,7 @@ export interface Node {
   readonly wVersion: number
   /** The lower values of `w` that this node still counts. */
   readonly lowerW: readonly Level[]
+  readonly notes: RemovalNotes
 }
 
 /** A strict write. `holders` has one bit for each node with a copy (see `bitsOf`). */
@@ -50,8 +52,6 @@ export class State {
   readonly rules: readonly number[]
   readonly nodes: Map<string, Node>
   writes: readonly Write[]
-  /** The notes of the removals that have passed their check. A check hears all members, so they share one set. */
-  readonly passed: Set<string>
   /** The members that a `remove` or an automatic removal has named. */
   readonly named: Set<string>
   /** The members whose writes an operator has given up by force, and that have not returned since. */
@@ -66,7 +66,6 @@ export class State {
     this.rules = from.rules
     this.nodes = new Map(from.nodes)
     this.writes = from.writes
-    this.passed = new Set(from.passed)
     this.named = new Set(from.named)
     this.forced = new Set(from.forced)
     this.removalsBegun = new Map(from.removalsBegun)
@@ -87,13 +86,13 @@ export class State {
       w,
       wVersion: 0,
       lowerW: [],
+      notes: RemovalNotes.NONE,
     }))
     return new State({
       rules,
       hostsMin: Math.max(3, members - 1),
       nodes: new Map(nodes.map((node) => [node.name, node])),
       writes: [],
-      passed: new Set(),
       named: new Set(),
       forced: new Set(),
       removalsBegun: new Map(),
@@ -144,11 +143,12 @@ export class State {
           node.w,
           newestW - node.wVersion,
           node.lowerW,
+          [...node.notes.encoded].sort(),
         ]
       )
     })
     const writes = this.writes.map(({ partition, holders }) => (partition << NAMES.length) | holders)
-    const sets = [this.passed, this.named, this.forced, this.removalsBegun].map((set) => [...set].map(String).sort())
+    const sets = [this.named, this.forced, this.removalsBegun].map((set) => [...set].map(String).sort())
     return hash('md5', JSON.stringify([nodes, writes.sort((a, b) => a - b), sets]), 'base64')
   }
 }

@@ -1,7 +1,7 @@
 // Tracks the copies of strict writes. After every step, clients make every write that the quorums allow, each on as few
 // replicas as will acknowledge it. So no step is spent on writing, and no unlucky write is missed.
 
-import { isRemovalDisputed } from '../../src/core/membership/disputed-removal.ts'
+import { isRemovalDisputed } from '../../src/core/removal/disputes.ts'
 import type { MemberTable } from '../../src/core/membership/member-table.ts'
 import { effectiveQuorum } from '../../src/core/quorum/level.ts'
 import { type PartitionId, partitionId } from '../../src/core/ring/partition.ts'

@@ -9,8 +9,8 @@ export interface MembershipMutant extends Mutant {
   readonly search: readonly string[]
 }
 
-const REPLACEMENTS = 'core/membership/replacements.ts'
-const VERDICT = 'server/node/membership/verdict.ts'
+const REPLACEMENTS = 'core/removal/replacements.ts'
+const VERDICT = 'core/removal/verdict.ts'
 
 const REMOVAL_IS_STORED = [
   edit(REPLACEMENTS, "by.membersWithout('writeOffs').every((name) => name === dead)", 'false'),
@@ -73,7 +73,7 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
     guarantee: 'G24',
     rule: 2,
     search: ['--members', '3', '--levels', '3'],
-    edits: [edit('dynamo/cluster/removal-check.ts', 'reaches(name) || ', '')],
+    edits: [edit('core/removal/check.ts', 'reaches(name) || ', '')],
   },
   {
     name: 'node-serves-despite-disputed-removal',
@@ -88,7 +88,7 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
       '5',
       ...first('remove a, through c, which dies before it tells the others'),
     ],
-    edits: [edit('core/membership/disputed-removal.ts', 'namedAt === own.layouts.length', 'false')],
+    edits: [edit('core/removal/disputes.ts', 'namedAt === own.layouts.length', 'false')],
   },
   {
     name: 'plan-hides-removal',

@@ -37,20 +37,18 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'waiting-removal-is-unguarded',
     guarantee: 'G24',
-    edits: [edit('server/node/membership/verdict.ts', '!pending.every(isForced)', 'false'), NO_SYNC_WITH_REMOVED],
+    edits: [edit('core/removal/verdict.ts', '!pending.every(isForced)', 'false'), NO_SYNC_WITH_REMOVED],
   },
   { name: 'late-removal-skips-its-member', guarantee: 'G24', edits: [NO_SYNC_WITH_REMOVED] },
   {
     name: 'removed-host-blocks-removal',
     guarantee: 'G5',
-    edits: [
-      edit('server/node/membership/removal-obstacles.ts', 'givenUp.has(name) || isJoining(name)', 'isJoining(name)'),
-    ],
+    edits: [edit('core/removal/obstacles.ts', 'givenUp.has(name) || isJoining(name)', 'isJoining(name)')],
   },
   {
     name: 'dead-joining-host-blocks-removal',
     guarantee: 'G5',
-    edits: [edit('server/node/membership/removal-obstacles.ts', ' || isJoining(name))', ')')],
+    edits: [edit('core/removal/obstacles.ts', ' || isJoining(name))', ')')],
   },
   {
     name: 'cut-off-node-creates-bucket',

@@ -1,5 +1,4 @@
-// How one member adds its proposals to the member table, and what it takes from the table of a member that is being
-// removed.
+// How one member adds its proposals to the member table.
 
 import type { Feature } from '../feature-levels.ts'
 import type { Change } from './changes.ts'
@@ -32,16 +31,4 @@ export function withOverdueRemovals(table: MemberTable, by: Proposer): MemberTab
   let after = table
   for (const removal of table.transitions.overdueRemovals) after = withProposal(after, by, removal)
   return after.revision === table.revision ? table : after
-}
-
-/**
- * A removed member serves a sync only under the same table, so what it alone knows must be taken over. `self` publishes
- * that as its own proposal, provided that it may still make one and that it includes no agreement.
- */
-export function withNewsOfRemoved(table: MemberTable, self: string, theirs: MemberTable): MemberTable {
-  const merged = table.merge(theirs)
-  if (merged === 'foreign-cluster' || merged.syncDigest === table.syncDigest) return table
-  const isSameTransition = merged.transitions.layouts.length === table.transitions.layouts.length
-  const mayAdopt = isSameTransition && table.transitions.mayExtend(self) && merged.transitions.mayExtend(self)
-  return mayAdopt ? merged : table
 }

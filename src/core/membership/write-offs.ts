@@ -1,5 +1,5 @@
 // When an operator replaces a member that is dead, the member is *written off* until it is seen again or the replacement is
-// cancelled. A write-off moves no data by itself, and is not part of any digest (see `replacements.ts`).
+// cancelled. A write-off moves no data by itself, and is not part of any digest (../removal/replacements.ts).
 
 import { MalformedBytes } from '../bytes.ts'
 

@@ -14,7 +14,7 @@ import { decodeFormationView, encodeFormationView, type FormationView } from '..
 import { ClusterFormation, type FormationStatus, type RefusedCandidate } from '../../core/membership/formation.ts'
 import type { Identity } from '../../core/membership/identity.ts'
 import type { ClusterParams, MemberTable } from '../../core/membership/member-table.ts'
-import { pendingRemovals } from '../../core/membership/replacements.ts'
+import { pendingRemovals } from '../../core/removal/replacements.ts'
 import { QuorateError } from '../../errors.ts'
 import type { Storage } from '../storage/storage.ts'
 import type { PeerPresence } from './admission.ts'

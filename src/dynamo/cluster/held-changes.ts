@@ -1,5 +1,5 @@
 // The changes that no operator requests: joins, and the weight or zone of a restarted node. Any change sets off the
-// pending removals (core/membership/replacements.ts), so while there is one, these changes are held here until the guard
+// pending removals (core/removal/replacements.ts), so while there is one, these changes are held here until the guard
 // has approved them (node/membership/change-review.ts).
 
 import type { Change } from '../../core/membership/changes.ts'

@@ -11,16 +11,10 @@ import { MalformedBytes } from '../../core/bytes.ts'
 import type { FormationView } from '../../core/membership/formation-view.ts'
 import type { Identity } from '../../core/membership/identity.ts'
 import { type Change, isChange } from '../../core/membership/changes.ts'
-import { isRemovalDisputed, namesInRemoval } from '../../core/membership/disputed-removal.ts'
+import { isRemovalDisputed, namesInRemoval, withNewsOfRemoved } from '../../core/removal/disputes.ts'
 import { type ClusterParams, MemberTable } from '../../core/membership/member-table.ts'
-import {
-  isHeard,
-  type Proposer,
-  withNewsOfRemoved,
-  withOverdueRemovals,
-  withProposal,
-} from '../../core/membership/proposals.ts'
-import { pendingRemovals, withCancellation, withRequest } from '../../core/membership/replacements.ts'
+import { isHeard, type Proposer, withOverdueRemovals, withProposal } from '../../core/membership/proposals.ts'
+import { pendingRemovals, withCancellation, withRequest } from '../../core/removal/replacements.ts'
 import { Ring } from '../../core/ring/ring.ts'
 import { invariant, QuorateError, reportIfBug } from '../../errors.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
@@ -194,7 +188,7 @@ export class Membership {
     return this.#table?.member(this.#self.name) !== undefined
   }
 
-  /** See `core/membership/disputed-removal.ts`. */
+  /** See `core/removal/disputes.ts`. */
   get isRemovalDisputed(): boolean {
     return this.#table !== null && isRemovalDisputed(this.#table.transitions, this.#self.name, this.#namedInRemovalAt)
   }

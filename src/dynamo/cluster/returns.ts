@@ -1,8 +1,8 @@
 // Notices when a member that was taken for dead is up again, so that its replacement becomes a handover
-// (core/membership/replacements.ts). A link that is up does not show that, because it may only not have timed out yet.
+// (core/removal/replacements.ts). A link that is up does not show that, because it may only not have timed out yet.
 // So the member must answer a probe that was sent after this node knew of the request.
 
-import { membersTakenForDead, withoutLeftoverRemovals, withReturns } from '../../core/membership/replacements.ts'
+import { membersTakenForDead, withoutLeftoverRemovals, withReturns } from '../../core/removal/replacements.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { Peers } from '../link/peers.ts'
 import type { Membership } from './membership.ts'

@@ -1,6 +1,7 @@
 // The interface that a running node offers to its front ends and to tests: `NodeApi` for what acts on the cluster, and
 // `StatusApi` for what reports on it.
 
+import type { Refusal } from '../../core/removal/verdict.ts'
 import type { Feature } from '../../core/feature-levels.ts'
 import type { BucketChange } from '../../dynamo/cluster/bucket-registry.ts'
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
@@ -53,23 +54,7 @@ export type MembersOutcome =
   | { readonly type: 'unknown-member'; readonly name: string }
   /** The change has an invalid member name or zone. */
   | { readonly type: 'bad-change'; readonly name: string }
-  /**
-   * `stays` names a member that could not be removed even by force. If it is null, `partitions` would lose too many
-   * primaries, counting the other members in `away`. `pending` names the members whose waiting removal the change
-   * would set off, if that is the cause. `returned` names those that are up, which is a cause by itself.
-   */
-  | {
-      readonly type: 'quorum-at-risk'
-      readonly partitions: number
-      readonly stays: string | null
-      readonly away: readonly string[]
-      readonly pending: readonly string[]
-      readonly returned: readonly string[]
-      /** Whether a `w` counted that a bucket no longer has. */
-      readonly hasLowerW?: boolean
-    }
-  | { readonly type: 'replacement-begun'; readonly name: string }
-  | UpgradeRequired
+  | Refusal
   | NotServing
 
 export type { BucketState, ChangesOptions, ChangesOutcome, NoSnapshot, ScriptRequest, WatchListener }

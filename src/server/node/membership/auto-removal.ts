@@ -6,17 +6,19 @@
 
 import type { Change } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
-import { membersGivenUp } from '../../../core/membership/replacements.ts'
+import { named } from '../../../core/name-list.ts'
+import { sleep } from '../../../support/ports/clock.ts'
+import { membersGivenUp } from '../../../core/removal/replacements.ts'
 import { Ring } from '../../../core/ring/ring.ts'
 import type { MemberPlan, Removal } from '../../../support/schemas/status.ts'
 import { guardedChange, pollConditions } from './change-guard.ts'
 import type { Components } from '../components.ts'
-import { planOf, type Prediction, withSetOff } from './member-changes.ts'
+import { planOf, type Prediction, withSetOff } from '../../../core/removal/prediction.ts'
 import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'
-import { hostsDespite, obstacleAmongMembers, obstacleInPlan, type Survey } from './removal-obstacles.ts'
+import { obstacleAmongMembers, obstacleInPlan, type Survey } from '../../../core/removal/obstacles.ts'
 import { pollAbsence, silenceIn, unsyncedWithout } from './survivor-sync.ts'
-import { named } from '../status/waits.ts'
+import { hostsDespite } from '../status/shared-hosts.ts'
 
 type Policy = NonNullable<NodeOptions['autoRemoval']>
 
@@ -91,7 +93,8 @@ export class AutoRemoval {
     const { buckets: settings } = await this.#parts.raisedQuorums.settingsToCount(this.#parts.links.members)
     const inputs = JSON.stringify([table.revision, changes, settings, [...conditions]])
     if (this.#planned?.inputs !== inputs) {
-      const plan = await planOf(table, withSetOff(table, changes), settings, conditions, this.#options.clock)
+      const pause = (): Promise<unknown> => sleep(this.#options.clock, 0)
+      const plan = await planOf(table, withSetOff(table, changes), settings, conditions, pause)
       this.#planned = { inputs, plan, ring: new Ring(table.transitions.layouts, table.params.partitions) }
     }
     const { plan, ring } = this.#planned

@@ -1,19 +1,20 @@
 // Carries out a request for a membership change, unless it could discard the last copy of a strict write. This file
-// gathers the facts, and `verdict.ts` decides.
+// gathers the facts, and core/removal/verdict.ts decides.
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
 // that other members are making at the same moment, and those that the change sets off.
 
 import { type Change, isChange, type MemberRemoval } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
+import { sleep } from '../../../support/ports/clock.ts'
 import type { MemberPlan } from '../../../support/schemas/status.ts'
 import type { MembersOutcome } from '../api.ts'
 import type { Components } from '../components.ts'
-import { type MemberCondition, setOffBy, unknownIn } from './member-changes.ts'
+import { type MemberCondition, setOffBy, unknownIn } from '../../../core/removal/prediction.ts'
 import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'
 import { unsyncedWithout } from './survivor-sync.ts'
 import { exchangeMemberTables } from './table-exchange.ts'
-import { isGuarded, judge, type Verdict } from './verdict.ts'
+import { isGuarded, judge, type Verdict } from '../../../core/removal/verdict.ts'
 import { waitsOf } from '../status/waits.ts'
 
 export interface GuardHooks {
@@ -63,7 +64,7 @@ export async function guardedChange(
   for (const name of table.names) if (others.has(subjectOf(name))) conditions.set(name, 'removed')
 
   const facts = { table, by: membership.proposer, conditions, up, buckets, isForced }
-  const verdict = await judge(facts, changes, options.clock)
+  const verdict = await judge(facts, changes, () => sleep(options.clock, 0))
   const plan: MemberPlan = { ...verdict.plan, unsynced }
   if (!isMade) return { type: 'ok', plan }
 

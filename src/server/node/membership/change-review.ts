@@ -4,11 +4,11 @@
 // members.
 
 import { isHeard } from '../../../core/membership/proposals.ts'
-import { dueRemovals, pendingRemovals } from '../../../core/membership/replacements.ts'
+import { dueRemovals, pendingRemovals } from '../../../core/removal/replacements.ts'
 import { guardedChange } from './change-guard.ts'
 import type { Components } from '../components.ts'
 import type { NodeOptions } from '../options.ts'
-import type { Verdict } from './verdict.ts'
+import type { Verdict } from '../../../core/removal/verdict.ts'
 
 export class ChangeReview {
   readonly #parts: Components

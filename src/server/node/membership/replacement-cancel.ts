@@ -7,7 +7,7 @@
 
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import type { Proposer } from '../../../core/membership/proposals.ts'
-import { membersGivenUp } from '../../../core/membership/replacements.ts'
+import { membersGivenUp } from '../../../core/removal/replacements.ts'
 import type { CancelOutcome } from '../api.ts'
 import type { Components } from '../components.ts'
 import type { NodeOptions } from '../options.ts'

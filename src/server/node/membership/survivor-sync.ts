@@ -1,6 +1,7 @@
 // Makes the remaining replicas sync with each other before a member is removed. A strict write may be on that member and
 // only one other, so without the sync a single lost disk during the removal would take its last copy.
 
+import type { MemberReport } from '../../../core/removal/obstacles.ts'
 import { sleep } from '../../../support/ports/clock.ts'
 import type { AbsenceReply } from '../../../support/protocol/removal-messages.ts'
 import type { Components } from '../components.ts'
@@ -24,7 +25,7 @@ export async function pollAbsence(
 }
 
 /** For how long none of the members that replied has heard from the absent ones. */
-export function silenceIn(replies: ReadonlyMap<string, AbsenceReply | null>): number {
+export function silenceIn(replies: ReadonlyMap<string, MemberReport | null>): number {
   return Math.min(...replies.values().map((reply) => reply?.silentMs ?? Infinity))
 }
 

@@ -28,6 +28,16 @@ export function hostsOf(members: readonly Member[]): ReadonlyMap<string, string>
   return new Map(byHost.values().flatMap((same) => same.map(({ name }) => [name, same[0]?.name ?? name] as const)))
 }
 
+/** The host of each member, although the addresses of those that are `gone` may be outdated. */
+export function hostsDespite(gone: readonly string[], members: readonly Member[]): ReadonlyMap<string, string> {
+  const live = members.filter(({ name }) => !gone.includes(name))
+  const inUse = new Set(live.map(({ peerAddress }) => peerAddress))
+  // A live member on the very same port has inherited the address, as containers do.
+  const byAddress = hostsOf(members.filter(({ name, peerAddress }) => !gone.includes(name) || !inUse.has(peerAddress)))
+  // The processes of a node are on one host, even if a dead one still has the node's earlier address.
+  return new Map(members.map(({ name }) => [name, byAddress.get(nodeNameOf(name)) ?? nodeNameOf(name)]))
+}
+
 export function sharedHosts(
   ring: Ring,
   members: readonly Member[],

@@ -2,11 +2,10 @@
 // is wrong, and the rest what to do.
 
 import type { Change } from '../../../core/membership/changes.ts'
-import { pendingRemovals } from '../../../core/membership/replacements.ts'
+import { named } from '../../../core/name-list.ts'
+import { pendingRemovals } from '../../../core/removal/replacements.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
-
-const NAMES_MAX = 3
 
 export function waitsOf(parts: StorageLayer & ControlPlane): string[] {
   const { clusterViewCache, links, reachability, bootstrap, resync, buckets, membership, removedMembers } = parts
@@ -48,11 +47,4 @@ function describeHeld({ type, name }: Change, removals: readonly Change[], isUp:
     ? 'which is up. Upgrade all members, and the replacement becomes a handover.'
     : 'which could lose writes. Start that member, or run "quorate cluster cancel". If it is gone for good, run "quorate cluster remove --force".'
   return [`${what} is waiting, because it would carry out the pending removal of ${removed}, ${why}`]
-}
-
-/** Lists the first few names, so that a text stays within the limit of a peer message. */
-export function named(names: readonly string[]): string {
-  const more = names.length - NAMES_MAX
-  const shown = more > 0 ? [...names.slice(0, NAMES_MAX), `${more} more`] : names
-  return shown.length > 1 ? `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}` : shown.join('')
 }

@@ -1,7 +1,7 @@
 // Which members count as one host when a dead one is to be removed.
 
 import { expect, test } from 'vitest'
-import { hostsDespite } from '../../../../src/server/node/membership/removal-obstacles.ts'
+import { hostsDespite } from '../../../../src/server/node/status/shared-hosts.ts'
 
 test.each([
   ['has inherited its address', '10.0.0.1:7481', 2],

@@ -1,16 +1,29 @@
 // Decides what stands in the way of removing a host automatically. Each function returns the first obstacle and what to
 // do about it, or null.
 
-import type { MemberTable } from '../../../core/membership/member-table.ts'
-import { membersGivenUp } from '../../../core/membership/replacements.ts'
-import { nodeNameOf } from '../../../core/ring/hosts.ts'
-import type { AbsenceReply } from '../../../support/protocol/removal-messages.ts'
-import type { MemberCondition, Prediction } from './member-changes.ts'
-import { hostsOf } from '../status/shared-hosts.ts'
-import { named } from '../status/waits.ts'
+import type { MemberTable } from '../membership/member-table.ts'
+import { membersGivenUp } from './replacements.ts'
+import { nodeNameOf } from '../ring/hosts.ts'
+import type { MemberCondition, Prediction } from './prediction.ts'
+import { named } from '../name-list.ts'
 
 /** Partitions differ in size, and stored data takes more space than its live bytes. */
 const ROOM_FACTOR = 1.25
+
+interface Room {
+  readonly dataBytes: number
+  readonly freeBytes: number
+}
+
+/** A member's reply to `ABSENCE` in `protocol/removal-messages.ts`, which describes the fields. */
+export interface MemberReport {
+  readonly silentMs: number
+  readonly syncedMs: number
+  readonly unreachable: readonly string[]
+  readonly memory: Room
+  /** Null without a disk, or if its size is unknown. */
+  readonly disk: Room | null
+}
 
 export interface Survey {
   readonly table: MemberTable
@@ -20,7 +33,7 @@ export interface Survey {
   readonly gone: readonly string[]
   /** The members that run a release without automatic removal. */
   readonly outdated: readonly string[]
-  readonly replies: ReadonlyMap<string, AbsenceReply | null>
+  readonly replies: ReadonlyMap<string, MemberReport | null>
   readonly conditions: ReadonlyMap<string, MemberCondition>
   readonly hostsMin: number
   readonly nMax: number
@@ -31,16 +44,6 @@ interface Rule {
   readonly applies: (name: string) => boolean
   readonly what: string
   readonly advice: string
-}
-
-/** The host of each member, although the addresses of those that are `gone` may be outdated. */
-export function hostsDespite(gone: readonly string[], members: MemberTable['members']): ReadonlyMap<string, string> {
-  const live = members.filter(({ name }) => !gone.includes(name))
-  const inUse = new Set(live.map(({ peerAddress }) => peerAddress))
-  // A live member on the very same port has inherited the address, as containers do.
-  const byAddress = hostsOf(members.filter(({ name, peerAddress }) => !gone.includes(name) || !inUse.has(peerAddress)))
-  // The processes of a node are on one host, even if a dead one still has the node's earlier address.
-  return new Map(members.map(({ name }) => [name, byAddress.get(nodeNameOf(name)) ?? nodeNameOf(name)]))
 }
 
 /** `members` are the unreachable members of one host. */

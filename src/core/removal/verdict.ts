@@ -1,28 +1,21 @@
-// Decides whether a request for a membership change may go ahead, from facts that `change-guard.ts` has gathered. It
-// asks no member and changes nothing, so that a search can try it in every state.
+// Decides whether a request for a membership change may go ahead, from facts that node/membership/change-guard.ts has
+// gathered.
 
-import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
-import type { Change, MemberRemoval } from '../../../core/membership/changes.ts'
-import type { MemberTable } from '../../../core/membership/member-table.ts'
-import type { Proposer } from '../../../core/membership/proposals.ts'
-import {
-  asLeave,
-  supersedes,
-  withDueRemovals,
-  withRequest,
-  withReturns,
-} from '../../../core/membership/replacements.ts'
-import type { Clock } from '../../../support/ports/clock.ts'
-import type { MemberPlan } from '../../../support/schemas/status.ts'
-import type { MembersOutcome } from '../api.ts'
+import type { BucketSettings } from '../membership/bucket-settings.ts'
+import type { Change, MemberRemoval } from '../membership/changes.ts'
+import type { MemberTable } from '../membership/member-table.ts'
+import type { Proposer } from '../membership/proposals.ts'
+import { asLeave, supersedes, withDueRemovals, withRequest, withReturns } from './replacements.ts'
 import {
   type MemberCondition,
   memberThatMustStay,
+  type Pause,
   planOf,
+  type Prediction,
   removesAllThatStay,
   setOffBy,
   withSetOff,
-} from './member-changes.ts'
+} from './prediction.ts'
 
 export interface GuardFacts {
   readonly table: MemberTable
@@ -36,10 +29,35 @@ export interface GuardFacts {
   readonly isForced: (removal: MemberRemoval) => boolean
 }
 
-type Refusal = Exclude<MembersOutcome, { readonly type: 'ok' }>
+export type Refusal =
+  /**
+   * `stays` names a member that could not be removed even by force. If it is null, `partitions` would lose too many
+   * primaries, counting the other members in `away`. `pending` names the members whose waiting removal the change
+   * would set off, if that is the cause. `returned` names those that are up, which is a cause by itself.
+   */
+  | {
+      readonly type: 'quorum-at-risk'
+      readonly partitions: number
+      readonly stays: string | null
+      readonly away: readonly string[]
+      readonly pending: readonly string[]
+      readonly returned: readonly string[]
+      /** Whether a `w` counted that a bucket no longer has. */
+      readonly hasLowerW?: boolean
+    }
+  | { readonly type: 'replacement-begun'; readonly name: string }
+  | { readonly type: 'upgrade-required'; readonly feature: string; readonly members: readonly string[] }
+  | { readonly type: 'not-serving'; readonly detail: string }
+
+/** A pending replacement that a change carries out as well. */
+interface SetOff {
+  readonly member: string
+  readonly with: string
+  readonly change: 'leave' | 'remove'
+}
 
 export interface Verdict {
-  readonly plan: Omit<MemberPlan, 'unsynced'>
+  readonly plan: Prediction & { readonly setsOff: readonly SetOff[] }
   /** Null if the change may go ahead. */
   readonly refusal: Refusal | null
   /**
@@ -50,7 +68,7 @@ export interface Verdict {
   readonly apply: (table: MemberTable, withChanges?: (table: MemberTable) => MemberTable) => MemberTable
 }
 
-export async function judge(facts: GuardFacts, request: readonly Change[], clock: Clock): Promise<Verdict> {
+export async function judge(facts: GuardFacts, request: readonly Change[], pause: Pause): Promise<Verdict> {
   const { by, conditions, up, buckets, isForced } = facts
   // A member that is up hands over its data, even if it was not when its replacement was requested.
   const changes = request.map((change) => (isReplacementOfAny(change, up) ? asLeave(change) : change))
@@ -65,7 +83,7 @@ export async function judge(facts: GuardFacts, request: readonly Change[], clock
   const pending = setOff.filter((change) => change.type === 'remove')
   const removed = [...requested, ...pending].map(({ name }) => name)
   const all = withSetOff(table, changes)
-  const prediction = await planOf(table, all, buckets, conditions, clock)
+  const prediction = await planOf(table, all, buckets, conditions, pause)
   const keepsLeavingMember = mayKeepLeavingMember(table, by.name, all)
   const stays = keepsLeavingMember ? null : memberThatMustStay(table, all)
   const isAtRisk = prediction.quorumsAtRisk > 0 && isGuarded(requested, pending, isForced)

@@ -10,10 +10,10 @@
 // removal, or a removal was added too late for the transition that needed it. Any change releases a waiting removal
 // (`readyChanges`), so it is turned into the intent when its member returns, or when that transition has ended.
 
-import { type Change, type Departure, isDeparture, type MemberRemoval } from './changes.ts'
-import type { MemberTable } from './member-table.ts'
-import { isHeard, type Proposer, withProposal } from './proposals.ts'
-import type { WriteOff } from './write-offs.ts'
+import { type Change, type Departure, isDeparture, type MemberRemoval } from '../membership/changes.ts'
+import type { MemberTable } from '../membership/member-table.ts'
+import { isHeard, type Proposer, withProposal } from '../membership/proposals.ts'
+import type { WriteOff } from '../membership/write-offs.ts'
 
 function writeOffOf(table: MemberTable, name: string): WriteOff | undefined {
   return table.transitions.writeOffs.get(table.storageOf(name) ?? '')

@@ -4,32 +4,42 @@
 // Invariant: unless something else changes meanwhile, the plan matches what will happen, because it uses the ring's own
 // placement code.
 
-import type { BucketSettings, Level } from '../../../core/membership/bucket-settings.ts'
-import { type Change, type Departure, replacementOf, removedBy, layoutAfter } from '../../../core/membership/changes.ts'
-import type { MemberTable } from '../../../core/membership/member-table.ts'
-import { dueRemovals, pendingRemovals } from '../../../core/membership/replacements.ts'
-import { effectiveQuorum } from '../../../core/quorum/level.ts'
-import { partitionId } from '../../../core/ring/partition.ts'
-import { Ring } from '../../../core/ring/ring.ts'
-import { type Clock, sleep } from '../../../support/ports/clock.ts'
-import type { MemberPlan } from '../../../support/schemas/status.ts'
+import type { BucketSettings, Level } from '../membership/bucket-settings.ts'
+import { type Change, type Departure, replacementOf, removedBy, layoutAfter } from '../membership/changes.ts'
+import type { MemberTable } from '../membership/member-table.ts'
+import { dueRemovals, pendingRemovals } from './replacements.ts'
+import { effectiveQuorum } from '../quorum/level.ts'
+import { partitionId } from '../ring/partition.ts'
+import { Ring } from '../ring/ring.ts'
 
 /** A member is `away` if it does not answer. It is `rebuilding` a lost storage, but not if it only receives partitions. */
 export type MemberCondition = 'complete' | 'resyncing' | 'rebuilding' | 'away' | 'removed'
 
-export type Prediction = Omit<MemberPlan, 'unsynced' | 'setsOff'>
+/** `MemberPlanJson` in `schemas/status.ts` describes the fields. */
+export interface Prediction {
+  readonly replicationFactors: readonly number[]
+  readonly homesMoved: number
+  readonly homes: number
+  readonly quorumsAtRisk: number
+  readonly away: readonly string[]
+  readonly needsForce: boolean
+  readonly members: readonly { readonly name: string; readonly before: number; readonly after: number }[]
+}
 
-/** Sums the plans for all replication factors in use, yielding to the event loop between them. */
+/** Lets the caller do other work during a long computation. */
+export type Pause = () => Promise<unknown>
+
+/** Sums the plans for all replication factors in use, with a pause between them. */
 export async function planOf(
   table: MemberTable,
   changes: readonly Change[],
   buckets: readonly BucketSettings[],
   conditions: ReadonlyMap<string, MemberCondition>,
-  clock: Clock,
+  pause: Pause,
 ): Promise<Prediction> {
   const plans: Prediction[] = []
   for (const [n, alike] of [...Map.groupBy(buckets, (bucket) => bucket.n)].sort(([a], [b]) => a - b)) {
-    if (plans.length > 0) await sleep(clock, 0)
+    if (plans.length > 0) await pause()
     plans.push(planOfFactor(table, changes, n, alike, conditions))
   }
   return plans.reduce(together)

@@ -1,0 +1,10 @@
+// Names members in a message for operators.
+
+const NAMES_MAX = 3
+
+/** Lists the first few names, so that a text stays within the limit of a peer message. */
+export function named(names: readonly string[]): string {
+  const more = names.length - NAMES_MAX
+  const shown = more > 0 ? [...names.slice(0, NAMES_MAX), `${more} more`] : names
+  return shown.length > 1 ? `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}` : shown.join('')
+}

@@ -1,0 +1,136 @@
+// Keeps an unforced removal from discarding the last copy of a write, however late it takes effect.
+//
+// The verdict on a request knows only the present. But a removal can wait for an earlier transition, or on the disk of a
+// node that stopped before it told the others. Meanwhile the member can return and take writes that no other has, in a
+// bucket with n=1 or w=1 that did not exist at the request.
+//
+// So every member checks again when a transition streams without the removed members. If they could hold all copies of a
+// write, it syncs with them before it acknowledges, as with a member that leaves, and waits for them if they are down.
+//
+// Buckets that are created after the check do not matter, because their writes go to the new replicas too. But a new
+// replica may lose its disk, or an added change may choose another. Both change the digest of the member table, so the
+// check is then repeated for those writes.
+
+import type { BucketSettings } from '../membership/bucket-settings.ts'
+import type { MemberRemoval } from '../membership/changes.ts'
+import type { MemberTable } from '../membership/member-table.ts'
+import type { Transitions } from '../membership/transitions.ts'
+import { holdersOfOnlyCopies } from '../quorum/cover.ts'
+import type { Ring } from '../ring/ring.ts'
+import type { RemovalNote, RemovalNotes } from './notes.ts'
+import { isStillForced } from './replacements.ts'
+
+/** What one member knows without asking another. */
+export interface RemovalView {
+  readonly self: string
+  readonly table: MemberTable
+  readonly notes: RemovalNotes
+  readonly reaches: (member: string) => boolean
+}
+
+/** What it knows once every participant has its table, and has sent its own notes and buckets. */
+export interface CheckFacts extends RemovalView {
+  readonly ring: Ring
+  readonly buckets: readonly BucketSettings[]
+}
+
+export interface CheckResult {
+  /** The removed members that this member has to sync with. */
+  readonly needed: readonly string[]
+  readonly notes: RemovalNotes
+}
+
+/** The removed members that this member must sync with before it acknowledges, unless a check finds that it need not. */
+export function awaitedRemoved({ self, table, notes }: RemovalView): readonly string[] {
+  return membersToCheck(table.transitions).filter((name) => name !== self && !notes.has(notNeeded(table, name)))
+}
+
+/** Whether an operator's force still counts for this removal. */
+export function countsAsForced({ table, notes }: RemovalView, removal: MemberRemoval): boolean {
+  return isStillForced(table, removal) && !notes.has(returned(removal))
+}
+
+/** Notes the removed members that are up, and drops obsolete notes. Apply it whenever the table or a link changes. */
+export function updatedNotes({ table, notes, reaches }: RemovalView): RemovalNotes {
+  const { transitions } = table
+  const forced = transitions.removals.filter(({ isForced, replacement }) => isForced && replacement !== undefined)
+  const returns = forced.filter(({ name }) => reaches(name)).map(returned)
+  const up = membersToCheck(transitions).filter(reaches)
+  const relevant = forced.map(returned)
+  for (const name of transitions.removed)
+    relevant.push(notNeeded(table, name), attemptNote('passed', table, name), attemptNote('up', table, name))
+  return notes.with([...returns, ...up.map((name) => attemptNote('up', table, name))]).among(relevant)
+}
+
+export function checkRemovals(facts: CheckFacts): CheckResult {
+  const { table, notes } = facts
+  const passed = membersToCheck(table.transitions).filter((name) => notes.has(attemptNote('passed', table, name)))
+  const neededAtFirst = membersToSyncWith(facts).filter((name) => !passed.includes(name))
+  const needed = [...neededAtFirst, ...holdersOfLateWrites(facts, passed)]
+  const findings: RemovalNote[] = []
+  for (const name of awaitedRemoved(facts)) {
+    if (needed.includes(name)) continue
+    findings.push(attemptNote('passed', table, name))
+    findings.push(notNeeded(table, name))
+  }
+  return { needed, notes: notes.with(findings) }
+}
+
+/**
+ * The first check. It finds the removed members that may hold the only copies of a write, and those that can hand over
+ * their data although only a replacement has named them.
+ *
+ * An operator who forces a removal accepts the loss of what it shares with the removals that are under way. That does
+ * not extend to a pending replacement which it merely sets off.
+ */
+function membersToSyncWith(facts: CheckFacts): readonly string[] {
+  const { table, ring, buckets, reaches } = facts
+  const removed = removedRingMembers(table.transitions)
+  const unforced = unforcedAmong(facts, removed)
+  const amongUnforced = holdersOfOnlyCopies(ring, buckets, unforced)
+  const amongAll = holdersOfOnlyCopies(ring, buckets, removed)
+  return removed.filter((name) => {
+    const isReplaced = removalsOf(table.transitions, name).every(({ replacement }) => replacement !== undefined)
+    if (!isReplaced) return amongUnforced.includes(name)
+    return reaches(name) || (unforced.includes(name) && amongAll.includes(name))
+  })
+}
+
+/** The repeated check. It finds the members that may have taken writes since they passed, which no other old replica has. */
+function holdersOfLateWrites(facts: CheckFacts, passed: readonly string[]): readonly string[] {
+  const { table, notes, ring, buckets } = facts
+  const wereUp = passed.filter((name) => notes.has(attemptNote('up', table, name)))
+  return holdersOfOnlyCopies(ring, buckets, unforcedAmong(facts, wereUp))
+}
+
+function unforcedAmong(view: RemovalView, members: readonly string[]): readonly string[] {
+  const { transitions } = view.table
+  return members.filter((name) => !removalsOf(transitions, name).some((removal) => countsAsForced(view, removal)))
+}
+
+/** A removal needs no check if an operator has given up its member's data for good. */
+function membersToCheck(transitions: Transitions): readonly string[] {
+  const isFinal = ({ isForced, replacement }: MemberRemoval): boolean => isForced && replacement === undefined
+  return removedRingMembers(transitions).filter((name) => !removalsOf(transitions, name).some(isFinal))
+}
+
+function removedRingMembers(transitions: Transitions): readonly string[] {
+  return [...transitions.removed].filter((name) => transitions.isBeingRemoved(name) && transitions.mayPropose(name))
+}
+
+function removalsOf({ removals }: Transitions, name: string): readonly MemberRemoval[] {
+  return removals.filter((removal) => removal.name === name)
+}
+
+function notNeeded({ digest }: MemberTable, name: string): RemovalNote {
+  return { type: 'not-needed', name, digest }
+}
+
+function attemptNote(type: 'passed' | 'up', { transitions }: MemberTable, name: string): RemovalNote {
+  const transition = transitions.layouts.length
+  return { type, attempt: { name, transition, cancellations: transitions.cancellationsOf(name) } }
+}
+
+function returned(removal: MemberRemoval): RemovalNote {
+  return { type: 'returned', removal }
+}
