@@ -1,9 +1,11 @@
 // The kinds of stored data that feature level 1 adds to a fixture: caches, atomic keys, counters, sets, maps, touches,
 // encoded values, keys written through the Redis port, and a bucket that was deleted and created again. Level 2 adds
 // values on disk, hashes, an ordered bucket and a cleared one. Level 3 adds Redis sets, sorted sets and binary keys, the
-// writes of a transaction, and a bucket that was created and cleared while a member was absent.
+// writes of a transaction, and a bucket that was created and cleared while a member was absent. Level 5 adds the
+// numbered writes of a client.
 
 import { gzipSync } from 'node:zlib'
+import { numberedKeyOf } from '../../src/dynamo/coordinator/idempotency.ts'
 import { RawClient } from '../../test/server/resp/raw-client.ts'
 import { type Answer, type CallOptions, kvPath } from '../harness/http-client.ts'
 import type { NodeProcess } from '../harness/node-process.ts'
@@ -33,6 +35,8 @@ export const DISK_BUCKETS: Readonly<Record<string, object>> = {
 }
 /** The live values that each call of `writeModeSamples` leaves in those buckets. */
 export const DISK_SAMPLES = 8
+/** Enough for a counter to forget the increments below its client's floor. */
+const NUMBERED_WRITES = 40
 const JSON_TYPE = { 'content-type': 'application/json' }
 
 /** Returns the paths of the keys. `redisNode` serves the Redis port. */
@@ -88,6 +92,16 @@ export async function writeModeSamples(
       await send('DELETE', at(bucket, key))
     }
     await post(at(bucket, 'created-again'), operation, second)
+  }
+
+  for (const bucket of level >= 5 ? ['atomic', 'counter'] : []) {
+    const path = at(bucket, 'numbered')
+    const headersOf = (number: number) => ({
+      ...JSON_TYPE,
+      'idempotency-key': numberedKeyOf({ client: '0123456789abcdef', number, floor: number }),
+    })
+    for (let number = 1; number <= NUMBERED_WRITES; number++)
+      await post(path, 'increment', { by: 1 }, headersOf(number))
   }
 
   // A deletion needs every member.

@@ -12,6 +12,7 @@ import { addMetrics } from './metrics.ts'
 import { probeModeCommands, probeModes } from './modes.ts'
 import { addOpenApi } from './openapi.ts'
 import { observeClient } from './package.ts'
+import { ALLOWED_ORIGIN, probeOtherOrigin } from './origins.ts'
 import { NodeProbe } from './probe.ts'
 import { probeRedis, probeSentinel } from './redis.ts'
 import { probeAdministration, probeClientCommands, probeKeys } from './requests.ts'
@@ -41,6 +42,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   first.start(
     ...(hasModes ? ['--resp-port', String(first.respPort), '--resp-databases', '1=cache'] : []),
     ...(level >= 3 ? ['--sentinel-port', String(first.sentinelPort)] : []),
+    ...(level >= 5 ? ['--allowed-origins', ALLOWED_ORIGIN] : []),
   )
   const listens = async () => (await cluster.http.tryCall(first.url, 'GET', '/healthz')) !== null
   await until(() => `${first.name} listens; its log ends:\n${first.logTail()}`, listens, WITHIN_MS)
@@ -72,6 +74,7 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
     await probeRepairSwitches(probe)
     await probe.get('/readyz?joined=true')
   }
+  if (level >= 5) await probeOtherOrigin(probe)
   await observeStatus()
 
   // One node is down: writes leave hints, and a change of members waits for that node.
