@@ -7,7 +7,7 @@ import { keyHash, partitionOfHash } from '../core/ring/key-hash.ts'
 import { DEFAULT_BUCKET } from '../core/membership/bucket-settings.ts'
 import { onBug } from '../errors.ts'
 import type { Logger } from '../support/telemetry/log.ts'
-import { checkBounds } from './checkers/bounds.ts'
+import { checkBounds, NODE_PENDING_BYTES_MAX } from './checkers/bounds.ts'
 import { Client } from './clients/client.ts'
 import { describeError } from './describe.ts'
 import { effectsIn } from './effects.ts'
@@ -155,6 +155,7 @@ class SeedRun {
         endedActorsMax: plan.endedActorsMax,
         // A key of the ledger takes too few increments for the usual threshold.
         surveyAttemptsPerMember: 0,
+        pendingBytesMax: NODE_PENDING_BYTES_MAX,
         ...plan.files,
         ...plan.valueLimits,
       },

@@ -19,6 +19,7 @@ export function mergeFitsOnDisk(
   isFromFullSync: boolean = false,
 ): boolean {
   if (record === null || !changed) return true
+  if (space.isQueueFull) return false
 
   // If only the causal context changes, the whole record is still logged again.
   const changesOnlyContext = !stored && record.versions.length === before?.versions.length

@@ -7,10 +7,6 @@ import type { Logger } from '../../support/telemetry/log.ts'
 import type { DiskBudget, DiskMetrics } from './disk-budget.ts'
 import type { MemoryBudget, MemoryMetrics } from './memory-budget.ts'
 
-/**
- * The most bytes that may wait for the disk. Beyond it writes are refused, so that a slow disk cannot exhaust memory.
- */
-const PENDING_BYTES_MAX = 128 << 20
 const CHECK_AGAIN_MS = 1000
 
 /** Which limits are exceeded. The keys are public: they appear in `fullReason`. */
@@ -53,6 +49,7 @@ export interface CapacityOptions {
   /** Null for an in-memory storage. */
   readonly disk: DiskBudget | null
   readonly wal: () => { readonly pendingBytes: number; readonly isOutOfSpace: boolean }
+  readonly pendingBytesMax: number
   readonly isStarved: () => boolean
   /** Called before each periodic check. */
   readonly onChecked: () => void
@@ -80,7 +77,7 @@ export class Capacity {
       memory.isFullAt(now) ||
       isExhausted() ||
       disk?.isFullAt(now) === true ||
-      wal.pendingBytes > PENDING_BYTES_MAX ||
+      wal.pendingBytes > this.#options.pendingBytesMax ||
       wal.isOutOfSpace ||
       isStarved()
     if (isFull) this.#checkAgain()
@@ -97,7 +94,7 @@ export class Capacity {
       disk: disk?.isFullAt(now) === true,
       log: wal.isOutOfSpace,
       checkpoint: isStarved(),
-      pace: wal.pendingBytes > PENDING_BYTES_MAX,
+      pace: wal.pendingBytes > this.#options.pendingBytesMax,
     }
   }
 
@@ -118,7 +115,7 @@ export class Capacity {
     const { logger, memory, disk } = this.#options
     const { pendingBytes } = this.#options.wal()
     // Wait until the backlog has halved before logging the recovery, so that a lagging disk does not flood the log.
-    if (!isFull && pendingBytes > PENDING_BYTES_MAX / 2) return
+    if (!isFull && pendingBytes > this.#options.pendingBytesMax / 2) return
     this.#loggedFull = isFull
     const metrics = { memory: memory.metrics, ...(disk && { disk: disk.metrics }), pendingBytes }
     if (!isFull) return logger.info(metrics, 'the storage has space again')

@@ -22,7 +22,13 @@ export type Shortage = 'disk' | 'memory'
 const ALLOCATED_PER_BYTE = 1.1
 /** Eviction keeps the data below this, which leaves a margin in the arena's address space. */
 const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
-const BACKLOG_BYTES = 8 << 20
+
+/** The default of `StorageOptions.pendingBytesMax`. */
+export const PENDING_BYTES_MAX: number = 128 << 20
+/** At this share of that limit, the writers that can wait do so. */
+const BACKLOGGED_SHARE = 1 / 16
+/** Deletes and repair go on in a full storage, up to this share of that limit. */
+const QUEUE_FULL_SHARE = 1.25
 
 /** The parts of a storage that write files. Each is null in an in-memory storage, and until `Storage.open` starts it. */
 export interface FileWriters {
@@ -39,6 +45,7 @@ export interface StorageSpaceOptions {
   /** Null for an in-memory storage. */
   readonly disk: DiskBudget | null
   readonly writers: FileWriters
+  readonly pendingBytesMax: number
 }
 
 export class StorageSpace {
@@ -48,6 +55,7 @@ export class StorageSpace {
   readonly #memory: MemoryBudget
   readonly #disk: DiskBudget | null
   readonly #writers: FileWriters
+  readonly #pendingBytesMax: number
 
   constructor(options: StorageSpaceOptions) {
     this.#clock = options.clock
@@ -56,6 +64,7 @@ export class StorageSpace {
     this.#memory = options.memory
     this.#disk = options.disk
     this.#writers = options.writers
+    this.#pendingBytesMax = options.pendingBytesMax
   }
 
   /** Whether new data must be refused: a budget is used up, or the disk is full or does not keep up. */
@@ -82,11 +91,12 @@ export class StorageSpace {
 
   /**
    * Whether the disk can take a record or hint that holds `bytes` of values in place of `heldBytes`, which is null if
-   * it frees nothing. Values in files count for neither. A delete that frees something always fits.
+   * it frees nothing. Values in files count for neither. A delete that frees something needs no room.
    */
   fitsOnDisk(bytes: number, heldBytes: number | null, isRemoval: boolean, isSynced: boolean = false): boolean {
     const disk = this.#disk
     if (disk === null) return true
+    if (this.isQueueFull) return false
     // The check is made for its effect: it renews what is known of the free space.
     disk.isFullAt(this.#clock.monotonic())
     if (bytes <= disk.roomBytes) return true
@@ -125,8 +135,16 @@ export class StorageSpace {
 
   /** Whether the WAL lags so far that even writes without an fsync must wait, or they would fill its queue. */
   get isBacklogged(): boolean {
-    const pendingBytes = this.#writers.wal()?.pendingBytes ?? 0
-    return pendingBytes > BACKLOG_BYTES
+    return this.#pendingBytes > BACKLOGGED_SHARE * this.#pendingBytesMax
+  }
+
+  /** Whether so much waits for the disk that no record or hint may change, not even by a delete. */
+  get isQueueFull(): boolean {
+    return this.#pendingBytes > QUEUE_FULL_SHARE * this.#pendingBytesMax
+  }
+
+  get #pendingBytes(): number {
+    return this.#writers.wal()?.pendingBytes ?? 0
   }
 
   /** Work that removes records in bulk waits here between its slices, so that its WAL entries cannot fill the disk. */

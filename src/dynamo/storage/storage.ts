@@ -36,7 +36,7 @@ import type { Memtable, MemtableEntry } from './memtable.ts'
 import { MeteredDisk } from './metered-disk.ts'
 import { recover, type Recovered } from './recovery.ts'
 import { Capacity } from './capacity.ts'
-import { type FileWriters, StorageSpace } from './storage-space.ts'
+import { type FileWriters, PENDING_BYTES_MAX, StorageSpace } from './storage-space.ts'
 import { StorageState } from './storage-state.ts'
 import { StorageStatus } from './storage-status.ts'
 import type { Recourse } from './value-reader.ts'
@@ -60,6 +60,8 @@ export interface StorageOptions extends Partial<ValueLimits> {
   /** Bytes of overwritten records that may always stay in memory, capped by `DEAD_SHARE_MAX`. Defaults to 0. */
   readonly deadBytesMin?: number
   readonly hintBytesMax: number
+  /** The storage is full while more than this waits for the disk, so that a slow disk cannot exhaust memory. */
+  readonly pendingBytesMax?: number
   /** The budget for the process's resident memory. Without `processMemory` it covers only keys, records and hints. */
   readonly bytesMax: number
   /** The budget for the data directory. If null or omitted, only the file system limits it. */
@@ -134,7 +136,7 @@ export class Storage {
     memory: MemoryBudget,
     disk: DiskBudget | null,
   ) {
-    const { clock, logger } = options
+    const { clock, logger, pendingBytesMax = PENDING_BYTES_MAX } = options
     this.identity = identity
     this.recovery = recovery
     this.#options = options
@@ -147,6 +149,7 @@ export class Storage {
       disk,
       isExhausted: () => state.memtable.addressesUsed >= 1,
       wal: () => this.#wal ?? NO_WAL,
+      pendingBytesMax,
       isStarved: () => this.#checkpoints?.starved === true,
       // Stale files may need a checkpoint to free them even though nothing is being written.
       onChecked: () => this.#checkpoints?.consider(),
@@ -157,7 +160,7 @@ export class Storage {
       checkpoints: () => this.#checkpoints,
       values: () => this.values,
     }
-    this.space = new StorageSpace({ clock, state, capacity, memory, disk, writers })
+    this.space = new StorageSpace({ clock, state, capacity, memory, disk, writers, pendingBytesMax })
     this.status = new StorageStatus(state, capacity, writers)
     const nextLsn = (): Lsn => this.lastLsn + 1
     state.hints.attach({

@@ -10,6 +10,7 @@ import type { Clock } from '../../support/ports/clock.ts'
 import type { Disk } from '../../support/ports/disk.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Transport } from '../../support/ports/transport.ts'
+import { PENDING_BYTES_MAX } from '../../dynamo/storage/storage-space.ts'
 import { DEFAULT_VALUE_LIMITS } from '../../dynamo/storage/value-store.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import type { Tracer } from '../../support/telemetry/tracer.ts'
@@ -99,6 +100,7 @@ export const DEFAULT_LIMITS = {
   diskBytesMax: null as number | null,
   /** How many of the node's processes share the file system. */
   diskSharers: 1,
+  pendingBytesMax: PENDING_BYTES_MAX,
   segmentBytesMax: 64 << 20,
   checkpointBytesMin: 16 << 20,
   /** Overwritten data up to this size may always stay in memory, because compacting less is not worth the cost. */

@@ -4,6 +4,9 @@ import { numberOf } from '../../dynamo/storage/file-header.ts'
 import { DEFAULT_VALUE_LIMITS } from '../../dynamo/storage/value-store.ts'
 import type { World } from '../world.ts'
 
+/** The nodes' own limit on what waits for a disk. A seed writes too little to reach the default. */
+export const NODE_PENDING_BYTES_MAX: number = 1 << 20
+
 /** The bounds are about six times the highest values in hundreds of seeds, so only a leak reaches them. */
 const PENDING_BYTES_MAX = 3 << 19
 const IN_FLIGHT_MAX = 150
