@@ -287,8 +287,11 @@ const etags: Harness = harness<ReturnType<typeof parseEntityTags>>({
   isDeclared: isRefused,
   read: (bytes) => {
     const text = fieldText(bytes)
-    judgeConditions({ 'if-none-match': text, 'if-match': text }, { etag: 'a', lastModifiedMs: 0 })
-    judgeConditions({ 'if-modified-since': text }, { etag: 'a', lastModifiedMs: 0 })
+    judgeConditions(
+      { 'if-none-match': text, 'if-match': text },
+      { etag: 'a', lastModifiedMs: 0, isUnchangedSince: () => true },
+    )
+    judgeConditions({ 'if-modified-since': text }, { etag: 'a', lastModifiedMs: 0, isUnchangedSince: () => true })
     const tokens = parseEntityTags(text)
     if (tokens === null) throw new Refused('invalid entity tags')
     return tokens

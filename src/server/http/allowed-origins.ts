@@ -22,6 +22,13 @@ const GRANTED: FastifyCorsOptions = {
 }
 const NOT_GRANTED: FastifyCorsOptions = { origin: false }
 
+const embeddedByAllowedPages = new WeakSet<IncomingMessage>()
+
+/** The request of a `<script>` or `<link>` element has no `Origin`, and names its page only in `Referer`. */
+export function isEmbeddedByAllowedPage(request: IncomingMessage): boolean {
+  return embeddedByAllowedPages.has(request)
+}
+
 export class AllowedOrigins {
   readonly #origins: ReadonlySet<string>
 
@@ -37,6 +44,9 @@ export class AllowedOrigins {
 
   /** Lets an allowed page read the response and all of its headers. */
   share(request: FastifyRequest, { raw: response }: FastifyReply): void {
+    const { referer } = request.headers
+    if (referer !== undefined && this.#origins.has(URL.parse(referer)?.origin ?? ''))
+      embeddedByAllowedPages.add(request.raw)
     if (!this.allows(request.raw)) return
     response.setHeader('access-control-allow-origin', request.headers.origin ?? '')
     response.setHeader('access-control-expose-headers', '*')

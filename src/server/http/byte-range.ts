@@ -36,5 +36,7 @@ export function selectRange(
 function isCurrent(ifRange: string | string[] | undefined, validators: Validators): boolean {
   if (ifRange === undefined) return true
   const tag = /^"([^"]*)"$/.exec(String(ifRange))?.[1]
-  return tag === undefined ? ifRange === formatHttpDate(validators.lastModifiedMs) : isNamed(validators, tag)
+  if (tag !== undefined) return isNamed(validators, tag)
+  const date = formatHttpDate(validators.lastModifiedMs)
+  return ifRange === date && validators.isUnchangedSince(Date.parse(date))
 }

@@ -2,6 +2,7 @@
 // tag list is an error, while a malformed date is ignored (section 13.1.3).
 
 import type { IncomingHttpHeaders } from 'node:http'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { quoted } from './wording.ts'
 
 export interface EntityTag {
@@ -48,7 +49,7 @@ export function whyPreconditionFailed(
   if (tags === null) {
     return isWrite
       ? `If-None-Match: * failed: ${PRESENT[subject]}`
-      : `the ${subject} was written after the date in If-Unmodified-Since`
+      : `the ${subject} may have changed after the date in If-Unmodified-Since; If-Match is exact`
   }
   if (isWrite && headers['if-none-match'] !== undefined)
     return 'If-Match and If-None-Match: * cannot both hold; send only one of them'
@@ -91,6 +92,34 @@ export interface Validators {
   /** Maps the entity tags of duplicate write attempts to the canonical tag. */
   readonly aliases?: ReadonlyMap<string, string> | undefined
   readonly lastModifiedMs: number
+  /** Whether the resource is known not to have changed after the second of this HTTP date. */
+  readonly isUnchangedSince: (dateMs: number) => boolean
+}
+
+/**
+ * `Last-Modified` is the time of the latest write that is shown, and a key can change without a later write. An expiry
+ * may uncover an older sibling, so there the date must be the value's own. A counter, set or map changes when an earlier
+ * write arrives late or expires, and its date then stays the same.
+ */
+export function isUnchangedSince(
+  dateMs: number,
+  mode: BucketSettings['conflict'],
+  modifiedMs: number,
+  nowMs: number,
+): boolean {
+  if (dateMs > nowMs) return true
+  const shownDateMs = Math.floor(modifiedMs / 1000) * 1000
+  switch (mode) {
+    case 'lww':
+    case 'atomic':
+      return shownDateMs <= dateMs
+    case 'siblings':
+      return shownDateMs === dateMs
+    case 'counter':
+    case 'set':
+    case 'map':
+      return false
+  }
 }
 
 export function isNamed({ etag, aliases }: Validators, tag: string): boolean {
@@ -110,14 +139,13 @@ export type Verdict = 'send' | 'not-modified' | 'not-modified-since' | 'precondi
 export function judgeConditions(headers: IncomingHttpHeaders, validators: Validators): Verdict {
   const ifMatch = headers['if-match']
   const ifNoneMatch = headers['if-none-match']
-  const seconds = Math.floor(validators.lastModifiedMs / 1000)
   if (ifMatch !== undefined) {
     const tags = parseEntityTags(ifMatch)
     if (tags === null) return 'malformed'
     if (tags !== '*' && !tags.some((t) => !t.weak && isNamed(validators, t.tag))) return 'precondition-failed'
   } else if (headers['if-unmodified-since'] !== undefined) {
     const date = parseHttpDate(headers['if-unmodified-since'])
-    if (date !== null && seconds * 1000 > date) return 'precondition-failed'
+    if (date !== null && !validators.isUnchangedSince(date)) return 'precondition-failed'
   }
   if (ifNoneMatch !== undefined) {
     const tags = parseEntityTags(ifNoneMatch)
@@ -127,7 +155,7 @@ export function judgeConditions(headers: IncomingHttpHeaders, validators: Valida
   }
   if (headers['if-modified-since'] !== undefined) {
     const date = parseHttpDate(headers['if-modified-since'])
-    if (date !== null && seconds * 1000 <= date) return 'not-modified-since'
+    if (date !== null && validators.isUnchangedSince(date)) return 'not-modified-since'
   }
   return 'send'
 }

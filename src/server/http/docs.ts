@@ -30,6 +30,14 @@ export function problemDocs(...codes: readonly ProblemCode[]): Record<number, Re
   return docs
 }
 
+/** Adds the receipt's headers to each response. */
+export function withReceipts(docs: Record<number, ResponseDoc>): Record<number, ResponseDoc> {
+  const receipt = headerDocs('Quorate-Receipt', 'Quorate-Explain')
+  return Object.fromEntries(
+    Object.entries(docs).map(([status, doc]) => [status, { ...doc, headers: { ...receipt, ...doc.headers } }]),
+  )
+}
+
 /** The headers that problem responses carry on every route, by status. */
 const PROBLEM_HEADERS: Readonly<Record<number, readonly AnswerHeader[]>> = {
   401: ['WWW-Authenticate'],
@@ -112,6 +120,7 @@ const ALL = {
   Allow: text('The methods that the route supports.'),
   'Accept-Encoding': text('The content codings that the route accepts. Sent if the request had another.'),
   'X-Content-Type-Options': text('`nosniff`.'),
+  'Cross-Origin-Resource-Policy': text('`same-origin` for a script or style sheet, unless an allowed origin loads it.'),
   'Content-Security-Policy': text('A sandbox, so that a stored page runs no scripts on the node’s origin.'),
 }
 

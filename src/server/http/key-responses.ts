@@ -17,8 +17,9 @@ import type {
   WatchResult,
 } from '../service/requests.ts'
 import { varyingBy } from './allowed-origins.ts'
+import { isEmbeddedByAllowedPage } from './allowed-origins.ts'
 import { selectRange } from './byte-range.ts'
-import { formatHttpDate, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
+import { formatHttpDate, isUnchangedSince, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
 import { problemOfFailure, problemOfMiss } from './failures.ts'
 import { type HttpKeyRequest, keyPath } from './key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
@@ -31,6 +32,7 @@ import {
   addVersionHeaders,
   asBuffer,
   type HeaderList,
+  isCode,
   lastModifiedMs,
   type LiveVersion,
   newestOf,
@@ -105,7 +107,13 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
     return problemResponse(headers, { code: 'not-found', detail })
   }
   // Preconditions apply only if the response would be a 200 (RFC 9110, section 13.2.1).
-  const validators = { etag, aliases, lastModifiedMs: modifiedMs }
+  const validators = {
+    etag,
+    aliases,
+    lastModifiedMs: modifiedMs,
+    isUnchangedSince: (dateMs: number) =>
+      isUnchangedSince(dateMs, node.getBucket(request.params.bucket).settings.conflict, modifiedMs, node.nowMs()),
+  }
   switch (judgeConditions(request.headers, validators)) {
     case 'send': {
       const { length } = version.content.bytes
@@ -119,6 +127,8 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
         return problemResponse(headers, { code: 'range-not-satisfiable', detail })
       }
       addStateHeaders(headers, context, versions.length, etag, modifiedMs)
+      if (isCode(version) && !isEmbeddedByAllowedPage(request.raw))
+        headers.push('cross-origin-resource-policy', 'same-origin')
       if (range === null) return versionResponse(headers, version)
       addVersionHeaders(headers, version)
       headers.push('content-range', `bytes ${range.first}-${range.last}/${length}`)

@@ -46,6 +46,14 @@ export function addSandbox(headers: HeaderList): void {
   headers.push('content-security-policy', "sandbox; default-src 'none'; style-src 'unsafe-inline'")
 }
 
+/**
+ * Whether a browser would run the value as a script or apply it as a style sheet, which shows its content to the page
+ * that loads it. With `nosniff` that needs `text/css` or a JavaScript type, and all of those have `script` in their name.
+ */
+export function isCode({ content }: LiveVersion): boolean {
+  return /(?:^|,)\s*(?:text|application)\/[\w-]*(?:script|css)/i.test(content.contentType)
+}
+
 /** Throws if the stored metadata is not valid in a header, which the service prevents when it accepts a write. */
 export function addVersionHeaders(headers: HeaderList, { content, expiresAtMs, dot }: LiveVersion): void {
   headers.push('quorate-version', formatDot(dot))

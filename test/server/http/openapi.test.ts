@@ -452,3 +452,8 @@ describe('booleans, replica counts and modes', () => {
     expect((await app.inject('/v1/kv/spellings?r=0')).json()).toMatchObject({ code: 'bad-quorum' })
   })
 })
+
+test('a failed transaction documents its receipt', async () => {
+  const { responses } = (await openApi()).paths['/v1/transactions/{bucket}']!['post']!
+  for (const status of [404, 412, 503, 507]) expect(responses[status]?.headers).toHaveProperty('Quorate-Receipt')
+})

@@ -167,3 +167,51 @@ describe('multipart/mixed', () => {
       expect(await typeFor(accept)).toBe('application/json')
   })
 })
+
+describe('conditions on a date', () => {
+  const statusesAt = async (date: string) => [
+    (await get({ 'if-modified-since': date })).statusCode,
+    (await get({ 'if-unmodified-since': date })).statusCode,
+    (await get({ 'if-range': date, range: 'bytes=0-0' })).statusCode,
+  ]
+
+  test('a sibling that an expiry uncovers has changed', async () => {
+    await put('older')
+    clock.nowMs += 5000
+    await put('newer', { 'quorate-ttl': '2' })
+    const { headers } = await get({}, '?resolve=newest')
+    clock.nowMs += 5000
+    expect(await statusesAt(String(headers['last-modified']))).toEqual([200, 412, 200])
+    expect(await statusesAt(String((await get()).headers['last-modified']))).toEqual([304, 200, 206])
+  })
+
+  test('no past date vouches for a merged value', async () => {
+    await node.putBucket('b', { conflict: 'counter' })
+    await app.inject({ method: 'POST', url: `${URL}/increment` })
+    clock.nowMs += 5000
+    expect(await statusesAt(String((await get()).headers['last-modified']))).toEqual([200, 412, 200])
+  })
+
+  test('any later date vouches for the last write of an lww key', async () => {
+    await node.putBucket('b', { conflict: 'lww' })
+    await put('only')
+    clock.nowMs += 5000
+    expect(await statusesAt(new Date(clock.nowMs - 2000).toUTCString())).toEqual([304, 200, 200])
+  })
+})
+
+test.each([
+  ['text/javascript', 'same-origin'],
+  ['Application/X-ECMAScript; charset=utf-8', 'same-origin'],
+  ['image/png, text/jscript', 'same-origin'],
+  ['text/css', 'same-origin'],
+  ['image/png; name=script', undefined],
+])('a value of type %s has the resource policy %s, except for an allowed page', async (type, policy) => {
+  await app.close()
+  app = await buildHttpApp({ node, logger: null, allowedOrigins: ['https://app.example'] })
+  await put('secret = 1', { 'content-type': type })
+  const policyOf = async (headers: Headers) => (await get(headers)).headers['cross-origin-resource-policy']
+  for (const headers of [{}, { referer: 'https://other.example/' }, { range: 'bytes=0-3' }])
+    expect(await policyOf(headers)).toBe(policy)
+  expect(await policyOf({ referer: 'https://app.example/page' })).toBeUndefined()
+})

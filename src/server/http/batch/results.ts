@@ -112,7 +112,9 @@ function foundResult({ space }: ResultScope, asked: Asked, resolves: boolean, fo
     const siblings = describeSiblings(request.bucket, request.key, versions, Infinity, space.format.valueField)
     return { status: 300, context, etag, siblingCount, siblings }
   }
-  switch (judgeConditions(conditions, { etag: found.etag, aliases, lastModifiedMs: 0 })) {
+  switch (
+    judgeConditions(conditions, { etag: found.etag, aliases, lastModifiedMs: 0, isUnchangedSince: () => false })
+  ) {
     case 'send': {
       const version = newestOf(versions)
       const { bytes } = version.content

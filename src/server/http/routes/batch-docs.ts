@@ -7,7 +7,7 @@ import { TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX } from '../../service/limits.
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUE_BYTES_MAX } from '../batch/limits.ts'
 import { OPERATIONS } from '../batch/operations.ts'
 import { BATCH_ONLY_FIELDS, TRANSACTION_OPERATIONS } from '../batch/transaction.ts'
-import { COMMON_PROBLEMS, headerDocs, problemDocs } from '../docs.ts'
+import { COMMON_PROBLEMS, headerDocs, problemDocs, withReceipts } from '../docs.ts'
 import { requestSchemas } from '../options.ts'
 import { BucketPath, OPERATION_FIELDS, SiblingJson, VERSION_FIELDS } from '../schemas.ts'
 
@@ -116,27 +116,29 @@ export const TRANSACTION_SCHEMA: FastifySchema = {
       headers: headerDocs('Quorate-Receipt', 'Quorate-Explain'),
       content: inBothFormats(CommittedJson),
     },
-    ...problemDocs(
-      ...BODY_PROBLEMS,
-      'bad-key',
-      'bad-context',
-      'not-found',
-      'no-such-bucket',
-      'wrong-bucket-mode',
-      'upgrade-required',
-      'not-an-integer',
-      'integer-overflow',
-      'precondition-failed',
-      'transaction-too-large',
-      'value-too-large',
-      'key-too-long',
-      'idempotency-mismatch',
-      'meta-too-large',
-      'quorum-not-met',
-      'members-unreachable',
-      'deadline-passed',
-      'retry-too-old',
-      'storage-full',
+    ...withReceipts(
+      problemDocs(
+        ...BODY_PROBLEMS,
+        'bad-key',
+        'bad-context',
+        'not-found',
+        'no-such-bucket',
+        'wrong-bucket-mode',
+        'upgrade-required',
+        'not-an-integer',
+        'integer-overflow',
+        'precondition-failed',
+        'transaction-too-large',
+        'value-too-large',
+        'key-too-long',
+        'idempotency-mismatch',
+        'meta-too-large',
+        'quorum-not-met',
+        'members-unreachable',
+        'deadline-passed',
+        'retry-too-old',
+        'storage-full',
+      ),
     ),
   },
 }

@@ -4,7 +4,15 @@ import type {} from '@fastify/swagger'
 import type { FastifySchema } from 'fastify'
 import { type TSchema, Type } from 'typebox'
 import { optional, text, integer, only } from '../../../support/schemas/parts.ts'
-import { type AnswerHeader, COMMON_PROBLEMS, headerDocs, jsonDoc, problemDocs, type ResponseDoc } from '../docs.ts'
+import {
+  type AnswerHeader,
+  COMMON_PROBLEMS,
+  headerDocs,
+  jsonDoc,
+  problemDocs,
+  type ResponseDoc,
+  withReceipts,
+} from '../docs.ts'
 import { EVENT_STREAM_TYPE } from '../event-stream.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { type OperationName, requestSchemas, schemasOf } from '../options.ts'
@@ -30,10 +38,9 @@ function responses(
   own: Readonly<Record<number, ResponseDoc>>,
   ...problems: readonly ProblemCode[]
 ): Record<number, ResponseDoc> {
-  const docs = problemDocs(...KEY_PROBLEMS, ...problems)
-  const common = headerDocs(...RECEIPT)
+  const docs = withReceipts(problemDocs(...KEY_PROBLEMS, ...problems))
   for (const [status, doc] of Object.entries(docs))
-    docs[Number(status)] = { ...doc, headers: { ...common, ...doc.headers, ...MORE[Number(status)] } }
+    docs[Number(status)] = { ...doc, headers: { ...doc.headers, ...MORE[Number(status)] } }
   return { ...docs, ...own }
 }
 
@@ -80,7 +87,14 @@ const empty = (description: string, ...names: readonly AnswerHeader[]): Response
   type: 'null',
 })
 
-const VALUE_HEADERS = headerDocs(...RECEIPT, ...STATE, ...VERSION, ...LEASED, 'Accept-Ranges')
+const VALUE_HEADERS = headerDocs(
+  ...RECEIPT,
+  ...STATE,
+  ...VERSION,
+  ...LEASED,
+  'Accept-Ranges',
+  'Cross-Origin-Resource-Policy',
+)
 
 const MULTIPART = {
   'multipart/mixed': {
