@@ -16,8 +16,7 @@ import type {
   UpdatedResult,
   WatchResult,
 } from '../service/requests.ts'
-import { varyingBy } from './allowed-origins.ts'
-import { isEmbeddedByAllowedPage } from './allowed-origins.ts'
+import { isEmbeddedByAllowedPage, varyingBy } from './allowed-origins.ts'
 import { selectRange } from './byte-range.ts'
 import { formatHttpDate, isUnchangedSince, judgeConditions, whyMalformed, whyPreconditionFailed } from './conditions.ts'
 import { problemOfFailure, problemOfMiss } from './failures.ts'
