@@ -5,10 +5,8 @@
 // Invariants: token tombstones are sorted by id, then dot. Forgetting one may keep a duplicate attempt alive, but never
 // removes a version that should survive.
 
-import { type ByteReader, type ByteWriter, MalformedBytes } from '../bytes.ts'
 import { compareDots, type Dot, sameDot } from './dot.ts'
 import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
-import { type ActorList, placeOf } from './actor-list.ts'
 import { isLive, type IdempotencyToken, type Version } from './version.ts'
 
 /** What remains of a removed attempt. It is used to answer retries and to remove duplicate attempts. */
@@ -54,7 +52,7 @@ export const TOKEN_TOMBSTONES_MAX = 1024
 
 const WINDOW: HybridTime = hybridFromMs(IDEMPOTENCY_WINDOW_MS)
 
-const NO_TOKEN_TOMBSTONES: readonly TokenTombstone[] = []
+export const NO_TOKEN_TOMBSTONES: readonly TokenTombstone[] = []
 
 /** An idempotency token and the time of its use: either an attempt or a token tombstone. */
 interface TokenUse extends IdempotencyToken {
@@ -141,22 +139,52 @@ export function uniteTokenTombstones(
 ): readonly TokenTombstone[] {
   if (a.length === 0) return b
   if (b.length === 0) return a
+  if (a === b) return a
+  // A write adds a few entries to a long list, so those are looked up, and the rest is only copied.
+  const short = a.length < b.length ? a : b
+  const long = short === a ? b : a
   const each: TokenTombstone[] = []
-  for (const token of [...a, ...b].sort(compareTokenTombstones)) {
-    const last = each.at(-1)
-    if (last === undefined || compareTokenTombstones(last, token) !== 0) each.push(token)
-    else if (token.supersedesDuplicates && !last.supersedesDuplicates) each[each.length - 1] = token
+  let next = 0
+  for (const token of short) {
+    const place = placeAmong(long, next, token)
+    while (next < place) each.push(long[next++] as TokenTombstone)
+    const known = long[place]
+    const isKnown = known !== undefined && compareTokenTombstones(known, token) === 0
+    if (isKnown) next++
+    const addsNothing = isKnown && (known.supersedesDuplicates || !token.supersedesDuplicates)
+    each.push(addsNothing ? known : token)
   }
   // The latest entries of a union are among the latest of its parts, so the order of merges does not matter.
-  return latestTombstones(each, TOKEN_TOMBSTONES_MAX)
+  return latestTombstones(each.concat(long.slice(next)), TOKEN_TOMBSTONES_MAX)
 }
 
+/** The first index from `low` on whose entry is not below `token`. */
+function placeAmong(sorted: readonly TokenTombstone[], low: number, token: TokenTombstone): number {
+  let high = sorted.length
+  // Two replicas have nearly the same list, so the first guess is the very next entry.
+  for (let guess = low; low < high; guess = (low + high) >> 1) {
+    if (compareTokenTombstones(sorted[guess] as TokenTombstone, token) < 0) low = guess + 1
+    else high = guess
+  }
+  return low
+}
+
+/** Keeps the `max` latest entries, in their order. Among equal timestamps, the first ones stay. */
 export function latestTombstones(tokenTombstones: readonly TokenTombstone[], max: number): readonly TokenTombstone[] {
   if (tokenTombstones.length <= max) return tokenTombstones
-  const kept = tokenTombstones
-    .toSorted((x, y) => y.timestamp - x.timestamp || compareTokenTombstones(x, y))
-    .slice(0, max)
-  return kept.sort(compareTokenTombstones)
+  const timestamps = new Float64Array(tokenTombstones.map(({ timestamp }) => timestamp))
+  const keptTimestamps = timestamps.sort().subarray(timestamps.length - max)
+  const earliest = keptTimestamps[0] ?? Infinity
+  let tiesLeft = keptTimestamps.lastIndexOf(earliest) + 1
+  const kept: TokenTombstone[] = []
+  for (const token of tokenTombstones) {
+    if (token.timestamp > earliest) kept.push(token)
+    else if (token.timestamp === earliest && tiesLeft > 0) {
+      kept.push(token)
+      tiesLeft--
+    }
+  }
+  return kept
 }
 
 export function tombstonesSince(
@@ -168,7 +196,7 @@ export function tombstonesSince(
     : tokenTombstones.filter(({ timestamp }) => timestamp >= since)
 }
 
-function compareTokenTombstones(a: TokenTombstone, b: TokenTombstone): number {
+export function compareTokenTombstones(a: TokenTombstone, b: TokenTombstone): number {
   if (a.id === b.id) return compareDots(a.dot, b.dot)
   return a.id < b.id ? -1 : 1
 }
@@ -225,57 +253,4 @@ export function withoutDuplicateAttempts(versions: readonly Version[]): readonly
 export function liveOf(versions: readonly Version[], nowMs: number): readonly Version[] {
   const writes = withoutDuplicateAttempts(versions)
   return writes.every((version) => isLive(version, nowMs)) ? writes : writes.filter((version) => isLive(version, nowMs))
-}
-
-// ── Encoding ──
-
-/**
- * `actors` is the enclosing format's actor table, which holds nearly all the actors needed here. An index shifted past
- * the end of the table marks a token tombstone without `supersedesDuplicates`.
- */
-export function encodeTokenTombstones(
-  writer: ByteWriter,
-  tokenTombstones: readonly TokenTombstone[],
-  actors: ActorList,
-): void {
-  writer.varint(tokenTombstones.length)
-  for (const { id, fingerprint, dot, timestamp, replaces, supersedesDuplicates } of tokenTombstones) {
-    writer.hex(id, 8)
-    writer.hex(fingerprint, 4)
-    // Places count from 1, and 0 means that the actor follows inline.
-    const place = Math.max(-1, placeOf(actors, dot.actor)) + 1
-    const shiftedPlace = supersedesDuplicates ? place : actors.length + 1 + place
-    writer.varint(2 * shiftedPlace + (replaces ? 1 : 0))
-    if (place === 0) writer.actor(dot.actor)
-    writer.varint(dot.counter)
-    writer.varint(timestamp)
-  }
-}
-
-/** An id, a fingerprint and three varints. */
-const TOKEN_TOMBSTONE_BYTES_MIN = 8 + 4 + 3
-
-export function decodeTokenTombstones(reader: ByteReader, actors: ActorList): readonly TokenTombstone[] {
-  const count = reader.count(TOKEN_TOMBSTONE_BYTES_MIN)
-  if (count === 0) return NO_TOKEN_TOMBSTONES
-  const tokenTombstones: TokenTombstone[] = []
-  for (let i = 0; i < count; i++) {
-    const id = reader.hex(8)
-    const fingerprint = reader.hex(4)
-    const packed = reader.varint()
-    const shiftedPlace = Math.floor(packed / 2)
-    const supersedesDuplicates = shiftedPlace <= actors.length
-    const place = supersedesDuplicates ? shiftedPlace : shiftedPlace - (actors.length + 1)
-    const actor = place === 0 ? reader.actor() : actors[place - 1]
-    if (actor === undefined) throw new MalformedBytes('actor index out of range')
-    if (place === 0 && placeOf(actors, actor) >= 0)
-      throw new MalformedBytes('inline actor is already in the actor table')
-    const dot = { actor, counter: reader.varint() }
-    if (dot.counter === 0) throw new MalformedBytes('counter 0')
-    const token = { id, fingerprint, dot, timestamp: reader.varint(), replaces: packed % 2 === 1, supersedesDuplicates }
-    if (i > 0 && compareTokenTombstones(tokenTombstones[i - 1] as TokenTombstone, token) >= 0)
-      throw new MalformedBytes('token tombstones out of order')
-    tokenTombstones.push(token)
-  }
-  return tokenTombstones
 }

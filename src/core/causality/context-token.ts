@@ -6,13 +6,12 @@ import { DotSet } from './dot-set.ts'
 import { hybridFromMs, type HybridTime, timestampAfter } from './hybrid-clock.ts'
 import {
   type TokenTombstone,
-  decodeTokenTombstones,
-  encodeTokenTombstones,
   IDEMPOTENCY_WINDOW_MS,
   latestTombstones,
   tombstonesSince,
   uniteTokenTombstones,
 } from './attempts.ts'
+import { decodeTokenTombstones, encodeTokenTombstones } from './token-tombstone-bytes.ts'
 
 export interface CausalContext {
   /** Every dot of this key that the client has seen. */

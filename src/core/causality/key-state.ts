@@ -11,14 +11,8 @@
 // union.
 
 import { ByteReader, ByteWriter, MalformedBytes, type Split } from '../bytes.ts'
-import {
-  type TokenTombstone,
-  tokenTombstonesOf,
-  decodeTokenTombstones,
-  encodeTokenTombstones,
-  isObsoleteAttempt,
-  uniteTokenTombstones,
-} from './attempts.ts'
+import { type TokenTombstone, tokenTombstonesOf, isObsoleteAttempt, uniteTokenTombstones } from './attempts.ts'
+import { decodeTokenTombstones, encodeTokenTombstones } from './token-tombstone-bytes.ts'
 import { compareDots, type Actor, sameDot } from './dot.ts'
 import { DotSet } from './dot-set.ts'
 import { MERGE_POLICIES, type MergePolicy } from './merge-policy.ts'

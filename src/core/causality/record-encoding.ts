@@ -10,9 +10,10 @@ import { Span } from './span.ts'
 import { decodeDot, decodeSteady, encodeSteady, HAS_REFS, isSteady, looksSteady, STEADY } from './steady-record.ts'
 import { isReferenced } from './value-ref.ts'
 import type { Version } from './version.ts'
-import { decodeTokenTombstones, encodeTokenTombstones } from './attempts.ts'
+import { decodeTokenTombstones, encodeTokenTombstones } from './token-tombstone-bytes.ts'
 import { decodeVersions, encodeVersions } from './key-state.ts'
-import { type KeyRecord, NO_DOTS, NO_TOKEN_TOMBSTONES } from './record.ts'
+import { NO_TOKEN_TOMBSTONES } from './attempts.ts'
+import { type KeyRecord, NO_DOTS } from './record.ts'
 
 const SPAN = 1
 const PAST = 2

@@ -22,7 +22,13 @@ import { DotSet } from './dot-set.ts'
 import { Span } from './span.ts'
 import { MERGE_POLICIES } from './merge-policy.ts'
 import type { Version } from './version.ts'
-import { type TokenTombstone, tokenTombstonesOf, sameTokenTombstones, uniteTokenTombstones } from './attempts.ts'
+import {
+  NO_TOKEN_TOMBSTONES,
+  type TokenTombstone,
+  tokenTombstonesOf,
+  sameTokenTombstones,
+  uniteTokenTombstones,
+} from './attempts.ts'
 import { type Conflict, holds, mergeVersions, type KeyState, type Knowledge } from './key-state.ts'
 
 export interface KeyRecord {
@@ -34,9 +40,8 @@ export interface KeyRecord {
   readonly tokenTombstones: readonly TokenTombstone[]
 }
 
-// Records are immutable, so they can share these.
+// Records are immutable, so they can share this.
 export const NO_DOTS: DotSet = DotSet.empty()
-export const NO_TOKEN_TOMBSTONES: readonly TokenTombstone[] = []
 
 export const EMPTY_RECORD: KeyRecord = { versions: [], past: NO_DOTS, span: null, tokenTombstones: NO_TOKEN_TOMBSTONES }
 
