@@ -6,7 +6,7 @@
 //              it, which means that the new replicas have synced with the old ones.
 //   cutover    All members have acknowledged the same set, so it is agreed. Reads go to the new
 //              replicas. Writes still go to both, since some members may not know of the cutover.
-//              Each member acknowledges that it has seen it.
+//              Each member acknowledges once the new replicas hold what it gives up (`handover.ts`).
 //   committed  The old replicas get no more requests and may drop their copies.
 //
 // A member that has acknowledged proposes further changes only for the next transition, so an agreed set cannot grow.
@@ -229,8 +229,10 @@ export class Transitions {
   /** Retracts the acknowledgement of a member that lost its storage, so that it has to acknowledge again. */
   retract(name: string): Transitions {
     const ack = this.#ackOf(name)
-    if (ack === null || this.step !== 'streaming') return this
-    return this.#with({ acks: new Map(this.#facts.acks).set(name, { ...ack, of: '', revision: ack.revision + 1 }) })
+    const isOfThisStep = this.step === 'streaming' || ack?.step === 'saw-cutover'
+    if (ack === null || !isOfThisStep) return this
+    const retracted = { ...ack, step: 'has-all-data', of: '', revision: ack.revision + 1 } as const
+    return this.#with({ acks: new Map(this.#facts.acks).set(name, retracted) })
   }
 
   /**

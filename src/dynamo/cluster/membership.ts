@@ -503,7 +503,6 @@ export class Membership {
   tick(): void {
     this.#proposeAttributes()
     this.#proposeOverdueRemovals()
-    this.#acknowledgeCutover()
   }
 
   #proposeAttributes(): void {
@@ -523,15 +522,16 @@ export class Membership {
       this.#publishInBackground((table) => withOverdueRemovals(table, this.proposer))
   }
 
-  /** A leaving node acknowledges only once `isFree`. */
-  #acknowledgeCutover(): void {
-    if (this.#table?.transitions.step !== 'cutover') return
+  /**
+   * Acknowledges the cutover, provided that the table still has the digest for which `repair/handover.ts` has its proof.
+   * A leaving node acknowledges only once `isFree`.
+   */
+  acknowledgeCutover(digest: string): Promise<void> {
     const me = this.#self.name
-    this.#publishInBackground((table) => {
+    return this.#publish((table) => {
       const { transitions } = table
       const isBusy = transitions.isLeaving(me) && !this.#deps.isFree()
-      // Earlier updates may have ended the cutover while this one waited for its turn.
-      if (isBusy || transitions.step !== 'cutover') return table
+      if (isBusy || table.digest !== digest) return table
       return table.moved(transitions.acknowledge(me))
     })
   }

@@ -61,7 +61,7 @@ export class AntiEntropy {
     return this.#skips.shortage ?? waiting?.[1].shortage ?? null
   }
 
-  /** The monotonic time at which the last successful round with this peer began. */
+  /** This node has all that the peer held at this monotonic time, in the partitions that both serve. */
   syncedAt(peer: string): number {
     return this.#syncedAt.get(peer) ?? -Infinity
   }
@@ -84,6 +84,7 @@ export class AntiEntropy {
       throttle: this.#throttle,
       skips: this.#skips,
       isPartial: bootstrap.isActive,
+      hasPulledAll: true,
       noteWalk: (partition, walk) => this.treeWalks.set(partition, walk),
     }
     const partitions = await this.#comparison.partitionsToSync(round.requests)
@@ -99,7 +100,7 @@ export class AntiEntropy {
     }
 
     this.#waitsForSpace.delete(peer)
-    this.#syncedAt.set(peer, startedAt)
+    if (round.hasPulledAll) this.#syncedAt.set(peer, startedAt)
     const isWhole = !round.isPartial
     if (isWhole && requireClusterView(this.#deps).syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
     await rebuildTracker.noteCompared(peer)

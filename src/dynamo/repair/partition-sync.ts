@@ -42,6 +42,8 @@ export interface AntiEntropyRound {
   readonly skips: Skips
   /** Whether the round has found a partition bootstrapping on either side. */
   isPartial: boolean
+  /** False once the peer has withheld the records of a partition, because it is bootstrapping there. */
+  hasPulledAll: boolean
   /** Receives each walk that has repaired a complete replica. */
   readonly noteWalk: (partition: PartitionId, walk: TreeWalk) => void
 }
@@ -104,7 +106,10 @@ export class PartitionSync {
     if (first.bootstrapping || first.clock === null) {
       this.#round.isPartial = true
       reported.retract(partition, requests.peer)
-      if (!this.#wasBootstrapping) return 0
+      if (!this.#wasBootstrapping) {
+        this.#round.hasPulledAll = false
+        return 0
+      }
       // Take the peer's records even if complete replicas exist, because it may hold the only copy of a write that it
       // accepted while bootstrapping. The peer counts as synced only after that.
       const taken = await this.#takeFromBootstrappingPeer(query, first)

@@ -103,7 +103,8 @@ export class SyncService {
     const knowsBulk = this.#featureLevels.supports(from.name, 'bulkSync')
     const selection = this.#selectionFor(pull, clock, knowsBulk)
     // Only a peer that is bootstrapping itself merges records from a bootstrapping replica.
-    const sendsRecords = !bootstrapping || request.bootstrapping
+    const mergesRecords = !bootstrapping || request.bootstrapping
+    const sendsRecords = mergesRecords && request.leaves?.length !== 0
     const noteWork = (ms: number): void => this.#load.noteRepair(ms)
     const page = sendsRecords ? await readPage({ ...this.#deps, noteWork }, request, selection) : EMPTY_PAGE
 

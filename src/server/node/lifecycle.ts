@@ -173,6 +173,7 @@ export class NodeLifecycle implements LifecycleState {
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(components.buckets.replicationFactors)
       membership.tick()
+      this.background.own(components.handover.check())
       components.returns.check()
       this.background.own(components.removedMembers.check())
       components.sharedHosts()

@@ -7,6 +7,7 @@ import { BucketSweeper } from '../../dynamo/repair/bucket-sweeper.ts'
 import { TombstoneGc } from '../../dynamo/repair/tombstone-gc.ts'
 import { UseSharing } from '../../dynamo/repair/use-sharing.ts'
 import { SyncService } from '../../dynamo/repair/sync-service.ts'
+import { Handover } from '../../dynamo/repair/handover.ts'
 import { HintDelivery } from '../../dynamo/repair/hint-delivery.ts'
 import { HintHorizon } from '../../dynamo/repair/hint-horizon.ts'
 import { HintTrimming } from '../../dynamo/repair/hint-trimming.ts'
@@ -33,6 +34,7 @@ export interface RepairLayer {
   readonly repairScheduler: RepairScheduler
   readonly repairSwitches: RepairSwitches
   readonly repairReports: RepairReports
+  readonly handover: Handover
   readonly absences: Absences
   readonly removalNotices: RemovalNotices
 }
@@ -73,6 +75,13 @@ export function buildRepairLayer(
     pageBytes: limits.syncBytesMax,
     preparePlacements: below.placements.prepareFor,
     onBallotFloor: (ballot) => below.atomic.ballots.adoptFloor(ballot),
+  })
+  const handover = new Handover({
+    ...below,
+    peers: links,
+    table: () => clusterViewCache.table,
+    acknowledge: (digest) => membership.acknowledgeCutover(digest),
+    budgetMs,
   })
   const logLimiter = new LogRateLimiter(() => clock.monotonic())
   const handoff = new HintDelivery({
@@ -137,6 +146,7 @@ export function buildRepairLayer(
     antiEntropy,
     rebuildTracker,
     handoff,
+    handover,
     hintTrimming,
     tombstoneGc,
     partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
@@ -173,5 +183,5 @@ export function buildRepairLayer(
   })
   const absences = new Absences({ ...below, options, antiEntropy, syncSoon: () => repairScheduler.syncSoon() })
   const removalNotices = new RemovalNotices(options, links)
-  return { repairScheduler, repairSwitches, repairReports, absences, removalNotices }
+  return { repairScheduler, repairSwitches, repairReports, handover, absences, removalNotices }
 }

@@ -4,6 +4,7 @@
 
 import { bucketNameOf } from '../../../core/bucket-generation.ts'
 import type { AntiEntropy } from '../../../dynamo/repair/anti-entropy.ts'
+import type { Handover } from '../../../dynamo/repair/handover.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 import { waitsOf } from './waits.ts'
@@ -16,7 +17,9 @@ const LACKS = {
   memory: { what: 'memory', advice: 'Raise --memory-bytes-max, delete data, or set values=auto.' },
 } as const
 
-export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEntropy: AntiEntropy }): string[] {
+export function stallsOf(
+  parts: StorageLayer & ControlPlane & { readonly antiEntropy: AntiEntropy; readonly handover: Handover },
+): string[] {
   const { storage, bootstrap, antiEntropy, clusterViewCache } = parts
   const clusterView = clusterViewCache.current()
   if (!clusterView) return []
@@ -34,7 +37,7 @@ export function stallsOf(parts: StorageLayer & ControlPlane & { readonly antiEnt
   const forHints = 'for the hints of a leaving member, which can hold up the membership change'
   if (shortage !== null) {
     const bootstrapWork = ring.pending ? 'the membership change' : 'its rebuild'
-    const work = bootstrap.isActive ? bootstrapWork : 'repair'
+    const work = bootstrap.isActive || ring.pending?.isRead ? bootstrapWork : 'repair'
     stalls.push(stall(shortage, `for the data that it lacks, so ${work} cannot finish`))
   } else if (isAnotherLeaving && exceeded.disk) stalls.push(stall('disk', forHints))
   else if (isAnotherLeaving && !storage.space.hasMemoryForRepair()) stalls.push(stall('memory', forHints))

@@ -4,17 +4,18 @@
 import type { Change } from '../../../core/membership/changes.ts'
 import { named } from '../../../core/name-list.ts'
 import { pendingRemovals } from '../../../core/removal/replacements.ts'
+import type { Handover } from '../../../dynamo/repair/handover.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
-export function waitsOf(parts: StorageLayer & ControlPlane): string[] {
+export function waitsOf(parts: StorageLayer & ControlPlane & { readonly handover: Handover }): string[] {
   const { clusterViewCache, links, reachability, bootstrap, resync, buckets, membership, removedMembers } = parts
   const self = clusterViewCache.current()?.self
   if (self === undefined || !clusterViewCache.table) return []
   const { step, participants, waitingFor } = clusterViewCache.table.transitions
   const removals = pendingRemovals(clusterViewCache.table)
-  const wait = (work: string, awaited: readonly string[], removal: string): string[] => {
-    const away = awaited.filter((name) => name !== self && !links.reachable(name))
+  const wait = (work: string, members: readonly string[], removal: string): string[] => {
+    const away = members.filter((name) => name !== self && !links.reachable(name))
     const dead = away.filter((name) => reachability.from(name) !== 'others')
     if (away.length === 0) return []
     if (dead.length === 0)
@@ -27,10 +28,14 @@ export function waitsOf(parts: StorageLayer & ControlPlane): string[] {
   const risky = ', which may need --force and then loses the writes that no other member has'
   const needsResync =
     resync.isActive && buckets.configured.values().some(({ settings }) => settings.durability === 'memory')
+  const forHandover = parts.handover.waitingFor
+  const awaited = participants.filter((name) => waitingFor.includes(name) || forHandover.includes(name))
+  const removedSuccessors = forHandover.filter((name) => !participants.includes(name))
+  const neededRemoved = bootstrap.isActive ? removedMembers.needed : removedSuccessors
   return [
     // Before it acknowledges, a member syncs with every participant, also with one that has acknowledged.
-    ...wait('A membership change', step === 'streaming' && bootstrap.isActive ? participants : waitingFor, ''),
-    ...wait('A removal that could lose writes', bootstrap.isActive ? removedMembers.needed : [], ' with --force'),
+    ...wait('A membership change', step === 'streaming' && bootstrap.isActive ? participants : awaited, ''),
+    ...wait('A removal that could lose writes', neededRemoved, ' with --force'),
     ...membership.held.refused.flatMap((change) =>
       describeHeld(change, removals, (name) => name === self || links.reachable(name)),
     ),
