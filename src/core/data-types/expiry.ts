@@ -1,10 +1,12 @@
 // Computes the versions that replace expired ones, in buckets of every mode but `atomic`. For counters, sets and maps the
 // replacement must keep the removals (`data-type.ts`).
 
+import { DotSet } from '../causality/dot-set.ts'
 import { expiryMarkerOf, isExpiryMarker } from '../causality/expiry-marker.ts'
+import type { KeyState } from '../causality/key-state.ts'
 import type { ConflictMode } from '../causality/merge-policy.ts'
 import { valueLengthOf } from '../causality/value-ref.ts'
-import { isLive, type Version } from '../causality/version.ts'
+import { compareByTimestamp, isLive, type Version } from '../causality/version.ts'
 import { MAP, SET } from './collection.ts'
 import { COUNTER } from './counter.ts'
 import { contentOf, type DataType, DELETED_AT_MS, hasRemovals, isMarker, removedAtMsOf, stateOf } from './data-type.ts'
@@ -36,6 +38,24 @@ export function withExpiryMarkers(
     return contentBytesOf(version) - contentBytesOf(marker) >= FREED_BYTES_MIN ? marker : version
   })
   return marked.every((version, at) => version === versions[at]) ? versions : marked
+}
+
+/** A key that expires again and again must stay within the sibling limits. */
+const SPARED_VERSIONS_MAX = 4
+
+/**
+ * What a write may supersede if `nowMs` could be wrong: the key without its expired values, which stay as siblings. The
+ * oldest are spared first, since a clock that is ahead has written the newest. Null if no value has expired.
+ */
+export function sparingExpired(keyState: KeyState, nowMs: number): KeyState | null {
+  const isExpired = (version: Version): boolean =>
+    version.content !== null && !isLive(version, nowMs) && !isMarker(version) && !isExpiryMarker(version)
+  if (!keyState.versions.some(isExpired)) return null
+  const spared = keyState.versions.filter(isExpired).sort(compareByTimestamp).slice(0, SPARED_VERSIONS_MAX)
+  const versions = keyState.versions.filter((version) => !spared.includes(version))
+  // Any other dot may have added a spared element, and to have seen it would remove that element.
+  const seen = versions.reduce((dots, { dot }) => dots.union(DotSet.of(dot)), DotSet.empty())
+  return { ...keyState, versions, seen }
 }
 
 export function contentBytesOf({ content }: Version): number {

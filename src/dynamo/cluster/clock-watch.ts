@@ -1,36 +1,57 @@
-// Decides whether this node's wall clock can be trusted, by comparing it with the clocks of its peers. The result
-// affects only readiness; no clock is ever adjusted.
-// Invariant: a node does not serve while its clock differs by more than the bound from most of the recently sampled
-// peers.
+// Compares this node's wall clock with those of its peers. No clock is ever adjusted.
+//
+// Serving and destroying need different evidence. A node serves unless its peers contradict its clock (`isOff`), because
+// a node that is cut off must stay available. It drops expired values only if they support its clock (`isConfirmed`).
+//
+// The processes of one node share a clock. So they have one vote together, and cannot vouch for each other.
 
+import { nodeNameOf } from '../../core/ring/hosts.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 
-// A sample's error is up to half its round trip, so samples that took longer than this fraction of the bound are
-// discarded.
+/** A sample's error is up to half its round trip. It is neglected if the round trip is within this part of the bound. */
 const ROUND_TRIP_PART = 0.5
 const SAMPLE_LIFETIME_MS = 30_000
 
 interface Sample {
-  /** How far the peer's wall clock was ahead. */
-  readonly offsetMs: number
-  /** This node's monotonic and wall-clock time when the sample was taken. */
+  /** The peer's wall time minus this node's monotonic time, which a step of this node's clock does not change. */
+  readonly skewMs: number
+  readonly errorMs: number
+  /** In monotonic time. */
   readonly at: number
-  readonly wallMs: number
 }
 
 export class ClockWatch {
+  readonly #node: string
   readonly #boundMs: number
   readonly #clock: Pick<Clock, 'now' | 'monotonic'>
+  readonly #members: () => readonly string[]
+  /** By node. */
   readonly #samples = new Map<string, Sample>()
 
-  constructor(boundMs: number, clock: Pick<Clock, 'now' | 'monotonic'>) {
+  /** `members` gives the members that hold data. */
+  constructor(
+    self: string,
+    boundMs: number,
+    clock: Pick<Clock, 'now' | 'monotonic'>,
+    members: () => readonly string[],
+  ) {
+    this.#node = nodeNameOf(self)
     this.#boundMs = boundMs
     this.#clock = clock
+    this.#members = members
   }
 
+  /** `offsetMs` is how far the member's clock is ahead. A slow sample replaces a precise one only if it refutes it. */
   sample(member: string, offsetMs: number, rttMs: number): void {
-    if (rttMs > this.#boundMs * ROUND_TRIP_PART) return
-    this.#samples.set(member, { offsetMs, at: this.#clock.monotonic(), wallMs: this.#clock.now() })
+    const node = nodeNameOf(member)
+    if (node === this.#node) return
+    const at = this.#clock.monotonic()
+    const skewMs = this.#clock.now() + offsetMs - at
+    const errorMs = rttMs > this.#boundMs * ROUND_TRIP_PART ? rttMs / 2 : 0
+    const held = this.#samples.get(node)
+    const holdsBetter = held?.errorMs === 0 && errorMs > 0 && isRecent(held, at)
+    if (holdsBetter && Math.abs(held.skewMs - skewMs) <= errorMs) return
+    this.#samples.set(node, { skewMs, errorMs, at })
   }
 
   /**
@@ -38,41 +59,69 @@ export class ClockWatch {
    * exactly when `isOff` is true. The maximum would make one wrong clock look like a fault on every node.
    */
   get offsetMs(): number {
-    const distances = this.#distancesMs().sort((a, b) => a - b)
+    const distances = this.#distancesMs(this.#recent(this.#samples.values())).sort((a, b) => a - b)
     return distances[(distances.length - 1) >> 1] ?? 0
   }
 
-  /** Checked on every request, so it counts instead of sorting. */
+  /** Whether most recently sampled clocks are beyond the bound. Checked on every request, so it allocates nothing. */
   get isOff(): boolean {
     const now = this.#clock.monotonic()
     const skewMs = this.#clock.now() - now
-    let fresh = 0
-    let away = 0
+    let lead = 0
     for (const sample of this.#samples.values()) {
-      if (sample.at < now - SAMPLE_LIFETIME_MS) continue
-      fresh++
-      if (this.#distanceMs(sample, skewMs) > this.#boundMs) away++
+      const distanceMs = isRecent(sample, now) ? this.#distanceMs(sample, skewMs) : null
+      if (distanceMs !== null) lead += distanceMs > this.#boundMs ? 1 : -1
     }
-    return away > 0 && away * 2 > fresh
-  }
-
-  /** The number of recently sampled peers whose clocks are within the bound of this node's. */
-  get agreeing(): number {
-    return this.#distancesMs().filter((distanceMs) => distanceMs <= this.#boundMs).length
-  }
-
-  #distancesMs(): number[] {
-    const now = this.#clock.monotonic()
-    const skewMs = this.#clock.now() - now
-    const fresh = [...this.#samples.values()].filter(({ at }) => at >= now - SAMPLE_LIFETIME_MS)
-    return fresh.map((sample) => this.#distanceMs(sample, skewMs))
+    return lead > 0
   }
 
   /**
-   * `skewMs` is the current wall time minus monotonic time. If it has changed since the sample, this node's clock has
-   * stepped, and the step counts immediately.
+   * Whether this clock has been compared with another node's, if there is one, and most do not contradict it. A node
+   * that is cut off goes by its last samples, since silence does not make a clock right.
    */
-  #distanceMs(sample: Sample, skewMs: number): number {
-    return Math.abs(sample.offsetMs - (skewMs - (sample.wallMs - sample.at)))
+  get isConfirmed(): boolean {
+    const others = this.#otherNodes()
+    if (others.length === 0) return true
+    const samples = this.#samplesOf(others)
+    const recent = this.#recent(samples)
+    const distances = this.#distancesMs(recent.length > 0 ? recent : samples)
+    const away = distances.filter((distanceMs) => distanceMs > this.#boundMs).length
+    return samples.length > 0 && 2 * away <= distances.length
   }
+
+  /** Whether recent samples show that most of all nodes, this one included, are within the bound of this clock. */
+  get hasMajority(): boolean {
+    const others = this.#otherNodes()
+    const distances = this.#distancesMs(this.#recent(this.#samplesOf(others)))
+    const agreeing = distances.filter((distanceMs) => distanceMs <= this.#boundMs).length
+    return 2 * (agreeing + 1) > others.length + 1
+  }
+
+  #otherNodes(): string[] {
+    return [...new Set(this.#members().map(nodeNameOf))].filter((node) => node !== this.#node)
+  }
+
+  #samplesOf(nodes: readonly string[]): Sample[] {
+    return nodes.flatMap((node) => this.#samples.get(node) ?? [])
+  }
+
+  #recent(samples: Iterable<Sample>): Sample[] {
+    const now = this.#clock.monotonic()
+    return [...samples].filter((sample) => isRecent(sample, now))
+  }
+
+  #distancesMs(samples: readonly Sample[]): number[] {
+    const skewMs = this.#clock.now() - this.#clock.monotonic()
+    return samples.flatMap((sample) => this.#distanceMs(sample, skewMs) ?? [])
+  }
+
+  /** Null if the sample is too imprecise to tell on which side of the bound the distance is. */
+  #distanceMs(sample: Sample, ownSkewMs: number): number | null {
+    const distanceMs = Math.abs(sample.skewMs - ownSkewMs)
+    return Math.abs(distanceMs - this.#boundMs) < sample.errorMs ? null : distanceMs
+  }
+}
+
+function isRecent({ at }: Sample, now: number): boolean {
+  return at >= now - SAMPLE_LIFETIME_MS
 }

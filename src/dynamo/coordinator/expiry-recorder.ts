@@ -23,13 +23,18 @@ import type { ReadResult } from './reading.ts'
 import { isNotApplied } from './write-result.ts'
 import { write, type WritingDeps } from './writing.ts'
 
+export interface ExpiryRecorderDeps extends WritingDeps {
+  /** Whether other nodes support this node's clock (`cluster/clock-watch.ts`). */
+  readonly isClockConfirmed: () => boolean
+}
+
 export class ExpiryRecorder {
-  readonly #deps: WritingDeps
+  readonly #deps: ExpiryRecorderDeps
   readonly #reach: QuorumReachability
   /** Concurrent reads that found the same state share one tombstone. */
   readonly #inFlight = new Map<string, Promise<KeyState | null>>()
 
-  constructor(deps: WritingDeps, reach: QuorumReachability) {
+  constructor(deps: ExpiryRecorderDeps, reach: QuorumReachability) {
     this.#deps = deps
     this.#reach = reach
   }
@@ -39,6 +44,8 @@ export class ExpiryRecorder {
     if (read.guarantee !== 'strict') return read
     const expired = expiredIn(read)
     if (expired.length === 0) return read
+    // The primaries of a strict read agree on the expiry, but this node may be the only one.
+    if (!this.#deps.isClockConfirmed()) return { ...read, guarantee: 'eventual' }
     // A tombstone would destroy a value that lease reads may still be served, so the expiry is not final yet.
     const staleSinceMs = read.asOfMs - plan.settings.staleWhileRevalidateSeconds * 1000
     if (expired.some((version) => isLive(version, staleSinceMs)) && staleSinceMs < read.asOfMs)

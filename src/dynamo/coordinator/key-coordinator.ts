@@ -27,7 +27,7 @@ import type { RequestBatch } from './request-batch.ts'
 import { type Call, optionsAt } from './calls.ts'
 import { answer } from '../../core/receiver.ts'
 import { alreadyDeleted, countSuperseded, givenContextOf, mayCoverUnread, tombstoneToReplicate } from './deleting.ts'
-import { ExpiryRecorder } from './expiry-recorder.ts'
+import { ExpiryRecorder, type ExpiryRecorderDeps } from './expiry-recorder.ts'
 import { diagnosticsOf, Explanation } from './explanation.ts'
 import { writeWithLease, writePlaceholder } from './lease-writing.ts'
 import { lifetimeOf, writeAgain, writeNewVersion } from './new-version.ts'
@@ -58,7 +58,7 @@ import { deletedOutcome, storedOutcome } from './write-outcomes.ts'
 import { withUnknownOutcome } from './write-result.ts'
 import { type StartedRequest, write } from './writing.ts'
 
-export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps {
+export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps, ExpiryRecorderDeps {
   /** How long to wait for links to come up before reporting that a quorum is unreachable. */
   readonly reachGraceMs: number
   readonly featureLevels: FeatureSupport

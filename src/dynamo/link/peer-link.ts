@@ -63,6 +63,8 @@ export class PeerLink {
   #from: Parameters<RequestHandler>[0] = { name: '', storage: '' }
   readonly #inboundRequests: InboundRequests
   readonly #heartbeats: Heartbeats
+  /** When this side sent its proof, in monotonic time. */
+  #provedAt = 0
   #paused = false
   #reading = false
   /** This node's HLC time, cached for one batch of received frames and advanced by the times in them. */
@@ -317,6 +319,7 @@ export class PeerLink {
       case 'prove':
         // A large hello is sent in parts, and the small proof must not overtake it.
         this.#outbox.flushAll()
+        this.#provedAt = this.#environment.clock.monotonic()
         this.#send(next.proof)
         return
       case 'refuse':
@@ -356,7 +359,7 @@ export class PeerLink {
 
   #accept(frame: Frame): void {
     if (frame.type === 'goodbye') return this.#receiveGoodbye(frame)
-    if (this.#stage === 'admitted') this.#open()
+    if (this.#stage === 'admitted') this.#open(frame)
     switch (frame.type) {
       case 'request':
         this.#observe(frame.time)
@@ -376,9 +379,13 @@ export class PeerLink {
     }
   }
 
-  #open(): void {
+  #open(first: Frame): void {
+    const { clock, hooks } = this.#environment
     this.#stage = 'open'
-    this.openedAt = this.#environment.clock.monotonic()
+    this.openedAt = clock.monotonic()
+    // The peer's first heartbeat answers this side's proof, so the clocks are compared before the link carries a request.
+    const rttMs = this.openedAt - this.#provedAt
+    if (first.type === 'heartbeat') hooks.onClockSample(this.#from.name, first.wall - (clock.now() - rttMs / 2), rttMs)
     this.#environment.counters.opened++
     this.#greetingTimer.cancel()
     this.#heartbeats.start(this.#from.name, this.#environment.adaptiveTimeoutFor(this.#from.name))

@@ -13,7 +13,12 @@ const ALLOWANCE = { perPass: 50_000, perRemoval: 256 }
 /** Removals wait for the disk when this many are not durable yet, so that they cannot fill the WAL's queue. */
 const UNSYNCED_MAX = 16_384
 
-export async function reclaim({ clock, storage, replica }: SyncServiceDeps, signal: AbortSignal): Promise<void> {
+export interface ReclaimingDeps extends SyncServiceDeps {
+  readonly isClockConfirmed: () => boolean
+}
+
+export async function reclaim(deps: ReclaimingDeps, signal: AbortSignal): Promise<void> {
+  const { clock, storage, replica, isClockConfirmed } = deps
   const turns = new TimeSlicer(clock)
   const pause = async (): Promise<void> => {
     await turns.next(signal)
@@ -23,6 +28,7 @@ export async function reclaim({ clock, storage, replica }: SyncServiceDeps, sign
   const { evictor } = replica
   while (!signal.aborted && evictor.shrink()) if (turns.isOver(WORK.record)) await pause()
   for (const bucket of Array.from(evictor.buckets)) {
+    if (!isClockConfirmed()) return
     for (const work of sweep(bucket, clock.now())) {
       if (!turns.isOver(work * WORK.passedOver)) continue
       await pause()

@@ -23,7 +23,7 @@ export class SteadyTime {
     this.#offsetMs = clock.now() - this.#agreedAt
   }
 
-  /** Never later than the wall clock. Call it regularly, so that slow drift is not mistaken for a step. */
+  /** Never later than the wall clock. */
   now(): number {
     const at = this.#clock.monotonic()
     const offsetMs = this.#clock.now() - at
@@ -31,12 +31,16 @@ export class SteadyTime {
       this.#offsetMs = offsetMs
       this.#agreedAt = at
     }
-    const nowMs = at + this.#offsetMs
-    this.#peakMs = Math.max(this.#peakMs, nowMs)
-    return nowMs
+    return at + this.#offsetMs
   }
 
-  /** The latest time that `now` has returned. It is later than `now` after a step back. */
+  /** Call it regularly, so that slow drift is not mistaken for a step. */
+  tick(isClockConfirmed: boolean): void {
+    const nowMs = this.now()
+    if (isClockConfirmed) this.#peakMs = Math.max(this.#peakMs, nowMs)
+  }
+
+  /** The latest time at which the clock was confirmed. It is later than `now` after a step back. */
   get peakMs(): number {
     return this.#peakMs
   }

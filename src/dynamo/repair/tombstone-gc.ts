@@ -31,8 +31,8 @@ import { TimeSlicer, WORK } from './throttle.ts'
 export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly clockBoundMs: number
   readonly hintHorizon?: HintHorizon
-  /** Whether this node's clock disagrees with its peers', so that a version that seems expired may still be live. */
-  readonly isClockOff: () => boolean
+  /** Whether other nodes support this node's clock. If not, a version that seems expired may still be live. */
+  readonly isClockConfirmed: () => boolean
   /** Wall time that does not follow a forward step at once. */
   readonly steadyNow: () => number
   /** Whether expired versions may become markers now. */
@@ -106,9 +106,9 @@ export class TombstoneGc {
    * members stay the same, so an older copy makes fewer dots stable and can only postpone a purge.
    */
   async #pruneGroup(partitions: readonly PartitionId[], turns: TimeSlicer, signal: AbortSignal): Promise<void> {
-    const { storage, clusterView } = this.#deps
+    const { storage, clusterView, isClockConfirmed } = this.#deps
     const copiedIn = clusterView()
-    if (!copiedIn) return
+    if (!copiedIn || !isClockConfirmed()) return
     const due = partitions.filter((partition) => this.#isDue(partition, copiedIn))
     if (due.length === 0) return
     const { membersDigest } = copiedIn
@@ -127,9 +127,9 @@ export class TombstoneGc {
   }
 
   #isDue(partition: PartitionId, { ring, self }: ClusterView): boolean {
-    const { replica, storage, indexes, floors, steadyNow, clockBoundMs, isClockOff } = this.#deps
+    const { replica, storage, indexes, floors, steadyNow, clockBoundMs } = this.#deps
     if (!ring.isPrimary(partition, self) || replica.isBootstrapping(partition)) return false
-    if (storage.memtable.count(partition) === 0 || isClockOff()) return false
+    if (storage.memtable.count(partition) === 0) return false
     const nowMs = steadyNow()
     const due = indexes.dueLeaves(partition)
     if (floors?.reschedule(partition, nowMs)) due.reset(ALL_LEAVES.first, ALL_LEAVES.last, -Infinity)
@@ -147,8 +147,8 @@ export class TombstoneGc {
     turns: TimeSlicer,
     signal: AbortSignal,
   ): Promise<void> {
-    const { storage, isClockOff } = this.#deps
-    if (isClockOff()) return
+    const { storage, isClockConfirmed } = this.#deps
+    if (!isClockConfirmed()) return
     const pass = this.#beginPass(partition, own, clusterView)
     const { due, news } = pass
     const leaves = due.due(pass.criteria.purgeBeforeMs, news)

@@ -138,11 +138,12 @@ export class ReplicaSync {
     if (bootstrapping) return isChangedBy(this.merge(name, keyState, peerClock, conflict))
     const entry = this.#records.entry(name)
     const record = entry && decodeRecord(entry.bytes)
+    const isClockOff = this.#isClockOff()
     // A value that expired and was purged before the wall clocks stepped back must not be mistaken for a lost one.
-    const nowMs = Math.max(this.#nowMs(), this.#peakTimeMs(), this.#purgeHorizon.ms)
+    const nowMs = Math.max(isClockOff ? 0 : this.#nowMs(), this.#peakTimeMs(), this.#purgeHorizon.ms)
     const skewMs = 2 * this.#limits.clockBoundMs
     // If this node's wall clock is known to be wrong, it cannot tell which timestamps are in the future.
-    const futureMs = this.#isClockOff() ? Infinity : this.#nowMs() + skewMs
+    const futureMs = isClockOff ? Infinity : this.#nowMs() + skewMs
     if (record && keyState.versions.length === 0) {
       const mayAllBePurged = record.versions.every(mayBePurgedBy(nowMs, futureMs))
       // If a live version is held, omit the peer's clock, so that only what the peer's stub explicitly superseded is

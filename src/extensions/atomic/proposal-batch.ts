@@ -44,6 +44,8 @@ export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly mayForgetResults: () => boolean
   /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
+  /** Whether the peers contradict that time. Every link brings a sample, so a node that reaches a quorum knows. */
+  readonly isClockOff: () => boolean
   /** Keeps the node from stopping until the work has ended, and reports its error. */
   readonly background: (work: Promise<void>) => void
 }
@@ -243,6 +245,8 @@ export class ProposalBatch {
   }
 
   #offer(round: PaxosRound, { register, addsData, results }: Proposal, ballot: Ballot, after: Ballot | null): void {
+    // Any proposal may record an expiry, and the clock may have been found wrong since the commands were admitted.
+    if (this.#deps.isClockOff()) return this.#fail()
     const jobs = this.#jobs
     const { lock } = register
     invariant(results.length === jobs.length, 'a batch keeps its commands between computing a proposal and sending it')

@@ -33,7 +33,10 @@ import { KeyGroups } from './key-groups.ts'
 import type { Locks } from './locks.ts'
 import { readOptimistically } from './optimistic-read.ts'
 
-export interface TransactionDeps extends Pick<ProposalBatchDeps, 'clock' | 'random' | 'nowMs' | 'background'> {
+export interface TransactionDeps extends Pick<
+  ProposalBatchDeps,
+  'clock' | 'random' | 'nowMs' | 'isClockOff' | 'background'
+> {
   readonly locks: Locks
 }
 
@@ -399,6 +402,7 @@ export class Transaction {
   async #compute({ lock, cells }: TransactionAttempt): Promise<Prepared | TransactionEnd> {
     const { valueBytesMax } = this.#body
     const nowMs = this.#deps.nowMs()
+    if (this.#deps.isClockOff()) return { type: 'failed', reply: { ...GIVEN_UP, verdict: 'no-quorum' } }
     const current = new Map([...cells].map(([key, cell]) => [key, afterExpiry(cell, nowMs)]))
     const computed = await this.#body.compute(current, nowMs)
     if ('type' in computed) return computed

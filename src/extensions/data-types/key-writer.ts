@@ -38,6 +38,7 @@ import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { compareByTimestamp, isLive, type Version } from '../../core/causality/version.ts'
 import type { Carrier } from '../../core/data-types/collection.ts'
 import { contentOf, DELETED_AT_MS, removedAtMsOf, stateOf } from '../../core/data-types/data-type.ts'
+import { sparingExpired } from '../../core/data-types/expiry.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import type { Replica } from '../../dynamo/replica/replica.ts'
 import type { Edit, Kind } from './edits.ts'
@@ -200,6 +201,9 @@ export class KeyWriter<State> {
     // There must be no `await` between this `peek` and the allocation of the dot, or another write could take it.
     const { partition } = plan.name
     const carrier = { dot: dotAllocator.peek(partition), timestamp: hybrid.tick(clock.now(), 0, clockBoundMs) }
+    const unexpired = sparingExpired(known, msFromHybrid(carrier.timestamp))
+    const doubtsExpiry = unexpired !== null && !this.#deps.isClockConfirmed()
+    if (doubtsExpiry) known = unexpired
     const receipt = found.type === 'read' ? readReceipt(plan, found) : found.receipt
     const diagnostics = explanation === null ? { receipt } : { receipt, explain: explanation.entries }
     const draft = this.#edit(jobs, known, fresh, carrier, diagnostics)
@@ -214,7 +218,7 @@ export class KeyWriter<State> {
     if (ownsShare) this.#renewActorIfMissedHere(plan, version, result)
 
     const written = writeReceipt(effectivePlan, result)
-    const mayMissWrites = found.type === 'read' && found.mayMissWrites
+    const mayMissWrites = doubtsExpiry || (found.type === 'read' && found.mayMissWrites)
     const reported = { ...diagnostics, receipt: mayMissWrites ? notStrict(written) : written }
     if (result.verdict.state === 'lost') answerLost(draft, lost(effectivePlan, result, reported), exposedBefore)
     else answerWritten(draft, version, keyState, reported)

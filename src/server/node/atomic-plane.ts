@@ -65,6 +65,7 @@ export function buildAtomicPlane(
   const currentNameOf = (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket))
   let floorsTried = 0
   const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
+  const isClockOff = (): boolean => lifecycle.clockWatch.isOff
   const canAsk = (member: string): boolean =>
     replicas.reachable(member) && featureLevels.supports(member, 'atomicBuckets')
   const background = lifecycle.background.own
@@ -96,6 +97,7 @@ export function buildAtomicPlane(
     mayKeepDecisions: () => featureLevels.allSupport('contention'),
     mayForgetResults: () => featureLevels.allSupport('writeNumbers'),
     nowMs,
+    isClockOff,
     cacheBatchOf: cacheBatchOf.bind(null, { clock, random, nowMs, keys, programs }),
     background,
     beginWork: () => lifecycle.background.begin(),
@@ -110,7 +112,16 @@ export function buildAtomicPlane(
   const sweeper = new Sweeper({ ...paxos, clusterView, run, nowMs, background, isServing, locks }, proposer)
   // The coordinator also runs the read path of ordinary keys, so it needs what their coordinator has.
   const claim = (bucket: string): void => buckets.reservation.claim(bucket)
-  const coordinator = new AtomicCoordinator({ ...shared, clusterView, nowMs, background, router, locks, claim })
+  const coordinator = new AtomicCoordinator({
+    ...shared,
+    clusterView,
+    nowMs,
+    isClockOff,
+    background,
+    router,
+    locks,
+    claim,
+  })
 
   // If the promise rejects, the request may have taken effect, so it must not be answered with a refusal. The link then
   // sends no reply.
@@ -121,9 +132,10 @@ export function buildAtomicPlane(
   registerAtomicBatchHandler(requests, acceptor)
   requests.registerDirect('command', (_from, request, budgetMs, sentAt) => {
     // A node that is draining, or whose clock is wrong, leaves proposing to the next primary replica. A node that is
-    // leaving the cluster still proposes, because it may be the only primary.
+    // only leaving the cluster still proposes, because it may be the only primary.
     const view = clusterViewCache.current()
-    if (!lifecycle.isReady() && view?.ring.isGoing(view.self) !== true) return requests.refuse('not-serving')
+    const mayPropose = lifecycle.isReady() || (view?.ring.isGoing(view.self) === true && !isClockOff())
+    if (!mayPropose) return requests.refuse('not-serving')
     return corrected(router.serveForPeer(request, budgetMs, msFromHybrid(sentAt)))
   })
   requests.register('attempt', (_from, { attempt }) => ({ type: 'attempt', isRunning: locks.running.has(attempt) }))

@@ -97,6 +97,7 @@ export function buildDataPlane(
   const deps: KeyCoordinatorDeps = {
     clusterView: clusterViewCache.current,
     notServing: lifecycle.whyNotServing,
+    isClockConfirmed: () => lifecycle.clockWatch.isConfirmed,
     featureLevels,
     replicas,
     clock: coarseClock,

@@ -47,7 +47,10 @@ export class NodeLifecycle implements LifecycleState {
     this.#options = options
     this.background = new Background(options)
     const { clockBoundMs, clockStepHoldMs } = options.timings
-    this.clockWatch = new ClockWatch(clockBoundMs, options.clock)
+    this.clockWatch = new ClockWatch(options.name, clockBoundMs, options.clock, () => {
+      const layout = this.#components?.membership.table?.transitions.layouts.at(-1)
+      return layout?.ringMembers.map(({ name }) => name) ?? []
+    })
     this.hybrid = new HybridClock(clockBoundMs)
     this.steadyTime = new SteadyTime(options.clock, clockBoundMs, clockStepHoldMs)
     this.pauses = new Pauses(options.clock, options.processCpuMs)
@@ -366,7 +369,7 @@ export class NodeLifecycle implements LifecycleState {
 
   /** A node whose clock seems wrong takes fresh samples from all peers: their clocks may have made the same step. */
   #watchClock({ links }: Components): void {
-    this.steadyTime.now()
+    this.steadyTime.tick(this.clockWatch.isConfirmed)
     if (this.clockWatch.isOff) for (const member of links.members) links.probe(member)
   }
 

@@ -98,11 +98,10 @@ export function buildRepairLayer(
     },
     send: (hint, withinMs) => sendHint(below.hintWrites, hint, withinMs),
   })
-  // Replacing a value with an expiry marker cannot be undone, and no other replica checks it. So a majority of members must
+  // Replacing a value with an expiry marker cannot be undone, and no other replica checks it. So a majority of nodes must
   // agree with this node's clock.
-  const mayMark = (): boolean =>
-    below.featureLevels.allSupport('expiryMarkers') &&
-    2 * (lifecycle.clockWatch.agreeing + 1) > clusterView().ring.members.length
+  const mayMark = (): boolean => below.featureLevels.allSupport('expiryMarkers') && lifecycle.clockWatch.hasMajority
+  const isClockConfirmed = (): boolean => lifecycle.clockWatch.isConfirmed
   const hintTrimming = new HintTrimming({
     ...repair,
     reachable: (member) => below.replicas.reachable(member),
@@ -121,7 +120,7 @@ export function buildRepairLayer(
     hintHorizon,
     mayMark,
     clockBoundMs: timings.clockBoundMs,
-    isClockOff: () => lifecycle.clockWatch.isOff,
+    isClockConfirmed,
     steadyNow: () => lifecycle.steadyTime.now(),
     onExpiredRegister: (name) => below.atomic.sweeper.offer(name),
   })
@@ -153,7 +152,7 @@ export function buildRepairLayer(
     actorRetirement,
     valueSources: valueSourcesOf(below, clock, budgetMs),
     bucketSweeper: new BucketSweeper(repair),
-    reclaim: (signal) => reclaim(repair, signal),
+    reclaim: (signal) => reclaim({ ...repair, isClockConfirmed }, signal),
   })
 
   const { featureLevels } = below

@@ -79,6 +79,7 @@ async function putWhile(
   }
   const coordinator = new KeyCoordinator({
     clusterView: () => clusterView,
+    isClockConfirmed: () => true,
     notServing: () => (reported.length > 0 && isEnding ? 'shutting down' : null),
     replicas: replicas as Replicas,
     clock: STILL_CLOCK,

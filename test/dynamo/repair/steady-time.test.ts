@@ -18,9 +18,15 @@ test('a step forward is believed only after it has lasted', () => {
 
 test('a step back is believed at once, and the peak stays', () => {
   const { clock, time } = steadyTime()
-  time.now()
+  time.tick(true)
   clock.offsetMs -= 10_000
   expect([time.now(), time.peakMs]).toEqual([990_000, 1_000_000])
+})
+
+test('an unconfirmed clock does not raise the peak', () => {
+  const { time } = steadyTime()
+  time.tick(false)
+  expect(time.peakMs).toBe(0)
 })
 
 test('drift is followed', () => {

@@ -54,7 +54,7 @@ class PurgingPrimary {
       clockBoundMs: 500,
       mayMark: () => true,
       steadyNow: () => clock.now(),
-      isClockOff: () => this.isClockOff,
+      isClockConfirmed: () => !this.isClockOff,
     })
   }
 
