@@ -103,7 +103,10 @@ export class AntiEntropy {
     if (round.hasPulledAll) this.#syncedAt.set(peer, startedAt)
     const isWhole = !round.isPartial
     if (isWhole && requireClusterView(this.#deps).syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
-    await rebuildTracker.noteCompared(peer)
+    // A removed member hands nothing over, so a participant must wait until it has rebuilt and sends all its records.
+    const { participants, self } = requireClusterView(this.#deps)
+    const isLastChance = participants.includes(self) && !participants.includes(peer)
+    if (round.hasPulledAll || !isLastChance) await rebuildTracker.noteCompared(peer)
     return { differing: partitions.length, keysMerged, startedAt, membersDigest, isWhole }
   }
 
