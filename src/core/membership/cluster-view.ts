@@ -18,7 +18,9 @@ export interface SettingsInForce {
   /** The stored name belongs to a generation that has been deleted. */
   readonly isDeleted: boolean
   /** A higher `w` that other members may still rely on, and that a strict write must therefore meet. */
-  readonly earlierW?: Level
+  readonly earlierW?: Level | undefined
+  /** A lower `w` that still counts, because a strict write may be on only that many replicas. */
+  readonly lowestW?: Level | undefined
 }
 
 export interface ClusterView {

@@ -15,6 +15,7 @@ import { type BucketCatalog, type BucketPrecondition, type BucketState, wasDelet
 import type { BucketFinalizer, FinalizationRefusal } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'
 import type { BucketReservation } from './bucket-reservation.ts'
+import type { RaisedQuorums } from './raised-quorums.ts'
 import { invariant } from '../../errors.ts'
 
 /** A deleted name keeps its entry in the bucket table, which members exchange whole. */
@@ -46,6 +47,7 @@ export interface BucketDeletionDeps {
   readonly peers: BucketPeers
   readonly finalizer: BucketFinalizer
   readonly reservation: BucketReservation
+  readonly raisedQuorums: RaisedQuorums
   readonly featureLevels: FeatureSupport
 }
 
@@ -56,17 +58,22 @@ export async function deleteBucket(
   kind: 'delete' | 'clear',
   { precondition, withoutAbsent = false }: DeletionOptions,
 ): Promise<BucketDeletion> {
-  const { catalog, peers, finalizer, featureLevels } = deps
+  const { catalog, peers, finalizer, raisedQuorums, featureLevels } = deps
   const { unreachable } = peers
   if (unreachable.length > 0 && !withoutAbsent) return { type: 'members-unreachable', members: unreachable }
   const sent = catalog.entryOf(bucket)
-  const absent = await peers.exchangeTables(peers.others)
+  const absent = [...(await peers.exchangeTables(peers.others))]
+  if (withoutAbsent) {
+    const answering = peers.others.filter((member) => !absent.includes(member))
+    absent.push(...(await raisedQuorums.learnFrom(answering)))
+  }
   if (absent.length > 0 && !withoutAbsent) return { type: 'members-unreachable', members: absent }
   const { needs, feature } = FEATURES[absent.length > 0 ? 'withoutAbsent' : kind]
   const older = featureLevels.membersWithout(needs)
   if (older.length > 0) return { type: 'upgrade-required', feature, members: older }
 
   const entry = catalog.entryOf(bucket)
+  const counted = raisedQuorums.countedSettingsOf(bucket)
   const current = catalog.stateOf(bucket)
   if (precondition?.(current) === false) return { type: 'precondition-failed', current }
   const isRollover = featureLevels.membersWithout('rollovers').length === 0
@@ -89,7 +96,7 @@ export async function deleteBucket(
   }
 
   const missed = await peers.spreadTable(absent)
-  const isConfirmed = isCoverEnough ? peers.isCoverWithout(entry.settings, missed) : missed.length === 0
+  const isConfirmed = isCoverEnough ? peers.isCoverWithout(counted, missed) : missed.length === 0
   return isConfirmed ? { type: 'deleted' } : { type: 'unconfirmed', members: missed }
 }
 

@@ -29,6 +29,7 @@ import {
   TABLE,
 } from './bucket-messages.ts'
 import type { BucketVoter, BucketVoterDeps } from './bucket-voter.ts'
+import type { RaisedQuorums } from './raised-quorums.ts'
 
 export type FinalizationRefusal =
   | { readonly type: 'holds-keys' }
@@ -50,6 +51,7 @@ export interface RolloverPlan {
 export interface BucketFinalizerDeps extends BucketVoterDeps {
   readonly storage: Storage
   readonly voter: BucketVoter
+  readonly raisedQuorums: RaisedQuorums
   readonly budgetMs: number
 }
 
@@ -135,14 +137,15 @@ export class BucketFinalizer {
   }
 
   async #propose({ bucket, next, promise, asked, absent }: Proposal): Promise<FinalizationRefusal | null> {
-    const { catalog, peers, voter, self } = this.#deps
-    const { settings } = catalog.entryOf(bucket)
+    const { raisedQuorums, peers, voter, self } = this.#deps
     const whyTooFew = (silent: readonly string[], rebuilding: readonly string[]): FinalizationRefusal | null => {
       if (silent.length === 0) return null
       if (absent === null) return { type: 'members-unreachable', members: silent }
       // A member that is rebuilding may have lost both keys and promises.
       const members = [...silent, ...rebuilding].sort()
-      return peers.isCoverWithout(settings, members) ? null : { type: 'no-cover', members }
+      return peers.isCoverWithout(raisedQuorums.countedSettingsOf(bucket), members)
+        ? null
+        : { type: 'no-cover', members }
     }
     // Check locally first: if this node holds keys, the change can be refused even while other members are unreachable.
     const ownVote = voter.consider(bucket, next, promise)

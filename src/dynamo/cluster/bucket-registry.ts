@@ -31,6 +31,7 @@ import { BucketReservation, type BucketReservationDeps } from './bucket-reservat
 import { BucketVoter, type BucketVoterDeps } from './bucket-voter.ts'
 import type { Intents } from './intents.ts'
 import { LoweredQuorums } from './lowered-quorums.ts'
+import { RaisedQuorums } from './raised-quorums.ts'
 
 export type BucketChange =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
@@ -59,6 +60,7 @@ const YIELD_MS_MAX = 1500
 export class BucketRegistry extends BucketCatalog {
   readonly reservation: BucketReservation
   readonly promises: BucketPromises
+  readonly raisedQuorums: RaisedQuorums
   readonly #deps: BucketRegistryDeps
   readonly #peers: BucketPeers
   readonly #voter: BucketVoter
@@ -72,21 +74,17 @@ export class BucketRegistry extends BucketCatalog {
     this.#deps = deps
     this.#peers = new BucketPeers(deps, this)
     this.#loweredQuorums = new LoweredQuorums(deps.storage, this, this.#peers)
+    this.raisedQuorums = new RaisedQuorums(deps, this)
     this.promises = new BucketPromises(deps.storage, this, deps.self)
     const parts = { ...deps, catalog: this, peers: this.#peers, promises: this.promises }
     this.#voter = new BucketVoter(parts)
-    this.#finalizer = new BucketFinalizer({ ...parts, voter: this.#voter })
+    this.#finalizer = new BucketFinalizer({ ...parts, voter: this.#voter, raisedQuorums: this.raisedQuorums })
     this.reservation = new BucketReservation({ ...parts, finalizer: this.#finalizer })
-  }
-
-  /** The settings of all configured buckets, after the default ones. */
-  get settingsInUse(): readonly BucketSettings[] {
-    return [this.#deps.defaults(), ...this.configured.values().map(({ settings }) => settings)]
   }
 
   /** The distinct replication factors of all buckets, the default included. */
   get replicationFactors(): readonly number[] {
-    return [...new Set(this.settingsInUse.map(({ n }) => n))]
+    return [...new Set([this.#deps.defaults().n, ...this.configured.values().map(({ settings }) => settings.n)])]
   }
 
   get hasDeletions(): boolean {
@@ -108,7 +106,8 @@ export class BucketRegistry extends BucketCatalog {
     const resolved = this.resolve(stored)
     if (!this.isFinalized(resolved.bucket)) return { ...resolved, version: NOT_FINALIZED }
     const earlierW = this.#loweredQuorums.earlierW(resolved.bucket)
-    return earlierW === undefined ? resolved : { ...resolved, earlierW }
+    const lowestW = this.raisedQuorums.lowestW(resolved.bucket)
+    return earlierW === undefined && lowestW === undefined ? resolved : { ...resolved, earlierW, lowestW }
   }
 
   /** False while this node has promised that it holds no keys of the bucket. */
@@ -162,7 +161,8 @@ export class BucketRegistry extends BucketCatalog {
   }
 
   delete(bucket: string, kind: 'delete' | 'clear', options: DeletionOptions): Promise<BucketDeletion> {
-    const parts = { catalog: this, peers: this.#peers, finalizer: this.#finalizer, reservation: this.reservation }
+    const { reservation, raisedQuorums } = this
+    const parts = { catalog: this, peers: this.#peers, finalizer: this.#finalizer, reservation, raisedQuorums }
     const attempt = (): Promise<BucketDeletion> => deleteBucket({ ...this.#deps, ...parts }, bucket, kind, options)
     return this.#whileContended(() => {
       // Requests through this node take turns, or they would all retry at the same moments.

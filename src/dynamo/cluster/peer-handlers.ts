@@ -40,6 +40,7 @@ export function registerClusterHandlers(
   })
   requests.register('removal-notes', () => ({ type: 'removal-notes', notes: removedMembers.notes }))
   requests.register('lower-quorums', () => ({ type: 'lower-quorums', quorums: parts.raisedQuorums.lower }))
+  requests.register('lowest-w', () => ({ type: 'lowest-w', buckets: parts.raisedQuorums.byBucket }))
   requests.register('verdicts', (_from, { verdicts }) => {
     verdictGossip.receive(verdicts)
     return { type: 'verdicts' }

@@ -104,9 +104,10 @@ export class FeedPage {
 
   constructor(deps: FeedPageDeps, question: PageQuestion, cursor: FeedCursor) {
     const { ring, settingsOf } = question.view
-    const { n, r, w, conflict } = settingsOf(question.stored).settings
+    const { settings, lowestW } = settingsOf(question.stored)
+    const { n, r, w, conflict } = settings
     const size = ring.effectiveN(n)
-    const overlapping = Math.max(effectiveQuorum(r, size), size - effectiveQuorum(w, size) + 1)
+    const overlapping = Math.max(effectiveQuorum(r, size), size - effectiveQuorum(lowestW ?? w, size) + 1)
     this.#deps = deps
     this.#question = question
     this.cursor = cursor

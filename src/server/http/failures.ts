@@ -310,7 +310,7 @@ export function problemOfChanges(failure: ChangesFailure, bucket: string): Probl
 const AWAITED = {
   'members-unreachable': 'these members must acknowledge first',
   'no-cover':
-    'this needs a quorum for every key of the bucket, so bring back or remove the members that are unreachable or rebuilding',
+    'this needs a quorum for every key of the bucket, also under a lower w that it had since the members last synced, so bring back or remove the members that are unreachable or rebuilding',
   contended:
     'another change of this bucket has not finished. Try again, and if that fails, bring back or remove every unreachable member. These members take part in the change',
   unconfirmed: 'the bucket may have been created, so repeat the request. These members have not confirmed it',

@@ -19,7 +19,6 @@ import { MembershipChanges } from '../../dynamo/cluster/membership-changes.ts'
 import { PeerClocks } from '../../dynamo/cluster/peer-clocks.ts'
 import { registerClusterHandlers } from '../../dynamo/cluster/peer-handlers.ts'
 import { Placements } from '../../dynamo/cluster/placements.ts'
-import { RaisedQuorums } from '../../dynamo/cluster/raised-quorums.ts'
 import { Reachability } from '../../dynamo/cluster/reachability.ts'
 import { RemovedMembers } from '../../dynamo/cluster/removed-members.ts'
 import { Returns } from '../../dynamo/cluster/returns.ts'
@@ -195,7 +194,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     debounceMs: heartbeatMs / 50,
     holdMs: heartbeatMs * 10,
   })
-  const raisedQuorums = new RaisedQuorums({ storage, peers: links, buckets, featureLevels, budgetMs })
+  const { raisedQuorums } = buckets
   const returns = new Returns({ self, peers: links, membership, background, budgetMs: failureTimeoutMs })
   const removedMembers = new RemovedMembers({
     self,

@@ -16,7 +16,7 @@ import { type Format, formatOf, type Formats, type Layout, type Message } from '
 import { LIST, SCAN } from './listing-messages.ts'
 import { SCRIPT, SENTINEL } from './redis-messages.ts'
 import { REFUSAL } from './refusal.ts'
-import { ABSENCE, CANCEL, LOWER_QUORUMS, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
+import { ABSENCE, CANCEL, LOWER_QUORUMS, LOWEST_W, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
 import { COMPARE, HANDOFF, SYNC, TREE } from './repair-messages.ts'
 import {
   SNAPSHOT_COVERAGE,
@@ -119,6 +119,7 @@ export const MESSAGES = {
   changes: { code: 83, level: 2, ...CHANGES },
   cursor: { code: 84, level: 3, ...CURSOR },
   attempt: { code: 85, level: 3, ...ATTEMPT },
+  'lowest-w': { code: 87, level: 6, ...LOWEST_W },
   clocks: { code: 88, level: 5, ...CLOCKS },
   increment: { code: 90, level: 1, ...INCREMENT },
   'snapshot-hold': { code: 91, level: 4, ...SNAPSHOT_HOLD },

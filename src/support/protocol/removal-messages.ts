@@ -7,6 +7,7 @@ import { LABEL_BYTES_MAX } from './fields.ts'
 import {
   AMOUNT,
   BOOLEAN,
+  BUCKET,
   INTEGER,
   listOf,
   type Message,
@@ -75,11 +76,21 @@ export const REMOVAL_NOTES = {
 }
 
 const COUNTS = Array.from({ length: REPLICAS_MAX }, (_, i) => i + 1)
-const WRITE_QUORUM = tuple({ n: oneOf(COUNTS), w: oneOf<Level>(['one', 'quorum', 'all', ...COUNTS]) })
+const W = oneOf<Level>(['one', 'quorum', 'all', ...COUNTS])
+const WRITE_QUORUM = tuple({ n: oneOf(COUNTS), w: W })
 export type WriteQuorum = ValueOf<typeof WRITE_QUORUM>
 
 /** Asks for the lower values of `w` that a removal must still count (cluster/raised-quorums.ts). */
 export const LOWER_QUORUMS = {
   request: {},
   reply: { quorums: listOf(WRITE_QUORUM) },
+}
+
+const W_OF_BUCKET = tuple({ bucket: BUCKET, w: W })
+export type LowestW = ValueOf<typeof W_OF_BUCKET>
+
+/** Asks for the same, by the stored name of each bucket. */
+export const LOWEST_W = {
+  request: {},
+  reply: { buckets: listOf(W_OF_BUCKET) },
 }

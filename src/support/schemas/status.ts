@@ -160,6 +160,9 @@ export const PlacementJson = Type.Object({
   ring: integer('The ring version, as in receipts.'),
   preferenceList: texts('The primary replicas, in order.'),
   fallbacks: texts(),
+  lowestW: optional(
+    count('Only after `w` was raised, until all members have synced: the earlier W that still counts.'),
+  ),
   replicas: rows({
     node: text(),
     state: oneOf(['reachable', 'unreachable', 'filling']),

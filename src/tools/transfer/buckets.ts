@@ -49,11 +49,14 @@ export async function lookUpBucket(connection: Connection, name: string, node?: 
   if (name === '' || name === '.' || name === '..' || !name.isWellFormed())
     throw new UsageError('a bucket name must be valid Unicode, and cannot be empty, "." or ".."')
   const settings = await connection.get(bucketPath(name), 'n', node)
-  const primaries = listAt(
-    await connection.get(`/v1/ring/${encodeURIComponent(name)}/k`, 'preferenceList', node),
-    'preferenceList',
-  )
-  return bucketOf(name, settings, Math.min(numberAt(settings, 'n') ?? 1, primaries.length))
+  const placement = await connection.get(`/v1/ring/${encodeURIComponent(name)}/k`, 'preferenceList', node)
+  const replicas = Math.min(numberAt(settings, 'n') ?? 1, listAt(placement, 'preferenceList').length)
+  const bucket = bucketOf(name, settings, replicas)
+  const lowestW = numberAt(placement, 'lowestW')
+  // The `r` that applied together with an earlier `w` is not known.
+  return lowestW === null || bucket.isAtomic
+    ? bucket
+    : { ...bucket, readLevels: readLevelsOf(replicas, 'all', lowestW) }
 }
 
 export function bucketOf(name: string, settings: JsonObject, replicas: number): Bucket {

@@ -333,6 +333,7 @@ const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('cancel' as const), member: bucket, serial: fc.nat() }),
   fc.record({ type: fc.constant('removal-notes' as const) }),
   fc.record({ type: fc.constant('lower-quorums' as const) }),
+  fc.record({ type: fc.constant('lowest-w' as const) }),
   fc.record({
     type: fc.constant('snapshot-hold' as const),
     nonce: label,
@@ -529,6 +530,10 @@ const reply: Arbitrary<Reply> = fc.oneof(
   fc.record({ type: fc.constant('verdicts' as const) }),
   fc.record({ type: fc.constant('repair-switches' as const) }),
   fc.record({ type: fc.constant('removal-notes' as const), notes: fc.array(bucket, { maxLength: 3 }) }),
+  fc.record({
+    type: fc.constant('lowest-w' as const),
+    buckets: fc.array(fc.record({ bucket, w: fc.constantFrom(...(['one', 'quorum', 2] as const)) })),
+  }),
   fc.record({
     type: fc.constant('lower-quorums' as const),
     quorums: fc.array(

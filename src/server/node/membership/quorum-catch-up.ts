@@ -20,6 +20,7 @@ export class QuorumCatchUp {
   async pass(): Promise<void> {
     const { membership, links, buckets, raisedQuorums } = this.#parts
     const { name: self, clock } = this.#options
+    await raisedQuorums.learnFromUnheard(links.members.filter((member) => links.reachable(member)))
     const { table } = membership
     if (raisedQuorums.lower.length === 0 || table?.transitions.step !== 'committed') return
     const others = table.names.filter((name) => name !== self)

@@ -3,6 +3,7 @@
 import { bucketDefaults } from '../../../dynamo/cluster/cluster-view.ts'
 import { hexOf } from '../../../core/hash64.ts'
 import { LEGACY_STEP_NAMES } from '../../../core/membership/layout-history.ts'
+import { effectiveQuorum } from '../../../core/quorum/level.ts'
 import { keyHash, partitionOfHash } from '../../../core/ring/key-hash.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
 import { QuorateError } from '../../../errors.ts'
@@ -100,7 +101,8 @@ export function keyPlacement({ clusterView, links, replica }: Components, bucket
   const { ring, self, settingsOf } = clusterView()
   const hash = keyHash(bucket, key)
   const partition = partitionOfHash(hash, ring.partitions)
-  const id = partitionId(partition, settingsOf(bucket).settings.n)
+  const { settings, lowestW } = settingsOf(bucket)
+  const id = partitionId(partition, settings.n)
   const { readers: primaries } = ring.quorumsOf(id)
   const stateOf = (node: string): 'reachable' | 'unreachable' | 'filling' => {
     if (node === self) return replica.isBootstrapping(id) ? 'filling' : 'reachable'
@@ -112,6 +114,7 @@ export function keyPlacement({ clusterView, links, replica }: Components, bucket
     ring: ring.version,
     preferenceList: primaries,
     fallbacks: ring.fallbacks(id),
+    ...(lowestW !== undefined && { lowestW: effectiveQuorum(lowestW, primaries.length) }),
     replicas: primaries.map((node) => ({ node, state: stateOf(node) })),
   }
 }
