@@ -24,12 +24,12 @@ export class MetricSet {
     const gauge = new Gauge(this.#options(name, help, samples))
     // The client initializes a metric without labels to 0, which would look like a measurement.
     if (listOf(samples).length === 0) gauge.remove()
-    for (const [labels, value] of listOf(samples)) gauge.set(labels, value)
+    for (const [labels, value] of listOf(samples)) gauge.set(printable(labels), value)
   }
 
   counter(name: string, help: string, samples: Samples): void {
     const counter = new Counter(this.#options(name, help, samples))
-    for (const [labels, value] of listOf(samples)) counter.inc(labels, Math.max(0, value))
+    for (const [labels, value] of listOf(samples)) counter.inc(printable(labels), Math.max(0, value))
   }
 
   histogram(name: string, help: string, rows: readonly LabelledHistogram[]): void {
@@ -50,4 +50,22 @@ export class MetricSet {
 function listOf(samples: Samples): readonly Sample[] {
   const list: readonly Sample[] = typeof samples === 'number' ? [[{}, samples]] : (samples ?? [])
   return list.filter(([, value]) => Number.isFinite(value))
+}
+
+/**
+ * Characters that a terminal acts on, except the line feed, for which the text format has an escape. It also matches a
+ * backslash that looks like the start of an escape, so that two names never share a series.
+ */
+const UNPRINTABLE = /(?!\n)[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]|\\(?=u[0-9a-f]{4})/gu
+
+/** Clients choose some label values, such as the names of buckets. */
+function printable(labels: Sample[0]): Sample[0] {
+  const escaped = Object.entries(labels).map(
+    ([name, value]) => [name, String(value).replace(UNPRINTABLE, escapeCharacter)] as const,
+  )
+  return Object.fromEntries(escaped)
+}
+
+function escapeCharacter(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
 }

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { QuorateError } from '../../../src/errors.ts'
 import { histogramText } from '../../../src/support/telemetry/histogram-text.ts'
 import { createLogger } from '../../../src/support/telemetry/logger.ts'
+import { MetricSet } from '../../../src/support/telemetry/metric-set.ts'
 import { createMetrics, type MetricsSource } from '../../../src/support/telemetry/metrics.ts'
 import { delayRecorder, processMetrics } from '../../../src/support/telemetry/process-metrics.ts'
 
@@ -228,3 +229,18 @@ test('the logger writes JSON lines and masks secrets', () => {
     msg: 'hello',
   })
 })
+
+test.for(['gauge', 'counter'] as const)(
+  'the labels of a %s have no control characters, and stay distinct',
+  async (kind) => {
+    const set = new MetricSet()
+    const names = ['\u001b', '\\u001b', '\r\0\u009b\u202e', 'a\nb', 'zoë\\']
+    set[kind](
+      'keys',
+      'Keys.',
+      names.map((bucket) => [{ bucket }, 1]),
+    )
+    const labels = [...(await set.text()).matchAll(/bucket="(.*)"/g)].map(([, label]) => label)
+    expect(labels.join(' ')).toBe(String.raw`\\u001b \\u005cu001b \\u000d\\u0000\\u009b\\u202e a\nb zoë\\`)
+  },
+)
