@@ -27,8 +27,9 @@ if (major < MAJOR_MIN) {
   if (process.platform === 'win32' && (command === 'start' || command === 'dev'))
     process.stderr.write("Quorate's server does not support Windows; run it in WSL or in Docker.\n")
   const signals = await import('./tools/cli/signals.ts')
+  // `dev` stops its cluster on SIGHUP, and `lock` passes the signal to its command.
+  if (command !== 'dev' && command !== 'lock') signals.ignoreHangUpUnlessOnTerminal()
   if (command === 'start') {
-    signals.ignoreHangUpUnlessOnTerminal()
     // The exec would discard a SIGTERM or SIGINT that waits for its listener, so those listeners come after it.
     signals.exitIfStopWasMissed()
     reexecAsServer(process.argv[1] ?? '', args)

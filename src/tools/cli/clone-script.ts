@@ -6,6 +6,7 @@ import { Socket } from 'node:net'
 import { CommandError, EXIT } from '../command/exit-status.ts'
 import { PROJECT_FOLDER } from './clone.ts'
 import { type CommandIo, printRaw } from './command-io.ts'
+import { environmentForScripts } from './signals.ts'
 
 /** Resolves when the script succeeds. Otherwise its exit status becomes this command's. */
 export async function runCloneScript(path: string, args: readonly string[], io: CommandIo): Promise<void> {
@@ -14,6 +15,7 @@ export async function runCloneScript(path: string, args: readonly string[], io: 
   const isFile = io.stdout.fd !== undefined && !(io.stdout instanceof Socket)
   const flags = ['--disable-warning=ExperimentalWarning', '--disable-sigusr1']
   const child = spawn(process.execPath, [...flags, file, ...args], {
+    env: environmentForScripts(),
     stdio: ['inherit', isFile ? 'pipe' : 'inherit', 'inherit'],
   })
   const forward = (signal: NodeJS.Signals): void => void child.kill(signal)

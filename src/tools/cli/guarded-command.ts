@@ -5,29 +5,26 @@
 // Ctrl-Z.
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { constants } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { escapeText, quote } from '../command/text.ts'
 import { type CommandIo, printStatus } from './command-io.ts'
 import { onNpmGone } from './npm-parent.ts'
+import { ignoresHangUp, statusOfSignal } from './signals.ts'
 
 const FORWARDED: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR2']
 const FROM_TERMINAL: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT']
 /** The exit statuses that shells use. */
-const STATUS = { cannotRun: 126, notFound: 127, signalBase: 128 }
+const STATUS = { cannotRun: 126, notFound: 127 }
 const POLL_MS = 20
-
-export function statusOfSignal(signal: NodeJS.Signals): number {
-  return STATUS.signalBase + constants.signals[signal]
-}
 
 /** Calls `listener` for the signals that would end this process. Returns a function that stops listening. */
 export function onSignals(io: CommandIo, listener: (signal: NodeJS.Signals) => void): () => void {
-  for (const signal of FORWARDED) process.on(signal, listener)
+  const signals = ignoresHangUp() ? FORWARDED.filter((signal) => signal !== 'SIGHUP') : FORWARDED
+  for (const signal of signals) process.on(signal, listener)
   const stopWatching = onNpmGone(io.env, () => listener('SIGTERM'))
   return () => {
     stopWatching()
-    for (const signal of FORWARDED) process.off(signal, listener)
+    for (const signal of signals) process.off(signal, listener)
   }
 }
 

@@ -9,9 +9,23 @@ import { isatty } from 'node:tty'
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
+function ignore(): void {}
+
 /** Node undoes what nohup has set, so only the output shows whether this process belongs to a terminal. */
 export function ignoreHangUpUnlessOnTerminal(): void {
-  if (!isatty(1)) process.on('SIGHUP', () => {})
+  if (!isatty(1)) process.on('SIGHUP', ignore)
+}
+
+export function ignoresHangUp(): boolean {
+  return process.listeners('SIGHUP').includes(ignore)
+}
+
+/** The environment in which a script, and every Node process that it starts, treats SIGHUP as this process does. */
+export function environmentForScripts(): NodeJS.ProcessEnv {
+  const { env } = process
+  if (!ignoresHangUp()) return env
+  const preload = "--import=data:text/javascript,process.on('SIGHUP',()=>{})"
+  return { ...env, NODE_OPTIONS: `${env['NODE_OPTIONS'] ?? ''} ${preload}` }
 }
 
 /** Call this before the command listens, so that a listener that it adds with `once` is still counted. */
@@ -20,7 +34,7 @@ export function exitOnUnhandledStop(): void {
   exitIfStopWasMissed()
   for (const signal of STOP_SIGNALS) {
     process.on(signal, () => {
-      if (process.listenerCount(signal) === 1) exitAtOnce(signal)
+      if (process.listenerCount(signal) === 1) exitAtOnce(statusOfSignal(signal))
     })
   }
 }
@@ -33,7 +47,7 @@ export function exitIfStopWasMissed(): void {
   if (process.pid !== 1) return
   const caught = caughtSignals()
   const [missed, other] = STOP_SIGNALS.filter((signal) => (caught & (1 << (constants.signals[signal] - 1))) === 0)
-  if (missed !== undefined && other === undefined) exitAtOnce(missed)
+  if (missed !== undefined && other === undefined) exitAtOnce(statusOfSignal(missed))
 }
 
 /** A mask of the first 16 signals, or 0 on a system that does not tell. */
@@ -46,10 +60,14 @@ function caughtSignals(): number {
   }
 }
 
-/** `process.exit` waits for the thread pool, where a read of a pipe can block for ever. An exec ends all threads. */
-function exitAtOnce(signal: NodeJS.Signals): void {
+/** The exit status that a shell reports. */
+export function statusOfSignal(signal: NodeJS.Signals): number {
+  return 128 + constants.signals[signal]
+}
+
+/** `process.exit` waits for the thread pool, where a pipe or a hung disk can block for ever. An exec ends all threads. */
+export function exitAtOnce(status: number): void {
   const { execPath, env } = process
-  const status = 128 + constants.signals[signal]
   try {
     process.execve?.(execPath, [execPath, '--eval', `process.exit(${status})`], { ...env, NODE_OPTIONS: '' })
   } finally {

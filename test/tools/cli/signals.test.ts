@@ -54,6 +54,21 @@ describe.runIf(process.platform === 'linux')('SIGHUP', patiently, () => {
     expect(node.output).not.toContain('SIGHUP')
   })
 
+  test.for(['watch b k --limit 1', 'get b k --timeout 60s'])('"%s" goes on under nohup', async (line) => {
+    const node = await stubNode('hang')
+    const command = job('nohup', [process.execPath, MAIN, ...line.split(' '), '--url', node.url])
+    await expect.poll(() => node.received.length, soon).toBeGreaterThan(0)
+    process.kill(-command.pid, 'SIGHUP')
+    process.kill(command.pid, 'SIGTERM')
+    expect(await command.closed).toEqual(line.startsWith('watch') ? [143, null] : [null, 'SIGTERM'])
+  })
+
+  test('the script that a command runs goes on under nohup', async () => {
+    const preload = `--import=data:text/javascript,process.on('exit',()=>process.kill(process.pid,'SIGHUP'))`
+    const command = job('nohup', ['env', `NODE_OPTIONS=${preload}`, process.execPath, MAIN, 'simulate', '--help'])
+    expect(await command.closed, command.output).toEqual([0, null])
+  })
+
   /** Starts a node on a terminal, closes that, and sends SIGHUP as an interactive shell would. */
   async function hangUp(redirections: string) {
     const folder = scratchDirectory()

@@ -9,7 +9,8 @@ import { escapeText } from '../../command/text.ts'
 import { parseDuration } from '../../../support/config/units.ts'
 import { type CommandIo, printStatus, warn } from '../command-io.ts'
 import { secondsUpTo } from '../flag-values.ts'
-import { GuardedCommand, onSignals, statusOfSignal } from '../guarded-command.ts'
+import { GuardedCommand, onSignals } from '../guarded-command.ts'
+import { statusOfSignal } from '../signals.ts'
 import { addNodeFlags, clientFor, nodeFlags, type NodeFlags } from '../node-command.ts'
 
 interface LockFlags {
