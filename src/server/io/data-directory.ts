@@ -6,6 +6,7 @@ import { constants } from 'node:fs'
 import { access, chmod, mkdir, readdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { QuorateError } from '../../errors.ts'
+import { syncParents } from './sync-folder.ts'
 import { describeCode, systemCode } from './system-error.ts'
 
 export const PRIVATE_FILE_MODE = 0o600
@@ -34,6 +35,8 @@ export async function prepareDirectory(path: string): Promise<void> {
       mkdir(path, { mode: PRIVATE_DIRECTORY_MODE }),
     )
     await access(path, constants.R_OK | constants.W_OK | constants.X_OK)
+    const isNew = !(await readdir(path)).includes('manifest')
+    if (isNew) await syncParents(path)
   } catch (error) {
     throw await directoryFailure(path, error)
   }
@@ -109,6 +112,8 @@ async function causeOf(code: string, path: string, subject: string): Promise<str
       return `${reason}. Mount it writable, or choose another path with --data`
     case 'ENOSPC':
       return `${reason}. Free disk space and start again`
+    case 'EDQUOT':
+      return `${reason}. Raise the quota or free disk space, and start again`
     default:
       return reason
   }

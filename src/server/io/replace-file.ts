@@ -6,7 +6,7 @@ import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { followLinks } from './follow-links.ts'
 import { open } from './open-file.ts'
-import { creationFailure, systemCode } from './system-error.ts'
+import { creationFailure, nameError, systemCode } from './system-error.ts'
 import { readSmallFile } from './watched-files.ts'
 
 const LOCK_WAIT_MS = 10_000
@@ -36,7 +36,7 @@ export async function replaceFile(path: string, change: (content: Buffer | null)
   } catch (error) {
     await lock.close()
     await rm(lockPath, { force: true })
-    throw error
+    throw nameError(error)
   }
   // Windows cannot open a directory.
   if (process.platform === 'win32') return

@@ -2,7 +2,7 @@
 // that can only be written from start to end. A descriptor is a stream even if a file is behind it, because the process that
 // opened it has chosen the position, and may write there before and after the command.
 
-import { constants, fstatSync, lstatSync, readdirSync, readlinkSync, type Stats, write } from 'node:fs'
+import { constants, fstatSync, fsync, lstatSync, readdirSync, readlinkSync, type Stats, write } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isatty } from 'node:tty'
@@ -12,6 +12,7 @@ import { isClosedPipe, unwritableFile, unwritableStream } from '../command/file-
 import { escapeDocument, quote } from '../command/text.ts'
 import { followLinks } from '../../server/io/follow-links.ts'
 import { open } from '../../server/io/open-file.ts'
+import { syncParents, throwIfDiskFailed } from '../../server/io/sync-folder.ts'
 import { systemCode } from '../../server/io/system-error.ts'
 import type { Environment } from './environment.ts'
 
@@ -30,6 +31,8 @@ export interface StreamDestination extends AsyncDisposable {
   readonly getsMessages: boolean
   /** Writes all of `data`, or throws a CommandError. */
   write(data: Buffer): Promise<void>
+  /** Makes the output durable if a file or a disk is behind the stream, or throws a CommandError. */
+  sync(): Promise<void>
 }
 
 export type Destination = FileDestination | StreamDestination
@@ -71,6 +74,9 @@ function standardOutput({ output }: Environment): StreamDestination {
     async write(data) {
       if (!(await output.write(data))) throw unwritableStream('standard output', CLOSED_PIPE)
     },
+    async sync() {
+      if (output.fd !== undefined) await syncDescriptor('standard output', output.fd)
+    },
     [Symbol.asyncDispose]: async () => {},
   }
 }
@@ -90,7 +96,20 @@ function descriptorStream(name: string, fd: number, close: () => Promise<void>):
         throw unwritableStream(quote(name), isClosedPipe(error) ? CLOSED_PIPE : error)
       }
     },
+    sync: () => syncDescriptor(quote(name), fd),
     [Symbol.asyncDispose]: close,
+  }
+}
+
+async function syncDescriptor(name: string, fd: number): Promise<void> {
+  const stats = fstatSync(fd)
+  if (!stats.isFile() && !stats.isBlockDevice()) return
+  try {
+    await promisify(fsync)(fd).catch(throwIfDiskFailed)
+    // The shell may have just created the file. Only Linux tells where it is.
+    if (stats.isFile()) await syncParents(`/proc/self/fd/${fd}`)
+  } catch (error) {
+    throw unwritableStream(name, error)
   }
 }
 

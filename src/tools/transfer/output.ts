@@ -9,7 +9,8 @@ import { CommandError, EXIT } from '../command/exit-status.ts'
 import { unwritableFile } from '../command/file-errors.ts'
 import { jsonObject, numberAt, parseJson, textAt } from '../command/json-object.ts'
 import { quote } from '../command/text.ts'
-import { creationFailure, systemCode } from '../../server/io/system-error.ts'
+import { syncFolder } from '../../server/io/sync-folder.ts'
+import { creationFailure } from '../../server/io/system-error.ts'
 import type { Destination, StreamDestination } from './destination.ts'
 import type { Environment } from './environment.ts'
 
@@ -80,18 +81,8 @@ function streamOutput(stream: StreamDestination): Output {
     checkpoint: () => Promise.resolve(),
     saveCheckpoint: () => Promise.resolve(),
     startOver: () => Promise.reject(new Error('a stream cannot start over')),
-    finish: () => Promise.resolve(),
+    finish: () => stream.sync(),
     [Symbol.asyncDispose]: () => Promise.resolve(),
-  }
-}
-
-/** Not every platform can open or sync a folder, so only a failure of the disk counts. */
-async function syncFolder(path: string): Promise<void> {
-  try {
-    await using folder = await open(path, 'r')
-    await folder.sync()
-  } catch (error) {
-    if (systemCode(error) === 'EIO' || systemCode(error) === 'ENOSPC') throw unwritableFile(path, error, EXIT.failed)
   }
 }
 
@@ -208,7 +199,10 @@ class PartialFile implements Output {
       await rename(this.partialPath, this.#path)
       this.#unsaved = null
       await Promise.all(['json', 'new'].map((suffix) => rm(`${this.partialPath}.${suffix}`, { force: true })))
-      await syncFolder(dirname(this.#path))
+      const folder = dirname(this.#path)
+      await syncFolder(folder).catch((error: unknown) => {
+        throw unwritableFile(folder, error, EXIT.failed)
+      })
     })
   }
 
