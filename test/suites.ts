@@ -22,7 +22,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/tooling/deploy/{image,monitoring,nginx}.test.ts',
   'test/clients/console/{cluster,data,editor,processes}.test.ts',
   'test/clients/client/{applications,atomic,buckets,calls,codecs,dispatcher-failover,failover,routing}.test.ts',
-  'test/tools/cli/{compile-cache,debugger,signals,start-addresses,start-log,start-resources}.test.ts',
+  'test/tools/cli/{compile-cache,debugger,signals,start-addresses,start-disk,start-log,start-resources}.test.ts',
   // Tests that need Linux, root, GNU tools, Helm or the Docker client.
   'test/tools/cli/{completion,output}.test.ts',
   'test/tooling/deploy/{health-check,helm,stack,swarm-functions}.test.ts',

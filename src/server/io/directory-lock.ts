@@ -5,7 +5,7 @@
 // number, and a late one sees that it was overtaken.
 
 import { randomBytes } from 'node:crypto'
-import { chmod, link, readdir, rm } from 'node:fs/promises'
+import { chmod, link, lutimes, readdir, rm } from 'node:fs/promises'
 import { createConnection, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { QuorateError } from '../../errors.ts'
@@ -37,6 +37,12 @@ export async function lockDirectory(path: string): Promise<Release> {
   } catch (error) {
     throw await directoryFailure(path, error)
   }
+}
+
+/** Updates the lock's time, which nothing reads. That is a write which needs no space and changes no data. */
+export async function touchLock(path: string): Promise<void> {
+  const now = new Date()
+  for (const number of await lockNumbers(path)) await lutimes(join(path, `.lock.${number}`), now, now)
 }
 
 /** `base` is a short alias of `path`. */

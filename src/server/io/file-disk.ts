@@ -1,19 +1,22 @@
 // The Disk port on one directory of a real file system. It never retries a failed write, but it does wait for a free
 // file descriptor, because nothing has been attempted at that point.
 // Invariants: a rejected append either leaves the file unchanged or makes every later append fail; a sync covers every
-// append that was called before it.
+// append that was called before it; the watchdog times every system call; nothing is written once the guard has
+// found the files displaced.
 
 import { constants, read, write, writev } from 'node:fs'
 import { type FileHandle, readdir, rename, rm, statfs } from 'node:fs/promises'
-import { constants as osConstants } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Disk, DiskFile, OpenMode, Space } from '../../support/ports/disk.ts'
 import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPermissions } from './data-directory.ts'
-import { lockDirectory, type Release } from './directory-lock.ts'
+import { DirectoryGuard, type DisplacedError } from './directory-guard.ts'
+import { lockDirectory, type Release, touchLock } from './directory-lock.ts'
+import { DiskWatchdog, TICK_MS } from './disk-watchdog.ts'
 import { open } from './open-file.ts'
 import { inReadSlot } from './read-slots.ts'
-import { systemCode } from './system-error.ts'
+import { syncFolder } from './sync-folder.ts'
+import { nameError, systemCode } from './system-error.ts'
 
 /** Up to this size, copying the chunks into one buffer is cheaper than a vectored write. */
 const GATHER_BYTES_MAX = 64 * 1024
@@ -39,18 +42,33 @@ const FLAGS: Readonly<Record<OpenMode, number>> = {
   'create-log': constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | SYNCED_WRITES,
 }
 
+/** A disk without appends is probed at this interval, so that a hang shows before a client writes. */
+const PROBE_MS = 10_000
+
+export interface DiskListener {
+  /** The files are no longer in the directory. Every later write fails. */
+  readonly onDisplaced: (error: DisplacedError) => void
+  readonly onHungChange: (isHung: boolean) => void
+}
+
 export class FileDisk implements Disk {
   /** What `FileDisk.open` did to the modes of existing data. */
   readonly permissions: PermissionReport
   readonly #path: string
   readonly #directory: FileHandle
   readonly #release: Release
+  readonly #watchdog = new DiskWatchdog()
+  readonly #guard: DirectoryGuard
+  #timer: NodeJS.Timeout | undefined
+  #checking: Promise<void> | null = null
+  #idleMs = 0
 
   private constructor(path: string, directory: FileHandle, release: Release, permissions: PermissionReport) {
     this.permissions = permissions
     this.#path = path
     this.#directory = directory
     this.#release = release
+    this.#guard = new DirectoryGuard(path, directory, this.#watchdog)
   }
 
   /**
@@ -68,47 +86,100 @@ export class FileDisk implements Disk {
     }
   }
 
+  /** Watches the disk and the directory until `close`. It does not keep the process alive. */
+  watch({ onDisplaced, onHungChange }: DiskListener): void {
+    this.#guard.onDisplaced = onDisplaced
+    this.#timer = setInterval(() => {
+      const wasHung = this.isHung
+      this.#watchdog.tick()
+      if (wasHung !== this.isHung) onHungChange(this.isHung)
+      this.#idleMs += TICK_MS
+      this.#checking ??= this.#check().finally(() => (this.#checking = null))
+    }, TICK_MS).unref()
+  }
+
+  async #check(): Promise<void> {
+    await this.#guard.checkAll()
+    // Any answer to the probe will do. The storage deals with errors when it meets them.
+    if (this.#idleMs >= PROBE_MS) await this.#probe().catch(() => {})
+  }
+
+  async #probe(): Promise<void> {
+    this.#idleMs = 0
+    this.#guard.throwIfDisplaced()
+    await this.#watchdog.timed(touchLock(this.#path))
+    // A failed sync is reported once to each descriptor, so the probe must not use that of `syncDirectory`.
+    await this.#watchdog.timed(syncFolder(this.#path))
+  }
+
+  get isHung(): boolean {
+    return this.#watchdog.isHung
+  }
+
+  /** True within a second of a hang's beginning, and for moments on any busy disk. */
+  get isLate(): boolean {
+    return this.#watchdog.isLate
+  }
+
   /** Lists regular files only, since the root of a volume may have a `lost+found` directory. */
   async list(): Promise<readonly string[]> {
-    const entries = await withDescriptor(() => readdir(this.#path, { withFileTypes: true }))
+    const entries = await withDescriptor(() => this.#watchdog.timed(readdir(this.#path, { withFileTypes: true })))
     return entries.flatMap((entry) => (entry.isFile() && !entry.name.startsWith('.') ? [entry.name] : [])).sort()
   }
 
   async open(name: string, mode: OpenMode): Promise<DiskFile> {
-    const attempt = (): Promise<FileHandle> => open(this.#file(name), FLAGS[mode], PRIVATE_FILE_MODE)
+    if (mode !== 'existing') await this.#guard.confirm()
+    const attempt = (): Promise<FileHandle> =>
+      this.#watchdog.timed(open(this.#file(name), FLAGS[mode], PRIVATE_FILE_MODE))
     // Opening an existing file may have to read its inode from the disk.
     const handle = await withDescriptor(mode === 'existing' ? () => inReadSlot(attempt) : attempt).catch(
-      (error: unknown) => {
+      async (error: unknown) => {
+        // A file that has moved with its directory must not be recorded as lost.
+        if (systemCode(error) === 'ENOENT') await this.#guard.confirm()
         throw asNoSpace(error)
       },
     )
-    return new RealFile(handle, (await handle.stat()).size, mode === 'create-log')
+    const size = mode === 'existing' ? (await this.#watchdog.timed(handle.stat())).size : 0
+    const isLog = mode === 'create-log'
+    this.#guard.expect(name, isLog ? handle : null)
+    const onAppend = (): void => void (this.#idleMs = 0)
+    return new RealFile(handle, size, isLog, { watchdog: this.#watchdog, guard: this.#guard, onAppend })
   }
 
   async rename(from: string, to: string): Promise<void> {
-    await rename(this.#file(from), this.#file(to))
+    await this.#guard.confirm()
+    this.#guard.forget(from)
+    this.#guard.forget(to)
+    await this.#watchdog.timed(rename(this.#file(from), this.#file(to)))
+    this.#guard.expect(to)
   }
 
   async remove(name: string): Promise<void> {
-    await rm(this.#file(name))
+    await this.#guard.confirm()
+    this.#guard.forget(name)
+    await this.#watchdog.timed(rm(this.#file(name)))
   }
 
   async rewrite(name: string, position: number, bytes: Uint8Array): Promise<void> {
-    await using handle = await withDescriptor(() => open(this.#file(name), FLAGS.existing))
-    for (let at = 0; at < bytes.length;) at += await writeChunks(handle.fd, [bytes.subarray(at)], position + at)
-    await handle.datasync()
+    await this.#guard.confirm()
+    await using handle = await withDescriptor(() => this.#watchdog.timed(open(this.#file(name), FLAGS.existing)))
+    for (let at = 0; at < bytes.length;)
+      at += await this.#watchdog.timed(writeChunks(handle.fd, [bytes.subarray(at)], position + at))
+    await this.#watchdog.timed(handle.datasync())
   }
 
   async syncDirectory(): Promise<void> {
-    await this.#directory.sync()
+    await this.#watchdog.timed(this.#directory.sync())
   }
 
   async space(): Promise<Space> {
-    return spaceOf(await statfs(this.#path))
+    return spaceOf(await this.#watchdog.timed(statfs(this.#path)))
   }
 
   /** Releases the directory lock. Open files stay usable until they are closed. */
   async close(): Promise<void> {
+    clearInterval(this.#timer)
+    await this.#checking
     await this.#directory.close()
     await this.#release()
   }
@@ -121,23 +192,24 @@ export class FileDisk implements Disk {
 
 /**
  * Blocks are counted in fragments. `bsize` is only the preferred size of a transfer, and on virtiofs, NFS or ZFS it can
- * be hundreds of times larger. Early releases of Node 24 report no `frsize`.
+ * be hundreds of times larger. Early releases of Node 24 report no `frsize`. A size of 0 means that there is none, as
+ * on ramfs, an unlimited tmpfs and many FUSE file systems.
  */
 export function spaceOf(stats: { bsize: number; frsize?: number; bavail: number; blocks: number }): Space {
+  if (stats.blocks === 0) return { free: Infinity, total: Infinity }
   const unit = stats.frsize || stats.bsize
   return { free: stats.bavail * unit, total: stats.blocks * unit }
 }
 
-/** Compared by number, because Node has no name for EDQUOT. */
-const LIMIT_ERRNOS: readonly unknown[] = [-osConstants.errno.EDQUOT, -osConstants.errno.EFBIG]
+const LIMIT_CODES: readonly unknown[] = ['EDQUOT', 'EFBIG']
 
 /**
  * An exhausted quota or file size limit is a full disk to the caller: nothing is broken, and the write may succeed
  * later.
  */
 function asNoSpace(error: unknown): unknown {
-  if (!(error instanceof Error && 'errno' in error && LIMIT_ERRNOS.includes(error.errno))) return error
-  const message = `the disk quota or the file size limit is reached (${error.message})`
+  if (!(error instanceof Error && LIMIT_CODES.includes(systemCode(error)))) return error
+  const message = `the disk quota or the file size limit is reached (${nameError(error).message})`
   return Object.assign(new Error(message, { cause: error }), { code: 'ENOSPC', syscall: 'write' })
 }
 
@@ -159,7 +231,16 @@ async function withDescriptor<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
+interface FileDeps {
+  readonly watchdog: DiskWatchdog
+  readonly guard: DirectoryGuard
+  readonly onAppend: () => void
+}
+
 class RealFile implements DiskFile {
+  readonly #watchdog: DiskWatchdog
+  readonly #guard: DirectoryGuard
+  readonly #onAppend: () => void
   readonly #handle: FileHandle
   readonly #isLog: boolean
   #preallocates: boolean
@@ -173,7 +254,10 @@ class RealFile implements DiskFile {
   #failures = 0
   #broken: Error | null = null
 
-  constructor(handle: FileHandle, size: number, isLog: boolean) {
+  constructor(handle: FileHandle, size: number, isLog: boolean, deps: FileDeps) {
+    this.#watchdog = deps.watchdog
+    this.#guard = deps.guard
+    this.#onAppend = deps.onAppend
     this.#handle = handle
     this.#size = size
     this.#end = size
@@ -186,6 +270,7 @@ class RealFile implements DiskFile {
   }
 
   append(chunks: readonly Uint8Array[]): Promise<void> {
+    this.#onAppend()
     const position = this.#size
     let length = 0
     for (const chunk of chunks) length += chunk.length
@@ -199,7 +284,7 @@ class RealFile implements DiskFile {
         const mayPreallocate = this.#preallocates && position > 0 && length <= PREALLOCATING_BYTES_MAX
         if (mayPreallocate && position + length > this.#end) await this.#writeWithSpace(gathered, position)
         else await this.#writeAll(gathered, position)
-        if (this.#isLog && SYNCED_WRITES === 0) await this.#handle.datasync()
+        if (this.#isLog && SYNCED_WRITES === 0) await this.#watchdog.timed(this.#handle.datasync())
       } catch (error) {
         this.#failures++
         this.#size = position
@@ -211,7 +296,7 @@ class RealFile implements DiskFile {
 
   async #undo(size: number): Promise<void> {
     try {
-      await this.#handle.truncate(size)
+      await this.#watchdog.timed(this.#handle.truncate(size))
       this.#end = size
     } catch (error) {
       // The new error has no `code`, so that a caller cannot mistake it for a retryable ENOSPC.
@@ -224,7 +309,9 @@ class RealFile implements DiskFile {
     const buffer = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, this.#size - position)))
     let filled = 0
     while (filled < buffer.length) {
-      const bytesRead = await inReadSlot(() => readInto(this.#handle.fd, buffer, filled, position + filled))
+      const bytesRead = await inReadSlot(() =>
+        this.#watchdog.timed(readInto(this.#handle.fd, buffer, filled, position + filled)),
+      )
       if (bytesRead === 0) break
       filled += bytesRead
     }
@@ -234,14 +321,14 @@ class RealFile implements DiskFile {
   sync(): Promise<void> {
     return this.#tail.then(() => {
       if (this.#broken !== null) throw this.#broken
-      return this.#handle.datasync()
+      return this.#watchdog.timed(this.#handle.datasync())
     })
   }
 
   truncate(size: number): Promise<void> {
     this.#size = Math.min(this.#size, size)
     return this.#next(async () => {
-      await this.#handle.truncate(size)
+      await this.#watchdog.timed(this.#handle.truncate(size))
       this.#end = size
     })
   }
@@ -250,17 +337,19 @@ class RealFile implements DiskFile {
     await this.#tail
     try {
       if (this.#end > this.#size && this.#broken === null) {
-        await this.#handle.truncate(this.#size)
-        await this.#handle.datasync()
+        await this.#watchdog.timed(this.#handle.truncate(this.#size))
+        await this.#watchdog.timed(this.#handle.datasync())
       }
     } finally {
-      await this.#handle.close()
+      this.#guard.release(this.#handle)
+      await this.#watchdog.timed(this.#handle.close())
     }
   }
 
   #next(operation: () => Promise<void>): Promise<void> {
     const run = this.#tail.then(() => {
       if (this.#broken !== null) throw this.#broken
+      this.#guard.throwIfDisplaced()
       return operation()
     })
     this.#tail = run.catch(() => {})
@@ -271,7 +360,7 @@ class RealFile implements DiskFile {
     let at = position
     let rest = chunks
     while (rest.length > 0) {
-      const bytesWritten = await writeChunks(this.#handle.fd, rest, at)
+      const bytesWritten = await this.#watchdog.timed(writeChunks(this.#handle.fd, rest, at))
       at += bytesWritten
       rest = dropBytes(rest, bytesWritten)
     }
@@ -285,7 +374,7 @@ class RealFile implements DiskFile {
       if (systemCode(error) !== 'ENOSPC') throw error
       // The zeros that did fit hold the disk's last blocks, which a checkpoint needs in order to free more.
       this.#preallocates = false
-      await this.#handle.truncate(position)
+      await this.#watchdog.timed(this.#handle.truncate(position))
       this.#end = position
       // Rewrite everything without the preallocation, so that nothing depends on what the first attempt left.
       await this.#writeAll(chunks, position)

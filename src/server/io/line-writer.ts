@@ -2,8 +2,10 @@
 // survives a kill. If the write fails (a full disk, a closed or stalled pipe), lines wait in a bounded queue and are
 // retried; beyond the bound they are dropped. pino's own destination does not fit: it throws on ENOSPC, stops for good
 // on EPIPE, and blocks the event loop on a stalled pipe. Invariant: lines come out whole and in order.
+//
+// A synchronous write to a hung disk would block the event loop, so a file on a disk that is late is written by a thread.
 
-import { fstatSync, writeSync } from 'node:fs'
+import { fstatSync, statSync, write, writeSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { systemCode } from './system-error.ts'
 
@@ -19,14 +21,22 @@ export class LineWriter {
   #dropped = 0
   #cause = ''
   #retry: NodeJS.Timeout | null = null
+  #mayHang: () => boolean = () => false
+  #isWritingInThread = false
 
   constructor(fd: number) {
     this.#fd = fd
   }
 
+  /** `isLate` tells whether the disk of `directory` may be hung. It matters only if the output is a file on that disk. */
+  avoidHungDisk(directory: string, isLate: () => boolean): void {
+    const output = fstatSync(this.#fd)
+    if (output.isFile() && output.dev === statSync(directory, { throwIfNoEntry: false })?.dev) this.#mayHang = isLate
+  }
+
   write(line: string): void {
     const bytes = Buffer.from(line)
-    const isBlocked = this.#retry !== null
+    const isBlocked = this.#retry !== null || this.#isWritingInThread
     if (isBlocked && this.#queuedBytes + bytes.length > QUEUED_BYTES_MAX) {
       this.#dropped++
       return
@@ -44,23 +54,42 @@ export class LineWriter {
   }
 
   #drain(): void {
+    if (this.#isWritingInThread) return
     if (this.#retry !== null) clearTimeout(this.#retry)
     this.#retry = null
     try {
       for (let head = this.#queue[0]; head !== undefined; head = this.#queue[0]) {
-        const written = writeSync(this.#fd, head)
-        this.#queuedBytes -= written
-        if (written === head.length) this.#queue.shift()
-        else this.#queue[0] = head.subarray(written)
+        if (this.#mayHang()) return this.#writeInThread(head)
+        this.#advance(head, writeSync(this.#fd, head))
       }
     } catch (error) {
-      this.#cause = systemCode(error) ?? 'unknown'
-      this.#retry = setTimeout(() => this.#drain(), RETRY_MS).unref()
-      return
+      return this.#retryLater(error)
     }
     const dropped = this.#dropped
     this.#dropped = 0
     if (dropped > 0) this.onDropped(dropped, this.#cause)
+  }
+
+  #writeInThread(head: Buffer): void {
+    this.#isWritingInThread = true
+    this.#cause = 'EAGAIN'
+    write(this.#fd, head, (error, written) => {
+      this.#isWritingInThread = false
+      if (error) return this.#retryLater(error)
+      this.#advance(head, written)
+      this.#drain()
+    })
+  }
+
+  #advance(head: Buffer, written: number): void {
+    this.#queuedBytes -= written
+    if (written === head.length) this.#queue.shift()
+    else this.#queue[0] = head.subarray(written)
+  }
+
+  #retryLater(error: unknown): void {
+    this.#cause = systemCode(error) ?? 'unknown'
+    this.#retry = setTimeout(() => this.#drain(), RETRY_MS).unref()
   }
 }
 

@@ -119,8 +119,11 @@ export interface DevRepairSwitches {
 
 export type Readiness =
   | { readonly ready: true }
-  /** `finishes` is true if the node is shutting down but still serves requests that had begun to arrive. */
-  | { readonly ready: false; readonly reason: string; readonly finishes?: boolean }
+  /**
+   * Clients should go elsewhere. `serves` names the requests that the node takes nevertheless: those that had begun to
+   * arrive before a shutdown, or all while its disk hangs, because memory and the other replicas can answer many.
+   */
+  | { readonly ready: false; readonly reason: string; readonly serves?: 'begun' | 'all' }
 
 /** The further checks of `/readyz`, which `status/readiness.ts` implements. */
 export interface ReadinessChecks {

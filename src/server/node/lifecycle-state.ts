@@ -21,7 +21,7 @@ export interface LifecycleState {
   inFlight: number
   /** Whether peers may be answered. */
   readonly serving: () => boolean
-  /** Whether new requests should be sent here. Unlike `whyNotServing`, it changes as soon as a shutdown is announced. */
+  /** Whether new requests should be sent here. Unlike `whyNotServing`, it heeds an announced shutdown and a hung disk. */
   readonly isReady: () => boolean
   /** Returns a readable reason why clients cannot be served, or null if they can. */
   readonly whyNotServing: () => string | null

@@ -23,6 +23,7 @@ import { QuorumCatchUp } from './membership/quorum-catch-up.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { openComponents, type Components } from './components.ts'
+import { hungDiskOf } from './status/stalls.ts'
 
 const SHUTTING_DOWN = 'this node is shutting down'
 const JOIN_PROBLEMS_SHOWN_MAX = 3
@@ -267,12 +268,17 @@ export class NodeLifecycle implements LifecycleState {
 
   /** Refuses new requests, waits up to `deadlineMs` for those in flight, and then stops the node. */
   async drain(deadlineMs: number): Promise<void> {
+    await this.awaitRequests(deadlineMs)
+    await this.stop()
+  }
+
+  /** The first step of `drain`. Unlike `stop`, it ends in time even if the disk hangs. */
+  async awaitRequests(deadlineMs: number): Promise<void> {
     const { clock } = this.#options
     const deadline = clock.monotonic() + deadlineMs
     if (this.#state === 'serving' || this.#state === 'finishing') this.#state = 'draining'
     const isBusy = (): boolean => this.inFlight > 0 || this.#components?.atomic.router.isNeededByPeers === true
     while (isBusy() && clock.monotonic() < deadline) await sleep(clock, 10)
-    await this.stop()
   }
 
   stop(): Promise<void> {
@@ -364,7 +370,9 @@ export class NodeLifecycle implements LifecycleState {
   readiness(): Readiness {
     const reason = this.whyNotServing()
     if (reason !== null) return { ready: false, reason }
-    return this.#state === 'finishing' ? { ready: false, reason: SHUTTING_DOWN, finishes: true } : { ready: true }
+    if (this.#state === 'finishing') return { ready: false, reason: SHUTTING_DOWN, serves: 'begun' }
+    if (this.#options.disk?.isHung) return { ready: false, reason: hungDiskOf('this node'), serves: 'all' }
+    return { ready: true }
   }
 
   /** A node whose clock seems wrong takes fresh samples from all peers: their clocks may have made the same step. */

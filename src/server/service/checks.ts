@@ -32,7 +32,10 @@ export function checkReady(
   arrivedBeforeDrain = false,
 ): Rejected | null {
   const readiness = node.readiness()
-  if (!readiness.ready && !(arrivedBeforeDrain && readiness.finishes)) return rejected('not-ready', readiness.reason)
+  if (!readiness.ready) {
+    const isServed = readiness.serves === 'all' || (readiness.serves === 'begun' && arrivedBeforeDrain)
+    if (!isServed) return rejected('not-ready', readiness.reason)
+  }
   // The key that seals contexts is derived from the cluster id.
   return node.clusterId === null ? rejected('not-ready', 'the cluster is not formed yet') : null
 }

@@ -205,7 +205,7 @@ class Operation implements Work, Call {
     if (this.method === 'transact') return 'transaction'
     // A node that has stopped cannot place a key, and its coordinator refuses the operation.
     const readiness = node.readiness()
-    if (!readiness.ready && readiness.finishes !== true) return 'not-ready'
+    if (!readiness.ready && readiness.serves === undefined) return 'not-ready'
     const { permission } = METHODS[this.method]
     const { settings } = node.getBucket(bucket)
     const replicas = key === undefined ? 'any' : node.status.place(bucket, key).preferenceList.toSorted().join()

@@ -31,14 +31,19 @@ export interface DiskFile {
  */
 export type OpenMode = 'existing' | 'create' | 'create-log'
 
-/** The capacity, in bytes, of the file system that holds the directory. */
+/** The capacity, in bytes, of the file system that holds the directory. Both are infinite if it has no size. */
 export interface Space {
   /** Bytes available to this process. */
   readonly free: number
   readonly total: number
 }
 
+/** Far longer than one operation takes on a disk that is only slow. */
+export const HUNG_AFTER_MS = 20_000
+
 export interface Disk {
+  /** Whether an operation has been in progress for `HUNG_AFTER_MS`. A disk that always answers may leave it out. */
+  readonly isHung?: boolean
   /** File names, sorted. */
   list(): Promise<readonly string[]>
   open(name: string, mode: OpenMode): Promise<DiskFile>

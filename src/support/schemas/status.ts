@@ -261,7 +261,7 @@ const usage = (used: string, limit: string) =>
 
 const vitalsJson = Type.Object({
   atMs: count('The member’s monotonic clock. Divide the growth of a counter by the growth of this to get a rate.'),
-  notReady: orNull(text(), 'Why the member does not serve clients, or null if it does.'),
+  notReady: orNull(text(), 'Why the member is not ready for clients, or null if it is.'),
   full: orNull(text(), 'The limits that make it refuse writes, separated by commas, or null.'),
   keys: count('The keys of which it stores a replica, tombstones included.'),
   memory: usage('Resident memory.', 'The memory budget.'),

@@ -1,6 +1,7 @@
 // The composition root. Builds a running node from its settings, in dependency order: logger, disk, operating system
 // ports, node, servers. Everything that was opened is closed in reverse order, also after a failure.
 
+import { setTimeout as delay } from 'node:timers/promises'
 import { EXIT } from '../command/exit-status.ts'
 import type { Settings } from '../../support/config/settings.ts'
 import { InvariantError, onBug } from '../../errors.ts'
@@ -44,12 +45,14 @@ export interface ComposedNode {
   /** Resolves once the node serves requests. Rejects with a QuorateError if the cluster refuses it. */
   start(): Promise<void>
   /**
-   * Marks the node not ready, lets requests in progress finish, and closes connections and storage, all within
-   * `deadlineMs` unless the disk stalls. Resolves with false if some requests did not finish.
+   * Marks the node not ready, lets requests in progress finish, and closes the ports, all within `deadlineMs`. It
+   * also closes the storage, which takes as long as the disk does. Resolves with false if some requests did not finish.
    */
   drain(deadlineMs: number, why: string): Promise<boolean>
   /** Whether changes are waiting for disk space. A drain cannot finish while they are. */
   isWaitingForSpace(): boolean
+  /** Whether the disk owes an answer, as a hung one does. */
+  isWaitingForDisk(): boolean
   /** Releases ports and files. */
   stop(): Promise<void>
   onFatal(listener: (error: Error) => void): void
@@ -138,6 +141,14 @@ export async function composeNode(
       repairOptions: DEFAULT_REPAIR_OPTIONS,
     }
     const node: QuorateNode = new QuorateNode(options)
+    disk?.watch({
+      onDisplaced: node.lifecycle.fail,
+      onHungChange(isHung) {
+        if (isHung) logger.error({ data: settings.data }, 'the disk hangs; this node is not ready until it answers')
+        else logger.info({ data: settings.data }, 'the disk answers again')
+      },
+    })
+    if (disk !== null && settings.data !== null) log.avoidHungDisk(settings.data, () => disk.isLate)
     const sentinels = settings.sentinelPort === null ? null : new Sentinels(node.lifecycle, options)
     // The HTTP server starts before the node has joined, so that liveness probes succeed while readiness probes still
     // fail.
@@ -205,13 +216,18 @@ export async function composeNode(
           http.finish(deadlineMs - closingMs),
           redis?.data.finish(deadlineMs - closingMs),
         ])
-        // Writes may still be running after their clients have left. This call completes the rounds that run out of
-        // time, so that each request gets a response.
-        await node.lifecycle.drain(Math.max(0, requestsEndAt - performance.now()))
+        // Writes may still be running after their clients have left.
+        await node.lifecycle.awaitRequests(Math.max(0, requestsEndAt - performance.now()))
+        // Stopping first completes the rounds that have run out of time, so that each request gets a response. It then
+        // waits for the disk, which must not keep the ports open.
+        const stopped = node.lifecycle.stop()
+        await Promise.race([stopped, delay(closingMs / 4, null, { ref: false })])
         await closeServers(closingMs / 2)
+        await stopped
         return !finished.includes(false)
       },
       isWaitingForSpace: () => node.lifecycle.components?.storage.status.capacity.exceeded.log === true,
+      isWaitingForDisk: () => disk?.isLate === true,
       async stop() {
         security?.stop()
         await closeServers(LAST_ANSWERS_MS)

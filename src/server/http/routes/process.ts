@@ -2,8 +2,7 @@
 // OpenAPI document.
 
 import { createHash } from 'node:crypto'
-import { promisify } from 'node:util'
-import { constants, gzip } from 'node:zlib'
+import { constants, gzipSync } from 'node:zlib'
 import type { FastifyInstance } from 'fastify'
 import { type Static, Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
@@ -103,7 +102,8 @@ export function processRoutes(
       reply.header('vary', varyingBy(request, 'Accept-Encoding'))
       const text = Buffer.from(await metrics.scrape())
       if (!acceptsGzip(request.headers['accept-encoding'])) return reply.send(text)
-      const compressed = await promisify(gzip)(text, { level: constants.Z_BEST_SPEED })
+      // The asynchronous form needs one of libuv's threads, and a hung disk can hold them all.
+      const compressed = gzipSync(text, { level: constants.Z_BEST_SPEED })
       return reply.header('content-encoding', 'gzip').send(compressed)
     },
   })

@@ -1,11 +1,13 @@
-// Describes the work that this node cannot finish for lack of space or of a member. The texts go to its log, and to the
-// `warnings` of `/v1/cluster` and `/v1/transfers` on every member. The first sentence says what is wrong, and the rest
-// what to do.
+// Describes the work that this node cannot finish for lack of space, of a working disk or of a member. The texts go to
+// its log, and to the `warnings` of `/v1/cluster` and `/v1/transfers` on every member. The first sentence says what is
+// wrong, and the rest what to do.
 
 import { bucketNameOf } from '../../../core/bucket-generation.ts'
 import type { AntiEntropy } from '../../../dynamo/repair/anti-entropy.ts'
 import type { Handover } from '../../../dynamo/repair/handover.ts'
+import { HUNG_AFTER_MS } from '../../../support/ports/disk.ts'
 import type { ControlPlane } from '../control-plane.ts'
+import type { NodeOptions } from '../options.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 import { waitsOf } from './waits.ts'
 
@@ -17,8 +19,13 @@ const LACKS = {
   memory: { what: 'memory', advice: 'Raise --memory-bytes-max, delete data, or set values=auto.' },
 } as const
 
+export function hungDiskOf(member: string): string {
+  return `${member} has a hung disk, which has not answered for over ${HUNG_AFTER_MS / 1000} s`
+}
+
 export function stallsOf(
-  parts: StorageLayer & ControlPlane & { readonly antiEntropy: AntiEntropy; readonly handover: Handover },
+  parts: StorageLayer &
+    ControlPlane & { readonly antiEntropy: AntiEntropy; readonly handover: Handover; readonly options: NodeOptions },
 ): string[] {
   const { storage, bootstrap, antiEntropy, clusterViewCache } = parts
   const clusterView = clusterViewCache.current()
@@ -31,6 +38,7 @@ export function stallsOf(
     .map(({ bucket, to, lacks }) => stall(lacks, `to move the values of ${bucketNameOf(bucket)} to ${to}`))
   for (const bucket of parts.setAside.stalled.slice(0, BUCKETS_MAX))
     stalls.push(stall('disk', `to set aside the writes that the creation of ${bucket} left behind`))
+  if (parts.options.disk?.isHung) stalls.push(`${hungDiskOf(self)}. Check its volume, or stop the node.`)
   const isAnotherLeaving = clusterViewCache.table?.transitions.leaving.some((member) => member !== self)
   const { exceeded } = storage.status.capacity
   const { shortage } = antiEntropy

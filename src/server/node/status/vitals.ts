@@ -10,6 +10,7 @@ import type { LifecycleState } from '../lifecycle-state.ts'
 import type { NodeOptions } from '../options.ts'
 import type { RepairLayer } from '../repair-layer.ts'
 import { diskBytesMax, evictableBytesOf } from './room.ts'
+import { hungDiskOf } from './stalls.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
 const REFUSED_COMMANDS_MAX = 50
@@ -31,7 +32,7 @@ export function ownVitals(
   const processes = 1 + others.filter((member) => nodeNameOf(member) === nodeNameOf(name)).length
   const vitals: Vitals = {
     atMs: Math.round(clock.monotonic()),
-    notReady: bounded(lifecycle.whyNotServing()),
+    notReady: bounded(lifecycle.whyNotServing() ?? (options.disk?.isHung ? hungDiskOf('this node') : null)),
     full: full ? fullReason : null,
     keys: storage.memtable.totalKeys,
     memory: { usedBytes: Math.max(memory.residentBytes, memory.dataBytes), bytesMax: memory.bytesMax },

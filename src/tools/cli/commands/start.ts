@@ -8,15 +8,18 @@ import { type Command, Option } from 'commander'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import type { Settings } from '../../../support/config/settings.ts'
 import { QuorateError } from '../../../errors.ts'
+import { DisplacedError } from '../../../server/io/directory-guard.ts'
 import { standardOutputs, type StandardOutputs } from '../../../server/io/line-writer.ts'
-import { systemCode } from '../../../server/io/system-error.ts'
-import { styled, type CommandIo } from '../command-io.ts'
+import { nameError, systemCode } from '../../../server/io/system-error.ts'
+import { styled, warn, type CommandIo } from '../command-io.ts'
 import type { ComposedNode } from '../compose-node.ts'
+import { renamedHostWarning } from '../default-directory.ts'
 import { tuneEngine } from '../engine-flags.ts'
 import { onNpmGone } from '../npm-parent.ts'
 import { receiveOrders, report } from '../processes/member-process.ts'
 import { processCount } from '../processes/plan.ts'
 import { addSettingFlags, configurationOf } from '../setting-flags.ts'
+import { exitAtOnce } from '../signals.ts'
 import { packageVersion } from '../version.ts'
 
 /** The part of the drain deadline that is reserved for exiting the process. */
@@ -28,6 +31,7 @@ const CLOSE_MS_MIN = 1000
 const STOP_MS = 2000
 const DISK_FULL =
   'the disk is full, so changes that were not yet durable are dropped. Free disk space before the next start'
+const DISK_HUNG = 'the disk does not answer, so changes that were not yet durable are dropped. Check the volume'
 
 interface StartFlags {
   readonly withParent?: boolean
@@ -41,9 +45,10 @@ export function register(command: Command, io: CommandIo): void {
     .action(async ({ withParent = false, member }: StartFlags) => {
       const orders = member === undefined ? null : await receiveOrders()
       if (member !== undefined && orders === null) throw new UsageError('--member needs a supervisor; use --processes')
-      const settings = orders?.settings ?? configurationOf(command, io).settings
+      const settings = orders?.settings ?? settingsOf(command, io)
       // A closed pipe or a full disk behind stdout or stderr must not end the node.
       const outputs = standardOutputs()
+      let node: ComposedNode | undefined
       try {
         const count = orders === null ? await explained(Promise.try(processCount, settings)) : 1
         if (count > 1) {
@@ -56,7 +61,7 @@ export function register(command: Command, io: CommandIo): void {
         // start meanwhile.
         flushCompileCache()
         const own = orders?.settings ?? { ...settings, processes: 1 }
-        const node = await explained(composeNode(own, packageVersion(), outputs.stderr, orders?.shared ?? null))
+        node = await explained(composeNode(own, packageVersion(), outputs.stderr, orders?.shared ?? null))
         // Changing a flag invalidates the precompiled code of Node's own modules, so those are loaded first.
         tuneEngine()
         await runNode(node, own, io, outputs, stopRequests(io, withParent || orders !== null), orders ? report : null)
@@ -64,9 +69,17 @@ export function register(command: Command, io: CommandIo): void {
         await Promise.all([outputs.stdout.flush(FLUSH_MS), outputs.stderr.flush(FLUSH_MS)])
         // A hung operation, such as a write to an unresponsive disk, must not keep the process alive.
         if (process.connected) process.disconnect()
-        setTimeout(() => process.exit(), EXIT_MS / 2).unref()
+        const exit = (): void => (node?.isWaitingForDisk() ? exitAtOnce(Number(process.exitCode ?? 0)) : process.exit())
+        setTimeout(exit, EXIT_MS / 2).unref()
       }
     })
+}
+
+function settingsOf(command: Command, io: CommandIo): Settings {
+  const configuration = configurationOf(command, io)
+  const warning = renamedHostWarning(configuration)
+  if (warning !== null) warn(io, warning)
+  return configuration.settings
 }
 
 /** Resolves with the reason to stop. Disposing restores the default handling of SIGTERM and SIGINT. */
@@ -102,6 +115,7 @@ async function runNode(
   const broken = Promise.withResolvers<never>()
   broken.promise.catch(() => {})
   node.onFatal((error) => {
+    if (error instanceof DisplacedError) tellSupervisor?.('displaced')
     if (!(error instanceof QuorateError && error.code === 'left')) return broken.reject(error)
     tellSupervisor?.('left')
     stopAsked.resolve('it has left the cluster')
@@ -126,8 +140,7 @@ async function runNode(
     const finished = await explained(Promise.race([node.drain(drainMs, why), deadline(drainMs), broken.promise]))
     if (!finished) {
       const late = `${settings.name}: some requests did not finish within ${settings.drainMs} ms`
-      const cause = node.isWaitingForSpace() ? `: ${DISK_FULL}` : ''
-      stderr.write(`${styled(io.stderr, 'yellow', late + cause)}\n`)
+      stderr.write(`${styled(io.stderr, 'yellow', late + causeOfDelay(node))}\n`)
     }
   } catch (error) {
     // Stopping may fail for the same cause; the first failure is the one to report.
@@ -135,6 +148,11 @@ async function runNode(
     throw error
   }
   await explained(stop())
+}
+
+function causeOfDelay(node: ComposedNode): string {
+  if (node.isWaitingForSpace()) return `: ${DISK_FULL}`
+  return node.isWaitingForDisk() ? `: ${DISK_HUNG}` : ''
 }
 
 /**
@@ -146,7 +164,7 @@ async function explained<T>(promise: Promise<T>): Promise<T> {
   } catch (error) {
     if (error instanceof QuorateError) throw new CommandError(error.message)
     if (error instanceof Error && systemCode(error) !== null)
-      throw new CommandError(`this node cannot run: ${error.message}`)
+      throw new CommandError(`this node cannot run: ${nameError(error).message}`)
     throw error
   }
 }

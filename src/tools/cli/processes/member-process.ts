@@ -24,8 +24,11 @@ export interface MemberOrders {
   readonly shared: SharedPorts
 }
 
-/** `loaded` asks for the orders. `left` means that the member has left the cluster and must not be restarted. */
-export type MemberReport = 'loaded' | 'ready' | 'left'
+/**
+ * `loaded` asks for the orders. A member must not be restarted after it has `left` the cluster, or has found its files
+ * `displaced` from its directory.
+ */
+export type MemberReport = 'loaded' | 'ready' | 'left' | 'displaced'
 
 export interface MemberExit {
   readonly code: number | null

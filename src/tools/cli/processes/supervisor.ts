@@ -2,7 +2,8 @@
 // members, merges their logs, restarts one that dies, and stops them all on a signal.
 //
 // A member that fails before it has ever served has wrong settings or data, so the whole node stops, as a single
-// process would. Later failures concern one member only, and the others go on serving.
+// process would. Later failures concern one member only, and the others go on serving. The exception is a member whose
+// files have gone from its directory: restarted, it would serve from an empty or a foreign one.
 
 import { rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -46,7 +47,11 @@ export async function supervise(
       logger.warn({ member: name, diskBytesMax }, OVER_SHARE)
   }
   const url = `${node.tlsCert === null ? 'http' : 'https'}://${formatAddress(host, plan.sharedPort)}`
-  const onReady = (): void => stdout.write(`ready ${node.name} ${url} pid=${process.pid}\n`)
+  const onReady = (): void => {
+    stdout.write(`ready ${node.name} ${url} pid=${process.pid}\n`)
+    // The supervisor cannot tell when the disk hangs, and has to pass on signals even then.
+    if (node.data !== null) stderr.avoidHungDisk(node.data, () => true)
+  }
   const supervisor = new Supervisor({ plan, env, logger, log: destination, drainMs: node.drainMs, onReady })
   void stopAsked.then((why) => supervisor.stop(why))
   await supervisor.run()
@@ -144,6 +149,11 @@ class Supervisor {
     let hasLeft = false
     const report = (what: MemberReport): void => {
       if (what === 'left') return void (hasLeft = true)
+      if (what === 'displaced') {
+        const why = `the files of ${settings.name} are no longer in ${settings.data}`
+        this.#failure ??= new QuorateError('storage-failed', `${why}. Put them back before the next start`)
+        return this.stop(why)
+      }
       this.#serving.add(member)
       // A member that serves despite this mark has joined again, after its files were deleted.
       if (settings.data !== null) void rm(join(settings.data, FIRST_HAS_LEFT), { force: true }).catch(() => {})

@@ -1,6 +1,6 @@
 // Which master the Sentinels of a cluster name, and which switches they publish, when members fail.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { DEFAULT_TIMINGS } from '../../../../src/server/node/options.ts'
 import { Sentinels } from '../../../../src/server/node/sentinels.ts'
 import type { SentinelRequest } from '../../../../src/support/protocol/redis-messages.ts'
@@ -112,4 +112,22 @@ test('a node that is cut off does not name a member that it saw die earlier', as
     named.add(watched.sentinel(0).master()?.respPort)
   }
   expect(named).toEqual(new Set([1, 2, 3]))
+})
+
+test('while the disk of a member hangs, every member warns and no Sentinel names it', async () => {
+  const watched = await begin(3)
+  const { cluster } = watched
+  const attach = vi.spyOn(watched.host(0).disk, 'attach')
+  cluster.crash(watched.host(0), 'reset', false)
+  watched.start(0)
+  await watched.switches()
+  for (const isHung of [true, false]) {
+    Object.assign(attach.mock.results[0]?.value as object, { isHung })
+    expect(await watched.switches()).toHaveLength(isHung ? 3 : 0)
+    expect(watched.sentinel(0).master()?.respPort).toBeOneOf(isHung ? [1, 2] : [0])
+    for (const { node } of cluster.hosts) {
+      const { warnings } = await cluster.time.runToCompletion(node!.status.pollCluster())
+      expect(warnings.join().includes(`${watched.host(0).name} has a hung disk`)).toBe(isHung)
+    }
+  }
 })

@@ -1,0 +1,167 @@
+// A real node whose disk hangs, whose directory is taken away, or whose directory is new.
+
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { join, resolve } from 'node:path'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { SYNCS, WRITES } from '../../../scripts/torture/injection.ts'
+import { PowerCutDisk, whyNoPowerCut } from '../../../scripts/torture/power-cut.ts'
+import { resolveConfig } from '../../../src/support/config/resolve.ts'
+import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
+import { renamedHostWarning } from '../../../src/tools/cli/default-directory.ts'
+import { smallFileSystem } from '../../server/io/small-file-system.ts'
+import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
+
+vi.setConfig({ testTimeout: 3 * WITHIN_MS })
+const soon = { timeout: WITHIN_MS, interval: 250 }
+const briefly = { 'quorate-timeout': '300' }
+const SOURCES = resolve(import.meta.dirname, '../../../src')
+const canTrace = spawnSync('strace', ['true']).status === 0
+const unlimited = smallFileSystem('0')
+
+const textOf = async (url: string): Promise<string> => (await fetch(url)).text()
+const clusterOf = async (url: string) => JSON.parse(await textOf(`${url}/v1/cluster`)) as ClusterStatus
+
+function isListening(address: string): Promise<boolean> {
+  const { hostname, port } = new URL(`tcp://${address}`)
+  const socket = connect(Number(port), hostname)
+  return new Promise<boolean>((answer) => {
+    socket.on('connect', () => answer(true)).on('error', () => answer(false))
+  }).finally(() => socket.destroy())
+}
+
+describe('a hung disk', () => {
+  test('an idle node with its log on that disk says so, recovers, and closes its ports on SIGTERM', async ({
+    skip,
+  }) => {
+    const folder = scratchDirectory()
+    skip(whyNoPowerCut(folder) !== null, 'this machine cannot mount a file system')
+    const disk = new PowerCutDisk(folder, 'frozen')
+    onTestFinished(() => disk[Symbol.dispose]())
+    const log = join(disk.mountPoint, 'node.log')
+    // One hung call takes all threads of this pool.
+    const before = `export UV_THREADPOOL_SIZE=1; exec 2>>'${log}'`
+    const node = new StartedNode({ data: join(disk.mountPoint, 'data'), 'drain-ms': 2000 }, before)
+    const freeze = (): unknown => execFileSync('fsfreeze', ['--freeze', disk.mountPoint])
+    const thaw = (): void => void spawnSync('fsfreeze', ['--unfreeze', disk.mountPoint])
+    onTestFinished(thaw)
+    const url = await node.ready()
+    expect(await put(url, 'k', 'kept')).toBe(201)
+
+    freeze()
+    await expect.poll(() => textOf(`${url}/readyz`), soon).toContain('hung disk')
+    const { warnings, members } = await clusterOf(url)
+    expect(warnings.join()).toContain('n has a hung disk')
+    expect(await textOf(`${url}/healthz`)).toContain('alive')
+    const metrics = await fetch(`${url}/metrics`)
+    expect(metrics.headers.get('content-encoding')).toBe('gzip')
+    expect(await metrics.text()).toContain('quorate_ready 0')
+    expect(await textOf(`${url}/v1/kv/b/k`)).toBe('kept')
+
+    thaw()
+    await node.serving(url)
+    expect(await put(url, 'later', 'v')).toBe(201)
+    await expect.poll(() => readFileSync(log, 'utf8'), soon).toMatch(/the disk hangs.*the disk answers again/s)
+
+    freeze()
+    expect(await put(url, 'dropped', 'v', { 'quorate-timeout': '2500' })).toBe(503)
+    const ended = node.terminate()
+    const addresses = [new URL(url).host, members[0]!.peerAddress]
+    await expect.poll(() => Promise.all(addresses.map(isListening)), soon).toEqual([false, false])
+    thaw()
+    expect(await ended).toBe(0)
+  })
+
+  test.runIf(canTrace)('SIGTERM closes the port although a request waits, and names the cause', async () => {
+    const folder = scratchDirectory()
+    const node = new StartedNode({ data: join(folder, 'data'), 'drain-ms': 2000 })
+    const url = await node.ready()
+    expect(await put(url, 'k', 'v')).toBe(201)
+    const delay = `inject=${WRITES},${SYNCS}:delay_enter=600s`
+    const strace = spawn('strace', ['-f', '-p', String(node.child.pid), '-o', '/dev/null', '-e', delay])
+    // strace cannot detach in good order from a process that is exiting.
+    onTestFinished(() => void strace.kill('SIGKILL'))
+    await once(strace.stderr, 'data')
+    const waiting = put(url, 'waiting', 'v', { 'quorate-timeout': '30000' }).catch(() => 'cut')
+    expect(await put(url, 'late', 'v', briefly)).toBe(503)
+    node.child.kill('SIGTERM')
+    await expect.poll(() => node.stderr, soon).toContain('the disk does not answer')
+    await expect.poll(() => isListening(new URL(url).host), soon).toBe(false)
+    expect(await waiting).toBeOneOf([503, 'cut'])
+    strace.kill('SIGKILL')
+    expect(await node.ended).toBe(0)
+  })
+})
+
+describe('a directory that is taken away', () => {
+  test.for(process.platform === 'linux' ? [1, 2] : [1])(
+    '%i processes stop, and start again where it is',
+    async (processes) => {
+      const data = join(scratchDirectory(), 'data')
+      const node = new StartedNode({ data, processes })
+      const url = await node.ready()
+      await expect.poll(() => put(url, 'k', 'kept'), soon).toBeLessThan(300)
+      renameSync(data, `${data}.moved`)
+      expect(await node.ended).toBe(1)
+      expect(node.stderr.trimEnd().split('\n').at(-1)).toContain(`no longer in ${data}`)
+      expect(existsSync(data)).toBe(false)
+      const again = await new StartedNode({ data: `${data}.moved`, processes }).ready()
+      await expect.poll(() => textOf(`${again}/v1/kv/b/k`), soon).toBe('kept')
+    },
+  )
+
+  test.runIf(unlimited.mounted)('a node leaves alone what is mounted over it', async () => {
+    const data = scratchDirectory()
+    const node = new StartedNode({ data })
+    await node.ready()
+    execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', data])
+    onTestFinished(() => void execFileSync('umount', ['--lazy', data]))
+    expect(await node.ended).toBe(1)
+    expect(readdirSync(data)).toEqual([])
+  })
+})
+
+describe('new files', () => {
+  /** The files and folders that a Node process syncs while its stdout goes to `folder/out`. */
+  function syncedBy(folder: string, ...args: string[]): string[] {
+    const script = 'strace --seccomp-bpf -fy -e trace=fsync -o trace "$@" >out'
+    execFileSync('sh', ['-c', script, 'sh', process.execPath, ...args], { cwd: folder, stdio: 'pipe' })
+    return [...readFileSync(join(folder, 'trace'), 'utf8').matchAll(/fsync\(\d+<(.*?)>/g)].map(([, path]) => path!)
+  }
+
+  test.runIf(canTrace)('the parents of a new data directory are synced', () => {
+    const folder = scratchDirectory()
+    const script = `import { FileDisk } from '${SOURCES}/server/io/file-disk.ts'; await (await FileDisk.open('a/b')).close()`
+    expect(syncedBy(folder, '--eval', script)).toEqual(expect.arrayContaining([join(folder, 'a'), folder]))
+  })
+
+  test.runIf(canTrace)('the file behind the output of a backup is synced, and its folder', async () => {
+    const folder = scratchDirectory()
+    const url = await new StartedNode({ memory: true }).ready()
+    const synced = syncedBy(folder, join(SOURCES, 'main.ts'), 'backup', '-', '--url', url)
+    expect(synced).toEqual(expect.arrayContaining([join(folder, 'out'), folder]))
+  })
+
+  test.runIf(unlimited.mounted)('a file system without a size takes writes', async () => {
+    expect(await put(await new StartedNode({ data: unlimited.path }).ready(), 'k', 'v')).toBe(201)
+  })
+
+  test('a renamed host is told of its earlier directory, unless it has chosen another', () => {
+    const folder = scratchDirectory()
+    const warningOf = (hostname: string, flags = {}): string | null => {
+      const outcome = resolveConfig({ hostname, flags, env: {}, configFile: null, readText: () => '' })
+      if (outcome.type !== 'ok') expect.fail('the settings are invalid')
+      const { settings, provenance } = outcome.configuration
+      return renamedHostWarning({ settings: { ...settings, data: join(folder, settings.data!) }, provenance })
+    }
+    expect(warningOf('old')).toBeNull()
+    mkdirSync(join(folder, '.quorate/old'), { recursive: true })
+    writeFileSync(join(folder, '.quorate/old/manifest'), '')
+    expect(warningOf('new')).toMatch(/starts empty in .*\.quorate\/new.*--name old$/)
+    expect(warningOf('old')).toBeNull()
+    expect(warningOf('new', { name: 'other' })).toBeNull()
+    expect(warningOf('new', { data: '.quorate/other' })).toBeNull()
+  })
+})
