@@ -28,6 +28,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --buckets      run the short workload that creates, clears and deletes buckets with members absent instead
   --transactions run the short workload of transactions and snapshots instead, and check that it is strictly serializable
   --operator     run the short workload of a careless operator instead, and check that no command loses a strict write
+  --damage       run the short workload that damages every copy of some keys instead, and check that no loss is silent
   --on-disk      of the ordinary seeds, run only those that keep values on disk, about a third
   --followers    of any workload's seeds, run only those with ordered listings, watchers and feed consumers, about a third
   --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
@@ -53,7 +54,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --point NAME    replay one crash point, by the name that a failure prints
 `
 
-const SHORT_WORKLOADS = ['atomic', 'data-types', 'buckets', 'transactions', 'operator'] as const
+const SHORT_WORKLOADS = ['atomic', 'data-types', 'buckets', 'transactions', 'operator', 'damage'] as const
 const MANY = [...SHORT_WORKLOADS, 'verify', 'jobs', 'stop-first', 'stop-at', 'json']
 
 /**
@@ -94,6 +95,7 @@ async function main(): Promise<number> {
         buckets: { type: 'boolean' },
         transactions: { type: 'boolean' },
         operator: { type: 'boolean' },
+        damage: { type: 'boolean' },
         'on-disk': { type: 'boolean' },
         followers: { type: 'boolean' },
         shrink: { type: 'boolean' },

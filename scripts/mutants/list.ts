@@ -678,6 +678,18 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...BUCKET_MUTANTS,
   ...OPERATOR_MUTANTS,
+  {
+    name: 'rebuilding-peer-counts-as-source',
+    guarantee: 'G13',
+    workload: 'damage',
+    edits: [
+      edit(
+        'dynamo/repair/source-check.ts',
+        'if (synced !== undefined) return synced',
+        'if (synced !== undefined) return true',
+      ),
+    ],
+  },
   ...ATOMIC_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...SNAPSHOT_MUTANTS,

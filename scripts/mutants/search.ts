@@ -3,6 +3,7 @@
 
 import { atomicPlanOf } from '../../src/simulator/atomic/plan.ts'
 import { bucketPlanOf } from '../../src/simulator/buckets/plan.ts'
+import { damagePlanOf } from '../../src/simulator/damage/plan.ts'
 import { dataTypePlanOf } from '../../src/simulator/data-types/plan.ts'
 import { planOf } from '../../src/simulator/full-plan.ts'
 import { operatorPlanOf } from '../../src/simulator/operator/plan.ts'
@@ -16,6 +17,7 @@ const PLANS = {
   ordinary: planOf,
   atomic: atomicPlanOf,
   'data-types': dataTypePlanOf,
+  damage: damagePlanOf,
   buckets: bucketPlanOf,
   transactions: transactionPlanOf,
   operator: operatorPlanOf,

@@ -2,12 +2,13 @@
 
 import { runAtomicSeed } from './atomic/run.ts'
 import { runBucketSeed } from './buckets/run.ts'
+import { runDamageSeed } from './damage/run.ts'
 import { runDataTypeSeed } from './data-types/run.ts'
 import { runOperatorSeed } from './operator/run.ts'
 import { type RunOptions, runSeed, type SeedResult } from './run.ts'
 import { runTransactionSeed } from './transactions/run.ts'
 
-export type Workload = 'ordinary' | 'atomic' | 'data-types' | 'buckets' | 'transactions' | 'operator'
+export type Workload = 'ordinary' | 'atomic' | 'data-types' | 'buckets' | 'transactions' | 'operator' | 'damage'
 
 export const WORKLOADS: Readonly<Record<Workload, (seed: number, options?: RunOptions) => Promise<SeedResult>>> = {
   ordinary: runSeed,
@@ -16,6 +17,7 @@ export const WORKLOADS: Readonly<Record<Workload, (seed: number, options?: RunOp
   buckets: runBucketSeed,
   transactions: runTransactionSeed,
   operator: runOperatorSeed,
+  damage: runDamageSeed,
 }
 
 export function flagsOf(workload: Workload): readonly string[] {

@@ -53,6 +53,12 @@ test('a careless operator loses no strict write', LIMIT, async () => {
     expect(kinds).toContain(`${judged}: judged`)
 })
 
+test('the loss of every copy of a key is never silent', LIMIT, async () => {
+  const kinds = (await passing('damage', 12, 50)).flatMap(({ operations }) => Object.keys(operations))
+  for (const copies of ['one replica', 'replicas'])
+    for (const type of ['found', 'value-lost']) expect(kinds).toContain(`get ${type} with ${copies} damaged`)
+})
+
 test('atomic seeds are linearizable', LIMIT, async () => {
   const kinds = (await passing('atomic', 24, 20)).flatMap(({ operations }) => Object.keys(operations))
   expect(kinds).toContainEqual(expect.stringContaining('of several keys: some fail'))

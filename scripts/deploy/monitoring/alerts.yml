@@ -246,6 +246,13 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has used {{ $value | humanizePercentage }} of its disk'
           do: 'Add a node or free disk space on that host.'
+      - alert: QuorateDataLost
+        expr: >-
+          max(quorate_unaccepted_losses) > 0
+        labels: { severity: page }
+        annotations:
+          summary: 'Keys may be lost, because damaged data had no intact replica'
+          do: 'Run quorate cluster to see the member. Restore a backup, and then run quorate repair --accept-loss.'
       - alert: QuorateValuesUnreadable
         expr: >-
           (quorate_values_unreadable > 0) * on (instance) group_left (node) quorate_build_info

@@ -68,6 +68,8 @@ export interface GetOptions extends KeyOptions {
   readonly isFresh?: boolean
   /** Returns what the reachable primary replicas hold, without a quorum and without changing anything. */
   readonly salvage?: boolean
+  /** Reports an absent key as not found even if it may have been lost. The caller knows of its deletion. */
+  readonly trustsAbsence?: boolean
 }
 
 /** In atomic buckets, these apply to every write. In other buckets, only a PUT takes `idempotencyKey`. */
@@ -316,8 +318,8 @@ type FailureCause =
   /** The outcome is `unknown` if some replica may have stored the write while the others are full. */
   | { readonly type: 'storage-full'; readonly outcome: 'unknown' | 'not-applied' }
   | { readonly type: 'clock-ahead' }
-  /** No primary replica has an intact copy of a value that the read found. */
-  | { readonly type: 'value-lost' }
+  /** No primary replica has an intact copy of the value. With `isAbsent`, it is not known whether there was one. */
+  | { readonly type: 'value-lost'; readonly isAbsent?: true }
   | { readonly type: 'lease-lost' }
   /** The bucket has no eviction. */
   | { readonly type: 'lease-unsupported' }

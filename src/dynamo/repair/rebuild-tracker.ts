@@ -1,13 +1,14 @@
 // Determines when a bootstrapping partition is complete, from the results of its syncs with each other primary replica.
 //
 // Invariant: a partition is complete only after a sync with every other complete primary or, if none is complete, with
-// every other primary.
+// every other primary. In that case `source-check.ts` first records what damage may have cost.
 
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { type PartitionId, partitionId, replicationOf } from '../../core/ring/partition.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BootstrapProgress } from './bootstrap-progress.ts'
+import type { SourceCheck, WasComplete } from './source-check.ts'
 
 /**
  * The result of syncing a partition with one peer.
@@ -21,6 +22,7 @@ export interface RebuildTrackerDeps {
   readonly storage: Storage
   readonly bootstrap: BootstrapState
   readonly clusterView: () => ClusterView
+  readonly sources?: SourceCheck
   /** Whether this node's clock agrees with its peers'. A joining node must not take over data until it does. */
   readonly isClockRight: () => boolean
   /** The members that are being removed, but may hold the only copies of writes (cluster/removed-members.ts). */
@@ -58,6 +60,7 @@ export class RebuildTracker {
     this.#syncId = bootstrap.syncId
     this.#statuses.clear()
     this.#compared.clear()
+    this.#deps.sources?.reset()
     if (bootstrap.isActive) this.progress.begin()
   }
 
@@ -80,11 +83,12 @@ export class RebuildTracker {
    * partitions in which a record found no memory. The others complete all the same, so that their tombstones can be purged.
    */
   async noteCompared(peer: string, skipped: Iterable<PartitionId> = []): Promise<void> {
-    const { bootstrap, clusterView } = this.#deps
+    const { bootstrap, clusterView, sources } = this.#deps
     // Ignore a round that began before the current bootstrap or membership change.
     if (!bootstrap.isActive || bootstrap.syncId !== this.#syncId) return
     const lacksRecords = Iterator.from(skipped).some((partition) => this.#isNeeded(partition))
     if (!lacksRecords) this.#compared.set(peer, clusterView().storageOf(peer) ?? '')
+    if (!lacksRecords && sources?.isNeeded) await sources.ask(peer)
     await this.complete()
   }
 
@@ -126,6 +130,9 @@ export class RebuildTracker {
   async complete(): Promise<void> {
     const { bootstrap, isClockRight, onHasAllData } = this.#deps
     if (!bootstrap.isActive) return
+    const check = this.#deps.sources?.isNeeded ? this.#deps.sources : null
+    const mayComplete = check === null || (await check.recordLosses(this.#wasComplete))
+    if (!mayComplete || bootstrap.syncId !== this.#syncId) return
     // Write the markers concurrently, so that they share one fsync.
     const markers: Promise<void>[] = []
     for (const [partition, statuses] of this.#statuses) {
@@ -139,6 +146,7 @@ export class RebuildTracker {
     const sources = [...clusterView.participants, ...this.#deps.awaitedRemoved()]
     const peers = ring.members.filter((member) => member !== self && sources.includes(member))
     if (!peers.every((peer) => this.#compared.get(peer) === clusterView.storageOf(peer))) return
+    if (check !== null && !peers.every((peer) => check.hasAsked(peer))) return
     // A partition that returns to this node while it is being dropped can be completed only after the drop.
     const isRemoving = [...bootstrap.leaving].some((partition) => ring.isPrimary(partition, self))
     if (this.openPartitions > 0 || isRemoving || bootstrap.syncId !== this.#syncId) return
@@ -146,6 +154,11 @@ export class RebuildTracker {
     await bootstrap.finish()
     this.progress.end()
     if (clusterView.isStreaming) await onHasAllData(clusterView.membersDigest)
+  }
+
+  readonly #wasComplete: WasComplete = (partition, peer) => {
+    const result = this.#statuses.get(partition)?.get(peer)
+    return result === undefined ? undefined : result === 'done'
   }
 
   /** The number of this node's partitions that are still bootstrapping and are known to hold data on some replica. */

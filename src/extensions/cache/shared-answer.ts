@@ -25,6 +25,7 @@ export type SharedOptions = Listed<{
   timeoutMs: 'per caller'
   explain: 'per caller'
   isFresh: 'per caller'
+  trustsAbsence: 'per caller'
   expectConflict: 'per caller'
   context: 'per caller'
   relaxesLimits: 'no effect on reads'

@@ -328,7 +328,7 @@ export class FeedPage {
   }: ChangedKey): Promise<Found | NotFound | { readonly type: 'value-lost' } | null> {
     const { stored, timeoutMs } = this.#question
     const { bucket, generation } = parseStoredName(stored)
-    const options = { bucket, key, r: this.#readQuorum, sloppy: false, timeoutMs, isFresh: true }
+    const options = { bucket, key, r: this.#readQuorum, sloppy: false, timeoutMs, isFresh: true, trustsAbsence: true }
     const seen = decodeDotSet(dots)
     for (const context of [undefined, { ...EMPTY_CONTEXT, seen, generation }]) {
       const outcome = await this.#deps.get(context ? { ...options, context } : options)

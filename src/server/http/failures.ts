@@ -179,6 +179,13 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
         fields: { elementsMax: ELEMENTS_MAX, bytesMax: COLLECTION_BYTES_MAX },
       }
     case 'value-lost':
+      if (failure.isAbsent)
+        return {
+          code: 'value-lost',
+          detail:
+            'the key is absent, but it may have been lost, because its partition had no intact replica after damage; restore a backup, and then run quorate repair --accept-loss',
+          fields: { outcome: 'not-applied', absent: true },
+        }
       return {
         code: 'value-lost',
         detail:

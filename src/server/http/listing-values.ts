@@ -127,7 +127,8 @@ function bodyOf(request: ListRequest, page: PageResult, reads: readonly (Read | 
 }
 
 function itemOf(bucket: string, key: string, outcome: GetResult): Read {
-  if (outcome.type === 'not-found') return 'gone'
+  // A key that was listed a moment ago has been deleted, and not lost.
+  if (outcome.type === 'not-found' || (outcome.type === 'value-lost' && outcome.isAbsent)) return 'gone'
   if (outcome.type === 'rejected') return refusalOfRejected(outcome)
   if (outcome.type !== 'found') return problemOfFailure(outcome, {})
   return Buffer.from(itemJson(bucket, key, outcome))

@@ -14,6 +14,7 @@ import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { UpgradeRequired } from '../../dynamo/coordinator/operations.ts'
 import type { ScriptRequest } from '../../support/protocol/redis-messages.ts'
 import type {
+  AcceptedLosses,
   BucketSize,
   ClusterStatus,
   HintStatus,
@@ -250,6 +251,10 @@ export interface NodeApi {
   askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
   /** Runs an anti-entropy round with every reachable peer now, and resolves with the status afterwards. */
   repairNow(): Promise<RepairOutcome>
+  /** Whether the key's partition has had a loss that is not accepted yet, so that its absence proves nothing. */
+  mayHaveLost(bucket: string, key: string): boolean
+  /** Accepts all losses that this node knows of. Members that are away learn of that when they return. */
+  acceptLoss(): Promise<AcceptedLosses>
   /** The members that are known not to support the feature, in name order. */
   readonly knownMembersWithout: (feature: Feature) => readonly string[]
   /** Injects network faults. Null unless the node runs in dev mode. */

@@ -13,6 +13,7 @@ import { FeatureLevels } from '../../dynamo/cluster/feature-levels.ts'
 import { Gossip } from '../../dynamo/cluster/gossip.ts'
 import { Intents } from '../../dynamo/cluster/intents.ts'
 import { attachToLinks } from '../../dynamo/cluster/link-hooks.ts'
+import { LossGossip } from '../../dynamo/cluster/loss-gossip.ts'
 import { LostCluster } from '../../dynamo/cluster/lost-cluster.ts'
 import { Membership } from '../../dynamo/cluster/membership.ts'
 import { MembershipChanges } from '../../dynamo/cluster/membership-changes.ts'
@@ -43,6 +44,7 @@ export interface ControlPlane extends ClusterParts {
   /** Later layers register their handlers here. */
   readonly requests: PeerRequests
   readonly setAside: SetAside
+  readonly lossGossip: LossGossip
   /** Also logs a warning that is new. */
   readonly sharedHosts: () => SharedHosts
 }
@@ -245,6 +247,12 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     isRebuilding: () => bootstrap.isOfStorage,
     isResyncing: () => below.resync.isActive,
   })
+  const linked = (): readonly string[] => links.members
+  const lossGossip = new LossGossip({ storage, losses: below.losses, peers: links, linked, featureLevels, budgetMs })
+  requests.register('losses', async (from, request) => {
+    await lossGossip.receive(from, request)
+    return { type: 'losses' }
+  })
   const hello = {
     name: self,
     storage: identity,
@@ -265,5 +273,5 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     },
     (warning) => logger.warn({}, warning),
   )
-  return { ...built, membershipChanges, requests, sharedHosts, setAside }
+  return { ...built, membershipChanges, requests, sharedHosts, setAside, lossGossip }
 }

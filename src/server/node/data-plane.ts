@@ -22,6 +22,7 @@ import { KeyIndexes } from '../../dynamo/replica/key-indexes.ts'
 import { listKeys } from '../../dynamo/replica/list.ts'
 import { registerReplicaHandlers } from '../../dynamo/replica/peer-handlers.ts'
 import { ReplicaService } from '../../dynamo/replica/replica-service.ts'
+import { reportPossibleLoss } from './absent-keys.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
 import { type FinalizingDeps, onceFinalized } from './bucket-finalization.ts'
 import { bucketsHeldHere } from './status/bucket-listing.ts'
@@ -57,7 +58,7 @@ export function buildDataPlane(
 ): DataPlane {
   const { clock, random, timings } = options
   const { storage, clusterViewCache, clusterView, bootstrap, replica, writes, links, buckets, pushPull } = below
-  const { featureLevels } = below
+  const { featureLevels, losses } = below
   const { hybrid } = lifecycle
   const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
   const monotonic = (): number => clock.monotonic()
@@ -194,6 +195,10 @@ export function buildDataPlane(
       lifecycle.inFlight += change
     },
     onWriteEnded: (call, at) => hotKeys.writeEnded(call, at),
+    review: (call, at, outcome) => {
+      if (!losses.hasLostPartitions) return outcome
+      return reportPossibleLoss(call, at, outcome, (key) => losses.mayHaveLost(clusterView(), call.options.bucket, key))
+    },
   }
   const snapshots = buildSnapshotPlane(options, lifecycle, below, replicas)
   const listPage: Operations['list'] = (asked) =>

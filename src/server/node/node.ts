@@ -5,6 +5,7 @@
 
 import type { BucketPrecondition } from '../../dynamo/cluster/bucket-catalog.ts'
 import type { DeletionOptions } from '../../dynamo/cluster/bucket-deletion.ts'
+import { storedNameOf } from '../../core/bucket-generation.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
 import { type BucketSettings, changesNothing, newestFeatureIn } from '../../core/membership/bucket-settings.ts'
 import type { Change } from '../../core/membership/changes.ts'
@@ -13,7 +14,7 @@ import { afterMicrotasks } from '../../dynamo/link/outbox.ts'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { UpgradeRequired } from '../../dynamo/coordinator/operations.ts'
 import { sleep } from '../../support/ports/clock.ts'
-import type { RepairOutcome } from '../../support/schemas/status.ts'
+import type { AcceptedLosses, RepairOutcome } from '../../support/schemas/status.ts'
 import type {
   AllBuckets,
   BucketOutcome,
@@ -45,6 +46,7 @@ import type { NodeOptions } from './options.ts'
 import { cancelReplacement } from './membership/replacement-cancel.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
+import { lossStatus } from './status/losses.ts'
 import { askAboutScript } from './status/member-poll.ts'
 import { NodeStatus } from './status/node-status.ts'
 import type { ScriptRequest } from '../../support/protocol/redis-messages.ts'
@@ -266,6 +268,23 @@ export class QuorateNode implements NodeApi {
     const { repairScheduler } = this.lifecycle.requireComponents()
     const failed = await repairScheduler.repairNow(this.lifecycle.background.signal)
     return { ...repairScheduler.status(), failed }
+  }
+
+  mayHaveLost(bucket: string, key: string): boolean {
+    const { components } = this.lifecycle
+    const view = components?.losses.hasLostPartitions ? components.clusterViewCache.current() : null
+    if (!components || !view) return false
+    return components.losses.mayHaveLost(view, storedNameOf(bucket, this.generationOf(bucket)), key)
+  }
+
+  async acceptLoss(): Promise<AcceptedLosses> {
+    const { losses, lossGossip } = this.lifecycle.requireComponents()
+    const { open } = losses
+    losses.settle(open)
+    await lossGossip.spread()
+    const accepted = open.map(lossStatus)
+    if (accepted.length > 0) this.#options.logger.warn({ accepted }, 'the operator has accepted the loss of keys')
+    return { accepted }
   }
 
   get devLinks(): ((given: DevLinks) => void) | null {

@@ -16,6 +16,7 @@ import { registerRepairHandlers } from '../../dynamo/repair/peer-handlers.ts'
 import { reclaim } from '../../dynamo/repair/reclaiming.ts'
 import { RebuildTracker } from '../../dynamo/repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../../dynamo/repair/reported-clocks.ts'
+import { SourceCheck } from '../../dynamo/repair/source-check.ts'
 import { Absences } from './membership/absences.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { DataPlane } from './data-plane.ts'
@@ -62,6 +63,7 @@ export function buildRepairLayer(
     storage,
     bootstrap,
     clusterView,
+    sources: new SourceCheck({ ...below, peers: links, budgetMs }),
     isClockRight: below.peerClocks.mayHoldData,
     awaitedRemoved: () => below.removedMembers.awaited,
     onHasAllData: (digest) => membership.hasAllData(digest),

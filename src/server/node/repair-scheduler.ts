@@ -26,6 +26,7 @@ import type { DataPlane } from './data-plane.ts'
 import type { NodeOptions } from './options.ts'
 import type { RepairReports } from './status/repair-reports.ts'
 import type { RepairSwitches } from './repair-switches.ts'
+import { lossStatus, lossWarning } from './status/losses.ts'
 import { stallsOf } from './status/stalls.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
@@ -145,6 +146,7 @@ export class RepairScheduler {
     background.every('partition handoff', options.timings.heartbeatMs, (signal) => {
       this.#beginReclaiming()
       reports.reportIfDue()
+      this.#followLosses()
       this.#logProgressIfDue()
       for (const stall of this.stalls) if (this.#logLimiter.isDue(stall)) options.logger.warn({}, stall)
       return partitionHandoff.pass(signal)
@@ -174,6 +176,17 @@ export class RepairScheduler {
       if (outcome === 'needs-sync' && this.#areAllReachable) await this.#roundWithAll()
     })
     background.every('tombstone GC', timings.purgeIntervalMs, (signal) => tombstoneGc.pass(signal))
+  }
+
+  #followLosses(): void {
+    const { options, bootstrap, losses, lossGossip, clusterView } = this.#deps
+    if (!bootstrap.isOfStorage) {
+      losses.noteRebuilt()
+      losses.settleReadWhole(clusterView())
+    }
+    lossGossip.tick()
+    for (const loss of losses.open)
+      if (this.#logLimiter.isDue(loss.id)) options.logger.error({}, lossWarning(lossStatus(loss)))
   }
 
   /** Starts the eviction task once the first bucket with eviction exists. */

@@ -2,6 +2,7 @@
 
 import { ClusterViewCache } from '../../dynamo/cluster/cluster-view.ts'
 import { endLastRun } from '../../dynamo/cluster/disk-history.ts'
+import { LossTable } from '../../dynamo/cluster/loss-table.ts'
 import { identityOf, rebuildIdOf } from '../../dynamo/cluster/storage-identity.ts'
 import { WritesInProgress } from '../../dynamo/coordinator/writes-in-progress.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
@@ -28,6 +29,7 @@ export interface StorageLayer {
   readonly clusterView: () => ClusterView
   readonly indexes: PartitionIndexes
   readonly bootstrap: BootstrapState
+  readonly losses: LossTable
   readonly resync: ResyncState
   readonly replica: Replica
   /** Writes coordinated here; they continue after the client has its answer. */
@@ -59,6 +61,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     () => clusterViewCache.table?.params.partitions ?? options.partitions,
   )
   const bootstrap = new BootstrapState(storage, clusterViewCache.current)
+  const losses = new LossTable({ storage, self: options.name, identity, nowMs: () => clock.now() })
   const resync = new ResyncState({
     storage,
     clusterView,
@@ -81,6 +84,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
       { damaged: corrupted },
       'stored data is corrupt; the files are quarantined and all partitions will be rebuilt from peers',
     )
+    losses.noteDamage(storage.recovery.isLossAccepted ? 'accepted' : 'final')
     await replica.maintenance.rebuildAfterCorruption(rebuildIdOf(identity))
   }
   const writes = new WritesInProgress()
@@ -93,6 +97,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     clusterView,
     indexes,
     bootstrap,
+    losses,
     resync,
     replica,
     writes,

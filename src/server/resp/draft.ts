@@ -52,10 +52,18 @@ export class Drafts {
   readonly limits: Draft['limits']
   readonly random: () => number
   readonly #cells: Cells
+  readonly #mayBeLost: ((key: string) => boolean) | undefined
   readonly #drafts = new Map<string, Draft>()
 
-  constructor(cells: Cells, nowMs: number, valueBytesMax: number, random: () => number) {
+  constructor(
+    cells: Cells,
+    nowMs: number,
+    valueBytesMax: number,
+    random: () => number,
+    mayBeLost?: (key: string) => boolean,
+  ) {
     this.#cells = cells
+    this.#mayBeLost = mayBeLost
     this.node = { nowMs: () => nowMs }
     this.limits = { valueBytesMax }
     this.random = random
@@ -87,6 +95,11 @@ export class Drafts {
       this.#drafts.set(key, draft)
     }
     return draft
+  }
+
+  /** Whether the key is absent, and may have been lost to damage. */
+  isPossiblyLost(key: string): boolean {
+    return this.#mayBeLost?.(key) === true && this.of(key).cell.value === null
   }
 
   discardChanges(): void {

@@ -37,6 +37,10 @@ export class ValueLost extends ReplyError {
   }
 }
 
+export const POSSIBLY_LOST: ReplyError = new ReplyError(
+  'ERR value-lost: a key is absent, but it may have been lost, because its partition had no intact replica after damage; restore a backup, and then run quorate repair --accept-loss',
+)
+
 export class UnknownOutcome extends ReplyError {
   readonly why: string
 
@@ -113,7 +117,7 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
         `ERR ${outcome.feature} needs a newer version of Quorate on every member; upgrade these first: ${outcome.members.join(', ')}`,
       )
     case 'value-lost':
-      return new ValueLost()
+      return outcome.isAbsent ? POSSIBLY_LOST : new ValueLost()
     case 'transaction-too-large':
       return new ReplyError(`TOOLARGE ${outcome.detail}; nothing was written`)
     case 'bad-quorum':

@@ -23,6 +23,7 @@ import {
   type Target,
 } from './key-operation.ts'
 import type { Plain } from './plain-commands.ts'
+import { onPossiblyLostKey } from './program-codec.ts'
 import { OK, type Reply } from './reply.ts'
 import { slices } from './time-slices.ts'
 
@@ -181,7 +182,10 @@ export class KeyQueues<Tag = unknown> {
     const { key, atomicFeature } = operation
     if (mode === 'lww' && atomicFeature !== undefined)
       return this.#fail([first], needsAtomic(atomicFeature, target.bucket))
-    const queue = this.#queues.get(key)
+    // A read of a key that may have been lost can fail, so it shares no call with a write.
+    const mayBeLost = isWrite && this.#shared.node.mayHaveLost(target.bucket, key)
+    const alone = mayBeLost ? { ...operation, steps: operation.steps.map(onPossiblyLostKey) } : operation
+    const queue = mayBeLost ? null : this.#queues.get(key)
     const run = queue
       ? [first, ...(queue.splice(0, countSharing(first, queue, mode, this.#shared)) as Waiter[])]
       : [first]
@@ -192,7 +196,7 @@ export class KeyQueues<Tag = unknown> {
             run.map((waiter) => waiter.operation),
             this.#shared,
           )
-    const whole = joined === null ? operation : { key, steps: joined.steps }
+    const whole = joined === null ? alone : { key, steps: joined.steps }
     // A cache's read with R=1 could be older than the revision that WATCH got, and EXEC would then lose an update.
     const isExact = mode === 'cache' && !isWrite && run.some(({ isWatched }) => isWatched)
     runSteps(

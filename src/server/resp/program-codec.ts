@@ -21,9 +21,18 @@ export interface Program {
    * and a branch that uses a new key would be taken too rarely.
    */
   readonly seed?: number | undefined
+  /** Whether a read of this key must fail while it is absent. Only the answer for `key` travels. */
+  readonly mayBeLost?: ((key: string) => boolean) | undefined
 }
 
-type Packed = [key: string, words: Words, mayWrite: boolean, mayAddKeys?: boolean, seed?: number | null]
+type Packed = [
+  key: string,
+  words: Words,
+  mayWrite: boolean,
+  mayAddKeys?: boolean,
+  seed?: number | null,
+  mayBeLost?: true,
+]
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true })
 
@@ -35,10 +44,24 @@ export function programStep({ key, words, mayWrite, mayAddKeys, seed }: Program)
   }
 }
 
+/** Tells a program that its key may have been lost. An older member ignores the further element. */
+export function onPossiblyLostKey(step: Step): Step {
+  if (step.op !== 'program' || step.content === null) return step
+  const packed = unpack(packr, step.content.bytes) as Packed
+  return { ...step, content: { ...step.content, bytes: packr.pack([...packed, true]) } }
+}
+
 export function decodeProgram(bytes: Uint8Array): Program {
   // A member of feature level 2 sends three elements.
-  const [key, words, mayWrite, mayAddKeys = false, seed] = unpack(packr, bytes) as Packed
-  return { key, words, mayWrite, mayAddKeys, seed: seed ?? undefined }
+  const [key, words, mayWrite, mayAddKeys = false, seed, mayBeLost] = unpack(packr, bytes) as Packed
+  return {
+    key,
+    words,
+    mayWrite,
+    mayAddKeys,
+    seed: seed ?? undefined,
+    mayBeLost: mayBeLost && ((other) => other === key),
+  }
 }
 
 export function packReply(reply: Reply): Uint8Array {

@@ -69,7 +69,8 @@ export async function runTransaction(
   const { commands, isWrite, seed, watched = new Map<string, number>() } = work
   const mode = await shared.databases.open(target.bucket, target.principal, isWrite ? 'write' : 'read')
   const endsAt = performance.now() + OPERATION_TIMEOUT_MS
-  const programs = commands.map((words) => ({ key: null, words, mayWrite: isWrite, mayAddKeys: true, seed }))
+  const mayBeLost = (key: string): boolean => shared.node.mayHaveLost(target.bucket, key)
+  const programs = commands.map((words) => ({ key: null, words, mayWrite: isWrite, mayAddKeys: true, seed, mayBeLost }))
   const sequence = await shared.programs.sequenceOf(programs, endsAt)
   using runner = new Runner(sequence, watched, execution)
   let endTurn: (() => void) | undefined

@@ -145,14 +145,21 @@ export class Transaction {
     const obstacle = this.#obstacleOf(watch)
     if (obstacle === null) {
       // A script that declares one key may still use others.
-      const mayUseMoreKeys = hasTransactions(bucket, this.#shared) && !this.#areKeysKnown()
-      return mayUseMoreKeys ? { type: 'several-keys', areKeysKnown: false } : { type: 'one-key' }
+      const needsCopies = hasTransactions(bucket, this.#shared) && (!this.#areKeysKnown() || this.#mayReadLostKey())
+      return needsCopies ? { type: 'several-keys', areKeysKnown: false } : { type: 'one-key' }
     }
     const allowsPlainBatch = watch === null && (isMultiLoose || databases.isCache(bucket))
     if (allowsPlainBatch) return { type: 'plain-batch' }
     if (obstacle.cause !== 'scan' && hasTransactions(bucket, this.#shared))
       return { type: 'several-keys', areKeysKnown: this.#areKeysKnown() }
     return { type: 'refused', refusal: obstacle.refusal }
+  }
+
+  /** Such a read must fail on its own, which it can only do on a copy of the key. */
+  #mayReadLostKey(): boolean {
+    const read = this.#queued.find(({ command }) => command.kind === 'key' && command.access === 'readonly')
+    const key = read?.words[1]
+    return key !== undefined && this.#shared.node.mayHaveLost(this.#client.target.bucket, nameOfKey(key))
   }
 
   #areKeysKnown(): boolean {

@@ -14,6 +14,7 @@ import { INCREMENT, SURVEY } from './increment-messages.ts'
 import { packTraced, READ, READ_BATCH, traced, WRITE, WRITE_BATCH } from './key-formats.ts'
 import { type Format, formatOf, type Formats, type Layout, type Message } from './layout.ts'
 import { LIST, SCAN } from './listing-messages.ts'
+import { LOSSES } from './loss-messages.ts'
 import { SCRIPT, SENTINEL } from './redis-messages.ts'
 import { REFUSAL } from './refusal.ts'
 import { ABSENCE, CANCEL, LOWER_QUORUMS, LOWEST_W, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
@@ -131,6 +132,7 @@ export const MESSAGES = {
   'snapshot-take': { code: 97, level: 5, ...SNAPSHOT_TAKE },
   'lower-quorums': { code: 98, level: 5, ...LOWER_QUORUMS },
   'counter-survey': { code: 99, level: 5, ...SURVEY },
+  losses: { code: 110, level: 6, ...LOSSES },
 } satisfies Record<string, Row>
 
 type Table = typeof MESSAGES

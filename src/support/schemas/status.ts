@@ -37,6 +37,17 @@ const changeJson = {
   ),
 }
 
+const LossJson = Type.Object({
+  member: text('The member whose data was damaged.'),
+  foundAt: text('When the loss was found, in ISO 8601.'),
+  partitions: count(
+    'The partitions in which a key that is not found gets `value-lost`; 0 after `start --accept-loss`.',
+  ),
+  replicationFactors: listOf(integer(), 'The `n` of the buckets to which those partitions belong.'),
+})
+
+export const AcceptedLossesJson = Type.Object({ accepted: listOf(LossJson, 'Empty if there was no loss to accept.') })
+
 export const ClusterJson = Type.Object({
   id: text(),
   name: text(),
@@ -76,6 +87,7 @@ export const ClusterJson = Type.Object({
     ),
   }),
   warnings: texts('Risks that an operator should remove, such as replicas that share a host, and how.'),
+  losses: optional(listOf(LossJson, 'Present while keys may be lost, until the operator accepts that.')),
   removals: rows(
     {
       host: text('Named after the first of `members`.'),
@@ -410,6 +422,8 @@ export const ReplicaCopyJson = Type.Object({
 })
 
 export type BucketSize = Shape<typeof BucketSizeJson>
+export type LossStatus = Shape<typeof LossJson>
+export type AcceptedLosses = Shape<typeof AcceptedLossesJson>
 export type ClusterStatus = Shape<typeof ClusterJson>
 export type MemberStatus = ClusterStatus['members'][number]
 export type Removal = ClusterStatus['removals'][number]

@@ -222,6 +222,11 @@ export const STATS_METRICS: readonly StatsMetric[] = [
     'writes.toLastHomeSeconds',
     'Time until a write has reached its last primary replica, hinted handoff included.',
   ),
+  gauge(
+    'quorate_unaccepted_losses',
+    'unacceptedLosses',
+    'Damaged directories that may have lost keys, until the loss is accepted.',
+  ),
   gauge('quorate_partitions_sharing_host', 'partitionsSharingHost', 'Partitions with several replicas on one host.'),
   gauge(
     'quorate_clock_offset_seconds',

@@ -44,6 +44,8 @@ export const NO_SNAPSHOT = 'may hold part of a transaction'
 export const SALVAGED =
   'may be stale: it was read with a low --r, so it can lack acknowledged writes and deletes, and hold writes that were never committed'
 
+export const MAY_LACK_KEYS = 'may lack keys, because the cluster had lost data to damage'
+
 /** What a backup's header cannot say, because it turned out only later. */
 export interface Caveats {
   /** Some of the file was read without a quorum, possibly by a later run than the first. */
@@ -54,6 +56,8 @@ export interface Caveats {
   readonly lost: number
   /** The backup began with a snapshot, and continued with live data. */
   readonly leftSnapshot: boolean
+  /** The cluster had a loss that the operator had not accepted. */
+  readonly mayLackKeys: boolean
 }
 
 export type BackupPart =
@@ -100,8 +104,12 @@ const CAVEATS_BYTES = CAVEATS_HEAD.length + CAVEATS_JSON_BYTES + CAVEATS_TAIL.le
  * An empty gzip member of a fixed size, with the caveats as its comment. It goes before the trailer. A line of JSON
  * would make the releases up to 0.4.0 refuse the file, and they may be all there is when it is needed.
  */
-export function caveatsMember({ leftSnapshot, ...others }: Caveats): Buffer {
-  const json = JSON.stringify({ ...others, ...(leftSnapshot && { snapshot: false }) })
+export function caveatsMember({ leftSnapshot, mayLackKeys, ...others }: Caveats): Buffer {
+  const json = JSON.stringify({
+    ...others,
+    ...(leftSnapshot && { snapshot: false }),
+    ...(mayLackKeys && { mayLackKeys }),
+  })
   return Buffer.concat([CAVEATS_HEAD, Buffer.from(json.padEnd(CAVEATS_JSON_BYTES)), CAVEATS_TAIL])
 }
 
@@ -156,6 +164,7 @@ export class BackupFile {
       salvaged: flagAt(fields, 'salvaged'),
       partial: flagAt(fields, 'partial'),
       lost: numberAt(fields, 'lost') ?? 0,
+      mayLackKeys: flagAt(fields, 'mayLackKeys'),
       leftSnapshot: fields.get('snapshot') === false,
     }
   }

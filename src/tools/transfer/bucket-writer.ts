@@ -229,6 +229,7 @@ export class BucketWriter {
         const job = unread.get(key)
         if (job === undefined) continue
         if (result.ok) this.#plan(job, result)
+        else if (result.problem?.['absent'] === true) this.#plan(job, { ok: true, values: [], context: null })
         else if (result.code === 'value-lost') this.#replaceLost(job)
         else this.#fail(job, result)
       }

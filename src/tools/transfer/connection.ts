@@ -41,6 +41,8 @@ export class ReplacedError extends CommandError {}
 export class Connection implements Cluster, AsyncDisposable {
   clusterId = ''
   hasBatches = true
+  /** Whether a node has reported a loss of keys that the operator had not accepted. */
+  hasSeenLoss = false
   /** The number of requests and records that were sent again. */
   retries = 0
   /** Gets the reason of a failure that is retried. */
@@ -97,6 +99,7 @@ export class Connection implements Cluster, AsyncDisposable {
         const other = others.find(({ id }) => id !== first.id)
         if (other) throw new UsageError(`${first.url} and ${other.url} are nodes of different clusters; remove one`)
         for (const { error } of failed) warn(error.message)
+        this.hasSeenLoss = [first, ...others].some(({ hasLosses }) => hasLosses)
         return first.id
       }
       const error = new CommandError(failed.map((one) => one.error.message).join('\n'), failed[0]?.error.status)
@@ -221,6 +224,7 @@ export class Connection implements Cluster, AsyncDisposable {
   async confirm(): Promise<JsonObject> {
     const cluster = await this.get('/v1/cluster', 'members')
     if ((textAt(cluster, 'id') ?? this.clusterId) !== this.clusterId) this.noteReplaced()
+    this.hasSeenLoss ||= cluster.has('losses')
     this.signal.throwIfAborted()
     return cluster
   }
@@ -243,7 +247,9 @@ export class Connection implements Cluster, AsyncDisposable {
   }
 }
 
-type Probe = { readonly id: string; readonly url: string } | { readonly error: CommandError; readonly mayPass: boolean }
+type Probe =
+  | { readonly id: string; readonly url: string; readonly hasLosses: boolean }
+  | { readonly error: CommandError; readonly mayPass: boolean }
 
 async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
   const { url } = endpoint
@@ -251,8 +257,11 @@ async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
   if (!response.ok) return { error: new CommandError(noAnswer(url, response.cause, proxy)), mayPass: false }
   const answer = answerOf(url, response, proxy)
   try {
-    const id = textAt(expectJson(answer, 'members'), 'id')
-    return id === null ? { error: new CommandError(`${url} is not part of a cluster yet`), mayPass: true } : { id, url }
+    const cluster = expectJson(answer, 'members')
+    const id = textAt(cluster, 'id')
+    return id === null
+      ? { error: new CommandError(`${url} is not part of a cluster yet`), mayPass: true }
+      : { id, url, hasLosses: cluster.has('losses') }
   } catch (error) {
     if (!(error instanceof CommandError)) throw error
     const { fault, code } = explain(failureOfResponse(response), answer)

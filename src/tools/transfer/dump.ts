@@ -3,7 +3,7 @@
 
 import { CommandError, UsageError } from '../command/exit-status.ts'
 import { quote } from '../command/text.ts'
-import { SALVAGED } from './backup-format.ts'
+import { MAY_LACK_KEYS, SALVAGED } from './backup-format.ts'
 import { type Destination, openDestination } from './destination.ts'
 import { protectEarlierFile } from './dump/earlier-file.ts'
 import { backupLayout, exportLayout, type Layout } from './dump/layout.ts'
@@ -76,6 +76,11 @@ async function copy(request: Request, env: Environment): Promise<void> {
   try {
     position = await writeBuckets(run)
     await connection.confirm()
+    if (connection.hasSeenLoss) position.mayLackKeys = true
+    if (position.mayLackKeys)
+      env.warn(
+        `the ${layout.command} ${MAY_LACK_KEYS}; restore an earlier backup, and then run quorate repair --accept-loss`,
+      )
     await layout.end(output, position)
     await output.finish((path) => protectEarlierFile(path, run, position))
   } catch (error) {

@@ -3,7 +3,15 @@
 
 import { CommandError, EXIT } from '../command/exit-status.ts'
 import { counted, escapeText, quote } from '../command/text.ts'
-import { BackupFile, type BackupHeader, type Caveats, NO_SNAPSHOT, type Packing, SALVAGED } from './backup-format.ts'
+import {
+  BackupFile,
+  type BackupHeader,
+  type Caveats,
+  MAY_LACK_KEYS,
+  NO_SNAPSHOT,
+  type Packing,
+  SALVAGED,
+} from './backup-format.ts'
 import { BucketWriter, type WriterOptions } from './bucket-writer.ts'
 import { type Bucket, type BucketEntry, isAtomicEntry } from './buckets.ts'
 import type { Connection } from './connection.ts'
@@ -102,22 +110,24 @@ function effectOfRefusal(options: RestoreOptions): string {
   return options.verify === true ? '' : '; nothing was restored'
 }
 
-function warnOfCaveats({ salvaged, partial, lost, leftSnapshot }: Caveats, env: Environment): void {
+function warnOfCaveats({ salvaged, partial, lost, leftSnapshot, mayLackKeys }: Caveats, env: Environment): void {
   if (salvaged) env.warn(`the backup ${SALVAGED}`)
   if (partial) env.warn('the backup is incomplete, because some partitions had no complete replica within reach')
+  if (mayLackKeys) env.warn(`the backup ${MAY_LACK_KEYS}`)
   if (lost > 0) env.warn(`the backup lacks ${counted(lost, 'key')} with a lost or unreadable value`)
   if (leftSnapshot) env.warn(`the backup lost its snapshot and continued with live data, so it ${NO_SNAPSHOT}`)
 }
 
 /** As in the summary of a backup, a caveat that does not apply is absent. */
 function jsonOf(contents: Contents): object {
-  const { salvaged, partial, lost } = contents.caveats
+  const { salvaged, partial, lost, mayLackKeys } = contents.caveats
   const snapshot = isSnapshot(contents)
   return {
     snapshot,
     ...(snapshot && { snapshotAt: contents.header.snapshotAt }),
     ...(salvaged && { salvaged }),
     ...(partial && { partial }),
+    ...(mayLackKeys && { mayLackKeys }),
     ...(lost > 0 && { lost }),
     ...(contents.sha256 === null && { unverified: true }),
   }
@@ -161,11 +171,18 @@ async function verify(backup: BackupFile, file: string, options: RestoreOptions,
         count.expired += part.record.values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) <= now).length
       }
     }
-    const { salvaged = false, partial = false, lost = 0, leftSnapshot = false } = (await backup.caveats()) ?? {}
+    const {
+      salvaged = false,
+      partial = false,
+      lost = 0,
+      leftSnapshot = false,
+      mayLackKeys = false,
+    } = (await backup.caveats()) ?? {}
     const caveats = {
       salvaged: salvaged || header.salvaged === true,
       partial,
       lost,
+      mayLackKeys,
       leftSnapshot: leftSnapshot || hasMark,
     }
     return { header, packing, sha256, counts, caveats }
@@ -191,7 +208,8 @@ async function describe(contents: Contents, file: string, env: Environment): Pro
   }))
   const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0)
   const age = caveats.salvaged ? `salvaged at ${startedAt}, and possibly stale` : `as of ${startedAt}`
-  const lack = caveats.partial || caveats.lost > 0 ? '; some keys are missing' : ''
+  const doubt = caveats.mayLackKeys ? '; it may lack keys' : ''
+  const lack = caveats.partial || caveats.lost > 0 ? '; some keys are missing' : doubt
   const state = sha256 === null ? 'readable, but unverified' : 'intact'
   const lines = [
     `${quote(file)} is ${state}: ${counted(keys, 'key')} in ${counted(buckets.length, 'bucket')}, ${age}${lack}`,

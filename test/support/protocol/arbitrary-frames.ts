@@ -364,6 +364,13 @@ const request: Arbitrary<Request> = fc.oneof(
       fc.record({ member: bucket, storage: bucket, ...runPosition, isLengthTrusted: fc.boolean(), revision: fc.nat() }),
     ),
   }),
+  fc.record({
+    type: fc.constant('losses' as const),
+    isDamaged: fc.boolean(),
+    losses: fc.array(
+      fc.record({ id: bucket, member: bucket, foundAtMs: fc.nat(), partitions: binary, isSettled: fc.boolean() }),
+    ),
+  }),
   fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),
   { arbitrary: atomicRequest, weight: 3 },
   fc.record({
@@ -541,6 +548,7 @@ const reply: Arbitrary<Reply> = fc.oneof(
     ),
   }),
   fc.record({ type: fc.constant('sentinel' as const) }),
+  fc.record({ type: fc.constant('losses' as const) }),
   fc.record({ type: fc.constant('counter-survey' as const), state: orNull(binary) }),
   fc.record({
     type: fc.constant('snapshot-hold' as const),

@@ -335,6 +335,21 @@ tests:
           - exp_labels: { severity: ticket, instance: c, node: host-3 }
             exp_annotations: { summary: host-3 has used 95% of its disk, do: *capacity }
 
+  - name: a loss is found, and accepted later
+    interval: 1m
+    input_series:
+      - { series: 'quorate_unaccepted_losses{instance="a"}', values: 0x10 1x10 0x10 }
+    alert_rule_test:
+      - { alertname: QuorateDataLost, eval_time: 5m, exp_alerts: [] }
+      - alertname: QuorateDataLost
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: Keys may be lost, because damaged data had no intact replica
+              do: Run quorate cluster to see the member. Restore a backup, and then run quorate repair --accept-loss.
+      - { alertname: QuorateDataLost, eval_time: 25m, exp_alerts: [] }
+
   - name: replicas share a host briefly during a conversion, and later for good
     interval: 1m
     input_series:

@@ -1,11 +1,12 @@
 // The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics, hot
-// keys), and the one that starts a repair round.
+// keys), and those that start a repair round and accept a loss.
 
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
 import { optional, type Shape } from '../../../support/schemas/parts.ts'
 import {
+  AcceptedLossesJson,
   ClusterJson,
   HintsJson,
   HotKeysJson,
@@ -105,6 +106,16 @@ export function clusterRoutes(
     answer: jsonDoc(repair, RepairDoneJson),
     problems: ['unsupported-media-type', 'unsupported-encoding', 'bad-body'],
     handler: () => node.repairNow(),
+  })
+  route('POST', '/v1/repair/accept-loss', {
+    permission: 'admin',
+    operationId: 'acceptLoss',
+    summary: 'Accepts that damage has lost keys',
+    description:
+      'Applies to the whole cluster, and to all `losses` of `GET /v1/cluster`. Their warnings end, and keys that are not found get 404 again. Restore a backup first.',
+    answer: jsonDoc('The losses that this request has accepted.', AcceptedLossesJson),
+    problems: ['unsupported-media-type', 'unsupported-encoding', 'bad-body'],
+    handler: () => node.acceptLoss(),
   })
   route('GET', '/v1/stats', {
     permission: 'monitor',

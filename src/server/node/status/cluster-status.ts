@@ -10,6 +10,7 @@ import { QuorateError } from '../../../errors.ts'
 import type { ClusterStatus, KeyPlacement, MemberStatus, RingStatus } from '../../../support/schemas/status.ts'
 import type { Components } from '../components.ts'
 import type { NodeOptions } from '../options.ts'
+import { lossStatus, lossWarning } from './losses.ts'
 import { hostsOf } from './shared-hosts.ts'
 
 export function clusterStatus(components: Components, self: NodeOptions): ClusterStatus {
@@ -54,6 +55,7 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
       featureLevel: featureLevels.of(member.name),
     }
   })
+  const losses = components.losses.open.map(lossStatus)
   const { step } = transitions
   const change =
     step === 'committed'
@@ -70,7 +72,8 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
     partitions: table.params.partitions,
     featureLevel: featureLevels.cluster,
     members,
-    warnings: components.sharedHosts().warnings,
+    warnings: [...losses.map(lossWarning), ...components.sharedHosts().warnings],
+    ...(losses.length > 0 && { losses }),
     removals: components.removalNotices.current.filter(({ host }) => table.member(host)),
     change,
     replacements: transitions.awaitedReplacements.map(({ name, replacement = '' }) => ({

@@ -33,6 +33,7 @@ export function publicStats(components: Components, lifecycle: LifecycleState, b
     snapshots: pick(snapshots, 'open', 'holding', 'bytes', 'bytesMax', 'holds', 'heldMs', 'overBudget'),
     clock: { offsetMs: lifecycle.clockWatch.offsetMs },
     partitionsSharingHost: components.sharedHosts().partitions,
+    unacceptedLosses: components.losses.open.length,
     requestsInFlight: lifecycle.inFlight,
   }
 }

@@ -51,7 +51,7 @@ export interface Run {
 export interface Shared extends Context {
   readonly node: Pick<
     NodeApi,
-    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'status' | 'getBucket' | 'knownMembersWithout'
+    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'status' | 'getBucket' | 'knownMembersWithout' | 'mayHaveLost'
   >
   /** The node's `RedisPrograms`. */
   readonly programs: {

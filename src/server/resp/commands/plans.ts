@@ -5,6 +5,7 @@ import { collectionTypeNamedBy, countMembers } from '../../../core/atomic/collec
 import { GET, STAT, type Step } from '../../../core/atomic/steps.ts'
 import type { Feature } from '../../../core/feature-levels.ts'
 import type { Drafts } from '../draft.ts'
+import { POSSIBLY_LOST } from '../failures.ts'
 import type { KeyOperation, Result } from '../key-operation.ts'
 import { ARGUMENT_OVERHEAD_BYTES, READ_MEMBERS_MAX, WORD_HEAP_BYTES } from '../limits.ts'
 import type { Words } from '../parser.ts'
@@ -95,6 +96,7 @@ export function runOnDrafts(drafts: Drafts, command: KeyCommand, words: Words): 
     if (command.changeAll) return command.changeAll(words, drafts)
     if (command.change) return command.change(words, drafts.of(keyOf(words[1])))
     const { operations, reply } = command.plan(words, drafts)
+    if (command.access === 'readonly' && operations.some(({ key }) => drafts.isPossiblyLost(key))) return POSSIBLY_LOST
     if (operations.length > 1) requireFewMembers(operations, drafts)
     return reply(operations.flatMap(({ key, steps }) => steps.map((step) => drafts.of(key).apply(step))))
   })

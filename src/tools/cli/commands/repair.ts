@@ -1,6 +1,6 @@
 // `quorate repair`: makes a node run anti-entropy with every reachable member now; `--status` only reports. Fails if
 // that round failed or no other member was reachable, but not because of earlier rounds. With `--wait` it also fails if
-// the scrub of the values on disk leaves damage.
+// the scrub of the values on disk leaves damage. `--accept-loss` runs no round, so it works while members are down.
 
 import { type Command, Option } from 'commander'
 import { CommandError } from '../../command/exit-status.ts'
@@ -14,13 +14,27 @@ import type { NodeClient } from '../node-client.ts'
 import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
 import { awaitScrub, readValueStats, type ScrubResult } from '../scrub-wait.ts'
 
+interface RepairFlags {
+  readonly status?: boolean
+  readonly wait?: boolean
+  readonly acceptLoss?: boolean
+}
+
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .option('--status', 'show the anti-entropy status without starting a round')
     .addOption(new Option('--wait', 'also wait until the values on disk are scrubbed and repaired').conflicts('status'))
-    .action(({ status, wait }: { readonly status?: boolean; readonly wait?: boolean }) =>
+    .addOption(
+      new Option('--accept-loss', 'accept that damage has lost keys, which ends the warning and the errors').conflicts([
+        'status',
+        'wait',
+      ]),
+    )
+    .action(({ status, wait, acceptLoss }: RepairFlags) =>
       withNode(nodeFlags(command), io, async (node) => {
         if (status) return present(node, io, await node.askJson('GET', '/v1/repair', 'rounds'), showRepair)
+        if (acceptLoss)
+          return present(node, io, await node.askJson('POST', '/v1/repair/accept-loss', 'accepted'), showAccepted)
         const before = wait ? await readValueStats(node) : null
         const round = await runRound(node)
         const { repair } = round
@@ -83,6 +97,14 @@ function reportSkipped(io: CommandIo, origin: string, { repair, compared, skippe
   throw new CommandError(
     `nothing was repaired: no peer is reachable from ${origin} (unreachable: ${names}); start them or check the network between the peer ports, then repair again`,
   )
+}
+
+async function showAccepted(io: CommandIo, answer: JsonObject): Promise<void> {
+  const losses = objectsAt(answer, 'accepted')
+  if (losses.length === 0) return printStatus(io, 'this node knows of no loss to accept')
+  const rows = losses.map((loss) => [textAt(loss, 'member'), textAt(loss, 'foundAt'), numberAt(loss, 'partitions')])
+  await printTable(io, ['damaged member', 'found at', 'partitions'], rows)
+  printStatus(io, 'the loss is accepted; keys that are missing now count as not found')
 }
 
 async function showRepair(io: CommandIo, repair: JsonObject): Promise<void> {

@@ -38,6 +38,7 @@ function reasonToKeep(earlier: EarlierContents, { layout, options }: Run, positi
   const { command } = layout
   if (earlier.keys === 0 && !earlier.hasUnknownParts) return null
   if (position.isPartial === true || position.lost !== undefined) return 'may hold the missing keys'
+  if (position.mayLackKeys === true) return 'may hold keys that the cluster has lost'
   if (earlier.header !== null && command === 'export') return 'held a backup, which an export cannot stand in for'
   if (earlier.header !== null && !earlier.isSalvaged && position.isSalvaged === true)
     return 'held a backup that was read with a quorum'

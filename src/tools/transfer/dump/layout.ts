@@ -96,9 +96,9 @@ async function namedBuckets(connection: Connection, names: readonly string[]): P
 }
 
 async function endBackup(output: Output, position: Position): Promise<void> {
-  const { isSalvaged = false, isPartial = false, lost = 0 } = position
+  const { isSalvaged = false, isPartial = false, lost = 0, mayLackKeys = false } = position
   const leftSnapshot = position.snapshot.type === 'abandoned'
-  if (isSalvaged || isPartial || lost > 0 || leftSnapshot)
-    await output.write(caveatsMember({ salvaged: isSalvaged, partial: isPartial, lost, leftSnapshot }))
+  if (isSalvaged || isPartial || lost > 0 || leftSnapshot || mayLackKeys)
+    await output.write(caveatsMember({ salvaged: isSalvaged, partial: isPartial, lost, leftSnapshot, mayLackKeys }))
   await output.write(trailer(output.digest()))
 }

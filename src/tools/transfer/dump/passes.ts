@@ -26,6 +26,8 @@ export async function writeBuckets(run: Run): Promise<Position> {
   const resumed = await resume(run)
   let position = resumed ?? (await begin(run, policy))
   for (let tries = resumed === null ? 1 : 0; ; tries++) {
+    // The loss may be accepted before a later run resumes this one.
+    if (run.connection.hasSeenLoss) position.mayLackKeys = true
     const cause = await copyUntilLost(run, position)
     if (cause === null) return position
     keeper.release()

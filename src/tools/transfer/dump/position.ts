@@ -26,6 +26,8 @@ export interface Position {
   lost?: number
   /** Some partition had no complete replica within reach. */
   isPartial?: boolean
+  /** The cluster had a loss that the operator had not accepted. */
+  mayLackKeys?: boolean
   /** This run or an earlier one has read from too few replicas to see every strict write. */
   isSalvaged?: boolean
 }

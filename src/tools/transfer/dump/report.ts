@@ -24,6 +24,7 @@ export async function report(run: Run, position: Position): Promise<void> {
     retries: connection.retries,
     salvaged: isSalvaged,
     partial: isPartial,
+    mayLackKeys: position.mayLackKeys,
     ...stopwatch.json(keys),
   }
   const from = command === 'export' ? escapeText(buckets[0] ?? '') : counted(buckets.length, 'bucket')

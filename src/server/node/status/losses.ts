@@ -1,0 +1,25 @@
+// Describes the losses that the operator has not accepted yet (cluster/loss-table.ts).
+
+import { replicationOf } from '../../../core/ring/partition.ts'
+import { partitionsOf } from '../../../dynamo/cluster/loss-table.ts'
+import type { Loss } from '../../../support/protocol/loss-messages.ts'
+import type { LossStatus } from '../../../support/schemas/status.ts'
+
+export function lossStatus(loss: Loss): LossStatus {
+  const partitions = partitionsOf(loss)
+  return {
+    member: loss.member,
+    foundAt: new Date(loss.foundAtMs).toJSON() ?? '',
+    partitions: partitions.length,
+    replicationFactors: [...new Set(partitions.map(replicationOf))].sort((a, b) => a - b),
+  }
+}
+
+export function lossWarning({ member, foundAt, partitions, replicationFactors }: LossStatus): string {
+  const where = `${partitions} ${partitions === 1 ? 'partition' : 'partitions'} with n=${replicationFactors.join(' or n=')}`
+  const effect =
+    partitions === 0
+      ? 'it was started with --accept-loss'
+      : `${where} had no intact replica. A key that is not found there gets the error value-lost`
+  return `Keys may be lost: the data of ${member} was found damaged at ${foundAt}, and ${effect}. Restore a backup, and then run quorate repair --accept-loss.`
+}

@@ -1,0 +1,115 @@
+// What each front end and tool shows after the logs of all replicas were damaged. The tests run in order.
+
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { until } from '../../../scripts/harness/waiting.ts'
+import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
+import { RawClient } from '../../server/resp/raw-client.ts'
+import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
+import { configure, keyUrl, send } from './stored-values.ts'
+
+const WITHIN = { timeout: 240_000 }
+const BUCKETS = { files: 'siblings', 'redis-0': 'atomic', 'redis-1': 'lww', hits: 'counter', tags: 'set' }
+const LOST = { status: 500, code: 'value-lost', absent: true }
+const JSON_TYPE = { 'content-type': 'application/json' }
+
+let cluster: TestCluster
+let url: string
+
+const cli = (...words: string[]): Promise<Ran> => runCli([...words, '--url', url])
+const backupFile = (): string => join(cluster.directory, 'nightly')
+const statusOf = async (bucket: string, key: string): Promise<number> =>
+  (await fetch(keyUrl(url, bucket, key), { method: 'HEAD' })).status
+const post = async (path: string, body: object): Promise<unknown> =>
+  (await fetch(url + path, { method: 'POST', headers: JSON_TYPE, body: JSON.stringify(body) })).json()
+
+async function write(bucket: string, key: string): Promise<void> {
+  if (bucket === 'hits') await post(`/v1/kv/hits/${key}/increment`, { by: 7 })
+  else if (bucket === 'tags') await post(`/v1/kv/tags/${key}/update`, { add: ['red'] })
+  else await send('PUT', keyUrl(url, bucket, key), 'text')
+  expect(await statusOf(bucket, key), bucket).toBe(200)
+}
+
+beforeAll(async () => {
+  const args = ({ sparePort }: { sparePort: number }): string[] => [`--resp-port=${sparePort}`]
+  cluster = await startCluster({ nodes: 2, args, timeoutMs: WITHIN.timeout })
+  url = cluster.node(0).url
+  for (const [bucket, conflict] of Object.entries(BUCKETS))
+    await configure(url, bucket, { conflict, ...(bucket === 'files' && { changesSeconds: 3600 }) })
+  for (const key of ['first', 'victim', 'kept']) for (const bucket of Object.keys(BUCKETS)) await write(bucket, key)
+  await cli('backup', backupFile())
+  for (const node of [0, 1]) await cluster.kill(node, 'SIGTERM')
+  for (const { dataDirectory } of cluster.nodes) {
+    for (const name of readdirSync(dataDirectory).filter((one) => one.startsWith('log-'))) {
+      const file = join(dataDirectory, name)
+      writeFileSync(file, readFileSync(file, 'latin1').replaceAll('victim', 'VICTIM'), 'latin1')
+    }
+  }
+  await Promise.all([0, 1].map((node) => cluster.restart(node)))
+  for (const origin of cluster.urls) {
+    const isRebuilt = async (): Promise<boolean> => (await send('GET', `${origin}/v1/repair`)).includes('"filling":0')
+    await until('the rebuild has ended', isRebuilt, WITHIN.timeout)
+  }
+}, WITHIN.timeout)
+afterAll(() => cluster.stop())
+
+test('in every mode a lost key gets an error, while intact keys and new writes work', WITHIN, async () => {
+  for (const bucket of Object.keys(BUCKETS)) {
+    for (const origin of cluster.urls)
+      expect(await (await fetch(keyUrl(origin, bucket, 'victim'))).json(), bucket).toMatchObject(LOST)
+    expect(await statusOf(bucket, 'kept'), bucket).toBe(200)
+    await write(bucket, 'new')
+  }
+})
+
+test('batches and transactions report a lost key', WITHIN, async () => {
+  const ops = ['kept', 'victim'].map((key) => ({ op: 'get', key }))
+  const each = [{ status: 200 }, { status: 500, code: 'value-lost' }]
+  expect(await post('/v1/batch', { ops: ops.map((op) => ({ ...op, bucket: 'redis-0' })) })).toMatchObject({
+    results: each,
+  })
+  expect(await post('/v1/transactions/redis-0', { ops })).toMatchObject(LOST)
+  const writing = { ops: [...ops, { op: 'increment', key: 'count', by: 1 }] }
+  expect(await post('/v1/transactions/redis-0', writing)).toMatchObject({ results: [...each, { status: 200 }] })
+})
+
+test('a Redis read of a lost key fails alone, in a pipeline, a transaction and a script', WITHIN, async () => {
+  using redis = await RawClient.connect(cluster.node(1).sparePort)
+  const lost = saying('value-lost')
+  const script = "EVAL return(redis.call('get',KEYS[1]))"
+  const reads = ['GET victim', 'EXISTS victim', 'HGET victim f', 'MGET kept victim', 'GETDEL victim']
+  for (const read of [...reads, `${script} 1 victim`, `${script} 2 victim kept`])
+    expect(await redis.pipeline(read), read).toEqual([lost])
+  expect(await redis.pipeline('DEL a', 'DEL a', 'GET a', 'SET a 1', 'GET a')).toEqual([':0', ':0', lost, '+OK', '$1'])
+  expect((await redis.pipeline('MULTI', 'GET b', 'SET b 1', 'GET b', 'EXEC')).at(-1)).toEqual(['*3', lost, '+OK', '$1'])
+  expect(await redis.pipeline('HSET h f 1', 'INCR i', 'SET n 1 NX')).toEqual([':1', ':1', '+OK'])
+  expect(await redis.pipeline('SELECT 1', 'GET victim', 'GET kept')).toEqual(['+OK', lost, '$text'])
+})
+
+test('a feed still reports a deletion', WITHIN, async () => {
+  await send('DELETE', keyUrl(url, 'files', 'first'))
+  expect(await send('GET', `${url}/v1/changes/files`)).toContain('{"key":"first","deleted":true}')
+})
+
+test('the cluster warns, and a backup says that it may lack keys and keeps the earlier file', WITHIN, async () => {
+  expect((await cli('cluster')).stderr).toContain('repair --accept-loss')
+  expect(await send('GET', `${url}/metrics`)).toContain('\nquorate_unaccepted_losses 2\n')
+  expect(await cli('backup', backupFile())).toMatchObject({ status: 0, stderr: saying(/may lack keys[^]*is kept as/) })
+  const verified = await runCli(['restore', backupFile(), '--verify', '--json'])
+  expect(JSON.parse(verified.stdout)).toMatchObject({ mayLackKeys: true })
+})
+
+test('the earlier backup restores the keys, and accepting the loss ends the errors', WITHIN, async () => {
+  const earlier = readdirSync(cluster.directory).find((name) => name.startsWith('nightly.')) ?? ''
+  expect(await cli('restore', join(cluster.directory, earlier))).toMatchObject({ status: 0 })
+  for (const bucket of Object.keys(BUCKETS)) expect(await statusOf(bucket, 'victim'), bucket).toBe(200)
+  expect(await send('GET', keyUrl(url, 'hits', 'victim'))).toContain('{"value":7}')
+  expect(await statusOf('files', 'never')).toBe(500)
+
+  const accepted = await runCli(['repair', '--accept-loss', '--url', cluster.node(1).url])
+  expect(accepted).toMatchObject({ status: 0, stdout: saying('node-0') })
+  expect(await statusOf('files', 'never')).toBe(404)
+  expect(await send('GET', `${url}/metrics`)).toContain('\nquorate_unaccepted_losses 0\n')
+  expect((await cli('backup', backupFile())).stderr).not.toContain('may lack')
+})
