@@ -9,9 +9,7 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'old-copy-is-not-marked',
     guarantee: 'G4',
-    edits: [
-      edit('dynamo/cluster/disk-history.ts', 'if (storage.catalog(OLD_COPY_PREFIX + clusterName))', 'if (false)'),
-    ],
+    edits: [edit('dynamo/cluster/disk-history.ts', 'if (id !== null)', 'if (false)')],
   },
   {
     name: 'verdict-is-not-stored',

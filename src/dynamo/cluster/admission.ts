@@ -88,7 +88,7 @@ function ofNonMember(hello: HelloFrame, theirs: Table, table: MemberTable): Peer
   if (hello.clusterId === null || merged.member(hello.name)) return ACCEPTED
   return refused(
     'unknown-member',
-    `${hello.name} is no longer a member of ${table.clusterId}; with an empty directory it may join again`,
+    `${hello.name} is no longer a member of ${table.clusterId}; move its directory aside and keep it, and with an empty directory it may join again`,
   )
 }
 

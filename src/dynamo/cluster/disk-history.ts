@@ -10,7 +10,8 @@
 // Invariants:
 // - A run reports no LSN before its entry in the history is durable.
 // - Once this node has been told that it is an old copy, it serves nothing, also after a restart on the same directory
-//   under the same cluster name.
+//   under the same cluster name, until the operator pardons it. No pardon is automatic, because members that admit the
+//   directory may only have restarted and forgotten its later writes.
 
 import { QuorateError, reportIfBug } from '../../errors.ts'
 import type { RunPosition } from '../../support/protocol/history-messages.ts'
@@ -22,8 +23,12 @@ export const RUNS_MAX = 32
 
 /** Catalog entry: the runs as JSON, oldest first. The last has no LSN until the next start finds where it ended. */
 const RUNS = 'runs'
-/** With the cluster name, the catalog entry that marks an old copy. */
+/** With the cluster name, the catalog entry that marks an old copy. It holds the mark's id, or nothing. */
 const OLD_COPY_PREFIX = 'old-copy/'
+/** Before the id in a pardon that also overrules the peers. */
+const FORCE_PREFIX = 'force:'
+/** More runs than any copy of a directory can be ahead of it. */
+const RUNS_SKIPPED = 1_000_000
 
 type HistoryStorage = Pick<Storage, 'catalogText' | 'setCatalog' | 'lastLsn'>
 type StoredRun = Omit<RunPosition, 'lsn'> & { readonly lsn: number | null }
@@ -77,6 +82,35 @@ function latestOf(runs: readonly StoredRun[]): readonly StoredRun[] {
   return numbered.length < RUNS_MAX ? runs : numbered.slice(-RUNS_MAX)
 }
 
+/** Each refusal has its own id, so a pardon that is left in a unit file lifts no later mark. Null without a mark. */
+function markIdOf(storage: HistoryStorage, clusterName: string, endedRuns: readonly RunPosition[]): string | null {
+  const id = storage.catalogText(OLD_COPY_PREFIX + clusterName)
+  if (id === undefined) return null
+  return id === '' ? (endedRuns.at(-1) ?? BEFORE_HISTORY).run : id
+}
+
+/**
+ * Lifts the mark if one of the pardons names it, and returns the history to present from now on; otherwise null. Peers
+ * then judge the directory again. A forced pardon begins the history beyond all runs that they know, so they cannot.
+ */
+export function applyPardon(
+  storage: HistoryStorage,
+  clusterName: string,
+  endedRuns: readonly RunPosition[],
+  pardons: readonly string[],
+): readonly RunPosition[] | null {
+  const id = markIdOf(storage, clusterName, endedRuns)
+  if (id === null) return null
+  const isForced = pardons.includes(FORCE_PREFIX + id)
+  if (!isForced && !pardons.includes(id)) return null
+  const runs = isForced
+    ? endedRuns.slice(-1).map((last) => ({ ...last, number: last.number + RUNS_SKIPPED }))
+    : endedRuns
+  storeRuns(storage, runs)
+  storage.setCatalog(OLD_COPY_PREFIX + clusterName, null)
+  return runs
+}
+
 export class DiskHistory {
   readonly #deps: DiskHistoryDeps
   /** The LSN of this run's entry; null until it is written. */
@@ -94,8 +128,9 @@ export class DiskHistory {
 
   /** Throws `cluster` if an earlier start on this directory was told that it is an old copy. */
   load(): void {
-    const { storage, clusterName, self } = this.#deps
-    if (storage.catalog(OLD_COPY_PREFIX + clusterName)) throw new QuorateError('cluster', explain(self))
+    const { storage, clusterName, self, endedRuns } = this.#deps
+    const id = markIdOf(storage, clusterName, endedRuns)
+    if (id !== null) throw new QuorateError('cluster', explain(self, id))
   }
 
   /** The durable LSN that heartbeats report, or 0 while this run is not in the history. */
@@ -117,13 +152,13 @@ export class DiskHistory {
 
   /** Stops serving at once, marks the directory, and then stops the node. */
   stopAsOldCopy(): void {
-    const { storage, self, clusterName, closeLinks, onFatal } = this.#deps
+    const { storage, self, clusterName, run, closeLinks, onFatal } = this.#deps
     if (this.#reason !== null) return
-    const reason = explain(self)
+    const reason = explain(self, run)
     this.#reason = reason
     closeLinks()
     const mark = async (): Promise<void> =>
-      storage.synced(storage.setCatalog(OLD_COPY_PREFIX + clusterName, Buffer.alloc(0)))
+      storage.synced(storage.setCatalog(OLD_COPY_PREFIX + clusterName, Buffer.from(run)))
     // The node exits even if the disk fails to keep the mark.
     void mark()
       .catch(reportIfBug)
@@ -135,10 +170,11 @@ function storeRuns(storage: HistoryStorage, runs: readonly StoredRun[]): Lsn {
   return storage.setCatalog(RUNS, Buffer.from(JSON.stringify(runs)))
 }
 
-function explain(name: string): string {
+function explain(name: string, markId: string): string {
   return (
-    `this data directory is an older copy of that of ${name}: other members have seen later writes from it. ` +
-    `Start ${name} with an empty directory and it will be rebuilt. ` +
-    'To restore the whole cluster instead, stop all nodes, and restore this directory again together with all the others.'
+    `this data directory is an older copy of that of ${name}: another member has seen later writes from it. ` +
+    `Move it aside and keep it, then start ${name} with an empty directory, and it will be rebuilt. ` +
+    'To restore the whole cluster instead, stop all nodes, and restore this directory again together with all the others. ' +
+    `If this is the true directory, stop any nodes that run on copies of the cluster's volumes, and start once with --pardon ${markId}`
   )
 }

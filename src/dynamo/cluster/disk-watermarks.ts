@@ -115,6 +115,11 @@ export class DiskWatermarks {
   }
 }
 
+/** Call it before the verdicts are loaded. */
+export function forgetVerdictOn(storage: DiskWatermarksDeps['storage'], member: string): void {
+  storage.setCatalog(CATALOG_PREFIX + member, null)
+}
+
 export function claimIn(hello: HelloFrame): DiskClaim {
   const { name, storage, recovered = null, endedRuns } = hello
   return { name, storage, run: incarnationOf(hello), recovered, endedRuns }

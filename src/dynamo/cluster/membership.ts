@@ -275,7 +275,10 @@ export class Membership {
     const { name } = this.#self
     const hasLeft = this.#table !== null && !this.belongs
     if (hasLeft)
-      return new QuorateError('cluster', `${name} has left this cluster; with an empty directory it may join again`)
+      return new QuorateError(
+        'cluster',
+        `${name} has left this cluster; move its directory aside and keep it, and with an empty directory it may join again`,
+      )
     const explanation = peer === null ? detail : `${peer}: ${detail}`
     return new QuorateError('cluster', `this node may not join: ${reason} (${explanation})`)
   }
@@ -454,7 +457,7 @@ export class Membership {
     const listedStorage = given.storageOf(name)
     const isReplaced = listedStorage !== undefined && listedStorage !== this.#self.storage
     if (before && isReplaced) {
-      const detail = `${name} has another storage now: ${listedStorage}; start this one with an empty directory`
+      const detail = `${name} has another storage now: ${listedStorage}; move this directory aside and keep it, and start with an empty directory`
       return onFatal(new QuorateError('cluster', detail))
     }
     const table = before ? this.#withOwnAddresses(given) : given
@@ -546,7 +549,8 @@ function decodeStoredTable(bytes: Uint8Array): MemberTable {
     return MemberTable.decode(bytes)
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error
-    const what = 'this data directory was written by a version that places keys differently; start with an empty one'
+    const what =
+      'this data directory was written by a version that places keys differently; move it aside and keep it, and start with an empty one'
     throw new QuorateError('cluster', what, { cause: error })
   }
 }

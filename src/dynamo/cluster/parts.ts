@@ -16,6 +16,7 @@ import type { Placements } from './placements.ts'
 import type { PushPullSync } from './push-pull-sync.ts'
 import type { RaisedQuorums } from './raised-quorums.ts'
 import type { Reachability } from './reachability.ts'
+import type { RefusedJoin } from './refused-join.ts'
 import type { RemovedMembers } from './removed-members.ts'
 import type { Returns } from './returns.ts'
 import type { VerdictGossip } from './verdict-gossip.ts'
@@ -30,6 +31,7 @@ export interface ClusterParts {
   readonly verdictGossip: VerdictGossip
   readonly featureLevels: FeatureLevels
   readonly lostCluster: LostCluster
+  readonly refusedJoin: RefusedJoin
   readonly membership: Membership
   readonly intents: Intents
   readonly placements: Placements

@@ -36,6 +36,8 @@ const KNOWN_SEED_MS = 10_000
 interface Target {
   readonly backoff: Backoff
   addresses: string[]
+  /** The address in the member table. */
+  listed: string
   attempt: number
   busy: boolean
   timer: Timer | null
@@ -66,6 +68,7 @@ export class Dialing {
   #timer: Timer | null = null
   #running = false
   #resolving = false
+  #hasResolved = false
   /**
    * The pause between passes over the seeds while some are not linked, so that DNS is not queried at full rate forever.
    */
@@ -95,6 +98,15 @@ export class Dialing {
     return [...this.#problems.values()].sort((a, b) => rank(a) - rank(b)).map(({ sentence }) => sentence)
   }
 
+  get refusal(): string | null {
+    return this.#problems.values().find(({ problem }) => problem.isRefusal)?.sentence ?? null
+  }
+
+  get hasTriedSeeds(): boolean {
+    if (this.#options.seeds.length === 0) return true
+    return this.#hasResolved && this.#seeds.values().every(({ lastOutcome }) => lastOutcome !== null)
+  }
+
   /** Records the address that a member advertises. */
   learn(member: string, address: string): void {
     const target = this.#target(member)
@@ -122,6 +134,9 @@ export class Dialing {
       if (name === self) continue
       wanted.add(name)
       const target = this.#target(name)
+      // If this cluster runs on copied volumes, the original member is still at the address that its copy has left.
+      if (peerAddress !== target.listed) target.addresses = target.addresses.filter((known) => known !== target.listed)
+      target.listed = peerAddress
       if (peerAddress !== '' && !target.addresses.includes(peerAddress)) {
         target.addresses = [peerAddress, ...target.addresses].slice(0, LEARNED_MAX)
       }
@@ -139,7 +154,7 @@ export class Dialing {
     if (target === undefined) {
       const { random, settings } = this.#options
       const backoff = new Backoff(random, settings.backoffMinMs, settings.backoffMaxMs)
-      target = { backoff, addresses: [], attempt: 0, busy: false, timer: null }
+      target = { backoff, addresses: [], listed: '', attempt: 0, busy: false, timer: null }
       this.#targets.set(member, target)
     }
     return target
@@ -176,6 +191,7 @@ export class Dialing {
     for (const [address, seed] of this.#seeds) if (!present.has(address) && !seed.busy) this.#seeds.delete(address)
     for (const address of this.#problems.keys()) if (!present.has(address)) this.#problems.delete(address)
     this.#resolving = false
+    this.#hasResolved = true
     if (!this.#running) return
     const isComplete = done.every(Boolean)
     if (isComplete) this.#walks.reset()

@@ -24,6 +24,8 @@ export interface HeartbeatEvents {
 export class Heartbeats {
   /** The monotonic time at which anything was last received from the peer. */
   heardAt: number
+  /** When the probe that was last answered had been sent. */
+  echoedAt: number = -Infinity
   rttMs: number | null = null
   offsetMs: number | null = null
   readonly #environment: LinkEnvironment
@@ -116,6 +118,7 @@ export class Heartbeats {
     // An echo of something never sent would be a negative or absurd round trip.
     const isPlausible = rttMs >= 0 && rttMs <= settings.failureTimeoutMs * 4
     if (!isPlausible) return
+    this.echoedAt = frame.echo
     this.rttMs = rttMs
     this.offsetMs = frame.wall - (clock.now() - rttMs / 2)
     this.#adaptiveTimeout.answered(rttMs)

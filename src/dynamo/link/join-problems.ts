@@ -11,10 +11,13 @@ export interface JoinProblem {
   readonly text: string
   /** Waiting will not help, unlike with a peer that has not started yet. */
   readonly isMisconfigured: boolean
+  /** The address answers for another cluster, or with another secret. */
+  readonly isRefusal?: boolean
 }
 
 const temporary = (text: string): JoinProblem => ({ text, isMisconfigured: false })
 const misconfigured = (text: string): JoinProblem => ({ text, isMisconfigured: true })
+const refused = (text: string): JoinProblem => ({ text, isMisconfigured: true, isRefusal: true })
 
 const USE_PEER_PORT = "use that node's peer port (its --peer-port, 7481 by default)"
 
@@ -32,7 +35,7 @@ export function encryptionRefusalOf(error: unknown): EncryptionRefusal | null {
  */
 export function connectProblem(error: unknown): JoinProblem {
   const refusal = encryptionRefusalOf(error)
-  if (refusal === 'secrets-differ') return misconfigured(`refuses this node: ${SECRETS_DIFFER}`)
+  if (refusal === 'secrets-differ') return refused(`refuses this node: ${SECRETS_DIFFER}`)
   if (refusal === 'plain-text') return misconfigured(`is refused: ${PLAIN_TEXT_REFUSED}`)
   const message = String(error)
   if (message.includes('the upgrade was answered with status'))
@@ -55,11 +58,14 @@ export function handshakeProblem(
 ): JoinProblem | null {
   switch (reason) {
     case 'bad-secret':
-      return misconfigured(`refuses this node: ${SECRETS_DIFFER}`)
+      return refused(`refuses this node: ${SECRETS_DIFFER}`)
     case 'wrong-cluster':
       return theirs !== null && theirs.clusterName !== mine.clusterName
-        ? misconfigured(`refuses this node: ${clusterNamesDiffer(mine, theirs)}`)
-        : misconfigured('belongs to another cluster of the same name: check the address and the data directory')
+        ? {
+            ...misconfigured(`refuses this node: ${clusterNamesDiffer(mine, theirs)}`),
+            isRefusal: theirs.clusterId !== null,
+          }
+        : refused('belongs to another cluster of the same name: check the address and the data directory')
     case 'protocol':
       return misconfigured('speaks an incompatible peer protocol: check the versions of both nodes')
     case 'broken':

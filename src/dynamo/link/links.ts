@@ -9,6 +9,7 @@ import type { Random } from '../../support/ports/random.ts'
 import { NAME_BYTES_MAX } from '../../support/protocol/fields.ts'
 import type { GoodbyeFrame, HelloFrame, Request } from '../../support/protocol/messages.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
+import { Clones } from './clones.ts'
 import { LinkCounters } from './counters.ts'
 import { Dialing, type DialOutcome } from './dialing.ts'
 import {
@@ -76,6 +77,7 @@ export interface LinkStatus {
 
 export class PeerLinks implements Peers {
   readonly counters: LinkCounters = new LinkCounters()
+  readonly clones: Clones
   readonly #transport: Transport
   readonly #listenAddress: string
   readonly #unattached: Omit<LinkEnvironment, 'hooks'>
@@ -113,6 +115,7 @@ export class PeerLinks implements Peers {
     this.#transport = options.transport
     this.#listenAddress = options.listenAddress
     this.#incarnation = newIncarnation(clock.now(), random.bytes(2))
+    this.clones = new Clones(() => clock.monotonic())
     this.#refusals = new LogRateLimiter(() => clock.monotonic())
     this.#unattached = {
       clock,
@@ -219,6 +222,16 @@ export class PeerLinks implements Peers {
   /** Why addresses given to --join lead to no member, in sentences; misconfigurations first. */
   get joinProblems(): readonly string[] {
     return this.#dialing.problems
+  }
+
+  /** The first of those sentences in which another cluster refuses this node, or null. */
+  get joinRefusal(): string | null {
+    return this.#dialing.refusal
+  }
+
+  /** Whether an attempt has ended at every address given to --join. */
+  get hasTriedSeeds(): boolean {
+    return this.#dialing.hasTriedSeeds
   }
 
   /** The peers that currently have a link. */
@@ -457,7 +470,7 @@ export class PeerLinks implements Peers {
     const isEstablished = clock.monotonic() - link.openedAt > 2 * settings.failureTimeoutMs
     if (!isEstablished && !isLater(hello, before)) return null
     // If the old process is dead, the challenge soon closes its link and the new process is admitted on a retry.
-    link.challenge()
+    link.challenge(() => this.clones.note(hello.name, before.peerAddress, hello.peerAddress))
     const detail = `${hello.name} is already running at ${link.remote}; this node's data directory must be a copy of that one's`
     return { accept: false, reason: 'name-taken', detail }
   }
@@ -505,6 +518,9 @@ export class PeerLinks implements Peers {
   #refused(link: PeerLink, reason: GoodbyeFrame['reason'], detail: string): void {
     const { logger, hooks } = this.#environment
     const peer = link.claimed === null ? null : printable(link.claimed.name, NAME_BYTES_MAX)
+    // The handshake gives this reason only to an authenticated clone of this very node.
+    if (reason === 'name-taken' && link.claimed)
+      this.clones.note(link.claimed.name, hooks.localHello().peerAddress, link.claimed.peerAddress)
     // Both ends send their hello at once, so either may refuse first. On a link that this node dialed, handle its own
     // refusal as if the peer had sent it.
     const isOurs = link.role === 'initiator' && (reason === 'wrong-cluster' || reason === 'bad-secret')

@@ -400,13 +400,18 @@ export class PeerLink {
     this.#time = hooks.hybridTime()
   }
 
-  /** Probes the peer and closes the link if nothing arrives within half a heartbeat interval. */
-  challenge(): void {
+  /**
+   * Probes the peer and closes the link if nothing arrives within half a heartbeat interval. Calls `onAlive` only for an
+   * answer to the probe, since other frames may have been under way when the peer died.
+   */
+  challenge(onAlive: () => void): void {
     const { clock, settings } = this.#environment
     const { heardAt } = this
+    const askedAt = clock.monotonic()
     this.#heartbeats.beat(null)
     clock.after(settings.heartbeatMs / 2, () => {
       if (this.heardAt === heardAt) this.#end('silent')
+      else if (this.isOpen && this.#heartbeats.echoedAt >= askedAt) onAlive()
     })
   }
 

@@ -434,7 +434,7 @@ export function problemOfCancel(outcome: Exclude<CancelOutcome, { readonly type:
     case 'replacement-begun':
       return {
         code: outcome.type,
-        detail: `the replacement of ${outcome.name} has begun to move data, so it cannot be cancelled; when it has finished, ${outcome.name} can join again with an empty directory`,
+        detail: `the replacement of ${outcome.name} has begun to move data, so it cannot be cancelled; when it has finished, ${outcome.name} can join again with an empty directory, after its old one is moved aside`,
       }
     case 'members-unreachable': {
       const { members } = outcome

@@ -7,8 +7,8 @@ import { bucketDefaults } from '../../dynamo/cluster/cluster-view.ts'
 import type { ClusterParts } from '../../dynamo/cluster/parts.ts'
 import { MissedRollovers } from '../../dynamo/cluster/missed-rollovers.ts'
 import { PushPullSync } from '../../dynamo/cluster/push-pull-sync.ts'
-import { DiskHistory } from '../../dynamo/cluster/disk-history.ts'
-import { claimIn, DiskWatermarks } from '../../dynamo/cluster/disk-watermarks.ts'
+import { applyPardon, DiskHistory } from '../../dynamo/cluster/disk-history.ts'
+import { claimIn, DiskWatermarks, forgetVerdictOn } from '../../dynamo/cluster/disk-watermarks.ts'
 import { FeatureLevels } from '../../dynamo/cluster/feature-levels.ts'
 import { Gossip } from '../../dynamo/cluster/gossip.ts'
 import { Intents } from '../../dynamo/cluster/intents.ts'
@@ -21,6 +21,7 @@ import { PeerClocks } from '../../dynamo/cluster/peer-clocks.ts'
 import { registerClusterHandlers } from '../../dynamo/cluster/peer-handlers.ts'
 import { Placements } from '../../dynamo/cluster/placements.ts'
 import { Reachability } from '../../dynamo/cluster/reachability.ts'
+import { RefusedJoin } from '../../dynamo/cluster/refused-join.ts'
 import { RemovedMembers } from '../../dynamo/cluster/removed-members.ts'
 import { Returns } from '../../dynamo/cluster/returns.ts'
 import { newIdentity, rebuildIdOf } from '../../dynamo/cluster/storage-identity.ts'
@@ -52,12 +53,19 @@ export interface ControlPlane extends ClusterParts {
 export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleState, below: StorageLayer): ControlPlane {
   const { clock, random, logger, limits, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
   const { heartbeatMs, failureTimeoutMs, clockBoundMs, repairBudgetMs: budgetMs } = options.timings
-  const { storage, identity, clusterViewCache, bootstrap, writes, recoveredLsn, endedRuns } = below
+  const { storage, identity, clusterViewCache, bootstrap, writes, recoveredLsn } = below
   const { hybrid, clockWatch, serving, fail: onFatal } = lifecycle
   const background = lifecycle.background.own
   const table = (): MemberTable | null => clusterViewCache.table
   const members = (): readonly string[] => clusterViewCache.table?.names ?? []
   const ownLevel = options.featureLevel ?? FEATURE_LEVEL
+
+  const pardonedRuns = applyPardon(storage, clusterName, below.endedRuns, options.pardon ?? [])
+  if (pardonedRuns) {
+    forgetVerdictOn(storage, self)
+    logger.warn({}, '--pardon has lifted the mark that called this data directory an old copy')
+  }
+  const endedRuns = pardonedRuns ?? below.endedRuns
 
   const links = new PeerLinks({
     clock,
@@ -220,6 +228,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     verdictGossip,
     featureLevels,
     lostCluster,
+    refusedJoin: new RefusedJoin({ self, storage, links, lostCluster, table, onFatal }),
     membership,
     intents,
     placements,

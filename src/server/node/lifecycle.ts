@@ -150,6 +150,7 @@ export class NodeLifecycle implements LifecycleState {
     // Reserving the mode needs all members. Do it before reporting ready, so that the cluster can lose a member right
     // afterwards.
     if (this.#options.reservedMode) await this.#waitFor(this.#reserveMode(components), timings.failureTimeoutMs)
+    await this.#awaitSeeds(components)
     while (this.#whyDirectoryIsRefused !== null) {
       await sleep(clock, timings.heartbeatMs)
       this.#throwIfStopped()
@@ -178,6 +179,7 @@ export class NodeLifecycle implements LifecycleState {
       membership.keepPlacements(components.buckets.replicationFactors)
       membership.tick()
       this.background.own(components.handover.check())
+      components.refusedJoin.stopIfEmpty()
       components.returns.check()
       this.background.own(components.removedMembers.check())
       components.sharedHosts()
@@ -230,6 +232,17 @@ export class NodeLifecycle implements LifecycleState {
   async #catchUpOnBuckets({ pushPull, links }: Components): Promise<void> {
     const synced = Promise.all(links.members.map((member) => pushPull.sync(member, 'settings', null)))
     await this.#waitFor(synced, this.#options.timings.heartbeatMs)
+  }
+
+  /** An empty sole member takes no write before the cluster that it was told to join has had time to refuse it. */
+  async #awaitSeeds({ refusedJoin }: Components): Promise<void> {
+    const { clock, timings } = this.#options
+    const until = clock.monotonic() + timings.failureTimeoutMs
+    while (refusedJoin.awaitsAnswer && clock.monotonic() < until) {
+      await sleep(clock, timings.heartbeatMs / 20)
+      this.#throwIfStopped()
+    }
+    refusedJoin.stopIfEmpty()
   }
 
   async #reserveMode({ buckets, atomic }: Components): Promise<void> {

@@ -45,6 +45,8 @@ export interface NodeOptions {
   readonly dev: boolean
   /** Feed cursors that were issued under another epoch have expired. Absent: 0. */
   readonly feedEpoch?: number
+  /** The marks of an old copy that the operator lifts (`cluster/disk-history.ts`). */
+  readonly pardon?: readonly string[]
   /** Removes a host that no member has reached for `afterMs`, if at least `hostsMin` hosts remain. Absent: never. */
   readonly autoRemoval?: { readonly afterMs: number; readonly hostsMin: number }
   /** A bucket whose mode this node reserves until the bucket is configured. */

@@ -273,6 +273,13 @@ export const SettingsSchema = Type.Object({
       'a new number expires all cursors of change feeds, as is needed after restoring snapshots; the same on all nodes',
     expected: 'a whole number from 0',
   }),
+  pardon: Type.Array(Type.String(), {
+    kind: 'list',
+    default: [],
+    maxItems: 1000,
+    description: 'start on a directory that was wrongly refused as an old copy, with the id that its refusal names',
+    expected: 'a list of at most 1000 ids',
+  }),
   removeAfter: Type.Union([Type.Integer({ minimum: 1000, maximum: 30 * 86_400_000 }), Type.Null()], {
     kind: 'duration',
     default: null,

@@ -287,6 +287,7 @@ function nodeSettings(settings: Settings, openValueFilesMax: number): NodeSettin
     expect: settings.expect ?? (join.length === 0 ? 1 : null),
     clusterName: settings.cluster,
     feedEpoch: settings.feedEpoch,
+    pardon: settings.pardon,
     ...(removeAfter !== null && hostsMin !== null && { autoRemoval: { afterMs: removeAfter, hostsMin } }),
     secrets: secretsOf(settings),
     limits: {
@@ -317,6 +318,7 @@ type NodeSettings = Pick<
   | 'dev'
   | 'clusterName'
   | 'feedEpoch'
+  | 'pardon'
   | 'autoRemoval'
   | 'secrets'
   | 'limits'

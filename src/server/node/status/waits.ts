@@ -41,6 +41,8 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly handover
     ),
     ...wait(`The rebuild of ${self}`, bootstrap.isOfStorage ? participants : [], risky),
     ...wait(`The resync of ${self}`, needsResync ? resync.awaited : [], risky),
+    ...parts.refusedJoin.warnings,
+    ...links.clones.warnings,
   ]
 }
 

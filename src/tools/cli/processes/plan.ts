@@ -52,7 +52,7 @@ export function processCount({ processes, memoryBytesMax, name, data }: Settings
     'config',
     `--processes is ${processes}, but ${data} holds the data of more members. Start with --processes ${surplus.at(-1)}, ` +
       `run "quorate cluster leave --wait ${surplus.map((number) => processName(name, number)).join(' ')}", and then lower it. ` +
-      `If they are no members any more, delete ${surplus.map((number) => directoryOf(data ?? '', number)).join(', ')}`,
+      `If they are no members any more, move ${surplus.map((number) => directoryOf(data ?? '', number)).join(', ')} out of the data directory`,
   )
 }
 

@@ -28,7 +28,7 @@ const STABLE_MS = 60_000
 const KILL_AFTER_MS = 3000
 
 const OVER_SHARE = 'a member holds more than its share of --disk-bytes-max, and will refuse writes. Raise the budget'
-const KEEP_OTHERS = 'If you empty this directory, delete only its files: p2, p3 and so on belong to other members'
+const KEEP_OTHERS = 'If you move this directory aside, move only its files: p2, p3 and so on belong to other members'
 
 /** Resolves once all members have stopped or left the cluster. Rejects with `config` if one cannot start. */
 export async function supervise(

@@ -52,3 +52,53 @@ test('the cluster name of another node reaches messages without control characte
   await scenario.until(() => joining.fatal !== null)
   expect(joining.fatal).toContain('node-4 has "simulated", node-3 has "red?[31m?line"')
 })
+
+/** `sole` has formed its own cluster, and will be told to join the other at its next start. */
+async function beginWithSoleMember(options: Partial<NodeOptions> = {}) {
+  const scenario = await Scenario.begin({ nodes: 3 })
+  const sole = scenario.cluster.add()
+  configure(sole, { expect: 1, join: [], ...options })
+  scenario.cluster.start(sole)
+  await scenario.until(() => sole.serving)
+  configure(sole, { expect: null, join: [`${scenario.r0.name}:7481`] })
+  const restart = async (): Promise<void> => {
+    await scenario.kill(sole)
+    scenario.cluster.start(sole)
+    await scenario.until(() => sole.serving || sole.fatal !== null)
+  }
+  return { scenario, sole, restart }
+}
+
+test.each<[string, Partial<NodeOptions>]>([
+  ['cluster id', {}],
+  ['cluster name', { clusterName: 'other' }],
+  ['secret', { secrets: ['another secret'] }],
+])('an empty sole member that is refused for its %s stops before it serves', async (_, options) => {
+  const { sole, restart } = await beginWithSoleMember(options)
+  await restart()
+  expect(sole.fatal).toMatch(/holds no keys.*move the data directory aside/)
+  configure(sole, { join: [] })
+  await restart()
+  expect(sole.serving).toBe(true)
+})
+
+test('an empty sole member serves while its --join address is down, and stops when it is refused', async () => {
+  const { scenario, sole, restart } = await beginWithSoleMember()
+  await scenario.kill(scenario.r0)
+  await restart()
+  expect(sole.serving).toBe(true)
+  scenario.cluster.start(scenario.r0)
+  await scenario.until(() => sole.fatal !== null)
+  expect(sole.fatal).toContain('holds no keys')
+})
+
+test('a refused sole member that has keys stays ready and warns', async () => {
+  const { scenario, sole, restart } = await beginWithSoleMember()
+  const { time } = scenario.cluster
+  await scenario.write(sole, 'mine')
+  await restart()
+  await time.runFor(10_000)
+  expect(await scenario.shows(sole)).toEqual(['mine'])
+  const { warnings } = await time.runToCompletion(nodeOf(sole).status.pollCluster())
+  expect(warnings).toContainEqual(expect.stringContaining('is refused by the cluster that it was told to join'))
+})
