@@ -47,7 +47,13 @@ test('buckets are created, cleared and deleted with members absent', LIMIT, asyn
 test('a careless operator loses no strict write', LIMIT, async () => {
   const results = await passing('operator', 24, 1)
   const kinds = results.flatMap(({ operations, verdicts }) => Object.keys({ ...operations, ...verdicts }))
-  for (const kind of ['remove ok', 'remove quorum-at-risk', 'cancel cancelled', 'create no-cover'])
+  for (const kind of [
+    'remove ok',
+    'remove quorum-at-risk',
+    'cancel cancelled',
+    'create no-cover',
+    'lost-disk streaming',
+  ])
     expect(kinds).toContain(kind)
   for (const judged of ['G4 old copies', 'G5 automatic removals', 'G24 writes'])
     expect(kinds).toContain(`${judged}: judged`)

@@ -10,8 +10,10 @@ import type { PutOutcome } from '../../dynamo/coordinator/operations.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import type { BucketEntry } from '../../core/membership/bucket-entries.ts'
 import { type BucketSettings, DEFAULT_BUCKET, fixedSettingChanged } from '../../core/membership/bucket-settings.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
 import type { QuorateNode } from '../../server/node/node.ts'
 import { ask } from '../ask.ts'
+import { storageOf } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { isMovingSince, type World } from '../world.ts'
 import { lossOf } from './excuses.ts'
@@ -43,6 +45,8 @@ export class RolloverLedger {
   readonly #sightings = new Map<string, Sighting[]>()
   readonly #buckets = new Set<string>()
   readonly #writes: Write[] = []
+  /** The writes that a lost disk may have taken. */
+  readonly #excused = new Set<Write>()
   /** By stored name, the node whose conditional creation found the bucket missing and succeeded. */
   readonly #creators = new Map<string, string>()
 
@@ -101,6 +105,25 @@ export class RolloverLedger {
     this.#writes.push({ bucket, key, generation, isStrict, settings })
   }
 
+  /**
+   * Call just before a running host loses its disk. A write that it holds must survive if another replica that serves reads
+   * has it durably. A member that is `removed` does not count (E12).
+   */
+  noteLostDisk(loser: Host, removed: ReadonlySet<string>): void {
+    const ring = loser.node?.components?.membership.ring
+    if (!ring) return
+    const others = this.#world.cluster.hosts.filter((host) => host !== loser && !removed.has(host.name))
+    for (const write of this.#writes) {
+      const partition = partitionWith(loser, write)
+      if (partition === undefined) continue
+      const { readers } = ring.quorumsOf(partition)
+      const hasOtherCopy = others.some(
+        (host) => readers.includes(host.name) && partitionWith(host, write) === partition,
+      )
+      if (!hasOtherCopy) this.#excused.add(write)
+    }
+  }
+
   /** A conditional creation, which found the bucket missing in `generation`, has just been acknowledged. */
   noteCreation(node: QuorateNode, bucket: string, generation: number): void {
     const stored = storedNameOf(bucket, generation)
@@ -147,8 +170,10 @@ export class RolloverLedger {
     }
   }
 
-  async #check(host: Host, { bucket, key, generation, isStrict, settings }: Write, setAside: Buffer): Promise<void> {
-    if (!this.#judges('writes', !isStrict && this.#loss)) return
+  async #check(host: Host, write: Write, setAside: Buffer): Promise<void> {
+    const { bucket, key, generation, isStrict, settings } = write
+    const excuse = this.#excused.has(write) ? 'its only copy was on a lost disk' : !isStrict && this.#loss
+    if (!this.#judges('writes', excuse)) return
     const what = `the ${isStrict ? 'strict ' : ''}write of ${key} in generation ${generation} of ${bucket}`
     const fixed = this.#settingsOf(bucket, generation)
     if (settings && fixedSettingChanged(settings, fixed))
@@ -180,6 +205,16 @@ export class RolloverLedger {
   #report(what: string): void {
     this.#world.violations.add('G24', what)
   }
+}
+
+/** The partition in which the host has the write durably, if any. */
+function partitionWith(host: Host, { bucket, generation, key }: Write): PartitionId | undefined {
+  const storage = storageOf(host)
+  if (!storage) return undefined
+  const stored = storedNameOf(bucket, generation)
+  return storage
+    .partitions()
+    .find((partition) => (storage.memtable.get(partition, stored, key)?.lsn ?? Infinity) <= storage.syncedLsn)
 }
 
 function modeOf({ conflict, n }: BucketSettings): string {

@@ -1,11 +1,12 @@
 // An operator who gives any command in any state, and relies on the cluster to refuse those that could lose data. No
-// member that holds data is ever removed by force, so every strict write must survive (G24).
+// member that holds data is ever removed by force, so every strict write must survive (G24), unless a lost disk takes it.
 
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { Change } from '../../core/membership/changes.ts'
 import type { MembersOutcome } from '../../server/node/api.ts'
 import { between } from '../faults/network-shapes.ts'
 import type { Host } from '../simulated-cluster.ts'
+import { tally } from '../world.ts'
 import { DETECTION_MS, type OperatorDesk, transitionsAt } from './desk.ts'
 
 const HOSTS_MAX = 6
@@ -22,15 +23,18 @@ type Command = () => Promise<unknown> | void
 
 export class CarelessOperator {
   readonly #desk: OperatorDesk
-  /** The hosts that the operator has stopped, with their disks intact. */
+  /** The hosts that the operator has stopped. */
   readonly #stopped = new Set<Host>()
   /** The hosts that were named as replacements and have not been started. */
   readonly #promised: Host[] = []
+  /** The members whose removal was ever requested. A node that is down may have stored the request. */
+  readonly #givenUp = new Set<string>()
   /** Each command is listed as often as its weight. */
   readonly #commands: readonly Command[]
 
   constructor(desk: OperatorDesk) {
     this.#desk = desk
+    const lossWeight = desk.world.plan.lossesMax > 0 ? 3 : 0
     const weighted: readonly (readonly [Command, number])[] = [
       [() => this.#stopAny(), 3],
       [() => this.#startStopped(), 3],
@@ -46,6 +50,8 @@ export class CarelessOperator {
       [() => this.#lowerWAndRemove(), 1],
       [() => this.#raiseWAndRemove(), 1],
       [() => desk.writeToAllBuckets(), 3],
+      [() => this.#loseDisk(desk.anyServing()), lossWeight],
+      [() => this.#loseDiskDuringChange(), lossWeight],
     ]
     this.#commands = weighted.flatMap(([command, weight]) => Array.from({ length: weight }, () => command))
   }
@@ -123,6 +129,40 @@ export class CarelessOperator {
     await this.#createBucket()
     if (random.chance(0.7)) await this.#stop(host)
     if (this.#stopped.has(through)) await this.#start(through)
+  }
+
+  /** Empties the host's disk, if G1 tolerates that. The host often stays down during the next commands. */
+  async #loseDisk(host: Host | undefined): Promise<void> {
+    const { random, world, stage, ledger } = this.#desk
+    const transitions = transitionsAt(host)
+    if (!host || !transitions || this.#givenUp.has(host.name)) return
+    const stays = (name: string): boolean =>
+      transitions.mayPropose(name) && !transitions.leaving.includes(name) && !this.#givenUp.has(name)
+    // An empty node needs another member to tell it about the cluster.
+    const hasPeer = world.cluster.hosts.some((peer) => peer !== host && stays(peer.name))
+    if (!hasPeer || !stage.faults.losses.mayLose(host.name)) return
+    world.trace(`${host.name} loses its disk in step ${transitions.step}`)
+    tally(world.operations, `lost-disk ${transitions.step}`)
+    stage.faults.losses.note(host.name)
+    ledger.noteLostDisk(host, this.#givenUp)
+    this.#crash(host)
+    host.disk.wipe()
+    await this.#desk.wait(DETECTION_MS)
+    if (random.chance(0.6)) await this.#start(host)
+  }
+
+  /** Moves the partitions of a new bucket, and takes the disk of the first member that says that it has all its data. */
+  async #loseDiskDuringChange(): Promise<void> {
+    const { random, world } = this.#desk
+    await this.#startStopped()
+    await this.#createBucket()
+    await (random.chance(0.5) ? this.#leave() : this.#reweigh())
+    const acknowledged = (): Host | undefined =>
+      world.cluster.serving.find(({ name }) =>
+        world.cluster.serving.some((peer) => peer.name !== name && transitionsAt(peer)?.hasAllData(name)),
+      )
+    await this.#ambush(() => acknowledged() !== undefined)
+    await this.#loseDisk(acknowledged())
   }
 
   async #replace(): Promise<void> {
@@ -254,6 +294,7 @@ export class CarelessOperator {
   }
 
   #change(change: Change, through: Host | undefined = this.#desk.anyServing()): Promise<MembersOutcome | null> {
+    if (change.type === 'remove') this.#givenUp.add(change.name)
     const what = `${change.type} ${JSON.stringify(change)}`
     return this.#desk.ask(through, what, (_front, node) => node.changeMembers([change], true))
   }

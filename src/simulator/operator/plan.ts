@@ -1,5 +1,5 @@
-// The plan of a seed with a careless operator. Its faults destroy no disk and change no member, so only the operator's
-// commands can lose a write.
+// The plan of a seed with a careless operator. Its faults destroy no disk and change no member, because the operator
+// does both. It loses disks in half of the seeds.
 
 import { atomicPlanOf } from '../atomic/plan.ts'
 import type { FaultKind, SeedPlan } from '../seed-plan.ts'
@@ -28,7 +28,7 @@ export function operatorPlanOf(seed: number): SeedPlan {
     buckets: [],
     faults: random.shuffle(FAULTS).slice(0, 4),
     meanFaultIntervalMs: random.pick([1000, 3000, 10_000]),
-    lossesMax: 0,
+    lossesMax: random.pick([0, 1]),
     removesDeadHosts: true,
   }
 }
