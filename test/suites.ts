@@ -40,7 +40,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/dynamo/storage/ranges-corruption.test.ts',
   'test/system/scenarios/cluster/{atomic-faults,counter-floors,data-types,held-up-writes,wide-siblings}.test.ts',
   // Sweeps over the moments of a bucket's deletion and a member's removal.
-  'test/system/scenarios/cluster/{absent-members,bucket-deletion,removals}.test.ts',
+  'test/system/scenarios/cluster/{absent-members,bucket-deletion,late-removals,removals}.test.ts',
   // Scenarios that simulate minutes or move megabytes.
   'test/system/scenarios/cluster/{attempts,auto-removal,clock-steps,disk-reserve,eviction,large-values,member-down,members,memory-budget,watching}.test.ts',
   // Other files that take more than about six seconds on two slow cores. The core's property tests stay quick.

@@ -1,5 +1,5 @@
 // What the nodes do without being asked. Gossip and the periodic checks are taken to be instant, so `settle` runs them
-// after every step. Acknowledgements and anti-entropy take time, so they are steps of their own.
+// after every step. Acknowledgements and anti-entropy take time, so they are steps of their own (`syncs.ts`).
 
 import { FEATURE_LEVEL } from '../../src/core/feature-levels.ts'
 import type { Change } from '../../src/core/membership/changes.ts'
@@ -12,7 +12,8 @@ import {
   withoutLeftoverRemovals,
   withReturns,
 } from '../../src/core/removal/replacements.ts'
-import { lowerLevelsAfter } from '../../src/core/quorum/level.ts'
+import type { MemberCondition } from '../../src/core/removal/prediction.ts'
+import { lowerLevel } from '../../src/core/quorum/level.ts'
 import {
   awaitedRemoved,
   checkRemovals,
@@ -20,14 +21,13 @@ import {
   type RemovalView,
   updatedNotes,
 } from '../../src/core/removal/check.ts'
-import { haveAllSynced } from '../../src/server/node/membership/survivor-sync.ts'
 import { type GuardFacts, judge, type Verdict } from '../../src/core/removal/verdict.ts'
 import { levelRequiredFor, type MessageOrFeature } from '../../src/support/protocol/feature-support.ts'
 import type { AbsenceReply } from '../../src/support/protocol/removal-messages.ts'
 import { BrokenRule, bucketWith, type Node, SIDES, type State } from './state.ts'
-import { dropMovedCopies, ringIn, syncFrom } from './writes.ts'
+import { dropMovedCopies, ringIn } from './writes.ts'
 
-const ROUNDS_MAX = 50
+export const ROUNDS_MAX = 50
 
 export function proposerOf(state: State, name: string): Proposer {
   const { table } = state.node(name)
@@ -49,7 +49,7 @@ export function peersOf(state: State, name: string): string[] {
 
 /** The settings that the node and those that it reaches count in a removal. */
 export function bucketsAt(state: State, name: string): ReturnType<typeof bucketWith>[] {
-  const levels = peersOf(state, name).flatMap((peer) => [state.node(peer).w, ...state.node(peer).lowerW])
+  const levels = peersOf(state, name).map((peer) => state.node(peer).lowestW)
   return [...new Set(levels)].map(bucketWith)
 }
 
@@ -57,10 +57,14 @@ export function bucketsAt(state: State, name: string): ReturnType<typeof bucketW
 export function factsAt(state: State, name: string): GuardFacts {
   const { table } = state.node(name)
   const up = table.names.filter((member) => state.areLinked(name, member))
+  const conditionOf = (member: string): MemberCondition => {
+    if (!up.includes(member)) return 'away'
+    return state.node(member).disk === 'intact' ? 'complete' : 'rebuilding'
+  }
   return {
     table,
     by: proposerOf(state, name),
-    conditions: new Map(table.names.map((member) => [member, up.includes(member) ? 'complete' : 'away'])),
+    conditions: new Map(table.names.map((member) => [member, conditionOf(member)])),
     up,
     buckets: bucketsAt(state, name),
     isForced: (removal) => countsAsForced(viewAt(state, name), removal),
@@ -132,7 +136,7 @@ function tell(state: State, from: string, to: string): boolean {
 
 export function adoptW(state: State, name: string, { w, wVersion }: Pick<Node, 'w' | 'wVersion'>): void {
   const node = state.node(name)
-  state.update(name, { w, wVersion, lowerW: lowerLevelsAfter(node.lowerW, node.w, bucketWith(w)) })
+  state.update(name, { w, wVersion, lowestW: lowerLevel(w, node.lowestW, bucketWith(w).n) })
 }
 
 /** Lets the first node that has something to propose do so. Returns whether there was one. */
@@ -153,7 +157,7 @@ async function proposeWhatIsDue(state: State): Promise<boolean> {
   return false
 }
 
-function viewAt(state: State, self: string): RemovalView {
+export function viewAt(state: State, self: string): RemovalView {
   const { table, notes } = state.node(self)
   return { self, table, notes, reaches: (member) => member !== self && state.areLinked(self, member) }
 }
@@ -164,7 +168,7 @@ function updateNotes(state: State): void {
 }
 
 /**
- * Runs the check of removals on each node that reaches all participants. It is where rule 2 is decided. Returns whether a
+ * Runs the check of removals on each node that reaches all participants. Returns whether a
  * node has taken over the table of a member that it needs.
  */
 function runChecks(state: State): boolean {
@@ -176,15 +180,17 @@ function runChecks(state: State): boolean {
     const view = { ...viewAt(state, name), notes: updatedNotes({ ...viewAt(state, name), notes: collected }) }
     const { needed, notes } = checkRemovals({ ...view, ring: ringIn(table), buckets: bucketsAt(state, name) })
     state.update(name, { notes })
-    for (const member of awaitedRemoved(view)) {
-      if (!needed.includes(member)) notePass(state, name, member)
-      else if (view.reaches(member) && adopt(state, name, withNewsOfRemoved(table, name, state.node(member).table)))
-        return true
+    const awaited = awaitedRemoved(view)
+    for (const member of awaited) if (!needed.includes(member)) notePass(state, name, member)
+    for (const member of awaited.filter((one) => needed.includes(one) && view.reaches(one))) {
+      const after = withNewsOfRemoved(table, name, state.node(member).table)
+      if (after !== 'conflict' && adopt(state, name, after)) return true
     }
   }
   return false
 }
 
+/** Rule 2 is decided at a removal's first pass. A member that returns after that counts as away. */
 function notePass(state: State, checker: string, member: string): void {
   if (state.removalsBegun.get(member) !== 'up' || state.named.has(member)) return
   if (state.areLinked(checker, member))
@@ -192,57 +198,17 @@ function notePass(state: State, checker: string, member: string): void {
   state.removalsBegun.set(member, 'away')
 }
 
-/** Lets the node acknowledge the current step of a transition, after the syncs that it needs. Returns whether it could. */
-export function acknowledge(state: State, name: string): boolean {
-  const node = state.nodes.get(name)
-  if (!node || node.place === 'dead' || !node.table.transitions.waitingFor.includes(name)) return false
-  const { table } = node
-  if (table.transitions.step === 'streaming') {
-    const sources = [...table.transitions.participants, ...awaitedRemoved(viewAt(state, name))]
-    const serves = (source: string): boolean =>
-      state.areLinked(name, source) && state.node(source).table.digest === table.digest
-    if (!sources.every(serves)) return false
-    syncFrom(state, name, sources)
-  }
-  return adopt(state, name, table.moved(table.transitions.acknowledge(name)))
-}
-
-/** Runs the transitions as far as they get. Returns whether any node could acknowledge. */
-export async function finishTransitions(state: State): Promise<boolean> {
-  let hasMoved = false
-  for (let round = 0; round < ROUNDS_MAX; round++) {
-    const acknowledged = [...state.nodes.keys()].filter((name) => acknowledge(state, name))
-    if (acknowledged.length === 0) return hasMoved
-    hasMoved = true
-    await settle(state)
-  }
-  throw new BrokenRule(5, 'the transitions never end')
-}
-
-/** Every node syncs with all that it reaches. */
-export function runAntiEntropy(state: State): void {
-  for (const { name, table } of state.nodes.values()) {
-    const sources = peersOf(state, name).filter((peer) => state.node(peer).table.digest === table.digest)
-    syncFrom(state, name, sources)
-  }
-  for (const { name, table } of state.nodes.values()) {
-    const replies = new Map(peersOf(state, name).map((peer) => [peer, absenceReplyOf(state, peer)]))
-    if (table.transitions.step === 'committed' && haveAllSynced(table.names, replies, 0))
-      state.update(name, { lowerW: [] })
-  }
-}
-
 export function unreachableFrom(state: State, name: string): string[] {
   return state.node(name).table.names.filter((member) => !state.areLinked(name, member))
 }
 
-/** The node has just synced, has long missed those that it does not reach, and has room for their data. */
+/** The node has just synced, unless one rebuilds. It has long missed those that it does not reach, and has room for their data. */
 export function absenceReplyOf(state: State, name: string): AbsenceReply {
   const unreachable = unreachableFrom(state, name)
   return {
     type: 'absence',
     silentMs: Infinity,
-    syncedMs: 0,
+    syncedMs: peersOf(state, name).every((peer) => state.node(peer).disk === 'intact') ? 0 : Infinity,
     unreachable,
     memory: { dataBytes: 0, freeBytes: 1 },
     disk: null,

@@ -61,7 +61,14 @@ export async function join(state: State, by: string, name: string): Promise<bool
   if (verdict.refusal) return false
   const invite = (before: MemberTable): MemberTable => before.invite(by, identityOf(name, zone), change)
   carryOut(state, by, change, verdict, verdict.apply(table, invite))
-  state.nodes.set(name, { ...state.node(by), name, namedInRemovalAt: 0, lowerW: [], notes: RemovalNotes.NONE })
+  state.nodes.set(name, {
+    ...state.node(by),
+    name,
+    disk: 'intact',
+    namedInRemovalAt: 0,
+    lowestW: state.node(by).w,
+    notes: RemovalNotes.NONE,
+  })
   return true
 }
 

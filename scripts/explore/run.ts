@@ -1,5 +1,5 @@
-// `npm run explore`: tries every short sequence of membership commands and failures, and prints the shortest one that
-// breaks a rule. README.md has the rules.
+// `npm run explore`: tries every short sequence of membership commands and failures, and then long random ones. It
+// prints one that breaks a rule. README.md has the rules.
 //
 // The search is imported only after the options are read, because a mutant applies only to modules that load later.
 
@@ -12,8 +12,12 @@ const USAGE = `npm run explore [-- OPTIONS]
 
   --members LIST  the sizes of the cluster, from 3 to 6 (default 3,4,5,6)
   --levels LIST   the feature levels at which it starts, from 3 on (default 3 and this build's)
-  --steps N       the length of the longest sequence (default 4)
+  --steps N       the depth of the exhaustive search (default 4)
   --commands N    how many of its steps may be commands (default 2)
+  --walks N       how many random walks follow that search (default 50)
+  --walk-steps N  the length of a walk, with any number of commands (default 24)
+  --seed N        the seed of the first walk (default 1)
+  --disks N       how many disks a sequence may lose, one after another (default 1)
   --w LIST        the bucket's w at the start (default quorum,one)
   --first STEP    begin every sequence with this step, as it is printed; repeat it for several
   --rules LIST    the rules to check (default 1,2,3,4,5,6); rule 6 takes the latest release from git
@@ -26,6 +30,10 @@ const { values: flags } = readArguments(
       levels: { type: 'string' },
       steps: { type: 'string', default: '4' },
       commands: { type: 'string', default: '2' },
+      walks: { type: 'string', default: '50' },
+      'walk-steps': { type: 'string', default: '24' },
+      seed: { type: 'string', default: '1' },
+      disks: { type: 'string', default: '1' },
       w: { type: 'string', default: 'quorum,one' },
       first: { type: 'string', multiple: true, default: [] },
       rules: { type: 'string', default: '1,2,3,4,5,6' },
@@ -42,6 +50,7 @@ if (flags.mutant !== undefined)
 const { FEATURE_LEVEL } = await import('../../src/core/feature-levels.ts')
 const { comparisonWith } = await import('./released.ts')
 const { search } = await import('./search.ts')
+const { walkAtRandom } = await import('./walks.ts')
 
 const sizes = numbersIn('members', flags.members, 3, 6)
 const levels = numbersIn('levels', flags.levels ?? `${FEATURE_LEVEL},3`, 3, FEATURE_LEVEL)
@@ -56,6 +65,14 @@ const options = {
   rules,
   checkTable: rules.includes(6) ? await comparisonWith(releaseOf().commit) : () => {},
 }
+const walkOptions = {
+  ...options,
+  stepsMax: wholeNumber('walk-steps', flags['walk-steps'], 1, USAGE),
+  commandsMax: Infinity,
+  walks: wholeNumber('walks', flags.walks, 0, USAGE),
+  seed: wholeNumber('seed', flags.seed, 0, USAGE),
+}
+const disks = wholeNumber('disks', flags.disks, 0, USAGE)
 process.exitCode = await explore().catch((error: unknown) => {
   if (error instanceof RangeError) refuse(error.message, USAGE)
   throw error
@@ -65,8 +82,12 @@ async function explore(): Promise<number> {
   for (const members of sizes) {
     for (const level of levels) {
       for (const w of quorums) {
-        const { states, counterexample } = await search({ members, level, w }, options)
-        console.log(`${members} members, feature level ${level}, w=${w}: ${states} states`)
+        const setup = { members, level, w, disks } as const
+        const searched = await search(setup, options)
+        const walked = searched.counterexample ? null : await walkAtRandom(setup, walkOptions)
+        const { counterexample } = walked ?? searched
+        const extent = `${searched.states} states${walked ? `, and ${walked.states} steps at random` : ''}`
+        console.log(`${members} members, feature level ${level}, w=${w}: ${extent}`)
         if (counterexample === null) continue
         for (const [i, step] of counterexample.steps.entries()) console.log(`  ${i + 1}. ${step}`)
         console.log(`rule ${counterexample.rule} is broken: ${counterexample.what}`)

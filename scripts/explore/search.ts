@@ -29,55 +29,89 @@ export interface SearchResult {
   readonly counterexample: Counterexample | null
 }
 
-interface Visit {
+export interface Visit {
   readonly state: State
   readonly steps: readonly string[]
   readonly commands: number
 }
 
-/** Throws a `RangeError` if one of the first steps is impossible. */
-export async function search(setup: Setup, options: SearchOptions): Promise<SearchResult> {
-  const { first, stepsMax, commandsMax, rules, checkTable } = options
-  const initial = State.initial(setup, rules)
-  writeEverywhere(initial)
-  /** The fewest commands that have led to each state. */
-  const seen = new Map([[initial.key(), 0]])
-  const withWayOut = new Set<string>()
+/** Takes steps from the initial state, and checks the rules after each. */
+export class Stepper {
+  readonly start: Visit
+  readonly #options: SearchOptions
+  readonly #withWayOut = new Set<string>()
 
-  /** Null if the step is impossible, or leads to a known state. */
-  const visitAfter = async (from: Visit, step: Step): Promise<Visit | null> => {
-    const commands = from.commands + Number(step.isCommand)
-    const state = from.state.copy()
-    if (commands > commandsMax || !(await step.take(state))) return null
-    for (const name of step.names) state.touched.add(name)
-    await settle(state)
+  constructor(setup: Setup, options: SearchOptions) {
+    const state = State.initial(setup, options.rules)
     writeEverywhere(state)
-    const key = state.key()
-    if ((seen.get(key) ?? Infinity) <= commands) return null
-    seen.set(key, commands)
-    for (const { table } of state.nodes.values()) checkTable(table)
-    if (rules.includes(5)) await checkWayOut(state, withWayOut)
-    return { state, steps: [...from.steps, step.text], commands }
+    this.start = { state, steps: [], commands: 0 }
+    this.#options = options
   }
 
-  let frontier: Visit[] = [{ state: initial, steps: [], commands: 0 }]
-  for (let depth = 1; depth <= stepsMax; depth++) {
+  /** Null if the step is impossible, or leads to a known state. `seen` has the fewest commands that have led to each state. */
+  async take(from: Visit, step: Step, seen: Map<string, number>): Promise<Visit | Counterexample | null> {
+    const { commandsMax, rules, checkTable } = this.#options
+    const commands = from.commands + Number(step.kind === 'command')
+    if (commands > commandsMax) return null
+    const state = from.state.copy()
+    const steps = [...from.steps, step.text]
+    try {
+      if (!(await step.take(state))) return null
+      for (const name of step.names) state.touched.add(name)
+      await settle(state)
+      writeEverywhere(state)
+      const key = state.key()
+      if ((seen.get(key) ?? Infinity) <= commands) return null
+      seen.set(key, commands)
+      for (const { table } of state.nodes.values()) checkTable(table)
+      if (rules.includes(5)) await checkWayOut(state, this.#withWayOut)
+      return { state, steps, commands }
+    } catch (error) {
+      if (!(error instanceof BrokenRule)) throw new Error(`after: ${steps.join('; ')}`, { cause: error })
+      return { rule: error.rule, what: error.message, steps }
+    }
+  }
+
+  /** Takes the steps with these texts, and skips those that lead to no new state. */
+  async replay(texts: readonly string[], seen: Map<string, number> = new Map()): Promise<Visit | Counterexample> {
+    let visit = this.start
+    seen.set(visit.state.key(), 0)
+    for (const text of texts) {
+      const step = stepsAfter(visit.state).find((one) => one.text === text)
+      const next = step ? await this.take(visit, step, seen) : null
+      if (next && 'rule' in next) return next
+      visit = next ?? visit
+    }
+    return visit
+  }
+
+  /** Takes the first steps of every sequence. Throws a `RangeError` if one of them is impossible. */
+  async begin(seen: Map<string, number>): Promise<Visit | Counterexample> {
+    const { first } = this.#options
+    const begun = await this.replay(first, seen)
+    const skipped = first.find((text, i) => begun.steps[i] !== text)
+    if (skipped === undefined || 'rule' in begun) return begun
+    throw new RangeError(`"${skipped}" is not a step that leads to a new state there`)
+  }
+}
+
+/** Throws a `RangeError` if one of the first steps is impossible. */
+export async function search(setup: Setup, options: SearchOptions): Promise<SearchResult> {
+  const stepper = new Stepper(setup, options)
+  const seen = new Map<string, number>()
+  const begun = await stepper.begin(seen)
+  if ('rule' in begun) return { states: seen.size, counterexample: begun }
+
+  let frontier = [begun]
+  for (let depth = begun.steps.length + 1; depth <= options.stepsMax; depth++) {
     const next: Visit[] = []
     for (const from of frontier) {
       for (const step of stepsAfter(from.state)) {
-        if (depth <= first.length && step.text !== first[depth - 1]) continue
-        try {
-          const visit = await visitAfter(from, step)
-          if (visit && depth < stepsMax) next.push(visit)
-        } catch (error) {
-          const steps = [...from.steps, step.text]
-          if (!(error instanceof BrokenRule)) throw new Error(`after: ${steps.join('; ')}`, { cause: error })
-          return { states: seen.size, counterexample: { rule: error.rule, what: error.message, steps } }
-        }
+        const reached = await stepper.take(from, step, seen)
+        if (reached && 'rule' in reached) return { states: seen.size, counterexample: reached }
+        if (reached && depth < options.stepsMax) next.push(reached)
       }
     }
-    if (depth <= first.length && seen.size <= depth)
-      throw new RangeError(`"${first[depth - 1]}" is not a step that leads to a new state there`)
     frontier = next
   }
   return { states: seen.size, counterexample: null }

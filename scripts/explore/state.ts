@@ -23,14 +23,16 @@ export interface Node {
   readonly name: string
   readonly place: Side | 'dead'
   readonly table: MemberTable
+  /** A node with an `empty` disk is dead, and its table is only the last one that it had. */
+  readonly disk: 'intact' | 'empty' | 'rebuilding'
   readonly level: number
   /** The number of its layouts when it last saw a table that removes it. */
   readonly namedInRemovalAt: number
   /** The `w` of the cluster's one bucket, and the number of the change that set it. */
   readonly w: Level
   readonly wVersion: number
-  /** The lower values of `w` that this node still counts. */
-  readonly lowerW: readonly Level[]
+  /** The lowest `w` that this node still counts. */
+  readonly lowestW: Level
   readonly notes: RemovalNotes
 }
 
@@ -44,6 +46,8 @@ export interface Setup {
   readonly members: number
   readonly w: Level
   readonly level: number
+  /** How many disks may be lost, one after another. */
+  readonly disks: number
 }
 
 export class State {
@@ -52,6 +56,8 @@ export class State {
   readonly rules: readonly number[]
   readonly nodes: Map<string, Node>
   writes: readonly Write[]
+  /** How many more disks may be lost. */
+  lossesLeft: number
   /** The members that a `remove` or an automatic removal has named. */
   readonly named: Set<string>
   /** The members whose writes an operator has given up by force, and that have not returned since. */
@@ -66,13 +72,14 @@ export class State {
     this.rules = from.rules
     this.nodes = new Map(from.nodes)
     this.writes = from.writes
+    this.lossesLeft = from.lossesLeft
     this.named = new Set(from.named)
     this.forced = new Set(from.forced)
     this.removalsBegun = new Map(from.removalsBegun)
     this.touched = new Set(from.touched)
   }
 
-  static initial({ members, w, level }: Setup, rules: readonly number[]): State {
+  static initial({ members, w, level, disks }: Setup, rules: readonly number[]): State {
     const names = INITIAL_NAMES.slice(0, members)
     const identities = names.map((name, i) => identityOf(name, members === ZONED_SIZE ? `zone-${i >> 1}` : ''))
     const params = { clusterName: 'explored', partitions: PARTITIONS, defaults: '' }
@@ -80,12 +87,13 @@ export class State {
     const nodes = names.map((name): Node => ({
       name,
       place: 'near',
+      disk: 'intact',
       table,
       level,
       namedInRemovalAt: 0,
       w,
       wVersion: 0,
-      lowerW: [],
+      lowestW: w,
       notes: RemovalNotes.NONE,
     }))
     return new State({
@@ -93,6 +101,7 @@ export class State {
       hostsMin: Math.max(3, members - 1),
       nodes: new Map(nodes.map((node) => [node.name, node])),
       writes: [],
+      lossesLeft: disks,
       named: new Set(),
       forced: new Set(),
       removalsBegun: new Map(),
@@ -137,24 +146,26 @@ export class State {
       return (
         node && [
           node.place,
+          node.disk,
           node.level,
           node.namedInRemovalAt,
           node.table.revision,
           node.w,
           newestW - node.wVersion,
-          node.lowerW,
+          node.lowestW,
           [...node.notes.encoded].sort(),
         ]
       )
     })
     const writes = this.writes.map(({ partition, holders }) => (partition << NAMES.length) | holders)
     const sets = [this.named, this.forced, this.removalsBegun].map((set) => [...set].map(String).sort())
-    return hash('md5', JSON.stringify([nodes, writes.sort((a, b) => a - b), sets]), 'base64')
+    return hash('md5', JSON.stringify([nodes, writes.sort((a, b) => a - b), sets, this.lossesLeft]), 'base64')
   }
 }
 
-export function identityOf(name: string, zone: string): Identity {
-  const storage = uuidOf(NAMES.indexOf(name))
+/** `disk` tells the storages of one name apart. */
+export function identityOf(name: string, zone: string, disk: number = 0): Identity {
+  const storage = uuidOf((disk << 8) | NAMES.indexOf(name))
   return { name, storage, peerAddress: `${name}:1`, clientAddress: `${name}:2`, weight: 1, zone }
 }
 

@@ -3,13 +3,15 @@
 
 import { FEATURE_LEVEL } from '../../src/core/feature-levels.ts'
 import { isHeard } from '../../src/core/membership/proposals.ts'
-import { acknowledge, finishTransitions, runAntiEntropy, upgrade } from './background.ts'
+import { upgrade } from './background.ts'
 import { cancel, changeW, join, removeAutomatically, replace, request } from './commands.ts'
+import { loseDisk, mayLoseDisk, returnEmpty } from './disks.ts'
 import { type Node, type Side, SIDES, SPARE_NAMES, type State } from './state.ts'
+import { acknowledge, finishStreaming, finishTransitions, runAntiEntropy } from './syncs.ts'
 
 export interface Step {
   readonly text: string
-  readonly isCommand: boolean
+  readonly kind: 'command' | 'failure' | 'return' | 'progress'
   /** The members that it tells apart from the others. */
   readonly names: readonly string[]
   /** Changes the state, and returns whether the step was possible. */
@@ -32,27 +34,35 @@ function subjectsIn({ nodes, touched }: State): string[] {
   return [...alike.values()].flatMap((names) => names.slice(0, 1))
 }
 
-function event(text: string, names: readonly string[], take: Step['take']): Step {
-  return { text, isCommand: false, names, take }
+function progress(text: string, names: readonly string[], take: Step['take']): Step {
+  return { text, kind: 'progress', names, take }
 }
 
 function failuresOf(state: State, name: string): Step[] {
+  const step = (kind: Step['kind'], what: string, take: Step['take']): Step => ({
+    text: `${name} ${what}`,
+    kind,
+    names: [name],
+    take,
+  })
   const move = (what: string, place: Node['place']): Step =>
-    event(`${name} ${what}`, [name], (next) => {
+    step(place === 'near' ? 'return' : 'failure', what, (next) => {
       next.update(name, { place })
       return true
     })
-  const { place } = state.node(name)
-  if (place === 'dead') return [move('returns', 'near')]
-  if (place === 'far') return [move('returns', 'near'), move('dies', 'dead')]
-  return state.on('near').length > 1 ? [move('dies', 'dead'), move('is cut off', 'far')] : []
+  const { place, disk } = state.node(name)
+  if (disk === 'empty') return [step('return', 'returns empty', (next) => returnEmpty(next, name))]
+  const losses = mayLoseDisk(state) ? [step('failure', 'loses its disk', (next) => loseDisk(next, name))] : []
+  if (place === 'dead') return [move('returns', 'near'), ...losses]
+  if (place === 'far') return [move('returns', 'near'), move('dies', 'dead'), ...losses]
+  return state.on('near').length > 1 ? [move('dies', 'dead'), move('is cut off', 'far'), ...losses] : []
 }
 
 function progressOf(state: State, subjects: readonly string[]): Step[] {
   const isAwaited = (name: string): boolean => state.node(name).table.transitions.waitingFor.includes(name)
   const steps = subjects
     .filter(isAwaited)
-    .map((name) => event(`${name} acknowledges`, [name], (next) => acknowledge(next, name)))
+    .map((name) => progress(`${name} acknowledges`, [name], (next) => acknowledge(next, name)))
   const sync = (next: State): boolean => {
     runAntiEntropy(next)
     return true
@@ -61,9 +71,13 @@ function progressOf(state: State, subjects: readonly string[]): Step[] {
     upgrade(next)
     return true
   }
-  steps.push(event('the changes run as far as they can', [], finishTransitions), event('anti-entropy runs', [], sync))
+  steps.push(
+    progress('streaming runs as far as it can', [], finishStreaming),
+    progress('the changes run as far as they can', [], finishTransitions),
+    progress('anti-entropy runs', [], sync),
+  )
   if (state.nodes.values().some(({ level }) => level < FEATURE_LEVEL))
-    steps.push(event('the running nodes are upgraded', [], upgradeAll))
+    steps.push(progress('the running nodes are upgraded', [], upgradeAll))
   return steps
 }
 
@@ -132,10 +146,10 @@ function command(by: string, text: string, names: readonly string[], take: Step[
     return true
   }
   return [
-    { text: `${text}, through ${by}`, isCommand: true, names, take },
+    { text: `${text}, through ${by}`, kind: 'command', names, take },
     {
       text: `${text}, through ${by}, which dies before it tells the others`,
-      isCommand: true,
+      kind: 'command',
       names: [...names, by],
       take: takeAndDie,
     },

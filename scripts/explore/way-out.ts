@@ -2,9 +2,10 @@
 
 import { isHeard } from '../../src/core/membership/proposals.ts'
 import { isCoverWithout } from '../../src/core/quorum/cover.ts'
-import { bucketsAt, finishTransitions, settle, upgrade } from './background.ts'
+import { bucketsAt, settle, upgrade } from './background.ts'
 import { cancel, request } from './commands.ts'
 import type { State } from './state.ts'
+import { finishTransitions } from './syncs.ts'
 import { ringIn } from './writes.ts'
 
 /** One command can clear the way for another, so the operator goes through all of them this often. */
@@ -18,7 +19,11 @@ export async function checkWayOut(reached: State, checked: Set<string>): Promise
   await settle(state)
   const key = state.key()
   if (checked.has(key)) return
+  await checkHealed(state)
   checked.add(key)
+}
+
+async function checkHealed(state: State): Promise<void> {
   await finishTransitions(state)
 
   const [first] = takersIn(state)
@@ -46,13 +51,16 @@ function deadIn(state: State): readonly string[] {
   return state.node(taker).table.names.filter((name) => !state.areLinked(taker, name))
 }
 
-/** Whether the live members are a majority, and a cover under every `w` that still counts. */
+/** Whether the live members that are not rebuilding are a majority, and a cover under every `w` that still counts. */
 function isNothingAtRisk(state: State, taker: string): boolean {
   const { table } = state.node(taker)
   const { layouts, next, names, removed, leaving } = table.transitions
   // A removal that has begun cannot be taken back, and its member has no vote, so it counts as dead.
   const absent = [...names].filter(
-    (name) => !state.areLinked(taker, name) || (removed.has(name) && leaving.includes(name)),
+    (name) =>
+      !state.areLinked(taker, name) ||
+      state.node(name).disk !== 'intact' ||
+      (removed.has(name) && leaving.includes(name)),
   )
   const isMajority = [layouts.at(-1) ?? next, next].every(
     ({ ringMembers }) => 2 * ringMembers.filter(({ name }) => absent.includes(name)).length < ringMembers.length,

@@ -23,7 +23,7 @@ export function ringIn(table: MemberTable): Ring {
   return ring
 }
 
-function idOf(partition: number): PartitionId {
+export function idOf(partition: number): PartitionId {
   return partitionId(partition, N)
 }
 
@@ -65,7 +65,7 @@ function countOf(bits: number): number {
   return count
 }
 
-/** A write that has all the holders of another one cannot be lost before it. */
+/** No change loses a write that has all the holders of another one, unless it loses that too. */
 function withoutSaferOnes(writes: readonly Write[]): Write[] {
   const kept: number[][] = Array.from({ length: PARTITIONS }, () => [])
   // A subset is the smaller number, so it comes first.
@@ -76,15 +76,28 @@ function withoutSaferOnes(writes: readonly Write[]): Write[] {
   return kept.flatMap((known, partition) => known.map((holders) => ({ partition, holders })))
 }
 
-/** A round of anti-entropy: the node pulls the partitions that it shares with each source. */
+/**
+ * A round of anti-entropy: the node pulls the partitions that it shares with each source. A source that is rebuilding sends
+ * a partition only to a replica that is incomplete too.
+ */
 export function syncFrom(state: State, name: string, sources: readonly string[]): void {
-  const ring = ringIn(state.node(name).table)
-  const sourceBits = bitsOf(sources)
+  const { table, disk } = state.node(name)
+  const ring = ringIn(table)
+  const isStreaming = table.transitions.step === 'streaming' && !table.transitions.hasAllData(name)
+  const all = bitsOf(sources)
+  const intact = bitsOf(sources.filter((source) => state.node(source).disk === 'intact'))
   state.writes = state.writes.map(({ partition, holders }) => {
     const primaries = ring.primaries(idOf(partition))
-    const isCopied = primaries.includes(name) && (holders & sourceBits & bitsOf(primaries)) !== 0
+    const isIncomplete = disk === 'rebuilding' || (isStreaming && ring.isArriving(idOf(partition), name))
+    const isCopied = primaries.includes(name) && (holders & (isIncomplete ? all : intact) & bitsOf(primaries)) !== 0
     return { partition, holders: isCopied ? holders | bitsOf([name]) : holders }
   })
+}
+
+export function lacksWritesOf(state: State, name: string, holder: string, id: PartitionId): boolean {
+  const both = bitsOf([name, holder])
+  const holderAlone = bitsOf([holder])
+  return state.writes.some(({ partition, holders }) => (holders & both) === holderAlone && idOf(partition) === id)
 }
 
 /** Drops the copies that are outside the ring which `table` has just committed, and checks rule 1. */

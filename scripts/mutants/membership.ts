@@ -10,6 +10,7 @@ export interface MembershipMutant extends Mutant {
 }
 
 const REPLACEMENTS = 'core/removal/replacements.ts'
+const CHECK = 'core/removal/check.ts'
 const VERDICT = 'core/removal/verdict.ts'
 
 const REMOVAL_IS_STORED = [
@@ -18,7 +19,11 @@ const REMOVAL_IS_STORED = [
 ]
 const RETURN_IS_IGNORED = edit(VERDICT, '.filter((name) => up.includes(name))', '.filter(() => false)')
 
-export const RAISED_W_IS_FORGOTTEN: Edit = edit('core/quorum/level.ts', '[...new Set([...lower, before])]', '[]')
+export const RAISED_W_IS_FORGOTTEN: Edit = edit(
+  'core/quorum/level.ts',
+  'effectiveQuorum(a, size) <= effectiveQuorum(b, size)',
+  'true',
+)
 
 function first(...steps: readonly string[]): string[] {
   return steps.flatMap((step) => ['--first', step])
@@ -73,7 +78,7 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
     guarantee: 'G24',
     rule: 2,
     search: ['--members', '3', '--levels', '3'],
-    edits: [edit('core/removal/check.ts', 'reaches(name) || ', '')],
+    edits: [edit(CHECK, 'reaches(name) || ', '')],
   },
   {
     name: 'node-serves-despite-disputed-removal',
@@ -89,6 +94,70 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
       ...first('remove a, through c, which dies before it tells the others'),
     ],
     edits: [edit('core/removal/disputes.ts', 'namedAt === own.layouts.length', 'false')],
+  },
+  {
+    name: 'cutover-needs-no-handover',
+    guarantee: 'G12',
+    rule: 1,
+    search: ['--members', '4', '--w', 'one', '--steps', '5', '--commands', '1', ...first('leave a, through a')],
+    edits: [
+      edit('core/membership/handover.ts', '[...lacking, ...notIntact]', '[]'),
+      edit('core/membership/handover.ts', '!former?.includes(self) || next.includes(self)', 'true'),
+    ],
+  },
+  {
+    name: 'check-is-not-repeated',
+    guarantee: 'G24',
+    rule: 1,
+    search: [
+      '--members',
+      '5',
+      '--w',
+      'quorum',
+      '--commands',
+      '3',
+      ...first('remove a, through e', 'bucket w=one, through e'),
+    ],
+    edits: [edit(CHECK, ', ...holdersOfLateWrites(facts, passed)]', ']')],
+  },
+  {
+    name: 'lost-disk-repeats-no-check',
+    guarantee: 'G24',
+    rule: 1,
+    search: [
+      '--members',
+      '4',
+      '--w',
+      'quorum',
+      '--steps',
+      '5',
+      ...first('remove a, through d', 'bucket w=one, through d'),
+    ],
+    edits: [edit(CHECK, 'notNeeded({ digest }', 'notNeeded({ transitions: { digest } }')],
+  },
+  {
+    name: 'deferred-removal-is-not-checked',
+    guarantee: 'G24',
+    rule: 1,
+    search: [
+      '--members',
+      '5',
+      '--w',
+      'quorum',
+      '--steps',
+      '8',
+      '--commands',
+      '4',
+      ...first(
+        'leave a, through a',
+        'leave b, through b',
+        'a acknowledges',
+        'b acknowledges',
+        'remove a, through b, which dies before it tells the others',
+        'remove b, through a',
+      ),
+    ],
+    edits: [edit(CHECK, '!transitions.participants.includes(name)', 'transitions.isBeingRemoved(name)')],
   },
   {
     name: 'plan-hides-removal',

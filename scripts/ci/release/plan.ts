@@ -18,9 +18,10 @@ const MUTANT_SHARES = 6
 const MUTANT_SHARE_MINUTES = 12
 const EXPLORATION_MINUTES = 20
 const EXPLORATIONS = [
-  { name: 'long', options: '--members 3 --steps 6 --commands 2 --w quorum --levels 5' },
-  { name: 'commands', options: '--members 3 --steps 5 --commands 3 --w quorum --levels 5' },
+  { name: 'long', options: '--members 3 --steps 6 --commands 2 --w quorum --levels 6 --disks 0' },
+  { name: 'commands', options: '--members 3 --steps 5 --commands 3 --w quorum --levels 6 --disks 0' },
   { name: 'wide', options: '--members 3,4,5,6 --steps 4 --commands 2' },
+  { name: 'walks', options: '--steps 1 --walks 300' },
 ]
 
 /** In this file, `minutes` estimates a step's time on two slow cores, beside other steps. It sets order and deadline. */

@@ -1,6 +1,6 @@
 // Resolves a consistency level against the effective N. A resolved quorum is an integer from 1 to N.
 
-import type { BucketSettings, Level } from '../membership/bucket-settings.ts'
+import type { Level } from '../membership/bucket-settings.ts'
 
 /** Resolves a request's level. A level above N is an error and is never silently lowered. */
 export function resolveQuorum(level: Level, n: number): number | 'bad-quorum' {
@@ -20,17 +20,6 @@ export function resolveQuorum(level: Level, n: number): number | 'bad-quorum' {
 export function effectiveQuorum(level: Level, n: number): number {
   const resolved = resolveQuorum(level, n)
   return resolved === 'bad-quorum' ? n : resolved
-}
-
-/**
- * The values of `w` under which a write may have fewer copies than the bucket's present settings ask for, after `w` has
- * changed from `before`. `lower` are those from earlier changes. The cluster may have fewer members than `n`.
- */
-export function lowerLevelsAfter(lower: readonly Level[], before: Level, { n, w }: BucketSettings): Level[] {
-  const sizes = Array.from({ length: n }, (_, i) => i + 1)
-  const isLower = (level: Level): boolean =>
-    sizes.some((size) => effectiveQuorum(level, size) < effectiveQuorum(w, size))
-  return [...new Set([...lower, before])].filter(isLower)
 }
 
 /** A level that asks for no more than either of these, also in a cluster with fewer members than `n`. It prefers `a`. */

@@ -70,7 +70,8 @@ export function checkRemovals(facts: CheckFacts): CheckResult {
   const findings: RemovalNote[] = []
   for (const name of awaitedRemoved(facts)) {
     if (needed.includes(name)) continue
-    findings.push(attemptNote('passed', table, name))
+    // A member whose removal is deferred may still be a new replica, so its later writes need not reach another.
+    if (table.transitions.isBeingRemoved(name)) findings.push(attemptNote('passed', table, name))
     findings.push(notNeeded(table, name))
   }
   return { needed, notes: notes.with(findings) }
@@ -114,8 +115,15 @@ function membersToCheck(transitions: Transitions): readonly string[] {
   return removedRingMembers(transitions).filter((name) => !removalsOf(transitions, name).some(isFinal))
 }
 
+/**
+ * The old replicas that streaming does without. That includes a member whose removal is deferred to the next transition
+ * because it has acknowledged: it has the others' writes then, but they may not have its own.
+ */
 function removedRingMembers(transitions: Transitions): readonly string[] {
-  return [...transitions.removed].filter((name) => transitions.isBeingRemoved(name) && transitions.mayPropose(name))
+  if (transitions.step !== 'streaming') return []
+  return [...transitions.removed].filter(
+    (name) => transitions.mayPropose(name) && !transitions.participants.includes(name),
+  )
 }
 
 function removalsOf({ removals }: Transitions, name: string): readonly MemberRemoval[] {

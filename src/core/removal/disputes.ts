@@ -23,12 +23,20 @@ export function isRemovalDisputed(own: Transitions, member: string, namedAt: num
 
 /**
  * A removed member serves a sync only under the same table, so what it alone knows must be taken over. `self` publishes
- * that as its own proposal, provided that it may still make one and that it includes no agreement.
+ * that as its own proposal. It cannot if that includes an agreement, or its own removal.
+ *
+ * Call it only after a check under this table has heard every participant. None of them has then agreed on an earlier set
+ * that `self` has acknowledged, and none can agree on this one without `self`.
  */
-export function withNewsOfRemoved(table: MemberTable, self: string, theirs: MemberTable): MemberTable {
+export function withNewsOfRemoved(table: MemberTable, self: string, theirs: MemberTable): MemberTable | 'conflict' {
   const merged = table.merge(theirs)
-  if (merged === 'foreign-cluster' || merged.syncDigest === table.syncDigest) return table
+  if (merged === 'foreign-cluster') return 'conflict'
+  if (merged.syncDigest === table.syncDigest) return table
   const isSameTransition = merged.transitions.layouts.length === table.transitions.layouts.length
-  const mayAdopt = isSameTransition && table.transitions.mayExtend(self) && merged.transitions.mayExtend(self)
-  return mayAdopt ? merged : table
+  const mayAdopt = isSameTransition && needsAckOf(table.transitions, self) && needsAckOf(merged.transitions, self)
+  return mayAdopt ? merged : 'conflict'
+}
+
+function needsAckOf({ step, waitingFor, removed }: Transitions, member: string): boolean {
+  return step === 'streaming' && waitingFor.includes(member) && !removed.has(member)
 }

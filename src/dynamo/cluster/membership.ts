@@ -11,7 +11,7 @@ import { MalformedBytes } from '../../core/bytes.ts'
 import type { FormationView } from '../../core/membership/formation-view.ts'
 import type { Identity } from '../../core/membership/identity.ts'
 import { type Change, isChange } from '../../core/membership/changes.ts'
-import { isRemovalDisputed, namesInRemoval, withNewsOfRemoved } from '../../core/removal/disputes.ts'
+import { isRemovalDisputed, namesInRemoval } from '../../core/removal/disputes.ts'
 import { type ClusterParams, MemberTable } from '../../core/membership/member-table.ts'
 import { isHeard, type Proposer, withOverdueRemovals, withProposal } from '../../core/membership/proposals.ts'
 import { pendingRemovals, withCancellation, withRequest } from '../../core/removal/replacements.ts'
@@ -40,8 +40,8 @@ export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<Adm
   readonly onFirstEntry: () => void
   /** A linked peer has a table that does not merge with this node's. */
   readonly onForeignTable: (peer: string, table: MemberTable) => void
-  /** Whether this node waits for a sync with a member that is being removed (`removed-members.ts`). */
-  readonly needsRemoved: (member: string) => boolean
+  /** A member that is being removed has sent its table, which is not merged (`removed-members.ts`). */
+  readonly onTableOfRemoved: (member: string, table: MemberTable) => void
 }
 
 const TABLE = 'members'
@@ -296,9 +296,7 @@ export class Membership {
     // of its removal from the others.
     if (this.#table.transitions.isBeingRemoved(from)) {
       this.#noteRemovalOfSelf(theirs.table, this.#table)
-      if (this.#deps.needsRemoved(from))
-        this.#publishInBackground((table) => withNewsOfRemoved(table, this.#self.name, theirs.table))
-      return
+      return this.#deps.onTableOfRemoved(from, theirs.table)
     }
     const merged = this.#table.merge(theirs.table)
     if (merged === 'foreign-cluster') this.#deps.onForeignTable(from, theirs.table)

@@ -12,6 +12,7 @@ import {
   type RemovalView,
   updatedNotes,
 } from '../../core/removal/check.ts'
+import { withNewsOfRemoved } from '../../core/removal/disputes.ts'
 import { RemovalNotes } from '../../core/removal/notes.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
@@ -40,7 +41,9 @@ export interface RemovedMembersDeps {
 export class RemovedMembers {
   readonly #deps: RemovedMembersDeps
   #notes: RemovalNotes
-  #needed: readonly string[] = []
+  /** What the last check has found, and the digest of its member table. */
+  #checked: { readonly needed: readonly string[]; readonly digest: string } = { needed: [], digest: '' }
+  readonly #inConflict = new Set<string>()
   #isChecking = false
 
   constructor(deps: RemovedMembersDeps) {
@@ -59,9 +62,28 @@ export class RemovedMembers {
     return table ? awaitedRemoved(this.#viewOf(table)) : []
   }
 
-  /** Those of them that the last check has found to be needed. */
+  /** Those of them that a check under the present table has found to be needed. */
   get needed(): readonly string[] {
-    return this.awaited.filter((name) => this.#needed.includes(name))
+    const { needed, digest } = this.#checked
+    if (digest !== this.#deps.membership.table?.digest) return []
+    return this.awaited.filter((name) => needed.includes(name))
+  }
+
+  /** The needed members that serve no sync, because this node cannot take over their table. */
+  get inConflict(): readonly string[] {
+    return this.needed.filter((name) => this.#inConflict.has(name))
+  }
+
+  receiveTable(member: string, theirs: MemberTable): void {
+    const { self, membership } = this.#deps
+    const withNews = (table: MemberTable): MemberTable => {
+      this.#inConflict.delete(member)
+      const after = this.needed.includes(member) ? withNewsOfRemoved(table, self, theirs) : table
+      if (after !== 'conflict') return after
+      this.#inConflict.add(member)
+      return table
+    }
+    membership.update(withNews).catch(reportIfBug)
   }
 
   /** Whether the change is a removal whose loss of data an operator has accepted, as far as this node knows. */
@@ -101,8 +123,10 @@ export class RemovedMembers {
     })
     const { ring, table } = membership
     if (!buckets || !ring || table?.digest !== before.digest) return
+    // A deferred removal leaves the digest as it is, and the participants may not have heard of it yet.
+    if (table.transitions.participants.join() !== before.transitions.participants.join()) return
     const { needed, notes } = checkRemovals({ ...this.#viewOf(table), ring, buckets })
-    this.#needed = needed
+    this.#checked = { needed, digest: table.digest }
     this.#keep(notes)
   }
 

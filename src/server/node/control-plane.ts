@@ -149,7 +149,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     indirectStorageOf: (member) => reachability.storageElsewhere(member),
     isOutdated: (hello) => diskWatermarks.refuses(claimIn(hello)),
     featureLevels,
-    needsRemoved: (member) => removedMembers.needed.includes(member),
+    onTableOfRemoved: (member, table) => removedMembers.receiveTable(member, table),
     isFree: () => lifecycle.inFlight + writes.count + storage.hints.count === 0,
     onFatal,
     onFirstEntry: () => lostCluster.noteFirstMembership(),

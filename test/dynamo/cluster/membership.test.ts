@@ -34,7 +34,7 @@ function membershipOf(self: Identity, storage: Storage, deps: Partial<Membership
     linkedStorageOf: () => null,
     indirectStorageOf: () => null,
     isOutdated: () => false,
-    needsRemoved: () => false,
+    onTableOfRemoved: () => {},
     featureLevels: membersAt(),
     isFree: () => true,
     onFirstEntry: () => {},

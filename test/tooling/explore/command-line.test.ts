@@ -16,13 +16,37 @@ function explore(...args: string[]) {
 
 test.for(MEMBERSHIP_MUTANTS)('$name breaks rule $rule', { timeout: TIMEOUT_MS }, ({ name, rule, search }, { skip }) => {
   skip(rule === 6 && !hasRelease, 'the latest release is not in git')
-  const { status, stdout, stderr } = explore('--mutant', name, '--rules', String(rule), ...search)
+  const { status, stdout, stderr } = explore('--mutant', name, '--rules', String(rule), '--walks', '0', ...search)
   expect({ status, stderr }).toEqual({ status: 1, stderr: '' })
   expect(stdout).toMatch(new RegExp(`\n  1\\. [^]*\nrule ${rule} is broken: .+\n$`))
 })
 
+test(
+  'a random walk finds a mutant beyond the exhaustive depth, and its steps can be replayed',
+  { timeout: TIMEOUT_MS },
+  () => {
+    const setup = ['--members', '4', '--w', 'one', '--rules', '1', '--steps', '1']
+    const mutant = ['--mutant', 'cutover-needs-no-handover']
+    const found = explore(...setup, ...mutant, '--walks', '2000')
+    expect(found.stdout).toMatch(/steps at random\n[^]*rule 1 is broken/)
+    const steps = [...found.stdout.matchAll(/^ +\d+\. (.+)$/gm)].flatMap(([, step]) => ['--first', step!])
+    expect(explore(...setup, ...mutant, '--walks', '0', ...steps).stdout).toContain('rule 1 is broken')
+  },
+)
+
 test.skipIf(!hasRelease)('the latest release derives the same ring from every table', { timeout: TIMEOUT_MS }, () => {
-  const { status, stdout } = explore('--members', '3', '--w', 'quorum', '--steps', '3', '--commands', '3')
+  const { status, stdout } = explore(
+    '--members',
+    '3',
+    '--w',
+    'quorum',
+    '--steps',
+    '3',
+    '--commands',
+    '3',
+    '--walks',
+    '10',
+  )
   expect({ status, last: stdout.trim().split('\n').at(-1) }).toEqual({ status: 0, last: 'no rule is broken' })
 })
 

@@ -2,21 +2,35 @@
 
 import { expect, test } from 'vitest'
 import { search } from '../../../scripts/explore/search.ts'
+import { walkAtRandom } from '../../../scripts/explore/walks.ts'
+import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 
 test.for([
-  [3, 5, 'quorum', 4],
-  [3, 5, 'one', 3],
+  [3, FEATURE_LEVEL, 'quorum', 4],
+  [3, FEATURE_LEVEL, 'one', 3],
   [3, 3, 'quorum', 3],
-  [4, 5, 'quorum', 3],
+  [4, FEATURE_LEVEL, 'quorum', 3],
   [5, 4, 'one', 3],
-  [6, 5, 'quorum', 3],
+  [6, FEATURE_LEVEL, 'quorum', 3],
 ] as const)(
   'no sequence breaks a rule with %i members at feature level %i and w=%s in %i steps',
   { timeout: 180_000 },
   async ([members, level, w, stepsMax]) => {
     const options = { first: [], stepsMax, commandsMax: 2, rules: [1, 2, 3, 4, 5], checkTable: () => {} }
-    const { states, counterexample } = await search({ members, level, w }, options)
+    const { states, counterexample } = await search({ members, level, w, disks: 1 }, options)
     expect(counterexample).toBeNull()
     expect(states).toBeGreaterThan(500)
   },
 )
+
+test.for([
+  [3, 'one'],
+  [4, 'quorum'],
+  [5, 'quorum'],
+] as const)('no random walk breaks a rule with %i members and w=%s', { timeout: 180_000 }, async ([members, w]) => {
+  const options = { first: [], stepsMax: 24, commandsMax: Infinity, rules: [1, 2, 3, 4, 5], checkTable: () => {} }
+  const setup = { members, level: FEATURE_LEVEL, w, disks: 1 }
+  const { states, counterexample } = await walkAtRandom(setup, { ...options, walks: 15, seed: 1 })
+  expect(counterexample).toBeNull()
+  expect(states).toBeGreaterThan(300)
+})

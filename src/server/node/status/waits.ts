@@ -36,6 +36,7 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly handover
     // Before it acknowledges, a member syncs with every participant, also with one that has acknowledged.
     ...wait('A membership change', step === 'streaming' && bootstrap.isActive ? participants : awaited, ''),
     ...wait('A removal that could lose writes', neededRemoved, ' with --force'),
+    ...removedMembers.inConflict.filter((name) => bootstrap.isActive && links.reachable(name)).map(describeConflict),
     ...membership.held.refused.flatMap((change) =>
       describeHeld(change, removals, (name) => name === self || links.reachable(name)),
     ),
@@ -44,6 +45,11 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly handover
     ...parts.refusedJoin.warnings,
     ...links.clones.warnings,
   ]
+}
+
+function describeConflict(member: string): string {
+  const advice = `Stop it and keep its directory. If the removal still waits, run "quorate cluster remove ${member}" with --force, which loses the writes that no other member has.`
+  return `A removal is waiting for ${member}, which cannot hand over its data because it has stored a conflicting change. ${advice}`
 }
 
 function describeHeld({ type, name }: Change, removals: readonly Change[], isUp: (name: string) => boolean): string[] {
