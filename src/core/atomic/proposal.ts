@@ -93,7 +93,8 @@ export function propose(base: Register | null, commands: readonly Command[], by:
   let needsSpace = false
   let hasChangedLock = false
   const apply = (step: Step): StepResult => {
-    const applied = applyStep(cell, step, nowMs)
+    // An earlier step may have set an expiry that passed while it waited for this round.
+    const applied = applyStep(hidesValue(lock) ? cell : afterExpiry(cell, nowMs), step, nowMs)
     cell = applied.cell
     return applied.result
   }
@@ -187,6 +188,11 @@ export function adoptedOf(base: Register | null, run: number, ballots: readonly 
   if (own !== undefined) return ballots.includes(own.ballot) ? own.ballot : null
   const [oldest] = base.writers
   return oldest !== undefined && base.writers.length >= WRITERS_MAX && oldest.ballot > first ? 'unknown' : null
+}
+
+/** Whether a full replica may refuse a proposal because of this command. */
+export function mayAddData({ steps, locking }: Command): boolean {
+  return locking?.needsSpace ?? steps.some(({ op, content }) => content !== null || op === 'increment')
 }
 
 export function isReadOnly({ steps, locking }: Command): boolean {

@@ -19,6 +19,11 @@ export function msFromHybrid(time: HybridTime): number {
   return Math.floor(time / UNITS_PER_MS)
 }
 
+/** Microseconds since the epoch, rounded down. Two events of one clock never have the same. */
+export function microsFromHybrid(time: HybridTime): number {
+  return msFromHybrid(time) * 1000 + Math.floor(((time % UNITS_PER_MS) * 1000) / UNITS_PER_MS)
+}
+
 /** The earliest timestamp of a write that follows `time`. It leaves a gap for `expiryTimestampOf`. */
 export function timestampAfter(time: HybridTime): HybridTime {
   return time + 2

@@ -13,6 +13,7 @@ import {
   type Command,
   type CommandResult,
   isReadOnly,
+  mayAddData,
   type Proposal,
   propose,
 } from '../../core/atomic/proposal.ts'
@@ -285,13 +286,13 @@ export class ProposalBatch {
   }
 
   /**
-   * The reads of the batch go on, because they may need no space. Commands on a lock that ask for none go on once without
-   * the writes, and those that remove a lock always do.
+   * The reads of the batch go on, because they may need no space. Writes that add no data go on once without
+   * the others, and those that remove a lock always do.
    */
   #refuseWrites(): void {
     const { tally } = this
     const writes = this.#jobs.filter((job) => !job.isOver && !isReadOnly(job.command))
-    const adding = writes.filter(({ command: { locking } }) => locking?.needsSpace ?? true)
+    const adding = writes.filter(({ command }) => mayAddData(command))
     for (const job of adding.length > 0 ? adding : writes) {
       const action = job.command.locking?.action
       if (action !== 'release' && action !== 'resolve') job.end(failureOf(job, 'storage-full', tally))

@@ -4,7 +4,15 @@
 // Invariants: the commands are applied again only after a definite conflict. A command that was answered as not applied is
 // never stored.
 
-import { afterGuard, applyStep, type Cell, GET, type Step, type StepResult } from '../../core/atomic/steps.ts'
+import {
+  afterExpiry,
+  afterGuard,
+  applyStep,
+  type Cell,
+  GET,
+  type Step,
+  type StepResult,
+} from '../../core/atomic/steps.ts'
 import { NO_META } from '../../core/causality/version.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
@@ -74,6 +82,8 @@ export class SerialBatch {
   readonly #programs: Programs | undefined
   readonly #store: CellStore
   #jobs: readonly Job[]
+  /** Once the replicas are full, the commands run one at a time, so that only those that need space are refused. */
+  #isFull = false
 
   constructor(deps: SerialBatchDeps, programs: Programs | undefined, store: CellStore, jobs: readonly Job[]) {
     this.#deps = deps
@@ -111,9 +121,15 @@ export class SerialBatch {
         if (attempt > 0) await sleep(clock, random.next() * Math.min(2 ** attempt, BACKOFF_MS_MAX))
         continue
       }
-      if (reply.verdict !== 'done') return this.#fail(reply)
-      this.#succeed(jobs, applied, reply)
+      if (reply.verdict === 'done') this.#succeed(jobs, applied, reply)
+      else if (reply.verdict === 'storage-full' && !reply.mayApply) this.#noteFull(jobs, reply)
+      else return this.#fail(reply)
     }
+  }
+
+  #noteFull(refused: readonly Job[], reply: CommandReply): void {
+    this.#isFull = true
+    if (refused.length === 1) this.#fail(reply, refused)
   }
 
   /** Starts to fetch what the programs lack. */
@@ -134,7 +150,7 @@ export class SerialBatch {
   }
 
   async #apply(base: Cell, programs: Programs | undefined): Promise<WorkingCopy> {
-    const copy = new WorkingCopy(base, this.#jobs, this.#deps.nowMs())
+    const copy = new WorkingCopy(base, this.#isFull ? this.#jobs.slice(0, 1) : this.#jobs, this.#deps.nowMs())
     const tasks = copy.tasks()
     const valueBytes = base.value?.content.bytes.length ?? 0
     if (programs) await Promise.all(tasks.map((task) => programs.schedule(task, this, valueBytes)))
@@ -153,10 +169,10 @@ export class SerialBatch {
     }
   }
 
-  #fail({ verdict, answers, granted, durable }: CommandReply): void {
+  #fail({ verdict, answers, granted, durable }: CommandReply, jobs: readonly Job[] = this.#jobs): void {
     const reason = verdict === 'storage-full' || verdict === 'locked' ? verdict : 'no-quorum'
     const tally = { answers, granted, durable }
-    for (const job of this.#jobs) job.end(failureOf(job, reason, tally))
+    for (const job of jobs) job.end(failureOf(job, reason, tally))
   }
 }
 
@@ -211,7 +227,9 @@ class WorkingCopy {
       return this.#record(at, ran.cell, result, replyBytes + ran.reply.length)
     }
     const next = applyStep(cell, step, this.#nowMs)
-    this.#record(at, next.cell, next.result, replyBytes)
+    // The step's expiry may have passed while it waited for this batch.
+    const left = step.expiresAtMs === null ? next.cell : afterExpiry(next.cell, this.#nowMs)
+    this.#record(at, left, next.result, replyBytes)
   }
 
   #record(at: number, cell: Cell, result: StepResult, replyBytes: number): void {

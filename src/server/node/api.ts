@@ -265,4 +265,6 @@ export interface NodeApi {
   readonly devReplica: DevReplicaApi | null
   /** This node's clock, for HTTP dates and TTLs. */
   nowMs(): number
+  /** Microseconds since the epoch, later than any reading that has influenced this node (`microsecond-clock.ts`). */
+  nextMicros(): number
 }

@@ -42,6 +42,7 @@ import { guardedChange } from './membership/change-guard.ts'
 import { DevReplica } from './dev-replica.ts'
 import { FirstWrites } from './first-writes.ts'
 import { NodeLifecycle } from './lifecycle.ts'
+import { MicrosecondClock } from './microsecond-clock.ts'
 import type { NodeOptions } from './options.ts'
 import { cancelReplacement } from './membership/replacement-cancel.ts'
 import { createSealer } from './sealer.ts'
@@ -63,6 +64,7 @@ export class QuorateNode implements NodeApi {
   readonly lifecycle: NodeLifecycle
   readonly status: StatusApi
   readonly #options: NodeOptions
+  readonly #micros: MicrosecondClock
   #firstWrites: FirstWrites | null = null
   #traced: Coordinator | null = null
 
@@ -71,6 +73,7 @@ export class QuorateNode implements NodeApi {
     this.name = options.name
     this.version = options.version
     this.lifecycle = new NodeLifecycle(options)
+    this.#micros = new MicrosecondClock(options.clock, this.lifecycle.hybrid)
     this.status = new NodeStatus(options, this.lifecycle)
     this.sealer = createSealer(() => this.clusterId ?? '', options.secrets)
   }
@@ -126,6 +129,10 @@ export class QuorateNode implements NodeApi {
 
   nowMs(): number {
     return this.#options.clock.now()
+  }
+
+  nextMicros(): number {
+    return this.#micros.next()
   }
 
   listBuckets(): readonly ListedBucket[] {

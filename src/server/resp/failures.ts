@@ -41,6 +41,9 @@ export const POSSIBLY_LOST: ReplyError = new ReplyError(
   'ERR value-lost: a key is absent, but it may have been lost, because its partition had no intact replica after damage; restore a backup, and then run quorate repair --accept-loss',
 )
 
+/** Nothing was written. */
+export class OutOfSpace extends ReplyError {}
+
 export class UnknownOutcome extends ReplyError {
   readonly why: string
 
@@ -97,7 +100,7 @@ export function errorOf(outcome: Unsuccessful): ReplyError {
     }
     case 'storage-full': {
       const why = 'too few replicas have capacity for this write; reads and DEL still work'
-      return outcome.outcome === 'unknown' ? new UnknownOutcome(why) : new ReplyError(`OOM ${why}`)
+      return outcome.outcome === 'unknown' ? new UnknownOutcome(why) : new OutOfSpace(`OOM ${why}`)
     }
     case 'not-serving':
       return tryAgain(`this node is not ready: ${outcome.detail}`)

@@ -11,7 +11,7 @@ import type { RedisCounters } from '../../support/telemetry/traffic.ts'
 import { WRONG_TYPE } from './commands/arguments.ts'
 import type { Shared } from './commands/command.ts'
 import { type Databases, type Mode, needsAtomic } from './databases.ts'
-import { errorOf, tryAgain, UnknownOutcome } from './failures.ts'
+import { errorOf, OutOfSpace, tryAgain, UnknownOutcome } from './failures.ts'
 import { joinSteps, mayRunReads } from './joined-steps.ts'
 import {
   hasCostlyType,
@@ -32,6 +32,8 @@ interface Waiter {
   readonly target: Target
   readonly isWrite: boolean
   readonly isWatched: boolean
+  /** Set once a shared call was refused for a reason that may be another operation's. */
+  readonly runsAlone?: true
   readonly receiver: Receiver<readonly Result[]>
 }
 
@@ -215,9 +217,18 @@ export class KeyQueues<Tag = unknown> {
             receiver.resolve(run.length === 1 ? results : results.slice(at, (at += one.steps.length)))
           this.#next(key)
         },
-        reject: (error) => this.#fail(run, error),
+        reject: (error) => {
+          if (error instanceof OutOfSpace && run.length > 1) this.#runEachAlone(key, run)
+          else this.#fail(run, error)
+        },
       },
     )
+  }
+
+  #runEachAlone(key: string, run: readonly Waiter[]): void {
+    const alone = run.map((waiter): Waiter => ({ ...waiter, runsAlone: true }))
+    this.#queues.set(key, [...alone, ...(this.#queues.get(key) ?? [])])
+    this.#next(key)
   }
 
   #fail(run: readonly Waiter[], error: unknown): void {
@@ -238,7 +249,7 @@ function asReadError(error: unknown): unknown {
 
 /** How many operations at the head of the queue can run in one call with `first`. */
 function countSharing(first: Waiter, queue: readonly (Waiter | Turn)[], mode: Mode, shared: Shared): number {
-  if (first.isWrite && mode !== 'atomic') return 0
+  if (first.runsAlone || (first.isWrite && mode !== 'atomic')) return 0
   const runsReads = mayRunReads([first.operation], shared)
   let steps = 0
   let bytes = 0

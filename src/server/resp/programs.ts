@@ -32,6 +32,7 @@ export class RedisPrograms implements Programs {
   readonly random: () => number
   readonly #valueBytesMax: number
   readonly #knownMembersWithout: MembersWithout
+  readonly #nextMicros: () => number
   readonly #commandQueue = new ProgramQueue(null)
   readonly #largeValueQueue = new ProgramQueue(null)
   readonly #transactionQueue = new ProgramQueue(null)
@@ -51,7 +52,14 @@ export class RedisPrograms implements Programs {
   /** Those of the script that is running or was just stopped. */
   #drafts: Drafts | null = null
 
-  constructor(valueBytesMax: number, ask: AskMembers, random: () => number, knownMembersWithout: MembersWithout) {
+  constructor(
+    valueBytesMax: number,
+    ask: AskMembers,
+    random: () => number,
+    knownMembersWithout: MembersWithout,
+    nextMicros: () => number,
+  ) {
+    this.#nextMicros = nextMicros
     this.#knownMembersWithout = knownMembersWithout
     this.random = random
     this.#valueBytesMax = valueBytesMax
@@ -100,7 +108,7 @@ export class RedisPrograms implements Programs {
     stop: ReplyError | null,
   ): ReturnType<Interpreter> {
     const key = program.key as string
-    const { drafts, reply } = this.#run(program, new Map([[key, cell]]), nowMs, stop)
+    const { drafts, reply } = this.#run(program, new Map([[key, cell]]), nowMs, this.#newTime(), stop)
     if (program.mayAddKeys && drafts.lacksKey) return { cell, reply: packReply({ wanted: drafts.keys }) }
     const packed = packReply(reply)
     if (packed.length > replyBytesMax) return { cell, reply: packReply(TOO_LARGE) }
@@ -113,7 +121,9 @@ export class RedisPrograms implements Programs {
     await Promise.all(programs.flatMap((program) => this.#prepare(program, owner) ?? []))
     const queue = owner.script === null ? this.#transactionQueue : this.#scriptQueue
     const seeded = programs.map((program) => ({ ...program, seed: program.seed ?? this.random() }))
-    return async (before, nowMs, holder) => {
+    let times: (() => number)[] = []
+    return async (before, nowMs, holder, repeatsTime = false) => {
+      if (!repeatsTime) times = []
       const cells = new Map(before)
       const keys = new Set<string>()
       const replies: Reply[] = []
@@ -129,7 +139,8 @@ export class RedisPrograms implements Programs {
         advance()
         if (performance.now() >= endsAt) type = 'late'
         if (type !== 'done' || keys.size > TRANSACTION_KEYS_MAX) return
-        const { drafts, reply } = this.#run(seeded[at] as Program, cells, nowMs, stop)
+        const micros = (times[at] ??= this.#newTime())
+        const { drafts, reply } = this.#run(seeded[at] as Program, cells, nowMs, micros, stop)
         const isTooLarge = drafts.changes.size > 0 && packReply(reply).length > SCRIPT_REPLY_BYTES_MAX
         if (isTooLarge) drafts.discardChanges()
         replies[at] = isTooLarge ? TOO_LARGE : reply
@@ -154,6 +165,12 @@ export class RedisPrograms implements Programs {
     }
   }
 
+  /** The TIME of one run, which stands still from its first use. The runs of a commit share only the time for expiry. */
+  #newTime(): () => number {
+    let micros: number | undefined
+    return () => (micros ??= this.#nextMicros())
+  }
+
   #ownerOf(batch: object): BatchOwner {
     let owner = this.#owners.get(batch)
     if (owner === undefined) this.#owners.set(batch, (owner = { script: null, cell: null }))
@@ -164,6 +181,7 @@ export class RedisPrograms implements Programs {
     program: Program,
     cells: Cells,
     nowMs: number,
+    micros: () => number,
     stop: ReplyError | null,
   ): { readonly drafts: Drafts; readonly reply: Reply } {
     const random = program.seed === undefined ? this.random : randomFrom(program.seed)
@@ -172,7 +190,7 @@ export class RedisPrograms implements Programs {
     for (const key of (stop && this.#drafts?.keys) ?? []) drafts.of(key)
     this.#drafts = drafts
     const command = COMMANDS.get(wordOf(program.words[0]))
-    const runScript = (): Reply => (this.#runner ? this.#runner.run(program, drafts) : NO_LUA)
+    const runScript = (): Reply => (this.#runner ? this.#runner.run(program, drafts, micros) : NO_LUA)
     const reply = stop ?? (command?.kind === 'key' ? runOnDrafts(drafts, command, program.words) : runScript())
     this.#drafts = null
     return { drafts, reply }

@@ -143,7 +143,7 @@ class Runner {
     for (const [key, revision] of this.#watched) if (cells.get(key)?.revision !== revision) return null
     this.#partial?.[Symbol.dispose]()
     this.#partial = new PartialReply(this.#execution)
-    return this.#sequence(cells, this.#nowMs, this.#partial)
+    return this.#sequence(cells, this.#nowMs, this.#partial, repeatsTime)
   }
 
   [Symbol.dispose](): void {

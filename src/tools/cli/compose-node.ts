@@ -108,6 +108,7 @@ export async function composeNode(
       (request) => node.askAboutScript(request),
       () => random.next(),
       (feature) => node.knownMembersWithout(feature),
+      () => node.nextMicros(),
     )
     const options: NodeOptions = {
       ...nodeSettings(settings, budget.openValueFilesMax),

@@ -49,14 +49,15 @@ export function startNode(options: Partial<NodeOptions> = {}, cleanUp?: CleanUp)
 
 /** Starts `node-0`, `node-1` and `node-2`, each linked to both others over loopback. */
 export async function startCluster(
-  options: Partial<NodeOptions> = {},
+  options: Partial<NodeOptions> | ((at: number) => Partial<NodeOptions>) = {},
   cleanUp?: CleanUp,
 ): Promise<[TestNode, TestNode, TestNode]> {
   const addresses: string[] = []
   const starting: Promise<TestNode>[] = []
   // The member table has port 0 for these nodes, so each must be given the addresses of those that started before it.
   for (const name of ['node-0', 'node-1', 'node-2']) {
-    const node = createNode({ ...options, expect: 3, name, join: [...addresses] }, cleanUp)
+    const own = typeof options === 'function' ? options(addresses.length) : options
+    const node = createNode({ ...own, expect: 3, name, join: [...addresses] }, cleanUp)
     starting.push(start(node))
     const address = (): string => node.components?.links.address ?? ANY_PORT
     await vi.waitUntil(() => address() !== ANY_PORT, POLLING)

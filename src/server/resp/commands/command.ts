@@ -25,8 +25,11 @@ export interface Context {
   readonly random: () => number
 }
 
-/** Runs commands in order, on copies of keys. Each call repeats the random numbers of the first. */
-export type Sequence = (cells: Cells, nowMs: number, holder?: Holder) => Promise<Run>
+/**
+ * Runs commands in order, on copies of keys. Each call repeats the random numbers of the first. With `repeatsTime`, each
+ * script gets the same TIME as in the call before.
+ */
+export type Sequence = (cells: Cells, nowMs: number, holder?: Holder, repeatsTime?: boolean) => Promise<Run>
 
 /** A `PartialReply`, which holds a run's replies and counts its new values. */
 export interface Holder {
@@ -51,7 +54,7 @@ export interface Run {
 export interface Shared extends Context {
   readonly node: Pick<
     NodeApi,
-    'name' | 'version' | 'nowMs' | 'largestValueBytes' | 'status' | 'getBucket' | 'knownMembersWithout' | 'mayHaveLost'
+    'name' | 'version' | 'nowMs' | 'nextMicros' | 'largestValueBytes' | 'status' | 'getBucket' | 'knownMembersWithout' | 'mayHaveLost'
   >
   /** The node's `RedisPrograms`. */
   readonly programs: {

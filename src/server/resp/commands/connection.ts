@@ -116,8 +116,8 @@ export function ping(words: Words): Reply {
   return words[1] ?? PONG
 }
 
-export function timeOf(nowMs: number): Reply {
-  return [String(Math.floor(nowMs / 1000)), String(Math.floor((nowMs % 1000) * 1000))]
+export function timeOf(micros: number): Reply {
+  return [String(Math.floor(micros / 1e6)), String(micros % 1e6)]
 }
 
 export const CONNECTION_COMMANDS: Readonly<Record<string, LocalCommand>> = {
@@ -126,6 +126,6 @@ export const CONNECTION_COMMANDS: Readonly<Record<string, LocalCommand>> = {
   select: { kind: 'local', arity: 2, changesTarget: true, run: select },
   ping: { kind: 'local', arity: -1, run: ping },
   echo: { kind: 'local', arity: 2, run: (words) => words[1] as Buffer },
-  time: { kind: 'local', arity: 1, run: (_words, _client, { node }) => timeOf(node.nowMs()) },
+  time: { kind: 'local', arity: 1, run: (_words, _client, { node }) => timeOf(node.nextMicros()) },
   client: { kind: 'local', arity: -2, subcommands: CLIENT_SUBCOMMANDS, run: clientCommand },
 }

@@ -48,6 +48,7 @@ const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
 interface Run {
   readonly program: Program
   readonly drafts: Drafts
+  readonly micros: () => number
   /** The error for any command that writes, or null if the script may write. */
   readonly readOnly: ReplyError | null
   /** Replaces the script's result, even if the script has caught the error. */
@@ -90,10 +91,10 @@ export class ScriptRunner {
     return !this.#vm.isOutOfMemory
   }
 
-  /** Runs EVAL, a variant of it, or SCRIPT LOAD. */
-  run(program: Program, drafts: Drafts): Reply {
+  /** Runs EVAL, a variant of it, or SCRIPT LOAD. `micros` returns this run's TIME. */
+  run(program: Program, drafts: Drafts, micros: () => number): Reply {
     try {
-      return this.#evaluate(program, drafts)
+      return this.#evaluate(program, drafts, micros)
     } catch (error) {
       drafts.discardChanges()
       if (error instanceof LuaError) return new ReplyError(`ERR ${error.message}; nothing was written`)
@@ -102,7 +103,7 @@ export class ScriptRunner {
     }
   }
 
-  #evaluate(program: Program, drafts: Drafts): Reply {
+  #evaluate(program: Program, drafts: Drafts, micros: () => number): Reply {
     const { words, mayWrite } = program
     const name = wordOf(words[0])
     const keyCount = name === 'script' ? null : keyCountOf(words)
@@ -112,7 +113,7 @@ export class ScriptRunner {
     const shebang = shebangOf(source)
     if (name.endsWith('_ro') && shebang?.mayWrite) throw WRITE_FLAG
     const readOnly = name.endsWith('_ro') || shebang?.mayWrite === false ? READ_ONLY : mayWrite ? null : NO_PERMISSION
-    const run: Run = (this.#run = { program, drafts, readOnly, refusal: null })
+    const run: Run = (this.#run = { program, drafts, micros, readOnly, refusal: null })
     const seed = program.seed === undefined ? null : Math.floor(drafts.random() * 2 ** 31)
     const inputs = keyCount === null ? [] : [words.slice(3, 3 + keyCount), words.slice(3 + keyCount), seed]
     let result = this.#vm.call(sha, null, ...inputs) as LuaTable
@@ -146,7 +147,7 @@ export class ScriptRunner {
     if (command === undefined) return new ReplyError('ERR Unknown Redis command called from script')
     if (!hasArity(words, command.arity))
       return new ReplyError('ERR Wrong number of args calling Redis command from script')
-    if (name === 'time') return timeOf(run.drafts.node.nowMs())
+    if (name === 'time') return timeOf(run.micros())
     if (name === 'ping' || name === 'echo') return attempt(() => ping(words))
     if (command.kind !== 'key') return new ReplyError('ERR This Redis command is not allowed from script')
     if (command.access === 'write' && run.readOnly) return run.readOnly
