@@ -18,7 +18,7 @@ import { estimatedBytes } from './sender.ts'
 import type { Session } from './session.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
 import { type Line, Lines } from './transaction-lines.ts'
-import { commit } from './transaction-request.ts'
+import { anchorOf, commit, type CommitVerdict } from './transaction-request.ts'
 import type { Draft, Start, TransactionBucket } from './transaction-run.ts'
 
 /** These are well within a node's default limits on one transaction. The bytes include the values that are read. */
@@ -29,6 +29,8 @@ const BYTES_MAX = 512 << 10
 const TURN_MS_MAX = 100
 /** A call waits in a line for this long, or for half of the time that it has left. Another member's key may be unavailable. */
 const WAIT_MS_MAX = 5000
+/** A group dissolves unless its anchor can be read within this time. */
+const ANCHOR_MS_MAX = 1000
 
 /** A draft has committed. After the others nothing was written, and the function must run again. */
 type Verdict<R> = Draft<R> | 'conflict' | 'not-sent'
@@ -40,6 +42,8 @@ interface Place {
   readonly expected: Draft
   /** Runs its function. Returns null if that failed or took too long, and the member has left. */
   takeTurn(start: Start): Promise<Turn | null>
+  /** Takes it out of the line before its turn. It may join another. */
+  release(): void
 }
 
 /** A member whose function has run in a group. Exactly one of its methods is called. */
@@ -84,8 +88,7 @@ export class Member<R> {
     return this.#lines.isBusy(name, keys) || this.#lines.isBeingWritten(name, keys)
   }
 
-  /** Returns false after a conflict. */
-  commitAlone({ reads, writes }: Draft): Promise<boolean> {
+  commitAlone({ reads, writes }: Draft): Promise<CommitVerdict> {
     const { name } = this.#bucket
     const keys = writes.map(({ key }) => key)
     return this.#lines.whileWriting(name, keys, () => commit(this.#session, this.#call, name, reads, writes))
@@ -97,7 +100,7 @@ export class Member<R> {
     return draft.writes.length > 0 && draft.reads.size > 0 && draft.ownMs < TURN_MS_MAX && new Group().hasRoomFor(draft)
   }
 
-  /** Rejects only if the call's writes may have been applied. */
+  /** Rejects if the call's writes were sent, and no node gave a verdict on them. */
   join(expected: Draft, hasMetConflict: boolean): Promise<Verdict<R>> {
     const call = this.#call
     this.#state = 'joined'
@@ -105,16 +108,23 @@ export class Member<R> {
     const { name } = this.#bucket
     const keys = readKeysOf(expected)
     const line = this.#lines.lineFor(name, keys)
-    if (hasMetConflict || this.#lines.isBeingWritten(name, keys)) this.#lines.markBusy(name, keys, line)
+    const beingWritten = keys.filter((key) => this.#lines.isBeingWritten(name, [key]))
+    if (hasMetConflict || beingWritten.length > 0) {
+      const rewritten = writtenKeysOf(expected).filter((key) => expected.reads.has(key))
+      this.#lines.markBusy(name, [...beingWritten, ...rewritten], line)
+    }
     // The function must see its own caller's `AsyncLocalStorage`, not that of the call that started the group.
     const run = AsyncResource.bind(this.#run)
     return new Promise((resolve, fail) => {
-      const goAlone = (): void => {
+      const release = (): void => {
         clearTimeout(timer)
         line.waiting.delete(place)
         if (line.waiting.size === 0) line.reading?.abort()
-        this.#state = 'alone'
         resolve('not-sent')
+      }
+      const goAlone = (): void => {
+        this.#state = 'alone'
+        release()
       }
       const timer = setTimeout(goAlone, waitMs)
       call.onStop = goAlone
@@ -129,7 +139,7 @@ export class Member<R> {
         void running.then(goAlone)
         return null
       }
-      const place: Place = { expected, takeTurn }
+      const place: Place = { expected, takeTurn, release }
       line.waiting.add(place)
       if (!line.isMoving) void this.#serve(line)
     })
@@ -141,19 +151,55 @@ export class Member<R> {
     line.isMoving = true
     while (line.waiting.size > 0) {
       const turns = await takeTurns(this.#session, this.#bucket, line)
-      await commitTurns(this.#session, name, turns, (sent) => this.#noteSharing(line, sent))
+      if (await isAnchorUsable(this.#session, this.#bucket, turns))
+        await commitTurns(this.#session, name, turns, (sent) => this.#noteContention(line, sent))
+      else for (const turn of turns) turn.goAlone()
     }
     line.isMoving = false
   }
 
-  /** Keys stay busy only while members share them or others wait. */
-  #noteSharing(line: Line<Place>, sent: readonly Turn[]): void {
+  /** A key stays busy only while one member writes it and another reads it. Those who then read no busy key leave. */
+  #noteContention(line: Line<Place>, sent: readonly Turn[]): void {
     const { name } = this.#bucket
-    const keys = sent.flatMap(({ draft }) => readKeysOf(draft))
-    const shared = keys.filter((key, at) => keys.indexOf(key) < at)
-    if (shared.length === 0 && line.waiting.size === 0) this.#lines.markQuiet(name, keys)
-    else this.#lines.markBusy(name, shared, line)
+    const drafts = [...sent.map(({ draft }) => draft), ...Array.from(line.waiting, ({ expected }) => expected)]
+    const uses = usesOf(drafts)
+    const contended = uses.filter(({ users, isRead, isWritten }) => users > 1 && isRead && isWritten)
+    // On a few busy keys, some have only one writer by chance. They stay busy until their time is up.
+    const quiet = uses.filter(({ isRead, isWritten }) => isRead && (!isWritten || contended.length === 0))
+    this.#lines.markBusy(
+      name,
+      contended.map(({ key }) => key),
+      line,
+    )
+    this.#lines.markQuiet(
+      name,
+      quiet.map(({ key }) => key),
+    )
+    for (const place of line.waiting) if (!this.#lines.isBusy(name, readKeysOf(place.expected))) place.release()
   }
+}
+
+/** How some drafts use one key. */
+interface KeyUse {
+  readonly key: string
+  users: number
+  isRead: boolean
+  isWritten: boolean
+}
+
+function usesOf(drafts: readonly Draft[]): KeyUse[] {
+  const uses = new Map<string, KeyUse>()
+  for (const draft of drafts) {
+    const written = new Set(writtenKeysOf(draft))
+    for (const key of new Set(keysOf(draft))) {
+      const use = uses.get(key) ?? { key, users: 0, isRead: false, isWritten: false }
+      use.users++
+      use.isRead ||= draft.reads.has(key)
+      use.isWritten ||= written.has(key)
+      uses.set(key, use)
+    }
+  }
+  return [...uses.values()]
 }
 
 /** The reads and writes of several drafts, as one transaction. */
@@ -162,6 +208,12 @@ class Group {
   readonly writes: Operation[] = []
   readonly #keys = new Set<string>()
   #bytes = 0
+  #firstExpiryMs = Infinity
+
+  /** Whether the `expiresAt` of a write has passed. A later function must not see that value. */
+  get hasExpiredWrite(): boolean {
+    return this.#firstExpiryMs <= Date.now()
+  }
 
   hasRoomFor(draft: Draft): boolean {
     const newKeys = new Set(keysOf(draft).filter((key) => !this.#keys.has(key)))
@@ -177,6 +229,9 @@ class Group {
     for (const key of keysOf(draft)) this.#keys.add(key)
     for (const [key, found] of draft.reads) this.reads.set(key, found)
     this.writes.push(...draft.writes)
+    // A kept expiry is on the nodes' clocks, and they check it.
+    for (const { expiresAtMs = Infinity, isExpiryKept } of draft.writes)
+      if (isExpiryKept !== true) this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs)
   }
 
   #bytesAddedBy({ reads, writes }: Draft): number {
@@ -206,7 +261,7 @@ async function takeTurns(session: Session, bucket: Reader, line: Line<Place>): P
       turns.push(turn)
       for (const [key, found] of turn.draft.reads) reads.set(key, found)
     } else turn?.goAlone()
-    if (clock.now() >= endsAt) break
+    if (clock.now() >= endsAt || group.hasExpiredWrite) break
   }
   return turns
 }
@@ -236,6 +291,22 @@ async function readAhead(
   for (const [key, one] of found) reads.set(key, one)
 }
 
+/**
+ * A commit gets no verdict while its anchor is unavailable, so its members could not go on alone. If the anchor is a key that
+ * only some of them write, and that none has read, it is therefore read first.
+ */
+async function isAnchorUsable(session: Session, bucket: Reader, turns: readonly Turn[]): Promise<boolean> {
+  const drafts = turns.map(({ draft }) => draft)
+  const anchor = anchorOf(drafts.flatMap(keysOf))
+  if (anchor === '' || drafts.some(({ reads }) => reads.has(anchor))) return true
+  if (drafts.every((draft) => writtenKeysOf(draft).includes(anchor))) return true
+  const abort = new AbortController()
+  const reading = groupCall(session, bucket.name, session.timeoutMs, abort.signal, (call) => bucket.read(call, anchor))
+  const found = await within(ANCHOR_MS_MAX, reading).catch(() => null)
+  if (found === null) abort.abort()
+  return found !== null
+}
+
 /** Gives each member its verdict. `onAnswer` is called before those that were sent get theirs. */
 async function commitTurns(
   session: Session,
@@ -251,24 +322,25 @@ async function commitTurns(
   const writers = sent.filter(({ draft }) => draft.writes.length > 0)
   for (const { call } of writers) call.isInDoubt = true
   try {
-    const hasCommitted = await send(session, bucket, sent).finally(() => onAnswer(sent))
+    const verdict = await send(session, bucket, sent).finally(() => onAnswer(sent))
     for (const turn of sent) {
-      turn.call.isInDoubt &&= hasCommitted
-      if (hasCommitted) turn.committed()
-      else turn.runAgain('conflict')
+      turn.call.isInDoubt &&= verdict === 'committed'
+      if (verdict === 'committed') turn.committed()
+      else if (verdict === 'conflict') turn.runAgain(verdict)
+      else turn.goAlone()
     }
   } catch (error) {
     const isRefusal = error instanceof QuorateError && error.outcome === 'not-applied'
     for (const turn of sent) {
       turn.call.isInDoubt &&= !isRefusal
-      if (turn.call.isInDoubt) turn.fail(error)
+      if (turn.draft.writes.length > 0) turn.fail(error)
       else turn.goAlone()
     }
   }
 }
 
 /** The commit has a call of its own, which lasts as long as that of any member. */
-function send(session: Session, bucket: string, turns: readonly Turn[]): Promise<boolean> {
+function send(session: Session, bucket: string, turns: readonly Turn[]): Promise<CommitVerdict> {
   const group = new Group()
   const abort = new AbortController()
   let deadline = 0
@@ -281,7 +353,7 @@ function send(session: Session, bucket: string, turns: readonly Turn[]): Promise
   }
   const timeoutMs = Math.max(1, Math.ceil(deadline - clock.now()))
   return groupCall(session, bucket, timeoutMs, abort.signal, (call) =>
-    commit(session, call, bucket, group.reads, group.writes, { failsFast: true }),
+    commit(session, call, bucket, group.reads, group.writes, { isGroup: true }),
   )
 }
 
@@ -309,6 +381,10 @@ function readKeysOf({ reads }: Draft): string[] {
   return [...reads.keys()]
 }
 
-function keysOf({ reads, writes }: Draft): string[] {
-  return [...reads.keys(), ...writes.map(({ key }) => key)]
+function writtenKeysOf({ writes }: Draft): string[] {
+  return writes.map(({ key }) => key)
+}
+
+function keysOf(draft: Draft): string[] {
+  return [...readKeysOf(draft), ...writtenKeysOf(draft)]
 }

@@ -1,7 +1,7 @@
 // Remembers which keys are busy, and in which line a client's transactions on them wait for their group.
 //
-// A key becomes busy only through a conflict, and stays so only while transactions really share it. Otherwise a few
-// conflicts would draw all transactions of a bucket into one line.
+// A key becomes busy only through a conflict, and stays so only while one transaction writes what another reads.
+// Otherwise a few conflicts would draw all transactions of a bucket into one line.
 //
 // The client sees some conflicts before a node does: a transaction has read a key that another is committing. Hundreds of
 // callers that start at once would otherwise all send a commit that can only fail.

@@ -86,6 +86,8 @@ class Run<T> {
   /** The keys whose put takes the expiry of the stored value, if there is one. */
   readonly #keepingExpiry = new Set<string>()
   #hasEnded = false
+  /** Whether the codec has asked for what only the commit of an earlier function's write will decide. */
+  #needsEarlierCommit = false
   /** The sum of the times that its reads took. */
   readingMs = 0
 
@@ -115,6 +117,7 @@ class Run<T> {
     if (hasReturned) for (const key of this.#keepingExpiry) void this.#read(key)
     const settled = await Promise.allSettled([...this.#reads].map(async ([key, read]) => [key, await read] as const))
     const reads = new Map(settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])))
+    if (this.#needsEarlierCommit) throw new Error('the function must run after the commit of its group')
     if (!hasReturned) return { reads, writes: [] }
     await this.#copyExpiries()
     await this.#checkIncrements()
@@ -188,7 +191,18 @@ class Run<T> {
       if (write.op === 'increment') this.#bucket.checkIncrement?.(key, stored)
       stored = applied(stored, write)
     }
-    return this.#bucket.decode(key, stored)
+    const isUncommitted = !isReplaced && this.#start.writes.some((write) => write.key === key)
+    return this.#bucket.decode(key, isUncommitted ? stored.map((sibling) => this.#watched(sibling)) : stored)
+  }
+
+  /** Notes a use of the fields that the node assigns. */
+  #watched(sibling: StoredSibling): StoredSibling {
+    return new Proxy(sibling, {
+      get: (target, field: keyof StoredSibling) => {
+        this.#needsEarlierCommit ||= field === 'version' || field === 'timestamp' || field === 'expiresAt'
+        return target[field]
+      },
+    })
   }
 
   /** The key's state before this run's writes. The commit requires that the stored key is unchanged. */
@@ -244,5 +258,11 @@ function applied(
 
 function unwritten({ bytes, contentType, contentEncoding, meta = NO_META }: Content): StoredSibling {
   const notYet = { version: '', timestamp: new Date(), expiresAt: null }
-  return { value: bytes, contentType, contentEncoding: contentEncoding ?? null, meta, ...notYet }
+  return { value: bytes, contentType, contentEncoding: storedEncodingOf(contentEncoding), meta: { ...meta }, ...notYet }
+}
+
+/** As a node normalizes it. */
+function storedEncodingOf(given: string = ''): string | null {
+  const codings = given.split(',').map((coding) => coding.trim().toLowerCase())
+  return codings.filter((coding) => coding !== '' && coding !== 'identity').join(', ') || null
 }

@@ -57,7 +57,7 @@ export async function transact<T, R>(
     if (draft.isRecorded || (writes.length === 0 && sawOneInstant)) return resultOf(draft)
     keysToReread = writes.length === 0 ? [...reads.keys()] : []
     if (!member.shouldJoinAtOnce(draft)) {
-      if (await member.commitAlone(draft)) return resultOf(draft)
+      if ((await member.commitAlone(draft)) === 'committed') return resultOf(draft)
       if (writes.length > 0 || atomicReads.size > 0) await backOff(draft, startedAt)
     }
     for (let tries = 0; tries < GROUP_TRIES_MAX && member.mayJoin(draft); tries++) {
@@ -78,7 +78,7 @@ function resultOf<R>({ outcome }: Draft<R>): R {
 async function readAtomically(session: Session, call: Call, bucket: string, keys: readonly string[]): Promise<Reads> {
   if (keys.length === 0) return new Map()
   const gets = keys.map((key): Operation => ({ op: 'get', bucket, key }))
-  return sendTransaction(session, call, bucket, [], gets).catch((error: unknown) => {
+  return sendTransaction(session, call, { bucket, checks: [], operations: gets }).catch((error: unknown) => {
     if (error instanceof QuorateError && error.code === 'transaction-too-large') return new Map()
     throw error
   })

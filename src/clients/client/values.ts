@@ -92,7 +92,7 @@ export class Values<T> {
     if (stored === undefined || digits === null || stored.contentType === INCREMENT_TYPE) return
     let value: T
     try {
-      value = this.#codec.decode(stored.value, stored)
+      value = this.#decodeCopy(stored)
     } catch {
       // The codec did not write these digits.
       return
@@ -115,9 +115,14 @@ export class Values<T> {
     }
   }
 
+  /** A codec may change or keep its input, which other calls share and which may be a write that is not sent yet. */
+  #decodeCopy(sibling: StoredSibling): T {
+    return this.#codec.decode(Buffer.from(sibling.value), sibling)
+  }
+
   /** A node writes sums and data types without the codec, which may not notice that they are not its own. */
   #decodeWithOwnCodec(sibling: StoredSibling): T {
-    const value = this.#codec.decode(sibling.value, sibling)
+    const value = this.#decodeCopy(sibling)
     const mayBeSum = sibling.contentType === INCREMENT_TYPE && this.#codec.contentType !== INCREMENT_TYPE
     const digits = mayBeSum ? digitsOf(sibling.value) : null
     if (digits !== null && !this.#standsFor(value, digits))

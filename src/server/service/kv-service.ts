@@ -11,6 +11,7 @@ import { AccessControl } from './access-control.ts'
 import type { Admission } from './admission.ts'
 import { checkNames, checkReady } from './checks.ts'
 import { Intake, type IntakeNode } from './intake.ts'
+import { lookupOf } from './late-copies.ts'
 import { readAndWait } from './lease-reads.ts'
 import { SERVICE_LIMITS, type ServiceLimits } from './limits.ts'
 import { isPlain, METHODS, type MethodDeps, type RequestOf, type ResultOf } from './methods.ts'
@@ -68,8 +69,24 @@ export class KvService {
     const isRefused = 'type' in options
     if (items && (isRefused || !items.every((item) => isPlain(item, request as KeyRequest, this.#deps))))
       this.#runEach(method, request, receiver)
-    else if (isRefused) receiver.resolve(options)
+    else if (isRefused) this.#refuse(method, request, options, receiver)
     else this.#intake.add(method, request, options, items, receiver)
+  }
+
+  /** The late copy of a write gets that write's result instead (`late-copies.ts`). */
+  #refuse<M extends Method>(
+    method: M,
+    request: RequestOf<M>,
+    refusal: ResultOf<M>,
+    receiver: Receiver<ResultOf<M>>,
+  ): void {
+    const isBadOption = refusal.type === 'rejected' && refusal.reason === 'bad-option'
+    const lookup = isBadOption ? lookupOf(request, this.#deps.node) : null
+    if (lookup === null) return receiver.resolve(refusal)
+    this.run(method, lookup, {
+      resolve: (result) => receiver.resolve(result.type === 'retry-too-old' ? refusal : result),
+      reject: (error) => receiver.reject(error),
+    })
   }
 
   /** Runs each item as a request of its own, so that it is refused and audited on its own. */

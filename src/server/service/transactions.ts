@@ -13,6 +13,7 @@ import { isReading } from '../../core/atomic/steps.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from './access-control.ts'
 import { checkKey, checkNames, checkReady } from './checks.ts'
+import { withValidExpiry } from './late-copies.ts'
 import { type ServiceLimits, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX } from './limits.ts'
 import {
   type BucketRequest,
@@ -55,6 +56,7 @@ export function transactOptions(
     checkSize('writes', bytes, valueBytesMax, 'bytes') ??
     request.keys?.map(checkKey).find((rejection) => rejection !== null)
   if (refusal) return refusal
+  // A retry needs a verdict, even if an expiry has passed since the first attempt.
   const isRetry = request.idempotencyKey !== undefined && (request.retryAgeMs ?? 0) > 0
   const ops: KeyOperation[] = []
   for (const [index, one] of requested.entries()) {
@@ -88,12 +90,6 @@ export function transactResult(
   }
   if (outcome.type === 'committed') return { ...outcome, results: outcome.results?.map(resultAt) ?? null }
   return outcome.type === 'aborted' ? { ...outcome, failure: resultAt(outcome.failure, outcome.index) } : outcome
-}
-
-/** An expiry may pass before a retry arrives. Refusing the retry for that would hide that the first attempt has committed. */
-function withValidExpiry(operation: TransactionOperation, nowMs: number): TransactionOperation {
-  const hasPassed = 'expiresAtMs' in operation && (operation.expiresAtMs ?? Infinity) <= nowMs
-  return hasPassed ? { ...operation, expiresAtMs: undefined, ttlMs: 1 } : operation
 }
 
 function checkSize(verb: string, count: number, max: number, unit: string): TransactionTooLarge | null {

@@ -13,6 +13,8 @@ import { startNode, type TestNode } from '../../server/http/in-memory-node.ts'
 import { recordingProxy } from '../../helpers/recording-proxy.ts'
 
 export interface Served {
+  /** The node's own HTTP port. */
+  readonly port: number
   /** Has the scope `admin`. */
   readonly admin: Client
   /** Has the scope `write:*`. */
@@ -47,5 +49,13 @@ export async function serve(newBuckets: NewBucketPolicy = 'siblings', node?: Tes
   const bucketPuts = (): string[] => proxy.recording().match(/(?<=PUT \/v1\/buckets\/)\S+/g) ?? []
   const listings = (): number => proxy.recording().match(/GET \/v1\/kv\/[^/\s]+\?/g)?.length ?? 0
   const transactions = (): number => proxy.recording().match(/POST \/v1\/transactions\//g)?.length ?? 0
-  return { admin: client(), app: client({ token: 'write:*' }), client, bucketPuts, listings, transactions }
+  return {
+    port: server.port,
+    admin: client(),
+    app: client({ token: 'write:*' }),
+    client,
+    bucketPuts,
+    listings,
+    transactions,
+  }
 }

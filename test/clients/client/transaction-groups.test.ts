@@ -11,6 +11,7 @@ import {
 } from '../../../src/clients/client/index.ts'
 import { Member } from '../../../src/clients/client/transaction-group.ts'
 import { Lines } from '../../../src/clients/client/transaction-lines.ts'
+import { startNode, StoppedClock } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
 import { type Answer, problem, RECEIPT, stubNode, success } from './stub-node.ts'
 
@@ -34,18 +35,22 @@ const firstAndThen = (first: Body, then: Body): Body => {
   return (tx) => (runs++ === 0 ? first(tx) : then(tx))
 }
 
+function ignoreSlowRuns(): void {
+  const { mayJoin } = Member.prototype
+  vi.spyOn(Member.prototype, 'mayJoin').mockImplementation(function (this: Member<unknown>, draft) {
+    return mayJoin.call(this, { ...draft, ownMs: 0 })
+  })
+}
+
 /**
  * Puts the callers in one line, in this order, as if their key `n` had just had a conflict. Each one's first run is never
  * sent, and only tells the group which keys to read ahead. All later ones are its body.
  */
 function inLine(bucket: Bucket<number>, ...callers: Caller[]): Promise<unknown>[] {
   const line = { number: 0, waiting: new Set(), isMoving: false }
-  const { mayJoin } = Member.prototype
+  // The first runs wait for each other, which must not count as slow.
+  ignoreSlowRuns()
   const spies = [
-    // The first runs wait for each other, which must not count as slow.
-    vi.spyOn(Member.prototype, 'mayJoin').mockImplementation(function (this: Member<unknown>, draft) {
-      return mayJoin.call(this, { ...draft, ownMs: 0 })
-    }),
     vi.spyOn(Lines.prototype, 'isBusy').mockReturnValue(true),
     vi.spyOn(Lines.prototype, 'lineFor').mockReturnValue(line),
   ]
@@ -123,6 +128,44 @@ describe('under real contention', () => {
     expect([new Set(sums).size, await bucket.get('n')]).toEqual([100, 100])
     expect(transactions()).toBeLessThan(100)
   })
+
+  test.for(['another client', 'a transaction of theirs'])(
+    'transactions that only read a common key run once each again after %s has written it',
+    async (writer) => {
+      const { bucket, other } = await start()
+      const callers = 8
+      let [orders, calmOrders] = [0, 0]
+      const allRead = Promise.withResolvers<void>()
+      const written = allRead.promise.then(() => (writer === 'another client' ? other : bucket).transaction(add))
+      // The first runs wait for the write, which must not count as slow.
+      ignoreSlowRuns()
+      const order = async (key: string): Promise<void> => {
+        let runs = 0
+        await bucket.transaction(async (tx) => {
+          runs++
+          const [price = 0, spent = 0] = await tx.getMany(['n', key])
+          tx.set(key, spent + price)
+          if (++orders === callers) allRead.resolve()
+          await (writer === 'another client' ? written : sending.promise)
+        })
+        calmOrders = runs === 1 ? calmOrders + 1 : 0
+      }
+      const sending = Promise.withResolvers<void>()
+      const { whileWriting } = Lines.prototype
+      vi.spyOn(Lines.prototype, 'whileWriting').mockImplementation(function (this: Lines<unknown>, ...args) {
+        sending.resolve()
+        return whileWriting.apply(this, args)
+      })
+      const isOver = (): boolean => calmOrders >= 3 * callers || orders > 50 * callers
+      await Promise.all(
+        Array.from({ length: callers }, async (_, at) => {
+          while (!isOver()) await order(`spent/${at}`)
+        }),
+      )
+      await written
+      expect(orders).toBeLessThan(50 * callers)
+    },
+  )
 
   test('a lone caller runs its function once, also after a conflict of its previous call', async () => {
     const { bucket, other, transactions } = await start()
@@ -246,6 +289,16 @@ describe('in a group', () => {
     expect(hours).toEqual([2, 1, 9, 4, 1])
   })
 
+  test('no function sees a value whose expiresAt has passed', async () => {
+    const clock = Object.assign(new StoppedClock(), { nowMs: Date.now() })
+    const { admin, transactions } = await serve('siblings', await startNode({ clock }))
+    const expiring: Body = (tx) => tx.set('n', 100, { expiresAt: Date.now() - 1000 })
+    const [first, last] = inLine(await admin.atomic<number>('b'), expiring, add)
+    await first
+    clock.nowMs += 5
+    expect([await last, transactions()]).toEqual([1, 2])
+  })
+
   test('each function decodes with the codec of its own handle', async () => {
     const { bucket, admin } = await start()
     const asText = admin.bucket('b', { codec: { contentType: 'text/plain', encode: String, decode: String } })
@@ -273,9 +326,10 @@ describe('in a group', () => {
 describe('after the send', () => {
   const COMMITTED = null
 
-  /** Every read finds 10, and `onCommit` gets the number of each commit's puts. */
+  /** Every read but that of `a-lost` finds 10, and `onCommit` gets the number of each commit's puts. */
   async function stubbed(onCommit: (puts: number) => Answer | typeof COMMITTED) {
-    const node = await stubNode(({ method, body }) => {
+    const node = await stubNode(({ method, path, body }) => {
+      if (path.includes('/a-lost')) return problem(503, 'quorum-not-met')
       if (method !== 'GET') {
         const { ops } = unpack(body) as { ops: object[] }
         const results = ops.map(() => ({ status: 204, receipt: RECEIPT }))
@@ -354,6 +408,27 @@ describe('after the send', () => {
     const unavailable = problem(503, 'quorum-not-met', { outcome: 'not-applied' })
     const { bucket } = await stubbed((puts) => (commits.push(puts), puts > 1 ? unavailable : COMMITTED))
     await Promise.all(inLine(bucket, add, add))
-    expect(commits).toEqual([2, 1, 1])
+    expect(commits).toEqual([2, 0, 1, 1])
+  })
+
+  test('no function runs again while no node can tell whether a copy of its refused commit was applied', async () => {
+    const { bucket } = await stubbed(() => problem(503, 'quorum-not-met', { outcome: 'not-applied' }))
+    const writer = vi.fn(add)
+    const calls = inLine(bucket, [writer, { timeout: '3s' }], [writer, { timeout: '3s' }])
+    for (const call of calls) await expect(call).rejects.toMatchObject({ outcome: 'unknown' })
+    expect(writer).toHaveBeenCalledTimes(2)
+  })
+
+  test('a client that may not write learns that nothing was written', async () => {
+    const { bucket } = await stubbed(() => problem(403, 'forbidden'))
+    for (const call of inLine(bucket, add, add))
+      await expect(call).rejects.toMatchObject({ code: 'forbidden', outcome: 'not-applied' })
+  })
+
+  test('a group is not sent if it would be decided at an unavailable key of one member', async () => {
+    const commits: number[] = []
+    const { bucket } = await stubbed((puts) => (commits.push(puts), COMMITTED))
+    await Promise.all(inLine(bucket, add, (tx) => tx.set('a-lost', 1)))
+    expect(commits).toEqual([1, 1])
   })
 })

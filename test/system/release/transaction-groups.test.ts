@@ -34,5 +34,13 @@ test.for(['0.4.0', '0.5.0'])(
     expect(new Set(seen).size).toBe(CALLERS)
     expect(await transferAll()).toEqual(seen)
     expect(await bank.getMany(['source', 'target'])).toEqual([-CALLERS, CALLERS])
+
+    // The node refuses an expiry that has passed, so the client cancels the commit before it runs the function again.
+    await bank.set('brief', 5, { ttl: '1s' })
+    await bank.transaction(async (tx) => {
+      tx.set('brief', ((await tx.get('brief')) ?? 0) + 1, { keepTtl: true })
+      await expect.poll(() => bank.get('brief')).toBeUndefined()
+    })
+    expect(await bank.get('brief')).toBe(1)
   },
 )

@@ -54,7 +54,15 @@ export interface Run {
 export interface Shared extends Context {
   readonly node: Pick<
     NodeApi,
-    'name' | 'version' | 'nowMs' | 'nextMicros' | 'largestValueBytes' | 'status' | 'getBucket' | 'knownMembersWithout' | 'mayHaveLost'
+    | 'name'
+    | 'version'
+    | 'nowMs'
+    | 'nextMicros'
+    | 'largestValueBytes'
+    | 'status'
+    | 'getBucket'
+    | 'knownMembersWithout'
+    | 'mayHaveLost'
   >
   /** The node's `RedisPrograms`. */
   readonly programs: {
