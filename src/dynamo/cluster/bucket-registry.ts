@@ -82,9 +82,14 @@ export class BucketRegistry extends BucketCatalog {
     this.reservation = new BucketReservation({ ...parts, finalizer: this.#finalizer })
   }
 
+  /** The settings of all buckets, the default included. */
+  get settingsInUse(): readonly BucketSettings[] {
+    return [this.#deps.defaults(), ...this.configured.values().map(({ settings }) => settings)]
+  }
+
   /** The distinct replication factors of all buckets, the default included. */
   get replicationFactors(): readonly number[] {
-    return [...new Set([this.#deps.defaults().n, ...this.configured.values().map(({ settings }) => settings.n)])]
+    return [...new Set(this.settingsInUse.map(({ n }) => n))]
   }
 
   get hasDeletions(): boolean {

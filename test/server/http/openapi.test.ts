@@ -102,6 +102,7 @@ test('every route and request header is documented', async () => {
     '/v1/overview get',
     '/v1/redis get',
     '/v1/repair get,post',
+    '/v1/repair/accept-loss post',
     '/v1/revision-floor get,put',
     '/v1/ring get',
     '/v1/ring/{bucket}/{key} get',
