@@ -5,7 +5,7 @@ import { Storage } from '../dynamo/storage/storage.ts'
 import { SILENT_LOGGER } from '../support/telemetry/log.ts'
 import { SeededRandom } from './seeded-random.ts'
 import { SIMULATED_LIMITS } from './simulated-cluster.ts'
-import { type DiskImage, NO_DISK_FAULTS, SimulatedDisk } from './simulated-disk.ts'
+import { type DiskImage, SimulatedDisk } from './simulated-disk.ts'
 import { SimulatedProcess } from './simulated-process.ts'
 import { VirtualTime } from './virtual-clock.ts'
 
@@ -18,11 +18,7 @@ export async function recovered(image: DiskImage, unreadable: string | null = nu
   const time = new VirtualTime()
   const disk = new SimulatedDisk({ random })
   disk.restore(image)
-  disk.beforeOperation = (what) => {
-    const [operation, position, , name] = what.split(' ')
-    const fails = operation === 'read' && name === unreadable && position !== '0'
-    disk.faults = { ...NO_DISK_FAULTS, readError: fails ? 1 : 0 }
-  }
+  disk.failReadsOf((name, position) => name === unreadable && position > 0)
   const process = new SimulatedProcess(time, 'platter')
   const options = { disk: disk.attach(process), clock: process.clock, random, logger: SILENT_LOGGER }
   const storage = await time.runToCompletion(Storage.open({ ...options, ...SIMULATED_LIMITS }))

@@ -244,10 +244,29 @@ export class SimulatedDisk {
 
   /** Deletes a value file for good. A process that has it open can still use it. */
   loseValues(name: string): void {
+    this.#unlink(name)
+    this.#noteValueFault(name)
+  }
+
+  /** Deletes any other file for good. It counts as bit rot, because it too leaves a hole in the data. */
+  lose(name: string): void {
+    this.counters.bitRot++
+    this.#unlink(name)
+  }
+
+  #unlink(name: string): void {
     this.#change((names) => names.delete(name))
     this.#commit(this.#changes.length)
     this.#trace(`disk lost ${name}`)
-    this.#noteValueFault(name)
+  }
+
+  /** Fails exactly the matching reads from now on. It replaces `beforeOperation`. */
+  failReadsOf(matching: (name: string, position: number) => boolean): void {
+    this.beforeOperation = (what) => {
+      const [operation, position, , name = ''] = what.split(' ')
+      const fails = operation === 'read' && matching(name, Number(position))
+      this.faults = { ...this.faults, readError: fails ? 1 : 0 }
+    }
   }
 
   #noteValueFault(name: string): void {

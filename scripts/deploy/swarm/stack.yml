@@ -35,6 +35,7 @@ services:
       # A name without a value is passed on only if it is exported. Earlier releases do not know these, and refuse them even when empty.
       QUORATE_RESP_CACHE:
       QUORATE_FEED_EPOCH:
+      QUORATE_ACCEPT_LOSS:
       QUORATE_SENTINEL_PORT:
       QUORATE_REMOVE_AFTER:
       QUORATE_HOSTS_MIN:

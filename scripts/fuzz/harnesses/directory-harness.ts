@@ -14,7 +14,7 @@ import { encodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { CrashDisk } from '../../../test/dynamo/storage/crash-disk.ts'
 import { makeDirectory, PLANS } from '../../../test/dynamo/storage/directories.ts'
-import { about, type Harness, harness } from '../harness.ts'
+import { type Harness, harness } from '../harness.ts'
 import type { Draft } from '../input-builder.ts'
 import { clock } from './link-harnesses.ts'
 
@@ -119,9 +119,9 @@ export const directoryHarness: Harness = harness<Recovered>({
   check: ({ state }) => {
     for (const partition of state.partitions()) encodeDotSet(state.clockOf(partition))
   },
-  kindOf: ({ corrupted, tornBytes, wasClean, isNew, state }) =>
+  kindOf: ({ corrupted, leftovers, wasClean, isNew, state }) =>
     `${isNew ? 'new' : wasClean ? 'clean' : 'not clean'}, ${corrupted.map(({ what }) => what.replace(/\d+/g, '#'))}, ` +
-    `${about(tornBytes).length} torn, ${state.partitions().length} partitions`.slice(0, 120),
+    `${leftovers.tail ? 'torn' : 'not torn'}, ${state.partitions().length} partitions`.slice(0, 120),
 })
 
 /** These errors come from the JavaScript engine, so they indicate a bug and not a disk failure. */

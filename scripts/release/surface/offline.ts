@@ -55,6 +55,7 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   allowPlainHttp: true,
   logFormat: 'json',
   newBuckets: 'refuse',
+  acceptLoss: 'd0123456789a',
   feedEpoch: '1',
   removeAfter: '30m',
   hostsMin: '3',

@@ -38,7 +38,7 @@ interface Resolved extends SettingsInForce {
 
 type ChangeListener = (bucket: string, before: BucketEntry | undefined, after: BucketEntry) => void
 
-const CATALOG = 'buckets'
+export const CATALOG = 'buckets'
 /** Followed by a stored name. */
 const LEFT_BEHIND = 'left-behind/'
 /** Clients can name any bucket, so the cache of resolved names is bounded. */

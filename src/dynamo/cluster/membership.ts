@@ -44,7 +44,7 @@ export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<Adm
   readonly onTableOfRemoved: (member: string, table: MemberTable) => void
 }
 
-const TABLE = 'members'
+export const TABLE = 'members'
 /** Catalog entry that exists while the configured weight and zone still have to be proposed. Its name is on disk. */
 const ATTRIBUTES = 'traits'
 /** The name under which this storage was first started. */
@@ -542,7 +542,7 @@ export class Membership {
  * Decodes the stored table. One in another format comes from a version that placed keys differently, so its data is
  * unusable.
  */
-function decodeStoredTable(bytes: Uint8Array): MemberTable {
+export function decodeStoredTable(bytes: Uint8Array): MemberTable {
   try {
     return MemberTable.decode(bytes)
   } catch (error) {

@@ -83,7 +83,11 @@ export class SetAside {
           continue
         }
         const { keys, unreadable } = counts
-        if (unreadable > 0) report(null, `could not read ${unreadable} of the values ${what}, and dropped them`)
+        if (unreadable > 0)
+          report(
+            null,
+            `could not read ${unreadable} of the values ${what}, and dropped them; their files go into quarantine`,
+          )
         const where = `in the file ${file} of its data directory, which "quorate import" reads`
         if (keys > 0) report(file, `set aside ${keys} ${keys === 1 ? 'key' : 'keys'} ${what}, ${where}`)
       }
@@ -113,6 +117,7 @@ export class SetAside {
       } finally {
         await file.close()
       }
+      if (counts.unreadable > 0) await this.#deps.storage.values?.keepDamagedFiles()
       if (counts.keys > 0) await disk.rename(temporary, name)
       await disk.syncDirectory()
       return counts

@@ -5,7 +5,8 @@
 import { invariant } from '../../errors.ts'
 import type { Disk } from '../../support/ports/disk.ts'
 import { checkpointName, segmentName } from './file-header.ts'
-import { highestOf, removeOrQuarantine, type StoredFile } from './inventory.ts'
+import { highestOf, type StoredFile } from './inventory.ts'
+import { removeOrQuarantine } from './quarantine.ts'
 import type { WriteAheadLog } from './wal.ts'
 import { type Coverage, firstBatchOf, firstNeeded, type Layer, layered, layersOf, NOTHING } from './units.ts'
 

@@ -4,11 +4,11 @@
 // be recovered without it.
 
 import type { PartitionId } from '../../core/ring/partition.ts'
-import type { Disk } from '../../support/ports/disk.ts'
+import type { ReadableDisk } from '../../support/ports/disk.ts'
 import { type CheckpointFound, type Fault, readCheckpoint } from './checkpoint-reader.ts'
 import type { Entry, Lsn } from './entries.ts'
 import type { EntryTarget } from './entry-reader.ts'
-import { type FileHeader, HEADER_BYTES } from './file-header.ts'
+import { HEADER_BYTES, headerFault, type HeaderRead } from './file-header.ts'
 import type { StorageState } from './storage-state.ts'
 import {
   type Coverage,
@@ -23,11 +23,9 @@ import {
   unitOf,
 } from './units.ts'
 
-export interface CheckpointFile {
+/** Without a header, the file's range is unknown. */
+export interface CheckpointFile extends HeaderRead {
   readonly name: string
-  /** Null if the header is corrupt. The file's range is then unknown. */
-  readonly header: FileHeader | null
-  readonly bytes: number
 }
 
 export interface LoadedCheckpoints {
@@ -53,7 +51,7 @@ export interface LoadedCheckpoints {
 }
 
 export interface LoaderWork {
-  readonly disk: Disk
+  readonly disk: ReadableDisk
   readonly saltCrc: number
   /** Sorted oldest first. */
   readonly files: readonly CheckpointFile[]
@@ -75,7 +73,7 @@ interface Source extends Coverage {
 /** A file may turn out to be corrupt after most of it has been applied. Loading then restarts from an empty state. */
 export async function loadCheckpoints(work: LoaderWork): Promise<LoadedCheckpoints> {
   const faulty = new Set(work.files.filter(({ header }) => header === null))
-  for (const { name } of faulty) work.onCorruption(name, 0, HEADER_BYTES, 'the header is corrupt')
+  for (const file of faulty) work.onCorruption(file.name, 0, HEADER_BYTES, headerFault(file))
   const reported = new Set<CheckpointFile>()
   for (;;) {
     const known = new Set(faulty)

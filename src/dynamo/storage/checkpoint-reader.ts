@@ -7,7 +7,7 @@ import { MalformedBytes } from '../../core/bytes.ts'
 import type { DiskFile } from '../../support/ports/disk.ts'
 import type { CheckpointCounts, CheckpointFooter, Entry, Lsn } from './entries.ts'
 import { EntryReader, type EntryTarget } from './entry-reader.ts'
-import { HEADER_BYTES } from './file-header.ts'
+import { HEADER_BYTES, UNREADABLE } from './file-header.ts'
 import { type DiskFrame, DiskFrameReader, type Gap } from './frame-reader.ts'
 import { type Coverage, FACTS, type Unit, unitOf } from './units.ts'
 
@@ -40,7 +40,7 @@ export async function readCheckpoint(
     },
     (gap) => faults.push({ ...gap, what: 'no intact block' }),
   )
-  for (const part of frames.unreadable) faults.push({ ...part, what: `unreadable: ${part.why}` })
+  for (const part of frames.unreadable) faults.push({ ...part, what: UNREADABLE + part.why })
   const end = verifier.end()
   if (faults.length === 0 && end !== null) faults.push({ offset: file.size, bytes: 0, what: end })
   return { faults, through: verifier.through }

@@ -5,7 +5,7 @@
 import { crc32 } from 'node:zlib'
 import { uuidOf } from '../../core/membership/identity.ts'
 import { QuorateError, reportIfBug } from '../../errors.ts'
-import type { Disk } from '../../support/ports/disk.ts'
+import type { ReadableDisk } from '../../support/ports/disk.ts'
 import type { Random } from '../../support/ports/random.ts'
 
 export const HEADER_BYTES = 72
@@ -114,20 +114,35 @@ function decodeHeader(kind: FileKind, input: Uint8Array): FileHeader | null {
   }
 }
 
-/** Reads a file's header and size. A header that cannot be read in two attempts counts as corrupt. */
-export async function readHeader(
-  disk: Disk,
-  kind: FileKind,
-  name: string,
-): Promise<{ readonly header: FileHeader | null; readonly bytes: number }> {
+export interface HeaderRead {
+  /** Null if the header is corrupt or unreadable. */
+  readonly header: FileHeader | null
+  /** The size of the file. */
+  readonly bytes: number
+  /** The disk's error, if two attempts to read the header have failed. */
+  readonly readError: string | null
+}
+
+export async function readHeader(disk: ReadableDisk, kind: FileKind, name: string): Promise<HeaderRead> {
   const file = await disk.open(name, 'existing')
   try {
-    const read = (): Promise<Uint8Array | void> => file.read(0, HEADER_BYTES).catch(reportIfBug)
-    const bytes = (await read()) ?? (await read()) ?? new Uint8Array(0)
-    return { header: decodeHeader(kind, bytes), bytes: file.size }
+    const bytes = (await file.read(0, HEADER_BYTES).catch(reportIfBug)) ?? (await file.read(0, HEADER_BYTES))
+    return { header: decodeHeader(kind, bytes), bytes: file.size, readError: null }
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === 'config') throw error
+    reportIfBug(error)
+    return { header: null, bytes: file.size, readError: String(error) }
   } finally {
     await file.close()
   }
+}
+
+/** Begins the description of a fault that is a read error. The bytes may be intact. */
+export const UNREADABLE = 'unreadable: '
+
+/** Describes why a file has no header. */
+export function headerFault({ readError }: HeaderRead): string {
+  return readError === null ? 'the header is corrupt' : UNREADABLE + readError
 }
 
 /** Generates the keys of a new storage. The identity is a version 4 UUID (RFC 9562). */
@@ -159,7 +174,24 @@ export function valuesName(number: number): string {
   return `values-${String(number).padStart(8, '0')}`
 }
 
-const NAMES = { segment: /^log-(\d{8,15})$/, checkpoint: /^checkpoint-(\d{8,15})$/, values: /^values-(\d{8,15})$/ }
+export function rereadName(number: number): string {
+  return `reread-${String(number).padStart(8, '0')}`
+}
+
+const OWN_NAME =
+  /^(?:quarantine-|damage-in-)?(manifest|(?:log|checkpoint|values|reread)-\d{8,15}|set-aside-[\w-]*-[\da-f]{8}\.jsonl)(?:\.tmp|\.\d+)?$/
+
+/** The name of the file that a temporary file, marker or quarantined file stands for. Null if no node writes `name`. */
+export function plainNameOf(name: string): string | null {
+  return OWN_NAME.exec(name)?.[1] ?? null
+}
+
+const NAMES = {
+  reread: /^reread-(\d{8,15})$/,
+  segment: /^log-(\d{8,15})$/,
+  checkpoint: /^checkpoint-(\d{8,15})$/,
+  values: /^values-(\d{8,15})$/,
+}
 
 /** The number in the name of a file of this kind, or null for any other name. */
 export function numberOf(kind: keyof typeof NAMES, name: string): number | null {

@@ -1,35 +1,34 @@
-// Lists the files of a data directory, works out which storage owns them, and removes or quarantines files. Only
-// headers are read.
-// Invariant: a file that any recovery has found corrupt is never removed, only renamed.
+// Lists the files of a data directory, and works out which storage owns them. It reads only headers, and changes nothing.
 
-import type { Disk } from '../../support/ports/disk.ts'
+import type { ReadableDisk } from '../../support/ports/disk.ts'
 import {
   checkpointName,
   type FileHeader,
   HEADER_BYTES,
+  headerFault,
+  type HeaderRead,
   MANIFEST,
   MARKER,
   numberOf,
-  QUARANTINE,
+  plainNameOf,
   readHeader,
   segmentName,
   type StorageKeys,
-  TEMPORARY,
 } from './file-header.ts'
-import { readManifest } from './manifest.ts'
+import { isMarker } from './quarantine.ts'
 
-export interface StoredFile {
+export interface StoredFile extends HeaderRead {
   readonly kind: 'segment' | 'checkpoint'
   readonly name: string
-  readonly header: FileHeader | null
   /** From the header or, if that is corrupt, from the file name. */
   readonly number: number
-  readonly bytes: number
 }
 
 export type CorruptionListener = (file: string, offset: number, bytes: number, what: string) => void
 
 export interface Inventory {
+  /** Every file with a name that a node writes. Other files are never touched. */
+  readonly names: readonly string[]
   /** Null if the manifest is missing, corrupt, or from another storage. */
   readonly manifest: FileHeader | null
   /** Null if no intact header identifies a storage. */
@@ -39,9 +38,11 @@ export interface Inventory {
   readonly marked: ReadonlySet<string>
 }
 
-export async function takeInventory(disk: Disk, corruption: CorruptionListener): Promise<Inventory> {
-  const names = await removeLeftovers(disk, await disk.list())
-  const manifest = names.includes(MANIFEST) ? await readManifest(disk) : null
+export async function takeInventory(disk: ReadableDisk, corruption: CorruptionListener): Promise<Inventory> {
+  const names = (await disk.list()).filter((name) => plainNameOf(name) !== null)
+  const manifestRead = names.includes(MANIFEST) ? await readHeader(disk, 'manifest', MANIFEST) : null
+  const manifest = manifestRead?.header ?? null
+  if (manifestRead && !manifest) corruption(MANIFEST, 0, HEADER_BYTES, headerFault(manifestRead))
   const files: StoredFile[] = []
   for (const name of names) {
     for (const kind of ['segment', 'checkpoint'] as const) {
@@ -51,20 +52,19 @@ export async function takeInventory(disk: Disk, corruption: CorruptionListener):
   }
   const keys = ownerOf(manifest, files)
   const isForeignManifest = manifest !== null && keys !== null && isForeign(manifest, keys)
-  // A foreign manifest is not quarantined. It is overwritten when the next segment is created.
   if (isForeignManifest) corruption(MANIFEST, 0, HEADER_BYTES, `belongs to storage ${manifest.identity}`)
   const marked = new Set(names.filter(isMarker).map((name) => name.slice(MARKER.length)))
-  return { manifest: isForeignManifest ? null : manifest, keys, files, marked }
+  return { names, manifest: isForeignManifest ? null : manifest, keys, files, marked }
 }
 
-async function removeLeftovers(disk: Disk, names: readonly string[]): Promise<string[]> {
-  for (const name of names) if (name.endsWith(TEMPORARY)) await disk.remove(name)
-  return names.filter((name) => !name.endsWith(TEMPORARY))
-}
-
-async function inspect(disk: Disk, kind: StoredFile['kind'], name: string, number: number): Promise<StoredFile> {
-  const { header, bytes } = await readHeader(disk, kind, name)
-  return { kind, name, header, number: header?.number ?? number, bytes }
+async function inspect(
+  disk: ReadableDisk,
+  kind: StoredFile['kind'],
+  name: string,
+  number: number,
+): Promise<StoredFile> {
+  const read = await readHeader(disk, kind, name)
+  return { ...read, kind, name, number: read.header?.number ?? number }
 }
 
 interface Votes {
@@ -144,57 +144,4 @@ export function placesOf(
 export function highestOf(files: readonly StoredFile[], kind: StoredFile['kind']): number {
   const ofKind = files.filter((file) => file.kind === kind)
   return Math.max(0, ...ofKind.flatMap(({ number, name }) => [number, numberOf(kind, name) ?? 0]))
-}
-
-/**
- * Durably creates a corruption marker for each of these files that exists. After a crash, a later recovery may find
- * such a file already superseded by new checkpoints, or attribute the corruption to another file. Only the marker then
- * keeps it from being removed.
- */
-export async function markCorrupted(disk: Disk, names: Iterable<string>): Promise<void> {
-  const there = new Set(await disk.list())
-  for (const name of names) {
-    const marker = MARKER + name
-    if (!there.has(name) || there.has(marker) || !isMarker(marker)) continue
-    const file = await disk.open(marker, 'create')
-    await file.close()
-    there.add(marker)
-  }
-  await disk.syncDirectory()
-}
-
-/**
- * Removes files in the given order, quarantining the corrupt ones instead. If `corrupted` is not empty, it then removes
- * all markers.
- */
-export async function removeOrQuarantine(
-  disk: Disk,
-  names: readonly string[],
-  corrupted: ReadonlySet<string>,
-): Promise<void> {
-  const there = new Set(await disk.list())
-  for (const name of names) {
-    if (!there.has(name)) continue
-    if (!corrupted.has(name)) await disk.remove(name)
-    else await disk.rename(name, freeName(`${QUARANTINE}${name}`, there))
-  }
-  if (names.length > 0) await disk.syncDirectory()
-  if (corrupted.size === 0) return
-  // Markers go only after that sync. Without it, a power loss could undo a rename and still keep the removal of its
-  // marker.
-  for (const name of there) if (isMarker(name)) await disk.remove(name)
-  await disk.syncDirectory()
-}
-
-function isMarker(name: string): boolean {
-  const marked = name.startsWith(MARKER) ? name.slice(MARKER.length) : ''
-  return numberOf('segment', marked) !== null || numberOf('checkpoint', marked) !== null
-}
-
-/** Appends a counter if needed, so that an earlier quarantined file is not overwritten. */
-function freeName(wanted: string, taken: Set<string>): string {
-  let name = wanted
-  for (let i = 2; taken.has(name); i++) name = `${wanted}.${i}`
-  taken.add(name)
-  return name
 }

@@ -3,7 +3,7 @@
 // Invariant: it is replaced atomically, and is durable before `writeManifest` resolves.
 
 import type { Disk } from '../../support/ports/disk.ts'
-import { encodeHeader, type FileHeader, MANIFEST, readHeader, type StorageKeys, TEMPORARY } from './file-header.ts'
+import { encodeHeader, MANIFEST, type StorageKeys, TEMPORARY } from './file-header.ts'
 import { isNoSpace, NoSpaceError } from './no-space.ts'
 
 /**
@@ -33,12 +33,4 @@ export async function writeManifest(disk: Disk, keys: StorageKeys, segment: numb
   }
   await disk.rename(temporary, MANIFEST)
   await disk.syncDirectory()
-}
-
-/**
- * Returns null if the manifest is corrupt. Apart from the newest segment and the closing batch, the segments hold the
- * same information.
- */
-export async function readManifest(disk: Disk): Promise<FileHeader | null> {
-  return (await readHeader(disk, 'manifest', MANIFEST)).header
 }

@@ -36,6 +36,10 @@ export class MeteredDisk implements Disk {
     return sizes
   }
 
+  has(name: string): boolean {
+    return this.#files.has(name)
+  }
+
   space(): Promise<Space> {
     return this.#disk.space()
   }

@@ -1,11 +1,12 @@
 // Rebuilds the state from a data directory by loading the checkpoints and replaying the WAL. It distinguishes a torn
-// tail, which is truncated, from corruption, which is reported and kept. README.md has the rules.
-// Invariants: a gap inside the WAL is never mistaken for its end, and no file is removed while it may still hold needed
-// data.
+// tail from corruption. README.md has the rules.
+// Invariants: a gap inside the WAL is never mistaken for its end. Recovery only reads: it lists what is to be changed,
+// and `recovery-cleanup.ts` does that once the node has decided to start.
 
+import { hash64, hexOf } from '../../core/hash64.ts'
 import { invariant, messageOf, QuorateError, reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { Disk, DiskFile } from '../../support/ports/disk.ts'
+import type { ReadableDisk } from '../../support/ports/disk.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import { type LoadedCheckpoints, loadCheckpoints, ReplayFilter } from './checkpoint-loader.ts'
@@ -14,17 +15,19 @@ import {
   type FileHeader,
   FORMAT_VERSION,
   HEADER_BYTES,
+  headerFault,
   MANIFEST,
   newKeys,
   segmentName,
   type StorageKeys,
+  TEMPORARY,
+  UNREADABLE,
 } from './file-header.ts'
 import { saltChecksum, sealFrame } from './frames.ts'
 import {
   highestOf,
   isForeign,
-  removeOrQuarantine,
-  markCorrupted,
+  type Inventory,
   ownOnly,
   placesOf,
   type StoredFile,
@@ -40,6 +43,8 @@ import { firstNeeded } from './units.ts'
 
 /** How far LSNs skip ahead after corruption. */
 const LSN_SKIP = 1 << 20
+/** Each interrupted start uses up one segment number. A file that is further beyond the manifest is not from one. */
+const INTERRUPTED_STARTS_MAX = 1 << 16
 
 export type Corruption = Fault & { readonly file: string }
 
@@ -49,12 +54,21 @@ export interface Recovered {
   /** The directory held no storage, so this one starts empty with a new identity. */
   readonly isNew: boolean
   readonly wasClean: boolean
-  /** If not empty, synced data was lost. The corrupt files stay in place until `Storage.quarantineDone`. */
+  /** If not empty, synced data may be lost. The corrupt files stay in place until `Storage.quarantineDone`. */
   readonly corrupted: readonly Corruption[]
-  /** If corruption was found, the files to quarantine: those found corrupt now or marked by an earlier recovery. */
+  /** Names this damage of this directory. It stays the same until a start changes the files. */
+  readonly damageId: string
+  /** Whether some of the damage is a read error, which may pass. */
+  readonly hasReadErrors: boolean
+  /** Whether the damage reaches to the end of the WAL, so that the state may be far out of date. */
+  readonly isEndLost: boolean
+  /**
+   * If corruption was found, the files to quarantine: those found corrupt now or marked by an earlier recovery. After a
+   * read error these are all files, because one can be read again only together with the others.
+   */
   readonly toQuarantine: ReadonlySet<string>
-  /** Bytes truncated from a last batch that was being written at the crash and was never acknowledged. */
-  readonly tornBytes: number
+  readonly inventory: Inventory
+  readonly leftovers: Leftovers
   readonly start: WalStart
   /** The last batch, to be written again (see `WalOptions.repeat`). */
   readonly repeat: Uint8Array | null
@@ -64,8 +78,17 @@ export interface Recovered {
   readonly files: readonly StoredFile[]
 }
 
+/** What a crash has left behind. */
+export interface Leftovers {
+  /** A last batch that was being written and was never acknowledged, or preallocated space. */
+  readonly tail: { readonly name: string; readonly offset: number } | null
+  readonly unusedSegment: StoredFile | null
+  /** The crash came between publishing a checkpoint and removing these files, which it replaces. */
+  readonly outdated: readonly StoredFile[]
+}
+
 export interface RecoveryWork {
-  readonly disk: Disk
+  readonly disk: ReadableDisk
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -87,11 +110,12 @@ export async function recover(work: RecoveryWork): Promise<Recovered> {
 }
 
 class Recovery {
-  readonly #disk: Disk
+  readonly #disk: ReadableDisk
   readonly #work: RecoveryWork
   readonly #corrupted: Corruption[] = []
   readonly #progress: RecoveryProgress
-  #tornBytes = 0
+  #tail: Leftovers['tail'] = null
+  #isEndLost = false
 
   constructor(work: RecoveryWork) {
     this.#work = work
@@ -100,7 +124,8 @@ class Recovery {
   }
 
   async run(): Promise<Recovered> {
-    const { manifest, keys: known, files, marked } = await takeInventory(this.#disk, this.#corruption)
+    const inventory = await takeInventory(this.#disk, this.#corruption)
+    const { manifest, keys: known, files, marked } = inventory
     const keys = known ?? newKeys(this.#work.random)
     const ownFiles = (kind: StoredFile['kind'], from: number): StoredFile[] => {
       const own = ownOnly(
@@ -113,6 +138,7 @@ class Recovery {
     }
     this.#progress.bytesTotal = files.reduce((sum, { bytes }) => sum + bytes, 0)
     const unusedSegment = await this.#findUnusedSegment(files, keys, manifest)
+    if (isManifestMissing(inventory, unusedSegment)) this.#corruption(MANIFEST, 0, 0, 'the file is missing')
     // The unused segment is about to be removed, so it must not make any other obsolete. If it counted as the first
     // needed segment, the one that the manifest names would be removed too.
     const places = placesOf(
@@ -136,21 +162,13 @@ class Recovery {
     const corrupted = this.#corrupted.length > 0
     const wasClean = wal.wasClosed && !corrupted && manifest?.batch === nextBatch - 1
     const toQuarantine = new Set(corrupted ? [...this.#corrupted.map(({ file }) => file), ...marked] : [])
-    if (corrupted) await markCorrupted(this.#disk, toQuarantine)
+    const hasReadErrors = this.#corrupted.some(({ what }) => what.startsWith(UNREADABLE))
+    if (hasReadErrors) for (const name of [MANIFEST, ...files.map((file) => file.name)]) toQuarantine.add(name)
     // Remove even an intact one: if its sync failed it exists only in the page cache, and would look corrupt after a
     // power loss.
     const isKeptAsEvidence = corrupted && unusedSegment?.header !== null
     const removed = isKeptAsEvidence ? null : unusedSegment
-    if (removed) await this.#removeTorn(removed)
-    // Obsolete files remain if a crash came between publishing a checkpoint and removing what it replaced.
     const outdated = corrupted ? [] : files.filter((file) => isOutdated(file, from, loaded))
-    const outdatedNames = outdated.map(({ name }) => name)
-    if (!corrupted && outdated.length + marked.size > 0) {
-      // The previous process may have been killed before it synced the rename of their replacement. Sync first, so that
-      // a power loss cannot take both.
-      await this.#disk.syncDirectory()
-      await removeOrQuarantine(this.#disk, outdatedNames, marked)
-    }
     const { last } = wal
     invariant(replayLsn <= nextLsn, 'the LSN of a replayed change is not used again')
     invariant(last === null || last.frame.sequence < nextBatch, 'the number of a replayed batch is not used again')
@@ -168,7 +186,11 @@ class Recovery {
       wasClean,
       corrupted: this.#corrupted,
       toQuarantine,
-      tornBytes: this.#tornBytes,
+      damageId: damageIdOf(inventory, this.#corrupted),
+      hasReadErrors,
+      isEndLost: this.#isEndLost,
+      inventory,
+      leftovers: { tail: hasReadErrors ? null : this.#tail, unusedSegment: removed, outdated },
       start: corrupted ? startAfterCorruption(start, loaded) : start,
       repeat: repeat && Buffer.concat(repeat),
       repeatAt: isLastKept ? { name: last.name, offset: last.frame.offset } : null,
@@ -187,7 +209,8 @@ class Recovery {
   ): Promise<StoredFile | null> {
     const own = files.filter(({ kind, header }) => kind === 'segment' && !isForeign(header, keys))
     const last = own.sort((a, b) => a.number - b.number).at(-1)
-    if (!last) return null
+    if (!last || last.readError !== null) return null
+    if (last.header === null && last.number > (manifest?.number ?? 0) + INTERRUPTED_STARTS_MAX) return null
     const isInUse = manifest ? manifest.number >= last.number : last.bytes > HEADER_BYTES
     if (isInUse) return null
     // Check the contents too: a manifest that was rolled back may fail to name a segment that is in use.
@@ -224,7 +247,7 @@ class Recovery {
     const gap = await this.#readSegments(segments, wal, state)
     if (unusedSegment) await this.#readUnusedSegment(unusedSegment, wal, state)
     const corruptions = this.#corrupted.length
-    await this.#judgeEnd(segments, wal, manifest, gap, loaded.reaches)
+    this.#judgeEnd(segments, wal, manifest, gap, loaded.reaches)
     const { replayLsn, mayHaveGapBeforeFirstBatch } = wal.position
     if (this.#corrupted.length > corruptions || mayHaveGapBeforeFirstBatch) onLoss(replayLsn, Infinity)
     return wal
@@ -240,7 +263,13 @@ class Recovery {
    */
   async #readSegments(files: readonly StoredFile[], wal: WalReader, state: StorageState): Promise<number> {
     let gap = -1
-    for (const { name, header, bytes } of files) {
+    for (const [at, { name, number, header, bytes }] of files.entries()) {
+      const { nextBatch } = wal.position
+      const followsGap = header !== null && nextBatch > 0 && header.batch - Number(header.repeats) > nextBatch
+      if (followsGap && number - 1 > (files[at - 1]?.number ?? 0)) {
+        const what = at === 0 ? 'the file, or a checkpoint that replaced it, is missing' : 'the file is missing'
+        this.#corruption(segmentName(number - 1), 0, 0, what)
+      }
       gap = await wal.read(name, header)
       this.#progress.read(bytes, state)
     }
@@ -258,58 +287,60 @@ class Recovery {
   }
 
   /**
-   * Checks whether the WAL has lost its end, and truncates a torn tail. `files` are the segments that were replayed.
+   * Checks whether the WAL has lost its end, and finds a torn tail. `files` are the segments that were replayed.
    */
-  async #judgeEnd(
+  #judgeEnd(
     files: readonly StoredFile[],
     wal: WalReader,
     manifest: FileHeader | null,
     gap: number,
     reaches: LoadedCheckpoints['reaches'],
-  ): Promise<void> {
+  ): void {
     const { nextBatch, nextLsn } = wal.position
     const last = files.at(-1)
     if (manifest && manifest.number > (last?.number ?? 0)) {
       this.#corruption(segmentName(manifest.number), 0, 0, 'the newest segment is missing')
+      this.#isEndLost = true
     }
     // The WAL was closed at this batch. If replay did not reach it, the file was truncated or its end is corrupt.
     const closedAt = manifest?.batch ?? 0
     if (closedAt >= nextBatch) this.#endMissing(last, `batches up to ${closedAt}`)
     else if (reaches.batch > nextBatch) this.#endMissing(last, `batches up to ${reaches.batch - 1}`)
     else if (reaches.lsn > nextLsn) this.#endMissing(last, `changes up to ${reaches.lsn - 1}`)
-    for (const { name, header } of files) {
-      if (header === null) this.#corruption(name, 0, HEADER_BYTES, 'the header is corrupt')
+    for (const file of files) {
+      if (file.header === null) this.#corruption(file.name, 0, HEADER_BYTES, headerFault(file))
     }
-    if (!last || gap < 0 || this.#corrupted.some(({ file }) => file === last.name)) return
+    if (!last || gap < 0) return
+    const faults = this.#corrupted.filter(({ file }) => file === last.name)
+    this.#isEndLost ||= faults.some(({ offset, bytes }) => offset + bytes > gap)
+    if (faults.length > 0) return
     invariant(
       wal.last?.name !== last.name || wal.last.frame.offset < gap,
       'no replayed batch is cut off as a torn tail',
     )
-    await this.#cut(last, gap)
+    this.#tail = { name: last.name, offset: gap }
   }
 
   #endMissing(last: StoredFile | undefined, what: string): void {
+    this.#isEndLost = true
     this.#corruption(last?.name ?? MANIFEST, last?.bytes ?? 0, 0, `${what} are missing at the end`)
   }
+}
 
-  async #cut(segment: StoredFile, offset: number): Promise<void> {
-    const file = await this.#disk.open(segment.name, 'existing')
-    const bytes = (await endOfContent(file, offset)) - offset
-    await file.truncate(offset)
-    await file.sync()
-    await file.close()
-    // Only preallocated zeros were removed, so there is nothing to report.
-    if (bytes === 0) return
-    this.#tornBytes += bytes
-    this.#work.logger.warn({ file: segment.name, offset, bytes }, 'truncated an incomplete last batch of the WAL')
-  }
+/**
+ * Only the manifest shows that no newer segment existed, so its loss is damage. A first start writes nothing but an
+ * empty segment before it.
+ */
+function isManifestMissing({ names }: Inventory, unusedSegment: StoredFile | null): boolean {
+  if (names.includes(MANIFEST)) return false
+  return names.some((name) => name !== unusedSegment?.name && name !== MANIFEST + TEMPORARY)
+}
 
-  async #removeTorn(segment: StoredFile): Promise<void> {
-    await this.#disk.remove(segment.name)
-    await this.#disk.syncDirectory()
-    this.#tornBytes += segment.bytes
-    this.#work.logger.warn({ file: segment.name, bytes: segment.bytes }, 'removed a WAL segment that was never used')
-  }
+/** Every start adds a segment, so later damage has another id. The letter keeps YAML from reading it as a number. */
+function damageIdOf({ keys, manifest, names, files }: Inventory, corrupted: readonly Corruption[]): string {
+  const places = corrupted.map(({ file, offset, bytes }) => [file, offset, bytes])
+  const facts = JSON.stringify([keys?.identity, manifest?.number, names, files.map(({ bytes }) => bytes), places])
+  return `d${hexOf(hash64(facts, 0n)).slice(0, 11)}`
 }
 
 /**
@@ -322,17 +353,4 @@ function startAfterCorruption({ segment, batch, lsn }: WalStart, { reaches, last
 
 function isOutdated(file: StoredFile, firstSegment: number, { effective }: LoadedCheckpoints): boolean {
   return file.kind === 'segment' ? file.number < firstSegment : !effective.has(file.name)
-}
-
-/** The offset after the last non-zero byte, or `offset` if only zeros follow it. */
-async function endOfContent(file: DiskFile, offset: number): Promise<number> {
-  const STEP = 1 << 20
-  let end = offset
-  for (let at = offset; at < file.size; at += STEP) {
-    // Unreadable bytes count as content. They are truncated too.
-    const bytes = await file.read(at, STEP).catch(reportIfBug)
-    const last = bytes?.findLastIndex((byte) => byte !== 0) ?? STEP - 1
-    if (last >= 0) end = Math.min(at + last + 1, file.size)
-  }
-  return end
 }

@@ -35,6 +35,7 @@ import { MemoryBudget, type ProcessMemory } from './memory-budget.ts'
 import type { Memtable, MemtableEntry } from './memtable.ts'
 import { MeteredDisk } from './metered-disk.ts'
 import { recover, type Recovered } from './recovery.ts'
+import { cleanUp } from './recovery-cleanup.ts'
 import { Capacity } from './capacity.ts'
 import { type FileWriters, PENDING_BYTES_MAX, StorageSpace } from './storage-space.ts'
 import { StorageState } from './storage-state.ts'
@@ -74,7 +75,11 @@ export interface StorageOptions extends Partial<ValueLimits> {
   readonly collectGarbage?: (() => void) | undefined
   /** Sets how much garbage may gather between major collections. */
   readonly allowGarbage?: ((bytes: number, heapBytes: number) => void) | undefined
+  /** Called if recovery finds damage, before any file is changed. It throws to refuse the start. */
+  readonly onDamage?: (damage: Damage) => 'rebuild' | 'accept-loss'
 }
+
+export type Damage = Pick<Recovered, 'corrupted' | 'damageId' | 'hasReadErrors' | 'isEndLost' | 'state'>
 
 export type RecordChange = 'created' | 'replaced' | 'removed'
 
@@ -86,7 +91,9 @@ export type RecordListener = (
   received: readonly Dot[],
 ) => void
 
-export interface RecoveryReport extends Pick<Recovered, 'isNew' | 'wasClean' | 'corrupted' | 'tornBytes'> {
+export interface RecoveryReport extends Pick<Recovered, 'isNew' | 'wasClean' | 'corrupted' | 'hasReadErrors'> {
+  /** Bytes truncated from a last batch that was being written at the crash and was never acknowledged. */
+  readonly tornBytes: number
   /** The storage has the only copy, and the operator has agreed to start without what `corrupted` has cost. */
   readonly isLossAccepted: boolean
   readonly keys: number
@@ -175,8 +182,8 @@ export class Storage {
   }
 
   /**
-   * Opens and recovers the storage. Rejects with `storage-failed`, `storage-full` or `config`. Corruption does not
-   * reject; it is reported in `recovery`.
+   * Opens and recovers the storage. Rejects with `storage-failed`, `storage-full` or `config`. Damage is reported in
+   * `recovery`, unless `onDamage` throws.
    */
   static async open(options: StorageOptions): Promise<Storage> {
     const { clock, random, logger } = options
@@ -190,13 +197,22 @@ export class Storage {
 
     const disk = new MeteredDisk(options.disk)
     const recovered = await recover({ disk, clock, random, logger, newState })
-    const { state, keys, isNew, wasClean, corrupted, tornBytes, repeatAt } = recovered
+    const { state, keys, isNew, wasClean, corrupted, hasReadErrors, repeatAt } = recovered
+    const decision = corrupted.length > 0 ? options.onDamage?.(recovered) : undefined
+    let tornBytes: number
+    try {
+      await disk.measureRest()
+      tornBytes = await cleanUp(disk, recovered, logger)
+    } catch (error) {
+      throw asStorageError(error, 'cannot prepare the data directory')
+    }
     const report = {
       isNew,
       wasClean,
       corrupted,
       tornBytes,
-      isLossAccepted: false,
+      hasReadErrors,
+      isLossAccepted: decision === 'accept-loss',
       keys: state.memtable.totalKeys,
       hints: state.hints.count,
       elapsedMs: clock.monotonic() - startedAt,
@@ -213,7 +229,6 @@ export class Storage {
     const memory = memoryBudget(options, state)
     const storage: Storage = new Storage(options, keys.identity, state, report, memory, budget)
     try {
-      await disk.measureRest()
       await budget.ask()
       let { repeat } = recovered
       // A full disk has no space to spare for a second copy of the last batch, so the first is made durable instead.
@@ -233,7 +248,7 @@ export class Storage {
         onOutOfSpace: () => storage.#walOutOfSpace(),
       })
     } catch (error) {
-      throw asStorageError(error)
+      throw asStorageError(error, 'cannot open the WAL')
     }
     storage.#checkpoints = new Checkpoints({
       disk,
@@ -261,6 +276,7 @@ export class Storage {
       isNew: true,
       wasClean: true,
       corrupted: [],
+      hasReadErrors: false,
       isLossAccepted: false,
       tornBytes: 0,
       keys: 0,
@@ -585,10 +601,10 @@ function memoryBudget(options: StorageOptions, { memtable, hints }: StorageState
   return budget
 }
 
-function asStorageError(error: unknown): QuorateError {
+function asStorageError(error: unknown, failure: string): QuorateError {
   if (error instanceof QuorateError) return error
   reportIfBug(error)
   const full = codeOf(error) === 'ENOSPC'
-  const what = full ? 'the disk is full, free space and start again' : 'cannot open the WAL'
+  const what = full ? 'the disk is full, free space and start again' : failure
   return new QuorateError(full ? 'storage-full' : 'storage-failed', `${what}: ${messageOf(error)}`, { cause: error })
 }

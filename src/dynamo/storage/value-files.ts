@@ -3,15 +3,16 @@
 //
 // Invariants: a reference is made only to bytes that are durable under their file's name. A file is removed only when
 // the WAL is durable past the loss of its last reference, and no read or append pins it. A file of an earlier run is
-// never appended to.
+// never appended to. A file that recovery has marked may hold the values of lost records, and is quarantined instead.
 
 import { crc32 } from 'node:zlib'
 import { NO_FILE, type ValueRef } from '../../core/causality/value-ref.ts'
 import { codeOf, invariant, QuorateError, reportIfBug } from '../../errors.ts'
 import type { DiskFile } from '../../support/ports/disk.ts'
 import type { Lsn } from './entries.ts'
-import { numberOf, valuesName } from './file-header.ts'
+import { MARKER, numberOf, plainNameOf, QUARANTINE, valuesName } from './file-header.ts'
 import type { MeteredDisk } from './metered-disk.ts'
+import { quarantine, unquarantine } from './quarantine.ts'
 import type { References } from './references.ts'
 
 /** Reads share the thread pool with the WAL's syncs, so only this many are in progress. The others wait. */
@@ -60,9 +61,22 @@ export class ValueFiles {
       const number = numberOf('values', name)
       if (number && name === valuesName(number))
         this.all.set(number, { number, bytes, isSealed: true, pins: 0, deadAt: null })
+      // Quarantined records refer to quarantined files by their numbers, so those are not used again.
+      this.#lastNumber = Math.max(this.#lastNumber, numberOf('values', plainNameOf(name) ?? '') ?? NO_FILE)
     }
-    for (const number of [...this.all.keys(), ...references.byFile.keys()])
-      this.#lastNumber = Math.max(this.#lastNumber, number)
+    for (const number of references.byFile.keys()) this.#lastNumber = Math.max(this.#lastNumber, number)
+  }
+
+  /** Durably takes these files back from quarantine, if they are there. Each returns to it once it has no references. */
+  async reinstate(numbers: Iterable<number>): Promise<void> {
+    const sizes = this.#disk.sizes()
+    for (const number of numbers) {
+      const name = valuesName(number)
+      const bytes = sizes.get(QUARANTINE + name)
+      if (bytes === undefined || this.all.has(number)) continue
+      await unquarantine(this.#disk, name)
+      this.all.set(number, { number, bytes, isSealed: true, pins: 0, deadAt: null })
+    }
   }
 
   liveBytesOf({ number }: ValueFile): number {
@@ -194,7 +208,9 @@ export class ValueFiles {
       if (file.deadAt > wal.syncedLsn) continue
       this.all.delete(file.number)
       await this.#close(file)
-      await this.#disk.remove(valuesName(file.number)).catch((error: unknown) => {
+      const name = valuesName(file.number)
+      const removal = this.#disk.has(MARKER + name) ? quarantine(this.#disk, name) : this.#disk.remove(name)
+      await removal.catch((error: unknown) => {
         if (codeOf(error) !== 'ENOENT') throw error
       })
     }

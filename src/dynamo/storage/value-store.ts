@@ -10,7 +10,9 @@ import type { KeyName } from '../../core/ring/partition.ts'
 import { QuorateError } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
+import { valuesName } from './file-header.ts'
 import type { MeteredDisk } from './metered-disk.ts'
+import { markCorrupted } from './quarantine.ts'
 import { isValueOf, ValueFiles } from './value-files.ts'
 import { type MoverOptions, ValueMover } from './value-mover.ts'
 import { ValueReader } from './value-reader.ts'
@@ -151,6 +153,16 @@ export class ValueStore {
       reader: this.reader,
       spiller: this.spiller,
     })
+  }
+
+  /** See `ValueFiles.reinstate`. Call it before `begin`. */
+  reinstate(files: Iterable<number>): Promise<void> {
+    return this.#files.reinstate(files)
+  }
+
+  /** Call before unreadable values are given up. Their files are then quarantined instead of removed. */
+  keepDamagedFiles(): Promise<void> {
+    return markCorrupted(this.#options.directory, this.reader.damagedFiles().map(valuesName))
   }
 
   /** Starts the background work. Corruption that recovery found must have been resolved. */

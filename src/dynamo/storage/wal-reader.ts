@@ -10,10 +10,10 @@
 
 import { MalformedBytes } from '../../core/bytes.ts'
 import { invariant } from '../../errors.ts'
-import type { Disk } from '../../support/ports/disk.ts'
+import type { ReadableDisk } from '../../support/ports/disk.ts'
 import type { Entry, Lsn } from './entries.ts'
 import { EntryReader, type EntryTarget } from './entry-reader.ts'
-import { type FileHeader, HEADER_BYTES } from './file-header.ts'
+import { type FileHeader, HEADER_BYTES, UNREADABLE } from './file-header.ts'
 import { type DiskFrame, DiskFrameReader, type Gap } from './frame-reader.ts'
 import type { CorruptionListener } from './inventory.ts'
 
@@ -22,7 +22,7 @@ import type { CorruptionListener } from './inventory.ts'
  * unreadable.
  */
 export async function isUnusedSegment(
-  disk: Disk,
+  disk: ReadableDisk,
   saltCrc: number,
   name: string,
   header: FileHeader | null,
@@ -44,7 +44,7 @@ export async function isUnusedSegment(
 type FileRange = Gap & { readonly name: string }
 
 export interface WalReaderDeps {
-  readonly disk: Disk
+  readonly disk: ReadableDisk
   readonly saltCrc: number
   readonly target: EntryTarget
   readonly onCorruption: CorruptionListener
@@ -123,7 +123,7 @@ export class WalReader {
     } finally {
       await file.close()
     }
-    for (const part of reader.unreadable) onCorruption(name, part.offset, part.bytes, `unreadable: ${part.why}`)
+    for (const part of reader.unreadable) onCorruption(name, part.offset, part.bytes, UNREADABLE + part.why)
     return tailOffset
   }
 

@@ -16,9 +16,9 @@ const STICKY = 0o1000
 
 /** The names that the storage module writes (`storage/file-header.ts`), and those of `repair/set-aside.ts`. */
 const DATA_FILE =
-  /^(?:quarantine-|damage-in-)?(?:manifest|(?:log|checkpoint|values)-\d{8,15}|set-aside-.*\.jsonl)(?:\.tmp|\.\d+)?$/
+  /^(?:quarantine-|damage-in-)?(?:manifest|(?:log|checkpoint|values|reread)-\d{8,15}|set-aside-.*\.jsonl)(?:\.tmp|\.\d+)?$/
 /** Lock sockets, the directories of the node's further processes, and what the root of a volume holds. */
-const OTHER_EXPECTED_ENTRY = /^(?:\.lock\.\d+|\.taking\..+|p\d+(?:\.left)?|\.left|lost\+found)$/
+const OTHER_EXPECTED_ENTRY = /^(?:\.lock\.\d+|\.taking\..+|p\d+(?:\.left(?:\.\d+)?)?|\.left|lost\+found)$/
 
 export interface PermissionReport {
   /** Paths from which group and other permissions were removed. */

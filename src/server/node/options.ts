@@ -43,6 +43,8 @@ export interface NodeOptions {
   readonly zone: string | null
   readonly weight: number
   readonly dev: boolean
+  /** The ids of the damage in spite of which a sole member starts (`damaged-start.ts`). */
+  readonly acceptLoss?: readonly string[]
   /** Feed cursors that were issued under another epoch have expired. Absent: 0. */
   readonly feedEpoch?: number
   /** The marks of an old copy that the operator lifts (`cluster/disk-history.ts`). */

@@ -56,16 +56,25 @@ export class DestructiveFaultKinds {
 
   /**
    * Flips bits in the middle of files. Half of the time it flips a single bit in the WAL, because with several flips a
-   * detected one would hide an undetected one.
+   * detected one would hide an undetected one. Sometimes a whole file is lost instead.
    */
   rot(durationMs: number): Promise<void> {
     const isLog = (name: string): boolean => numberOf('segment', name) !== null
     if (this.#context.random.chance(0.5))
       return this.#corrupt('bit-rot', durationMs, ({ disk }) => places(disk.rotBeforeLastSync(isLog)))
-    const flips = this.#context.random.integer(1, 4)
+    const flips = this.#context.random.integer(0, 4)
+    if (flips === 0) return this.#corrupt('bit-rot', durationMs, (host) => this.#loseFile(host))
     return this.#corrupt('bit-rot', durationMs, ({ disk }) =>
       places(...Array.from({ length: flips }, () => disk.rotBeforeLastSync())),
     )
+  }
+
+  #loseFile({ disk }: Host): string {
+    const names = disk.names().filter((name) => /^(manifest|log-\d+|checkpoint-\d+)$/.test(name))
+    if (names.length === 0) return ''
+    const name = this.#context.random.pick(names)
+    disk.lose(name)
+    return `all of ${name}`
   }
 
   /** Moves a sector to the wrong offset in its file. */

@@ -264,6 +264,14 @@ export const SettingsSchema = Type.Object({
   failureTimeoutMs: duration('silence after which a peer counts as unreachable', 2000, 50, 600_000),
   clockBoundMs: duration('largest difference between clocks that is tolerated', 500, 1, 600_000),
   antiEntropyIntervalMs: duration('interval of anti-entropy syncs with other replicas', 10_000, 50, 86_400_000),
+  acceptLoss: Type.Array(Type.String(), {
+    kind: 'list',
+    default: [],
+    maxItems: 1000,
+    description:
+      'start a sole member in spite of the damage with this id, which its refusal names; other ids are ignored',
+    expected: 'a list of at most 1000 ids',
+  }),
   feedEpoch: Type.Integer({
     kind: 'integer',
     minimum: 0,

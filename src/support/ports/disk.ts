@@ -60,3 +60,8 @@ export interface Disk {
   /** Read-only, so it works on a full disk. Other writers can make the result stale at any time. */
   space(): Promise<Space>
 }
+
+/** What it takes to read a directory. */
+export interface ReadableDisk extends Pick<Disk, 'list'> {
+  open(name: string, mode: 'existing'): Promise<DiskFile>
+}

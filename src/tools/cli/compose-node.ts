@@ -287,6 +287,7 @@ function nodeSettings(settings: Settings, openValueFilesMax: number): NodeSettin
     // the number of initial members of a new one.
     expect: settings.expect ?? (join.length === 0 ? 1 : null),
     clusterName: settings.cluster,
+    acceptLoss: settings.acceptLoss,
     feedEpoch: settings.feedEpoch,
     pardon: settings.pardon,
     ...(removeAfter !== null && hostsMin !== null && { autoRemoval: { afterMs: removeAfter, hostsMin } }),
@@ -318,6 +319,7 @@ type NodeSettings = Pick<
   | 'partitions'
   | 'dev'
   | 'clusterName'
+  | 'acceptLoss'
   | 'feedEpoch'
   | 'pardon'
   | 'autoRemoval'

@@ -153,7 +153,7 @@ describe('corruption', () => {
       }
       const without = new Map(made.image)
       without.delete('manifest')
-      expect(await judge(made, without, true)).toBe('exact')
+      expect(await judge(made, without)).toBe('corrupt')
     }
     const made = await make({ close: false, checkpoint: true })
     const checkpoint = [...made.image.keys()].find((name) => name.startsWith('checkpoint-')) as string

@@ -1,7 +1,7 @@
 // Turns the settings of a node into those of its processes: how many there are, and each one's name, directory, ports
 // and share of the budgets. The first process is the member that the node was when it ran alone.
 
-import { existsSync, readdirSync, statSync } from 'node:fs'
+import { existsSync, globSync, readdirSync, statSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { formatAddress, parseAddress } from '../../../support/config/address.ts'
@@ -71,8 +71,9 @@ export function storedBytes(directory: string): number {
   )
 }
 
+/** A member that has lost its manifest still has data. */
 export function hasData(directory: string | null): boolean {
-  return directory !== null && existsSync(join(directory, 'manifest'))
+  return directory !== null && globSync(['manifest', '{log,checkpoint,values}-[0-9]*'], { cwd: directory }).length > 0
 }
 
 function directoryOf(data: string, number: number): string {

@@ -5,6 +5,7 @@
 // process would. Later failures concern one member only, and the others go on serving. The exception is a member whose
 // files have gone from its directory: restarted, it would serve from an empty or a foreign one.
 
+import { existsSync } from 'node:fs'
 import { rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -178,10 +179,11 @@ class Supervisor {
  */
 async function noteDeparture({ name, data }: Settings, logger: Logger): Promise<void> {
   if (data === null) return
-  const directory = `${data}.left`
+  // The directory of an earlier departure may hold quarantined files, or writes that were set aside.
+  let directory = `${data}.left`
+  for (let count = 2; existsSync(directory); count++) directory = `${data}.left.${count}`
   try {
     if (name === nodeNameOf(name)) return await writeFile(join(data, FIRST_HAS_LEFT), '')
-    await rm(directory, { recursive: true, force: true })
     await rename(data, directory)
     logger.info({ member: name, directory }, 'a member has left the cluster; its directory can be deleted')
   } catch (error) {

@@ -1,0 +1,66 @@
+// Decides whether a node may start on a damaged data directory. A member with peers rebuilds from them. A sole member has
+// the only copy, and a start would make its loss final, so it needs the operator's consent.
+
+import { storedNameOf } from '../../core/bucket-generation.ts'
+import { decodeBucketTable } from '../../core/membership/bucket-entries.ts'
+import { CATALOG as BUCKET_TABLE } from '../../dynamo/cluster/bucket-catalog.ts'
+import { decodeStoredTable, TABLE as MEMBER_TABLE } from '../../dynamo/cluster/membership.ts'
+import { UNREADABLE } from '../../dynamo/storage/file-header.ts'
+import type { Damage } from '../../dynamo/storage/storage.ts'
+import { QuorateError } from '../../errors.ts'
+import type { NodeOptions } from './options.ts'
+
+type StartOptions = Pick<NodeOptions, 'name' | 'join' | 'expect' | 'acceptLoss'>
+
+/** The refusal names this many files. The log has all of them. */
+const NAMED_FILES_MAX = 5
+
+/** Throws `storage-damaged` if the node must not start. */
+export function decideOnDamage(damage: Damage, options: StartOptions): 'rebuild' | 'accept-loss' {
+  if (hasPeers(damage, options)) return 'rebuild'
+  if (options.acceptLoss?.includes(damage.damageId)) return 'accept-loss'
+  if (holdsOnlyCaches(damage)) return 'rebuild'
+  throw new QuorateError('storage-damaged', explain(damage, options.name))
+}
+
+function hasPeers(damage: Damage, { name, join, expect }: StartOptions): boolean {
+  const stored = damage.state.catalog.get(MEMBER_TABLE)
+  if (stored && decodeStoredTable(stored).names.some((member) => member !== name)) return true
+  // With `--expect 1`, a node forms a cluster alone whatever `--join` says.
+  const isToldOfPeers = expect === null ? join.length > 0 : expect > 1
+  return mayHideMembers(damage) && isToldOfPeers
+}
+
+function mayHideMembers({ state, isEndLost }: Damage): boolean {
+  return isEndLost || !state.catalog.has(MEMBER_TABLE)
+}
+
+function holdsOnlyCaches({ state }: Damage): boolean {
+  const stored = state.catalog.get(BUCKET_TABLE)
+  if (stored === undefined) return false
+  const caches = new Set<string>()
+  for (const [bucket, entry] of decodeBucketTable(stored)) {
+    if (entry.settings.eviction) caches.add(storedNameOf(bucket, entry.generation))
+    else if (entry.revision > 0) return false
+  }
+  return caches.size > 0 && state.memtable.buckets().every((bucket) => caches.has(bucket))
+}
+
+function explain(damage: Damage, name: string): string {
+  const { corrupted, damageId, hasReadErrors } = damage
+  // A read error also shows as missing batches or blocks, which would hide the cause.
+  const causes = hasReadErrors ? corrupted.filter(({ what }) => what.startsWith(UNREADABLE)) : corrupted
+  const files = [...Map.groupBy(causes, ({ file }) => file)].map(([file, [first]]) => `${file}: ${first?.what}`)
+  const named = files.slice(0, NAMED_FILES_MAX)
+  if (files.length > named.length) named.push(`${files.length - named.length} more in the log`)
+  const sentences = [
+    `${name} cannot recover all of its data (${named.join('; ')}), and knows no other member to rebuild from.`,
+    'No file was changed.',
+  ]
+  if (hasReadErrors) sentences.push('A read error may pass: check the volume, and start again.')
+  if (mayHideMembers(damage)) sentences.push('If the cluster has other members, start with --join.')
+  sentences.push(
+    `To go on with the intact records, copy the data directory, start once with --accept-loss ${damageId} and restore a backup.`,
+  )
+  return sentences.join(' ')
+}
