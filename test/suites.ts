@@ -45,7 +45,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/system/scenarios/cluster/{attempts,auto-removal,clock-steps,disk-reserve,eviction,large-values,member-down,members,memory-budget,watching}.test.ts',
   // Other files that take more than about six seconds on two slow cores. The core's property tests stay quick.
   'test/system/scenarios/cluster/{actors,atomic,commands,event-ids,event-log,expired-removals,first-writes,formation}.test.ts',
-  'test/system/scenarios/cluster/{full-replica,handover,hints,one-write,pending-replacements,raised-w,reachability,reads-while-primaries-move}.test.ts',
+  'test/system/scenarios/cluster/{full-replica,handover,hints,one-write,pending-replacements,raised-w,reachability,reread,reads-while-primaries-move}.test.ts',
   'test/system/scenarios/cluster/{reserved-mode,settings,slow-members,tombstones,touch,watched-repairs}.test.ts',
   'test/system/scenarios/cluster/{snapshot-callers,transaction-contention,transaction-reads,transactions}.test.ts',
   'test/simulator/{faults,followers,partitions,shrink,values-on-disk}.test.ts',

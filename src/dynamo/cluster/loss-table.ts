@@ -102,6 +102,26 @@ export class LossTable {
     if (this.isDamaged) this.#deps.storage.setCatalog(REBUILDING, null)
   }
 
+  /** Whether files of this directory that were unreadable may hold the only copy of a key. */
+  get awaitsReread(): boolean {
+    const { storage } = this.#deps
+    return storage.catalogNames(DAMAGE).some((name) => storage.catalogText(name) === 'unreadable')
+  }
+
+  partitionsAwaitingReread(): ReadonlySet<PartitionId> {
+    const awaiting = this.open.filter(({ id }) => this.#deps.storage.catalogText(DAMAGE + id) === 'unreadable')
+    return new Set(awaiting.flatMap(partitionsOf))
+  }
+
+  /** Takes over the open losses that an earlier state of this directory knew, and which of them were its own. */
+  inherit(earlier: LossTable): void {
+    this.merge(earlier.open)
+    for (const { id } of this.open) {
+      const kind = earlier.#deps.storage.catalogText(DAMAGE + id)
+      if (kind !== undefined) this.#deps.storage.setCatalog(DAMAGE + id, Buffer.from(kind))
+    }
+  }
+
   /** Call once all files that were unreadable have been read whole, and their records are durable. */
   noteReadWhole(): void {
     const { storage } = this.#deps

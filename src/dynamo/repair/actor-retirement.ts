@@ -11,10 +11,13 @@ import { DotSet } from '../../core/causality/dot-set.ts'
 import { type ActorEpoch, NONE_RETIRED } from '../../core/causality/actor.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { retiredBy } from '../../core/membership/actor-epochs.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
 import type { AntiEntropy } from './anti-entropy.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 
 export interface ActorRetirementDeps extends SyncServiceDeps {
+  /** A lost partition may still get old writes back, so its clock must not claim them all. */
+  readonly losses?: { isLost(partition: PartitionId): boolean }
   readonly antiEntropy: Pick<AntiEntropy, 'hasSyncedWithAll'>
   /**
    * Which members have acknowledged the current epoch. `by-self` means that this node has, whether or not others have.
@@ -91,7 +94,7 @@ export class ActorRetirement {
     const last = closed < epochBounds.retired ? closed : epochBounds.retired
     if (last === NONE_RETIRED) return
     for (const partition of storage.partitions()) {
-      if (storage.clockOf(partition).retired >= last) continue
+      if (storage.clockOf(partition).retired >= last || this.#deps.losses?.isLost(partition)) continue
       const isCompleteReplica = ring.isPrimary(partition, self) && !replica.isBootstrapping(partition)
       if (isCompleteReplica) replica.sync.joinClock(partition, DotSet.retiredUpTo(last))
     }

@@ -30,6 +30,8 @@ import { TimeSlicer, WORK } from './throttle.ts'
 
 export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly clockBoundMs: number
+  /** A lost partition keeps its tombstones, except in caches, because quarantined files may be merged into it. */
+  readonly losses?: { isLost(partition: PartitionId): boolean }
   readonly hintHorizon?: HintHorizon
   /** Whether other nodes support this node's clock. If not, a version that seems expired may still be live. */
   readonly isClockConfirmed: () => boolean
@@ -46,6 +48,7 @@ interface PartitionPass {
   readonly due: DueLeaves
   /** Changes whenever a record that was waiting for the other primaries may be pruned further (`due-leaves.ts`). */
   readonly news: string
+  readonly isLost: boolean
   readonly criteria: Omit<PruneCriteria, 'mode'>
   /** The stricter bounds for buckets whose policy has `purgesAfterPull`. */
   readonly afterPull: Pick<PruneCriteria, 'stable' | 'expiredBeforeMs'>
@@ -186,10 +189,12 @@ export class TombstoneGc {
     invariant(stable.isSubsetOf(own), "every stable dot is in this replica's durable clock")
     invariant(pulled.stable.isSubsetOf(stable), 'waiting for pulls can only postpone a purge')
     const mayMark = this.#deps.mayMark()
+    const isLost = this.#deps.losses?.isLost(partition) ?? false
     const stableSets = [stable, pulled.stable].map((set) => encodeDotSet(set).toString('latin1'))
     return {
       due,
-      news: `${mayMark} ${pulled.untilMs} ${stableSets.join()}`,
+      isLost,
+      news: `${isLost} ${mayMark} ${pulled.untilMs} ${stableSets.join()}`,
       criteria: {
         stable,
         purgeBeforeMs: nowMs - skewMs,
@@ -295,7 +300,7 @@ export class TombstoneGc {
 
 function rulesOf(
   bucket: string,
-  { criteria, afterPull, clusterView, floorOf }: PartitionPass,
+  { criteria, afterPull, clusterView, floorOf, isLost }: PartitionPass,
   { hintHorizon, clockBoundMs }: TombstoneGcDeps,
 ): BucketRules {
   const { settings, version } = clusterView.settingsOf(bucket)
@@ -305,7 +310,7 @@ function rulesOf(
   const { stable, expiredBeforeMs } = policy.purgesAfterPull ? afterPull : criteria
   return {
     ...criteria,
-    stable,
+    stable: isLost && !settings.eviction ? DotSet.empty() : stable,
     expiredBeforeMs,
     heldFromMs: (hintHorizon?.heldFromMs(settings) ?? Infinity) - 2 * clockBoundMs,
     floor: held?.floor,

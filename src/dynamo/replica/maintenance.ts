@@ -87,7 +87,9 @@ export class Maintenance {
       for (const { bytes } of this.#storage.memtable.scan(partition, null))
         for (const { dot } of decodeRecord(bytes).versions) kept.add(dot)
       this.#storage.rebuild(partition, kept, ({ bytes, lsn }) => {
-        const record = unstrip(decodeRecord(bytes), this.#storage.clockFor(partition, lsn, before))
+        const clock = this.#storage.clockFor(partition, lsn, before)
+        // A sole member may have lost its actor epoch, and the old bound would then retire its new actors.
+        const record = unstrip(decodeRecord(bytes), this.#storage.recovery.isLossAccepted ? clock.open() : clock)
         return isEmptyRecord(record) ? null : splitRecord(record)
       })
       this.#indexes.forget(partition)

@@ -16,7 +16,7 @@ const LIST_BYTES_MAX = 4 << 20
 
 export type Reread =
   | { readonly type: 'intact'; readonly state: StorageState }
-  | { readonly type: 'unreadable' | 'damaged'; readonly what: string }
+  | { readonly type: 'damaged'; readonly what: string }
 
 /** The lists among these sorted names, oldest first. */
 export function rereadListsIn(names: readonly string[]): string[] {
@@ -66,13 +66,13 @@ export async function removeRereadLists(disk: Disk, lists: readonly string[]): P
 /** Recovers the files of a list, and changes nothing. */
 export async function reread(list: string, work: RecoveryWork): Promise<Reread> {
   try {
-    const { state, isNew, corrupted, hasReadErrors } = await recover({ ...work, disk: await viewOf(work.disk, list) })
+    const { state, isNew, corrupted } = await recover({ ...work, disk: await viewOf(work.disk, list) })
     const [first] = corrupted
-    if (first) return { type: hasReadErrors ? 'unreadable' : 'damaged', what: `${first.file}: ${first.what}` }
+    if (first) return { type: 'damaged', what: `${first.file}: ${first.what}` }
     return isNew ? { type: 'damaged', what: 'the files are missing' } : { type: 'intact', state }
   } catch (error) {
     if (!(error instanceof QuorateError)) reportIfBug(error)
-    return { type: 'unreadable', what: messageOf(error) }
+    return { type: 'damaged', what: messageOf(error) }
   }
 }
 

@@ -23,6 +23,8 @@ export class StorageState implements EntryTarget {
   readonly memtable: PackedMemtable
   readonly catalog: Map<string, Uint8Array> = new Map()
   readonly hints: HintStore
+  /** If set, recovery leaves out the records of the other partitions. */
+  loadsRecordsOf: ((partition: PartitionId) => boolean) | null = null
   readonly #clocks = new PartitionMap<DotSet>()
   readonly #atLoss = new ClocksAtLoss()
 
@@ -114,6 +116,7 @@ export class StorageState implements EntryTarget {
       const clock = this.clockOf(partition)
       for (const dot of received) clock.add(dot)
     }
+    if (this.loadsRecordsOf?.(partition) === false) return
     if (record === null) {
       this.memtable.remove(partition, bucket, key)
       return

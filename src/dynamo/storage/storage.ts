@@ -36,6 +36,7 @@ import type { Memtable, MemtableEntry } from './memtable.ts'
 import { MeteredDisk } from './metered-disk.ts'
 import { recover, type Recovered } from './recovery.ts'
 import { cleanUp } from './recovery-cleanup.ts'
+import { rereadListsIn } from './reread-lists.ts'
 import { Capacity } from './capacity.ts'
 import { type FileWriters, PENDING_BYTES_MAX, StorageSpace } from './storage-space.ts'
 import { StorageState } from './storage-state.ts'
@@ -96,6 +97,8 @@ export interface RecoveryReport extends Pick<Recovered, 'isNew' | 'wasClean' | '
   readonly tornBytes: number
   /** The storage has the only copy, and the operator has agreed to start without what `corrupted` has cost. */
   readonly isLossAccepted: boolean
+  /** The lists of quarantined files that can be read again, oldest first. */
+  readonly rereadLists: readonly string[]
   readonly keys: number
   readonly hints: number
   readonly elapsedMs: number
@@ -212,6 +215,7 @@ export class Storage {
       corrupted,
       tornBytes,
       hasReadErrors,
+      rereadLists: rereadListsIn([...disk.sizes().keys()].sort()),
       isLossAccepted: decision === 'accept-loss',
       keys: state.memtable.totalKeys,
       hints: state.hints.count,
@@ -271,21 +275,27 @@ export class Storage {
   }
 
   static #inMemory(options: StorageOptions, state: StorageState): Storage {
+    const storage = Storage.ofState(options, state)
+    storage.#capacity.begin()
+    return storage
+  }
+
+  /** An in-memory storage with this state. It runs no background work, and need not be closed. */
+  static ofState(options: StorageOptions, state: StorageState): Storage {
     const { identity } = newKeys(options.random)
     const report = {
       isNew: true,
       wasClean: true,
       corrupted: [],
       hasReadErrors: false,
+      rereadLists: [],
       isLossAccepted: false,
       tornBytes: 0,
       keys: 0,
       hints: 0,
       elapsedMs: 0,
     }
-    const storage = new Storage(options, identity, state, report, memoryBudget(options, state), null)
-    storage.#capacity.begin()
-    return storage
+    return new Storage(options, identity, state, report, memoryBudget(options, state), null)
   }
 
   #openValues(directory: MeteredDisk, disk: DiskBudget, wal: WriteAheadLog, limits: ValueLimits): void {

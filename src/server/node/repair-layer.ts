@@ -56,6 +56,7 @@ export function buildRepairLayer(
     indexes,
     reported: new ReportedClocks(),
     floors: below.floors,
+    losses: below.losses,
     setAside: below.setAside,
   }
 

@@ -15,6 +15,7 @@ import { Storage } from '../../dynamo/storage/storage.ts'
 import { decideOnDamage } from './damaged-start.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
+import { rereadQuarantined } from './reread.ts'
 
 export interface StorageLayer {
   readonly storage: Storage
@@ -80,15 +81,19 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     peakTimeMs: () => lifecycle.steadyTime.peakMs,
     isClockOff: () => lifecycle.clockWatch.isOff,
   })
-  const { corrupted } = storage.recovery
+  const { corrupted, isLossAccepted, rereadLists } = storage.recovery
   if (corrupted.length > 0) {
     logger.error(
       { damaged: corrupted },
-      'stored data is corrupt; the files are quarantined and all partitions will be rebuilt from peers',
+      isLossAccepted
+        ? 'stored data is corrupt and its loss is accepted; the files are quarantined. Restore a backup'
+        : 'stored data is corrupt; the files are quarantined and all partitions will be rebuilt from peers',
     )
-    losses.noteDamage(storage.recovery.isLossAccepted ? 'accepted' : 'final')
+    const kind = rereadLists.length > 0 ? 'unreadable' : 'final'
+    losses.noteDamage(isLossAccepted ? 'accepted' : kind)
     await replica.maintenance.rebuildAfterCorruption(rebuildIdOf(identity))
   }
+  await rereadQuarantined({ storage, losses, bootstrap }, options)
   const writes = new WritesInProgress()
   return {
     storage,

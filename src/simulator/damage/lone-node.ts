@@ -98,7 +98,8 @@ class LoneRun {
     for (const [key, value] of this.#values) {
       const read = await this.#cluster.time.runToCompletion(this.#node.coordinator.get({ ...REQUEST, key }))
       const versions = read.type === 'found' ? read.versions : []
-      if (!versions.some(({ content }) => content && Buffer.from(value).equals(content.bytes))) return `answers ${read.type} without the latest value of ${key}`
+      if (!versions.some(({ content }) => content && Buffer.from(value).equals(content.bytes)))
+        return `answers ${read.type} without the latest value of ${key}`
     }
     return null
   }

@@ -11,6 +11,7 @@ import type { SeededRandom } from '../seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { wait } from '../virtual-clock.ts'
 import { tally, type World } from '../world.ts'
+import { runLoneNode } from './lone-node.ts'
 import { damagePlanOf } from './plan.ts'
 
 const KEYS_PER_BUCKET = 6
@@ -37,7 +38,10 @@ export async function runDamageSeed(seed: number, options: RunOptions = {}): Pro
       run = new DamageRun(stage.world)
       return stage.world.cluster.time.runToCompletion(run.work(stage), END_MS)
     },
-    afterwards: async ({ world }) => run && world.cluster.time.runToCompletion(run.judge(), END_MS),
+    afterwards: async ({ world }) => {
+      if (run) await world.cluster.time.runToCompletion(run.judge(), END_MS)
+      for (const violation of (await runLoneNode(seed)).violations) world.violations.add('G13', violation)
+    },
   })
   return { ...result, operationCount: run?.reads ?? 0 }
 }
