@@ -62,6 +62,8 @@ export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps, ExpiryReco
   /** How long to wait for links to come up before reporting that a quorum is unreachable. */
   readonly reachGraceMs: number
   readonly featureLevels: FeatureSupport
+  /** Whether the key may have a value in damaged files, which a later start may recover. */
+  readonly mayHaveLost?: (bucket: string, key: string) => boolean
 }
 
 export class KeyCoordinator {
@@ -213,7 +215,8 @@ export class KeyCoordinator {
 
     const context = given ?? contextOf(found.keyState)
     const superseded = countSuperseded(found.keyState, visible, context)
-    const needsTombstone = superseded > 0 || mayCoverUnread(plan, found.keyState, visible, context)
+    const mayBeHidden = visible.length === 0 && deps.mayHaveLost?.(options.bucket, options.key) === true
+    const needsTombstone = superseded > 0 || mayBeHidden || mayCoverUnread(plan, found.keyState, visible, context)
     if (needsTombstone) {
       const draft = { content: null, context, token: null, arrivedAt, lifetimeMs: null, read: found }
       const written = await writeNewVersion(deps, reach, { plan, explanation }, draft)

@@ -5,6 +5,7 @@ import { isReading, type StepResult } from '../../core/atomic/steps.ts'
 import type { Call, Method, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
 import type {
   Committed,
+  DeleteOptions,
   ExecuteOptions,
   Failure,
   GetOptions,
@@ -23,9 +24,17 @@ export function reportPossibleLoss(call: Call, at: number, outcome: Outcome, may
       const { key, trustsAbsence } = call.options as GetOptions
       return !trustsAbsence && mayBeLost(call.items?.[at]?.key ?? key) ? possibleLoss(outcome) : outcome
     }
+    case 'deleted': {
+      // A delete that has stored nothing would not keep the key from returning with its files.
+      const { key } = call.options as DeleteOptions
+      return outcome.version === null && outcome.context === null && mayBeLost(call.items?.[at]?.key ?? key)
+        ? possibleLoss(outcome)
+        : outcome
+    }
     case 'executed': {
       const { key, steps } = call.options as ExecuteOptions
-      const isMiss = steps.some(({ op }) => op === 'get' || op === 'touch') && outcome.results.every(staysAbsent)
+      const isMiss =
+        steps.some(({ op }) => op === 'get' || op === 'touch' || op === 'delete') && outcome.results.every(staysAbsent)
       return isMiss && mayBeLost(key) ? possibleLoss((outcome as Executed).diagnostics) : outcome
     }
     case 'aborted': {

@@ -110,6 +110,8 @@ export function buildDataPlane(
     clockBoundMs: timings.clockBoundMs,
     hedgeMs: timings.hedgeMs,
     reachGraceMs: timings.reachGraceMs,
+    mayHaveLost: (bucket, key) =>
+      below.losses.hasLostPartitions && below.losses.mayHaveLost(clusterView(), bucket, key),
     readAllRate: options.repairOptions.readAllRate,
     readRepair: options.repairOptions.readRepair,
     onReadRepair: () => {

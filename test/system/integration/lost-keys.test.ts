@@ -81,7 +81,7 @@ test('a Redis read of a lost key fails alone, in a pipeline, a transaction and a
   const reads = ['GET victim', 'EXISTS victim', 'HGET victim f', 'MGET kept victim', 'GETDEL victim']
   for (const read of [...reads, `${script} 1 victim`, `${script} 2 victim kept`])
     expect(await redis.pipeline(read), read).toEqual([lost])
-  expect(await redis.pipeline('DEL a', 'DEL a', 'GET a', 'SET a 1', 'GET a')).toEqual([':0', ':0', lost, '+OK', '$1'])
+  expect(await redis.pipeline('DEL a', 'DEL a', 'GET a', 'SET a 1', 'GET a')).toEqual([lost, lost, lost, '+OK', '$1'])
   expect((await redis.pipeline('MULTI', 'GET b', 'SET b 1', 'GET b', 'EXEC')).at(-1)).toEqual(['*3', lost, '+OK', '$1'])
   expect(await redis.pipeline('HSET h f 1', 'INCR i', 'SET n 1 NX')).toEqual([':1', ':1', '+OK'])
   expect(await redis.pipeline('SELECT 1', 'GET victim', 'GET kept')).toEqual(['+OK', lost, '$text'])

@@ -56,7 +56,9 @@ test.each(['siblings', 'lww', 'atomic'] as const)('the delete of a hidden key la
   await startUnreadable(cluster, [cluster.first])
   const outcome = await cluster.delete(key)
   await cluster.restart(cluster.first)
-  expect(['deleted not-found', 'value-lost old']).toContain(`${outcome} ${await cluster.get(key)}`)
+  expect([outcome, await cluster.get(key)]).toEqual(
+    conflict === 'atomic' ? ['value-lost', 'old'] : ['deleted', 'not-found'],
+  )
 })
 
 test('the unreadable files replace the outdated records that survived', async () => {
