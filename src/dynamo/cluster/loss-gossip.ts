@@ -1,7 +1,7 @@
 // Spreads the loss table (`loss-table.ts`), and which members are rebuilding after damage. A cluster that has never had
 // damage sends nothing.
 //
-// A node sends its whole table to each peer that becomes reachable, ahead of its replies on that link. So a coordinator
+// A node sends its whole table to each peer that links, ahead of its replies on that link. So a coordinator
 // that was away, or is new, learns of a loss before it can read a lost partition.
 
 import { reportIfBug } from '../../errors.ts'
@@ -33,7 +33,7 @@ export class LossGossip {
   /** The storage identity of each peer that has said that it is rebuilding after damage. */
   readonly damaged: Map<string, string> = new Map()
   readonly #deps: LossGossipDeps
-  /** The latest delivery to each peer since it became reachable, unless that has failed. */
+  /** The latest delivery to each peer on its current link, unless that has failed. */
   readonly #deliveries = new Map<string, Delivery>()
 
   constructor(deps: LossGossipDeps) {
@@ -53,7 +53,10 @@ export class LossGossip {
     if (this.#hasNews) void this.#tellAll()
   }
 
-  /** Makes the table durable here and on the reachable peers. Resolves with whether all of them have stored it. */
+  /**
+   * Makes the table durable here and on the linked peers, and resolves with whether all of them have stored it. A silent
+   * peer counts until its link closes, because it could resume reading on that link without being told.
+   */
   async spread(): Promise<boolean> {
     const { storage } = this.#deps
     await storage.synced(storage.lastLsn)
@@ -68,9 +71,7 @@ export class LossGossip {
   }
 
   #tellAll(): Promise<boolean[]> {
-    const { linked, peers } = this.#deps
-    const reachable = linked().filter((member) => peers.reachable(member))
-    return Promise.all(reachable.map((member) => this.#tell(member)))
+    return Promise.all(this.#deps.linked().map((member) => this.#tell(member)))
   }
 
   async #tell(member: string): Promise<boolean> {

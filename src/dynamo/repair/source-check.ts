@@ -5,7 +5,7 @@
 // then pass for an intact source. So every bootstrapping node checks while it knows of damage. Nor do the results of
 // syncs suffice, because a partition that has lost all its records is never synced.
 //
-// Invariant: the first replica that completes a lost partition has stored the loss on all members that it reaches.
+// Invariant: the first replica that completes a lost partition has stored the loss on all members that are linked to it.
 
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
@@ -80,7 +80,7 @@ export class SourceCheck {
     if (!isRebuilding && lossGossip.damaged.get(peer) === answer.storage) lossGossip.damaged.delete(peer)
   }
 
-  /** Resolves with false if a reachable member has not stored the losses, so that no partition may complete yet. */
+  /** Resolves with false if a linked member has not stored the losses, so that no partition may complete yet. */
   async recordLosses(wasComplete: WasComplete): Promise<boolean> {
     const { clusterView, losses, lossGossip } = this.#deps
     const { ring, storageOf } = clusterView()
