@@ -162,7 +162,8 @@ export class MirrorTarget {
       const deletions: Deletion[] = []
       for await (const group of readInGroups(open, store)) {
         for (const [key, found] of group) {
-          if (!found.ok && found.code === 'value-lost') deletions.push({ key })
+          if (!found.ok && found.problem?.['absent'] === true) this.#count(key, 'unchanged')
+          else if (!found.ok && found.code === 'value-lost') deletions.push({ key })
           else if (!found.ok) fail(key, found)
           else if (found.values.length > 0) deletions.push({ key, etag: found.etag })
           else this.#count(key, 'unchanged')
