@@ -1,6 +1,6 @@
 // The calls on whole buckets: creating, showing, listing, clearing and deleting them.
 
-import { beforeWrite, checkFlag, checkName, checkOptions, shown } from './arguments.ts'
+import { beforeWrite, checkFlag, checkName, checkOptions, invalid, shown } from './arguments.ts'
 import type { Call } from './call.ts'
 import { ConflictError, isConflict, QuorateError } from './errors.ts'
 import { bucketPath, type HttpRequest } from './http.ts'
@@ -120,6 +120,9 @@ export async function clearBucket(
 
 function splitQuery(given: DeleteBucketOptions): { readonly query: string; readonly options: WaitOptions } {
   checkOptions(given, ['withoutAbsent', ...WAIT])
+  // A pattern, a set of keys or a listing has no enumerable properties, so it would pass for empty options.
+  if (given instanceof RegExp || Symbol.iterator in given || Symbol.asyncIterator in given)
+    throw invalid('clear and deleteBucket drop all keys, and take no keys or pattern; use deleteMany for some keys')
   const { withoutAbsent = false, ...options } = given
   checkFlag('withoutAbsent', withoutAbsent)
   return { query: withoutAbsent ? '?withoutAbsent=true' : '', options }

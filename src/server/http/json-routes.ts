@@ -15,6 +15,7 @@ import type {
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Permission } from '../service/scopes.ts'
 import { COMMON_PROBLEMS, problemDocs, type ResponseDoc } from './docs.ts'
+import { refuseNarrowing } from './narrowing.ts'
 import type { ProblemCode } from './problems.ts'
 
 type Options<Shape extends RouteGenericInterface> = RouteOptions<Server, IncomingMessage, ServerResponse, Shape>
@@ -27,6 +28,8 @@ export interface JsonRoute<Shape extends RouteGenericInterface>
   readonly summary: string
   readonly permission: Permission
   readonly permissionWithoutChange?: Permission
+  /** Marks a route that cannot be undone. It is the advice for a request that asks for a part or a trial of it. */
+  readonly ifNarrowed?: string
   /** The success response. Its status is 204 if it has no body, and otherwise 200. */
   readonly answer: ResponseDoc
   /** Further problem codes, besides those of every route and those for a malformed query or body. */
@@ -50,15 +53,17 @@ const BODY_PROBLEMS: readonly ProblemCode[] = [
 export function jsonRoutes(app: FastifyInstance, tag: string): AddRoute {
   const add = (method: HTTPMethods, url: string, route: JsonRoute<RouteGenericInterface>): void => {
     const { permission, permissionWithoutChange, answer, problems = [], handler, ...rest } = route
-    const { preValidation, exposeHeadRoute, ...schema } = rest
+    const { preValidation, exposeHeadRoute, ifNarrowed, ...schema } = rest
     const checksQuery = schema.querystring !== undefined || schema.body !== undefined
     const implied = [...(checksQuery ? ['bad-query' as const] : []), ...(schema.body ? BODY_PROBLEMS : [])]
+    if (ifNarrowed !== undefined) implied.push('bad-query', 'bad-body')
     const response = {
       [answer.type === 'null' ? 204 : 200]: answer,
-      ...problemDocs(...COMMON_PROBLEMS, ...implied, ...problems),
+      ...problemDocs(...COMMON_PROBLEMS, ...new Set(implied), ...problems),
     }
     const config = { permission, ...(permissionWithoutChange && { permissionWithoutChange }) }
-    const options = { ...(preValidation && { preValidation }), ...(exposeHeadRoute === false && { exposeHeadRoute }) }
+    const checks = [ifNarrowed === undefined ? [] : refuseNarrowing(schema, ifNarrowed), preValidation ?? []].flat()
+    const options = { preValidation: checks, ...(exposeHeadRoute === false && { exposeHeadRoute }) }
     app.route({
       method,
       url,

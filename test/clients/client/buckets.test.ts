@@ -47,6 +47,16 @@ test('clear drops the keys and keeps the settings', async () => {
   await expect(bucket.clear({ w: 1 } as never)).rejects.toThrow("unknown option 'w'")
 })
 
+test('clear and deleteBucket refuse whatever would select only some keys', async () => {
+  const bucket = db.bucket('narrowed')
+  await bucket.set('a', 1)
+  for (const part of ['b', { prefix: 'b' }, { dryRun: true }, [], ['b'], new Set('b'), /b/, bucket.keys()]) {
+    await expect(bucket.clear(part as never)).rejects.toThrow(/option|take no keys/)
+    await expect(db.deleteBucket('narrowed', part as never)).rejects.toThrow(/option|take no keys/)
+  }
+  expect(await bucket.has('a')).toBe(true)
+})
+
 describe('settings', () => {
   test('take the spellings of the command line', async () => {
     const given = { preset: 'Cache', ttl: '10m', 'max-bytes': '1MiB', local_cache_ms: '1s', sloppy: 'no', n: '1' }

@@ -45,6 +45,8 @@ const CONDITIONS = Type.Object({
 /** What deleting and clearing a bucket have in common. */
 const DROPPING = {
   permission: 'admin',
+  ifNarrowed:
+    'it always drops all keys of the bucket. To drop only some, list them with GET /v1/kv/{bucket}?prefix=P and delete each',
   params: BucketPath,
   querystring: Type.Object({
     withoutAbsent: flagParameter(

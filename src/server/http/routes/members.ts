@@ -60,9 +60,13 @@ interface OfMember {
   Params: { readonly member: string }
 }
 
-const CHANGING = {
+const PLANNING = {
   permission: 'admin',
   answer: jsonDoc('The partition replicas that move, in total and by member.', MemberPlanJson),
+} as const
+const CHANGING = {
+  ...PLANNING,
+  ifNarrowed: 'it always makes the whole change. To preview a change, use POST /v1/cluster/plan',
 } as const
 
 export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
@@ -101,7 +105,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
 
   const route = jsonRoutes(app, 'cluster')
   route<{ Body: Static<typeof planBody> }>('POST', '/v1/cluster/plan', {
-    ...CHANGING,
+    ...PLANNING,
     operationId: 'planMembers',
     summary: 'Previews membership changes without applying them',
     problems: ['unknown-member', 'member-exists'],
@@ -173,6 +177,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
   })
   route<OfMember>('DELETE', '/v1/cluster/members/:member/replace', {
     permission: 'admin',
+    ifNarrowed: 'it always withdraws the replacement. To see the change in progress, use GET /v1/cluster',
     operationId: 'cancelReplacement',
     summary: 'Withdraws a replacement that has not begun to move data',
     description:

@@ -1,0 +1,41 @@
+// Refuses a request that asks for only a part, or a trial, of a step that cannot be undone. Unknown parameters are
+// usually ignored, but ignoring `?prefix=` or `?dryRun=true` here would destroy what the sender meant to keep.
+
+import type { FastifySchema, preValidationHookHandler } from 'fastify'
+import { Refusal } from './problems.ts'
+import type { RequestSchema } from './schema-mismatch.ts'
+import { quoted } from './wording.ts'
+
+const NARROWING = /^(?:prefix|start|end|keys?|match|pattern|filter|limit|dryrun)$/
+
+/** `advice` says what the route does, and what to use instead. A route honours the parameters in its schema. */
+export function refuseNarrowing(schema: FastifySchema, advice: string): preValidationHookHandler {
+  const honoured = Object.keys((schema.querystring as RequestSchema | undefined)?.properties ?? {})
+  const detailOf = (what: string): string => `this route does not take ${what}, so nothing was changed; ${advice}`
+
+  const refusalOfQuery = (query: object): Refusal | undefined => {
+    const parameter = Object.keys(query).find((name) => isNarrowing(name) && !honoured.includes(name))
+    if (parameter === undefined) return undefined
+    return new Refusal('bad-query', detailOf(`the query parameter ${quoted(parameter)}`), { fields: { parameter } })
+  }
+  const refusalOfBody = (body: unknown): Refusal | undefined => {
+    // Some libraries encode an empty object as an empty list.
+    if (Array.isArray(body) && body.length > 0) return new Refusal('bad-body', detailOf('a list in the body'))
+    const field = namesIn(body).find(isNarrowing)
+    if (field === undefined) return undefined
+    return new Refusal('bad-body', detailOf(`the field ${quoted(field)}`))
+  }
+  return ({ query, body }, _reply, done) => done(refusalOfQuery(query as object) ?? refusalOfBody(body))
+}
+
+/** Ignores case and word separators. Each part of a name such as `keys[0]` or `where[prefix]` counts. */
+function isNarrowing(name: string): boolean {
+  const parts = name.toLowerCase().split('[')
+  return parts.some((part) => NARROWING.test(part.replace(/[^a-z0-9]/g, '')))
+}
+
+/** The names at every depth, which `JSON_BODY_LIMITS` bounds. */
+function namesIn(json: unknown): string[] {
+  if (typeof json !== 'object' || json === null) return []
+  return [...Object.keys(json), ...Object.values(json).flatMap(namesIn)]
+}
