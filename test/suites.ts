@@ -18,7 +18,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/clients/adapters/{bucket-creation,keyv,session,unstorage}.test.ts',
   'test/tooling/bench/requests.test.ts',
   'test/system/examples.test.ts',
-  'test/server/resp/{clients,cluster,collections,differential,first-use,flush,large-values,libraries,scripts,security,several-keys,small-heap,together.property}.test.ts',
+  'test/server/resp/{clients,cluster,collections,differential,first-use,flush,flush-cache,large-values,libraries,scripts,security,several-keys,small-heap,together.property}.test.ts',
   'test/tooling/deploy/{image,monitoring,nginx}.test.ts',
   'test/clients/console/{cluster,data,editor,processes}.test.ts',
   'test/clients/client/{applications,atomic,buckets,calls,codecs,dispatcher-failover,failover,routing}.test.ts',

@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { deserialize, serialize } from 'node:v8'
-import type { Client, Codec } from '../client/index.ts'
+import type { Bucket, Client, Codec } from '../client/index.ts'
 import { type BucketNeeds, Connection, type ConnectionOptions, ttlOf } from './connection.ts'
 import { forEachListed } from './in-groups.ts'
 import { isHashed, storedKey, storedPrefix } from './stored-keys.ts'
@@ -88,18 +88,37 @@ export class KeySpace {
   async *keys(prefix: string): AsyncGenerator<string, void> {
     const bucket = await this.#connection.forReads()
     for await (const stored of bucket.keys({ prefix: storedPrefix(prefix) })) {
-      const key = isHashed(stored) ? ((await bucket.get(stored)) as KeyedValue | undefined)?.[0] : stored
+      const key = await keyOf(bucket, stored)
       if (key?.startsWith(prefix)) yield key
     }
   }
 
   async clear(prefix: string): Promise<void> {
-    await forEachListed(this.keys(prefix), (key) => this.delete(key))
+    const bucket = await this.#connection.forReads()
+    const { eviction } = await this.client.bucketSettings(bucket.name)
+    if (!eviction) return forEachListed(this.keys(prefix), (key) => this.delete(key))
+    await this.#clearCache(bucket, prefix)
+    // A delete waits only for W replicas, and the second listing waits for the others.
+    await this.#clearCache(bucket, prefix)
+  }
+
+  /** Any replica of a cache may answer a read alone, and hold keys that the others have evicted. */
+  #clearCache(bucket: Bucket<unknown>, prefix: string): Promise<void> {
+    return forEachListed(bucket.keys({ prefix: storedPrefix(prefix), salvage: true }), async (stored) => {
+      const key = await keyOf(bucket, stored)
+      // A hashed key that reads as a miss may have the prefix, and counts as evicted if it has not.
+      if (key === undefined || key.startsWith(prefix)) await this.#connection.write((handle) => handle.delete(stored))
+    })
   }
 
   close(): Promise<void> {
     return this.#connection.close()
   }
+}
+
+/** Undefined for a hashed key that has no value. */
+async function keyOf(bucket: Bucket<unknown>, stored: string): Promise<string | undefined> {
+  return isHashed(stored) ? ((await bucket.get(stored)) as KeyedValue | undefined)?.[0] : stored
 }
 
 function entryOf(stored: string, content: unknown): KeyedValue {

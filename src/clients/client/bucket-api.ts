@@ -14,6 +14,7 @@ import type {
   Duration,
   Entry,
   GetOptions,
+  KeysOptions,
   ListedEntry,
   ListOptions,
   LockOptions,
@@ -134,7 +135,7 @@ export interface Bucket<T> {
   /** Removes fields in a `map` bucket. A concurrent `setFields` wins. */
   removeFields(key: string, fields: Names, options?: RemoveOptions): Promise<ChangeResult>
   /** Lists keys, in no useful order unless `order` is given. A listing is not a snapshot. */
-  keys(options?: ListOptions): AsyncIterableIterator<string>
+  keys(options?: KeysOptions): AsyncIterableIterator<string>
   entries(options?: ListOptions): AsyncIterableIterator<ListedEntry<T>>
   /** Returns one page of entries, and the cursor of the next. */
   page(options?: PageOptions): Promise<Page<T>>

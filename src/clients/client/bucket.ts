@@ -50,6 +50,7 @@ import type {
   Duration,
   Entry,
   GetOptions,
+  KeysOptions,
   ListedEntry,
   ListOptions,
   LockOptions,
@@ -373,8 +374,8 @@ export class BucketHandle<T> implements Bucket<T> {
     return this.#update(key, options, REMOVE, () => ({ remove: namesOf('the fields', fields) }))
   }
 
-  async *keys(options: ListOptions = {}): AsyncIterableIterator<string> {
-    const listing = this.#listOptions(options, LIST)
+  async *keys(options: KeysOptions = {}): AsyncIterableIterator<string> {
+    const listing = this.#listOptions(options, [...LIST, 'salvage'])
     let wanted = listing.limit ?? Infinity
     for await (const { keys } of pages(this.#session, this.name, listing, false, () => wanted)) {
       wanted -= keys.length
@@ -490,7 +491,7 @@ export class BucketHandle<T> implements Bucket<T> {
     this.#values.checkIncrement(key, values)
   }
 
-  #listOptions(options: PageOptions, known: readonly string[]): PageOptions {
+  #listOptions(options: PageOptions, known: readonly string[]): PageOptions & KeysOptions {
     checkOptions(options, known)
     checkQuorum(options)
     const { limit = Infinity } = options

@@ -4,15 +4,15 @@
 // key order the records are adjacent, and the listing continues beyond their range. In hash order they are scattered, and a
 // page gets extra room in proportion to the records in the one before.
 
-import { checkName, invalid, shown } from './arguments.ts'
-import { AbortError, ConflictError } from './errors.ts'
+import { checkFlag, checkName, invalid, shown } from './arguments.ts'
+import { AbortError, ConflictError, UnavailableError } from './errors.ts'
 import { HiddenRecords } from './hidden-records.ts'
 import { type HttpRequest, queryText } from './http.ts'
 import { isRecord, type StoredSibling } from './operations.ts'
 import type { Session } from './session.ts'
 import { nodeTimeoutMs, siblingsIn } from './single-request.ts'
 import { AFTER_RECORDS, RECORD_PREFIX } from './transaction-record.ts'
-import type { ListOptions, PageOptions } from './types.ts'
+import type { KeysOptions, ListOptions, PageOptions } from './types.ts'
 
 const PAGE_SIZE_MAX = 1000
 /** The extra room in a page for each record in the previous one. */
@@ -38,7 +38,7 @@ type Position = Pick<ListOptions, 'start' | 'end'> & { readonly cursor: string |
 export async function* pages(
   session: Session,
   bucket: string,
-  options: PageOptions,
+  options: PageOptions & KeysOptions,
   withValues: boolean,
   wanted: () => number,
 ): AsyncGenerator<ListedPage> {
@@ -73,8 +73,9 @@ export async function* pages(
   }
 }
 
-function checkListing(options: PageOptions): void {
+function checkListing(options: PageOptions & KeysOptions): void {
   const { order, start, end } = options
+  checkFlag('salvage', options.salvage)
   for (const name of ['prefix', 'start', 'end'] as const)
     if (options[name] !== undefined) checkName(name, options[name])
   if (order !== 'asc' && order !== 'desc' && (order !== undefined || (start ?? end) !== undefined))
@@ -87,17 +88,20 @@ function checkListing(options: PageOptions): void {
 async function readPage(
   session: Session,
   bucket: string,
-  options: PageOptions,
+  options: PageOptions & KeysOptions,
   { start, end, limit, cursor, values }: Position & { readonly limit: number; readonly values: true | undefined },
 ): Promise<ListedPage> {
   const { prefix, order, r } = options
-  const path = `/v1/kv/${encodeURIComponent(bucket)}${queryText({ prefix, order, start, end, limit, cursor, values })}`
+  const query = { prefix, order, start, end, limit, cursor, values, salvage: options.salvage || undefined }
+  const path = `/v1/kv/${encodeURIComponent(bucket)}${queryText(query)}`
   const request = (timeoutMs: number): HttpRequest => {
     const headers = { 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)), ...(r && { 'quorate-r': String(r) }) }
     return { method: 'GET', path, headers }
   }
   const describe = (): string => describeListing(bucket)
   const page = await session.call(describe, false, options, (call) => session.json(call, request))
+  if (page['partial'] === true)
+    throw new UnavailableError('quorum-not-met', `${describe()} failed: no replica of some keys answered; retry`)
   return {
     keys: Array.isArray(page['keys']) ? page['keys'].map(String) : [],
     items: itemsOf(page['items']),

@@ -151,6 +151,11 @@ export interface ListOptions extends CallOptions {
   readonly end?: string | undefined
 }
 
+export interface KeysOptions extends ListOptions {
+  /** Lists what any reachable replica holds, which may be stale. It fails if some keys have no replica in reach. */
+  readonly salvage?: boolean | undefined
+}
+
 export interface PageOptions extends ListOptions {
   /** The most entries of the page. Default: 100. */
   readonly limit?: number | undefined

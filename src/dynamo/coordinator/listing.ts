@@ -4,6 +4,9 @@
 // A caller that needs only the number of keys lets the replicas count each partition. Only the partitions on which they
 // disagree are then listed, so the number is the one that a listing would give.
 //
+// The replicas of a cache evict on their own, and each may answer a read alone. So a salvage listing of a cache has every
+// key for which any reachable replica could return a value. A flush relies on that.
+//
 // Invariant: a key that was acknowledged before the first page and stays live is listed exactly once. The cursor is a
 // position in that order, so membership changes do not move it.
 
@@ -21,7 +24,7 @@ import { ListingCursors, offsetOf, positionAt } from './listing-cursor.ts'
 import type { GetOptions, GetOutcome, ListOptions, ListOutcome, Page } from './operations.ts'
 import { planFor } from './plan.ts'
 import { read } from './reading.ts'
-import { salvage } from './salvage.ts'
+import { mayHoldValue, salvage } from './salvage.ts'
 import { partitionAt, startOf } from './scan-order.ts'
 import { type Candidate, type ScanDeps, type Scanned, type ScanPlan, ScanRound, type ScanScope } from './scan-round.ts'
 import { recordsPerPartition, spanToCount, spanToList } from './scan-span.ts'
@@ -170,6 +173,9 @@ class Listing {
   readonly #plan: ScanPlan
   readonly #limit: number
   readonly #mayCount: boolean
+  readonly #isSalvageOfCache: boolean
+  /** Whether expired values count, because the cache serves them as stale. */
+  readonly #listsStale: boolean
   readonly #deadlineAt: number
   #turnBeganAt: number
 
@@ -179,6 +185,9 @@ class Listing {
     this.#plan = plan
     this.#limit = limit
     this.#mayCount = mayCount === true && !plan.isSalvage && plan.question.range === undefined
+    const { eviction, staleWhileRevalidateSeconds } = plan.view.settingsOf(plan.question.bucket).settings
+    this.#isSalvageOfCache = plan.isSalvage && eviction
+    this.#listsStale = this.#isSalvageOfCache && staleWhileRevalidateSeconds > 0
     this.#turnBeganAt = deps.clock.monotonic()
     this.#deadlineAt = this.#turnBeganAt + timeoutMs
   }
@@ -257,7 +266,7 @@ class Listing {
 
   /** Adds the live keys of a round to the page. Returns null if another round can follow. */
   async #add({ candidates, end, acknowledged }: Scanned): Promise<ListingStop | null> {
-    const pending = candidates.filter(({ isLive }) => isLive !== false)
+    const pending = candidates.filter(({ isLive }) => isLive !== false || this.#listsStale)
     while (pending.length > 0) {
       if (this.#room === 0) return { type: 'page-full' }
       const next = pending.splice(0, this.#room)
@@ -288,7 +297,12 @@ class Listing {
     return this.#limit - this.keys.length
   }
 
-  async #livenessOf({ key, isLive }: Candidate): Promise<Liveness> {
+  async #livenessOf({ key, isLive, isLiveAnywhere }: Candidate): Promise<Liveness> {
+    if (this.#isSalvageOfCache) {
+      if (isLiveAnywhere) return 'live'
+      // A scan does not tell an expired value from a tombstone.
+      return this.#listsStale ? this.#readLiveness(key) : 'absent'
+    }
     if (isLive === null) return this.#readLiveness(key)
     return isLive ? 'live' : 'absent'
   }
@@ -306,6 +320,7 @@ class Listing {
     }
     const plan = planFor(view, { bucket, key, r: required, sloppy: false, timeoutMs }, clock.monotonic())
     if ('badQuorum' in plan) return 'unknown'
+    if (this.#listsStale) return (await mayHoldValue(this.#deps, plan)) ? 'live' : 'absent'
     if (isSalvage) {
       const { type } = await salvage(this.#deps, plan)
       return type === 'not-found' ? 'absent' : 'live'

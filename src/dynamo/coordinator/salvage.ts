@@ -31,6 +31,14 @@ export async function salvage(deps: ReadingDeps, plan: KeyPlan): Promise<GetOutc
   return isValueLost(found) ? { type: 'value-lost', receipt: readReceipt(plan, found) } : answerOf(plan, found)
 }
 
+/** Whether a reachable primary replica may hold a value of the key, even one that has expired or is superseded. */
+export async function mayHoldValue(deps: ReadingDeps, plan: KeyPlan): Promise<boolean> {
+  const reachable = plan.primaries.filter((member) => deps.replicas.reachable(member))
+  const states = statesIn(await readEach(deps, plan, reachable))
+  if (states.length < reachable.length) return true
+  return states.some(({ versions }) => versions.some(({ content }) => content !== null))
+}
+
 function statesIn(answers: ReadonlyMap<string, ReadAnswer>): KeyState[] {
   return [...answers.values()].flatMap((one) => (one.type === 'answered' ? [one.keyState ?? EMPTY_KEY_STATE] : []))
 }

@@ -58,6 +58,8 @@ export interface ScanScope {
 export interface Candidate extends ListPosition {
   /** Null if the replicas disagree. */
   isLive: boolean | null
+  /** Whether some replica holds a live value. */
+  isLiveAnywhere: boolean
 }
 
 export interface Scanned {
@@ -251,9 +253,11 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
       if (tally === undefined) break
       const { hash, key, digest, live } = entry
       const known = this.#found.get(key)
-      if (known === undefined) this.#found.set(key, { hash, key, isLive: live, digest, tally, votes: 1 })
+      if (known === undefined)
+        this.#found.set(key, { hash, key, isLive: live, isLiveAnywhere: live === true, digest, tally, votes: 1 })
       else if (known.digest === digest && known.isLive === live) known.votes++
       else known.isLive = null
+      if (known !== undefined && live === true) known.isLiveAnywhere = true
     }
   }
 

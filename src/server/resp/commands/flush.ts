@@ -2,6 +2,9 @@
 //
 // Clearing the bucket would be cheaper, but it needs more members, expires the cursors of feeds, drops the results that
 // retries depend on, ends snapshots, and aborts a WATCH of an absent key.
+//
+// Any replica of a cache may answer a read alone, and hold keys that the others have evicted. So the flush of a cache
+// lists all reachable replicas. It does so twice, because a delete waits only for W of them.
 
 import { runOperations } from '../execution.ts'
 import { errorOfRejected, PartlyApplied } from '../failures.ts'
@@ -39,7 +42,7 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
   try {
     for (const bucket of used) {
       const there = { ...execution, target: { ...target, bucket } }
-      await forEachPage(there, EVERY_KEY, async (page) => {
+      const deleteAll = async (page: readonly string[]): Promise<void> => {
         const deletes = page.map((key) => ({ key, steps: [DELETE] }))
         while (deletes.length > 0) {
           const startedAt = performance.now()
@@ -47,7 +50,10 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
           hasDeleted = true
           batchKeys = nextBatchKeys(batchKeys, performance.now() - startedAt)
         }
-      })
+      }
+      const isCache = databases.isCache(bucket)
+      await forEachPage(there, EVERY_KEY, deleteAll, { salvage: isCache })
+      if (isCache) await forEachPage(there, EVERY_KEY, deleteAll, { salvage: true })
     }
   } catch (error) {
     throw hasDeleted && !(error instanceof PartlyApplied) ? new PartlyApplied(asReply(error)) : error

@@ -12,7 +12,7 @@ import type { ListRequest } from '../../service/requests.ts'
 import { keyOfName, prefixesOfNames } from '../binary-keys.ts'
 import { holdsOtherKeys } from '../databases.ts'
 import { runOperations } from '../execution.ts'
-import { errorOf, REPLY_TOO_LARGE } from '../failures.ts'
+import { errorOf, REPLY_TOO_LARGE, tryAgain } from '../failures.ts'
 import { binaryOf, Glob } from '../glob.ts'
 import { DONE } from '../key-operation.ts'
 import { ARGUMENT_OVERHEAD_BYTES } from '../limits.ts'
@@ -37,7 +37,7 @@ function prefixesOf({ prefix }: Glob): readonly string[] {
 
 async function pageOf(
   { shared, target }: Execution,
-  at: Pick<ListRequest, 'prefix' | 'cursor' | 'fromOffset' | 'limit' | 'mayCount'>,
+  at: Pick<ListRequest, 'prefix' | 'cursor' | 'fromOffset' | 'limit' | 'mayCount' | 'salvage'>,
 ): Promise<Page> {
   const { databases, service } = shared
   const { bucket, principal, caller } = target
@@ -45,6 +45,7 @@ async function pageOf(
   await databases.open(bucket, principal, 'read')
   const page = await service.call('list', { ...target, ...at })
   if (page.type !== 'page') throw errorOf(page)
+  if (page.partial) throw tryAgain('no quorum: no replica of some keys answered')
   if (sizeOf(page) > 0 && databases.modeOf(bucket) === 'absent') throw holdsOtherKeys(bucket)
   return page
 }
@@ -64,11 +65,12 @@ export async function forEachPage(
   execution: Execution,
   glob: Glob,
   use: (names: readonly string[]) => Promise<void> | void,
+  options: Pick<ListRequest, 'salvage'> = {},
 ): Promise<void> {
   // A function that waits keeps its variables, so each page has a call of its own, which returns the next cursor.
   const usePage = async (prefix: string, cursor: string): Promise<string | null> => {
     using _room = await pagePool.reserve(LIST_LIMIT_MAX)
-    const page = await pageOf(execution, { prefix, cursor, limit: LIST_LIMIT_MAX })
+    const page = await pageOf(execution, { ...options, prefix, cursor, limit: LIST_LIMIT_MAX })
     await use(await matching(page.keys, glob))
     return page.cursor
   }

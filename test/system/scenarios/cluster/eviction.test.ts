@@ -51,6 +51,22 @@ async function countFound(
   return found
 }
 
+test.each([
+  [0, ['live']],
+  [3600, ['expired', 'live']],
+])('with %i stale seconds, a salvage listing has the keys that only one replica can serve', async (seconds, keys) => {
+  const s = await begin({ r: 1, staleWhileRevalidateSeconds: seconds })
+  const { time } = s.cluster
+  await writeAll(s, ['live', 'deleted'])
+  await writeAll(s, ['expired'], { ttlMs: 100 })
+  await s.delete(s.r0, 'deleted')
+  await time.runFor(500)
+  evictAll(s.r0, s.r1)
+  const options = { bucket: 'kitchen', prefix: '', limit: 10, cursor: null, timeoutMs: 4000, salvage: true }
+  const page = await time.runToCompletion(nodeOf(s.r0).coordinator.list(options))
+  expect(page.type === 'page' && page.keys.toSorted()).toEqual(keys)
+})
+
 describe('the budget', () => {
   const expectWithinBudget = (hosts: readonly Host[]): void => {
     for (const host of hosts) {
