@@ -71,7 +71,7 @@ export function encodeLists(
 }
 
 /** Decodes into `built` and returns the number of actors. */
-export function decodeLists(reader: ByteReader): number {
+export function decodeLists(reader: ByteReader, intervalsMax: number): number {
   const entries = reader.count(ACTOR_BYTES + 1)
   built.retired = NONE_RETIRED
   let previous = NONE_RETIRED
@@ -87,6 +87,7 @@ export function decodeLists(reader: ByteReader): number {
       built.retired = actor
       continue
     }
+    if (last / 2 + intervals > intervalsMax) throw new MalformedBytes('too many intervals')
     built.actors[count] = actor
     last = decodeIntervals(reader, intervals, built.bounds, last)
     built.ends[count++] = last

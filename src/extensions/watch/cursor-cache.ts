@@ -1,8 +1,17 @@
 // Keeps the latest cursors and event ids in decoded form. A consumer usually returns with the one that it was given,
 // and decoding that costs more than a small page. Consumers with equal cursors also get the same object, by which they
 // share their pages.
+//
+// A short text can decode to megabytes, so the cursors that requests hold have a budget too.
 
-import { decodeCursor, encodeCursor, type EventId, type FeedCursor, type FeedIdentity } from './feed-cursor.ts'
+import {
+  decodeCursor,
+  encodeCursor,
+  type EventId,
+  type FeedCursor,
+  type FeedIdentity,
+  newCursor,
+} from './feed-cursor.ts'
 
 interface Entry {
   readonly cursor: FeedCursor | EventId
@@ -11,9 +20,15 @@ interface Entry {
   readonly bytes: number
 }
 
+export interface HeldCursor extends Disposable {
+  readonly cursor: FeedCursor
+}
+
 const BUDGET = { bytesMax: 16 << 20, shareOfNode: 1 / 32 }
 /** Estimates of what a decoded cursor takes on the heap. */
 const HEAP_BYTES = { entry: 512, partition: 160, interval: 32 }
+/** Positions up to this size are always held, so that a few large cursors cannot lock out the usual ones. */
+const SMALL_BYTES = 128 << 10
 
 export class CursorCache {
   readonly #bytesMax: number
@@ -22,9 +37,41 @@ export class CursorCache {
   /** A cursor never changes, and belongs to one feed. */
   readonly #texts = new WeakMap<FeedCursor | EventId, string>()
   #bytes = 0
+  /** How many requests hold each cursor that is not small. */
+  readonly #holders = new Map<FeedCursor, number>()
+  readonly #heldBytesMax: number
+  #heldBytes = 0
 
-  constructor(nodeBytesMax: number) {
+  constructor(nodeBytesMax: number, heldBytesMax: number) {
+    this.#heldBytesMax = heldBytesMax
     this.#bytesMax = Math.min(BUDGET.bytesMax, nodeBytesMax * BUDGET.shareOfNode)
+  }
+
+  /** The cursor of a consumer that has nothing yet. */
+  first(identity: FeedIdentity): FeedCursor {
+    const cursor = newCursor(identity)
+    const known = this.#entries.get(this.encode(cursor, identity))
+    return known?.feed === JSON.stringify(identity) && 'partitions' in known.cursor ? known.cursor : cursor
+  }
+
+  /** Returns null if the cursors of other requests leave no room. A cursor counts once, however many hold it. */
+  hold(cursor: FeedCursor): HeldCursor | null {
+    const bytes = positionBytesOf(cursor)
+    if (bytes <= SMALL_BYTES) return { cursor, [Symbol.dispose]: () => {} }
+    const holders = this.#holders.get(cursor) ?? 0
+    if (holders === 0) {
+      if (this.#heldBytes > 0 && this.#heldBytes + bytes > this.#heldBytesMax) return null
+      this.#heldBytes += bytes
+    }
+    this.#holders.set(cursor, holders + 1)
+    return { cursor, [Symbol.dispose]: () => this.#release(cursor, bytes) }
+  }
+
+  #release(cursor: FeedCursor, bytes: number): void {
+    const holders = (this.#holders.get(cursor) ?? 0) - 1
+    if (holders > 0) return void this.#holders.set(cursor, holders)
+    this.#holders.delete(cursor)
+    this.#heldBytes -= bytes
   }
 
   decode(text: string, identity: FeedIdentity): FeedCursor | EventId | 'bad-cursor' | 'cursor-expired' {
@@ -57,11 +104,16 @@ export class CursorCache {
   }
 }
 
-function heapBytesOf({ partitions }: FeedCursor): number {
+function heapBytesOf(cursor: FeedCursor): number {
+  return HEAP_BYTES.partition * cursor.partitions.length + positionBytesOf(cursor)
+}
+
+/** The clocks and keys, whose size is up to the sender of the cursor. */
+function positionBytesOf({ partitions }: FeedCursor): number {
   let bytes = 0
   for (const { seen, pass } of partitions) {
     const intervals = (seen?.intervalCount ?? 0) + (pass?.clock.intervalCount ?? 0)
-    bytes += HEAP_BYTES.partition + HEAP_BYTES.interval * intervals + (pass?.after.length ?? 0)
+    bytes += HEAP_BYTES.interval * intervals + (pass?.after.length ?? 0)
   }
   return bytes
 }

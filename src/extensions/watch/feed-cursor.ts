@@ -47,6 +47,11 @@ export interface FeedIdentity {
 
 const FORMAT = { cursor: 1, eventId: 2 }
 const BYTES_MAX = 16 << 20
+/**
+ * Limits the intervals in all clocks of a cursor. A size limit is not enough: one character can inflate to hundreds of
+ * intervals. In the cursors that nodes make, an interval takes a character or more unless the clocks are nearly equal.
+ */
+const INTERVALS = { base: 1 << 17, perChar: 16, max: 1 << 20 }
 const STARTED = 1
 const IN_PASS = 2
 const ABSENT = 0
@@ -121,10 +126,16 @@ export function decodeCursor(
       return id
     }
     const next = reader.varint()
+    let intervalsLeft = Math.min(INTERVALS.max, INTERVALS.base + INTERVALS.perChar * text.length)
+    const readClock = (): DotSet => {
+      const clock = DotSet.decode(reader, intervalsLeft)
+      intervalsLeft -= clock.intervalCount
+      return clock
+    }
     const partitions = Array.from({ length: identity.partitions }, (): Progress => {
       const flags = reader.u8()
-      const seen = flags & STARTED ? DotSet.decode(reader) : null
-      return { seen, pass: flags & IN_PASS ? { clock: DotSet.decode(reader), after: reader.text() } : null }
+      const seen = flags & STARTED ? readClock() : null
+      return { seen, pass: flags & IN_PASS ? { clock: readClock(), after: reader.text() } : null }
     })
     reader.end()
     const areKeys = partitions.every(({ pass }) => Buffer.byteLength(pass?.after ?? '') <= KEY_BYTES_MAX)

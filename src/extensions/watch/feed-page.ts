@@ -25,6 +25,7 @@ import type {
 } from '../../support/protocol/watch-messages.ts'
 import { advance, type FeedCursor, type Progress } from './feed-cursor.ts'
 import type { ClocksVersion, ClockTable, ReplicaClocks } from './replica-clocks.ts'
+import type { WorkPool } from './work-pool.ts'
 
 export interface FeedPageDeps {
   readonly clock: Clock
@@ -35,6 +36,8 @@ export interface FeedPageDeps {
   readonly get: (options: GetOptions) => Promise<GetOutcome>
   /** A power of two that no value on this node exceeds. */
   readonly largestValueBytes: () => number
+  /** Bounds the bytes that all pages of this node are reading. */
+  readonly reads: WorkPool
 }
 
 export interface PageQuestion {
@@ -57,6 +60,13 @@ export interface Comparison {
   readonly quorum: number
   readonly versions: ReadonlyMap<string, ClocksVersion>
   readonly open: readonly PartitionId[]
+  /** Whether the page had every change, so that the next one has only recent changes to find. */
+  readonly isCaughtUp: boolean
+}
+
+export interface Change {
+  readonly key: string
+  readonly outcome: Found | NotFound
 }
 
 interface Place {
@@ -71,12 +81,15 @@ interface Place {
 /** What one replica has for each place: null if it has no change. A place that no replica examined is absent. */
 type Findings = Map<Place, ChangedPartition | null>
 
-const PAGE_BYTES_MAX = 4 << 20
+export const PAGE_BYTES_MAX: number = 4 << 20
+/** A read counts as at least this many bytes, which also bounds the number of reads of small values. */
+const READ_BYTES_MIN = 16 << 10
 /** Limits on the keys that are read concurrently. */
 const GROUP = { keysMax: 256, bytesMax: 16 << 20 }
 
 export class FeedPage {
-  readonly changes: Map<string, Found | NotFound> = new Map()
+  /** Set once the page is filled. */
+  changes: readonly Change[] = []
   /** With `skipsLost`: the changed keys that the cursor has passed although their value is lost. */
   readonly lost: Set<string> = new Set()
   /** Once the page is filled, the cursor that follows it. It is the same object if it has not moved. */
@@ -86,6 +99,8 @@ export class FeedPage {
   isExpired = false
   /** Whether the strict read of some changed key failed, or did not include the change yet. */
   isStalled = false
+  /** Whether the page has ended early, because other pages left no room for its reads. */
+  lacksRoom = false
   /** Why a partition could not be finished. Null if the replicas merely disagreed for a moment. */
   failure: (Failure & { readonly key?: string }) | null = null
   readonly #deps: FeedPageDeps
@@ -98,6 +113,7 @@ export class FeedPage {
   /** The clocks that members have reported for this page. Other pages may update a table beyond its version here. */
   readonly #tables = new Map<string, ClockTable>()
   readonly #versions = new Map<string, ClocksVersion>()
+  readonly #outcomes = new Map<string, Found | NotFound>()
   #bytes = 0
   /** See `FeedCursor.next`. */
   #next: number
@@ -116,22 +132,28 @@ export class FeedPage {
     this.#readQuorum = conflict === 'atomic' ? this.#quorum : Math.max(overlapping, effectiveQuorum(w, size))
   }
 
+  get isEmpty(): boolean {
+    return this.#outcomes.size === 0 && this.lost.size === 0
+  }
+
   get #isFull(): boolean {
     const { limit } = this.#question
-    return limit > 0 && (this.changes.size + this.lost.size >= limit || this.#bytes >= PAGE_BYTES_MAX)
+    if (this.lacksRoom) return true
+    return limit > 0 && (this.#outcomes.size + this.lost.size >= limit || this.#bytes >= PAGE_BYTES_MAX)
   }
 
   async fill(previous: Comparison | undefined): Promise<Comparison> {
     const due = previous?.quorum === this.#quorum ? await this.#dueSince(previous) : null
     const places = this.#placesOf(due)
     await this.#askQuorum(places)
+    this.changes = [...this.#outcomes].map(([key, outcome]) => ({ key, outcome }))
 
     const partitions = this.cursor.partitions.slice()
     const moved = places.filter(({ index, progress }) => progress !== partitions[index])
     for (const { index, progress } of moved) partitions[index] = progress
     if (moved.length > 0) this.cursor = { partitions, next: this.#next }
     const open = places.filter(({ covered }) => covered < this.#quorum).map(({ partition }) => partition)
-    return { quorum: this.#quorum, versions: this.#versions, open }
+    return { quorum: this.#quorum, versions: this.#versions, open, isCaughtUp: !this.more }
   }
 
   /** The partitions that may have changes, or null if one of the members cannot tell. */
@@ -259,7 +281,7 @@ export class FeedPage {
       bucket: stored,
       prefix,
       positions,
-      limit: limit - this.changes.size,
+      limit: limit - this.#outcomes.size,
       ...configVersion,
     } as const
     if (member === view.self) return this.#deps.changesHere(request, timeoutMs / 2).catch(lossOf)
@@ -295,18 +317,17 @@ export class FeedPage {
     const queue = places.flatMap((place) => found.get(place)?.keys.map((key) => ({ place, key })) ?? [])
     const emitted = new Map<Place, number>()
     const stalled = new Set<Place>()
+    using room = queue.length > 0 ? await this.#roomFor(queue.length) : undefined
+    this.lacksRoom = room === null
     while (queue.length > 0 && !this.#isFull) {
-      const size = Math.min(GROUP.keysMax, Math.ceil(GROUP.bytesMax / this.#deps.largestValueBytes()))
-      const group = queue
-        .splice(0, Math.min(size, this.#question.limit - this.changes.size))
-        .filter(({ place }) => !stalled.has(place))
+      const group = queue.splice(0, this.#groupSize()).filter(({ place }) => !stalled.has(place))
       const outcomes = await Promise.all(group.map(({ key }) => this.#read(key)))
       for (const [at, { place, key }] of group.entries()) {
         const outcome = outcomes[at]
         if (!outcome) stalled.add(place)
         if (!outcome || stalled.has(place) || this.#isFull) continue
         if (outcome.type === 'value-lost') this.lost.add(key.key)
-        else this.changes.set(key.key, outcome)
+        else this.#outcomes.set(key.key, outcome)
         if (outcome.type === 'found')
           for (const { content } of outcome.versions) this.#bytes += content?.bytes.length ?? 0
         emitted.set(place, (emitted.get(place) ?? 0) + 1)
@@ -317,6 +338,22 @@ export class FeedPage {
     }
     this.isStalled ||= stalled.size > 0
     return places.filter((place) => advancePast(place, found.get(place), emitted.get(place) ?? 0))
+  }
+
+  #roomFor(keys: number): Promise<Disposable | null> {
+    const { limit, timeoutMs } = this.#question
+    const bytes = Math.min(keys, limit) * Math.max(READ_BYTES_MIN, this.#deps.largestValueBytes())
+    // A page that holds values does not wait, because nothing would bound the memory of the waiting pages.
+    return this.#deps.reads.reserve(Math.min(bytes, PAGE_BYTES_MAX), this.isEmpty ? timeoutMs / 2 : 0)
+  }
+
+  /** How many keys to read next: as many as are likely to fill the page, within the limits of a group. */
+  #groupSize(): number {
+    const count = this.#outcomes.size
+    const largestBytes = this.#deps.largestValueBytes()
+    const likelyBytes = count === 0 ? largestBytes : this.#bytes / count
+    const byBytes = Math.min((PAGE_BYTES_MAX - this.#bytes) / likelyBytes, GROUP.bytesMax / largestBytes)
+    return Math.min(Math.ceil(byBytes), GROUP.keysMax, this.#question.limit - count)
   }
 
   /** Reads a changed key. Returns null if no strict read includes the change yet. */

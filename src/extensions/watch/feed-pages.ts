@@ -1,30 +1,49 @@
 // Fills the pages of all consumers on a node. Those that ask the same question from the same cursor share one page, and
 // each page starts from what the page before it found out about that cursor.
+//
+// Hundreds of large pages at once would all time out, so they take turns at two points. A page whose cursor may be far
+// behind waits before it begins, because it makes the replicas scan; further consumers can join it meanwhile. And every
+// page waits for room before it reads values. So the small pages of consumers that have caught up run side by side.
 
 import type { FeedCursor } from './feed-cursor.ts'
-import { type Comparison, FeedPage, type FeedPageDeps, type PageQuestion } from './feed-page.ts'
+import { type Comparison, FeedPage, type FeedPageDeps, PAGE_BYTES_MAX, type PageQuestion } from './feed-page.ts'
 import { SharedCalls } from './shared-calls.ts'
+import { WorkPool } from './work-pool.ts'
+
+export const SCANNING_PAGES_MAX = 4
+/** The scanning pages leave half of this to the others. */
+const READING_BYTES_MAX = 2 * SCANNING_PAGES_MAX * PAGE_BYTES_MAX
 
 export class FeedPages {
   readonly #deps: FeedPageDeps
-  readonly #calls = new WeakMap<FeedCursor, SharedCalls<FeedPage>>()
+  readonly #scans: WorkPool
+  readonly #calls = new WeakMap<FeedCursor, SharedCalls<FeedPage | 'overloaded'>>()
   readonly #comparisons = new WeakMap<FeedCursor, Comparison>()
 
-  constructor(deps: FeedPageDeps) {
-    this.#deps = deps
+  constructor(deps: Omit<FeedPageDeps, 'reads'>) {
+    this.#deps = { ...deps, reads: new WorkPool(deps.clock, READING_BYTES_MAX) }
+    this.#scans = new WorkPool(deps.clock, SCANNING_PAGES_MAX)
   }
 
   /** A cursor belongs to one feed, so it implies the question's bucket, prefix and partitions. */
-  after(cursor: FeedCursor, question: PageQuestion): Promise<FeedPage> {
+  after(cursor: FeedCursor, question: PageQuestion): Promise<FeedPage | 'overloaded'> {
     const { view, stored, limit, timeoutMs, skipsLost } = question
-    const calls = this.#calls.get(cursor) ?? new SharedCalls<FeedPage>(this.#deps.clock)
+    const calls = this.#calls.get(cursor) ?? new SharedCalls<FeedPage | 'overloaded'>(this.#deps.clock)
     this.#calls.set(cursor, calls)
     const { version } = view.settingsOf(stored)
-    return calls.run(`${view.membersDigest} ${version} ${limit} ${timeoutMs} ${skipsLost}`, async () => {
-      const page = new FeedPage(this.#deps, question, cursor)
-      const comparison = await page.fill(this.#comparisons.get(cursor))
-      this.#comparisons.set(page.cursor, comparison)
-      return page
+    const name = `${view.membersDigest} ${version} ${limit} ${timeoutMs} ${skipsLost}`
+    if (this.#comparisons.get(cursor)?.isCaughtUp) return calls.run(name, () => this.#fill(cursor, question))
+    return calls.runDeferred(name, async (begin) => {
+      using turn = await this.#scans.reserve(1, timeoutMs / 2)
+      begin()
+      return turn === null ? 'overloaded' : await this.#fill(cursor, question)
     })
+  }
+
+  async #fill(cursor: FeedCursor, question: PageQuestion): Promise<FeedPage | 'overloaded'> {
+    const page = new FeedPage(this.#deps, question, cursor)
+    const comparison = await page.fill(this.#comparisons.get(cursor))
+    this.#comparisons.set(page.cursor, comparison)
+    return page.lacksRoom && page.isEmpty ? 'overloaded' : page
   }
 }

@@ -1,14 +1,14 @@
 // The change feed of a bucket: the latest state of every key that has changed since a cursor, at least once. The
 // consumer acts as one more replica. README.md has the rules.
 
-import type { Failure, Found, NotFound } from '../../dynamo/coordinator/operations.ts'
+import type { Failure } from '../../dynamo/coordinator/operations.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { type PartitionId, partitionId } from '../../core/ring/partition.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
-import type { CursorCache } from './cursor-cache.ts'
+import type { CursorCache, HeldCursor } from './cursor-cache.ts'
 import type { EventIds } from './event-ids.ts'
-import { type FeedCursor, type FeedIdentity, newCursor } from './feed-cursor.ts'
-import type { FeedPage } from './feed-page.ts'
+import type { FeedCursor, FeedIdentity } from './feed-cursor.ts'
+import type { Change, FeedPage } from './feed-page.ts'
 import type { FeedPages } from './feed-pages.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
@@ -34,7 +34,8 @@ export interface ChangesOptions {
 
 export interface Changes {
   readonly type: 'changes'
-  readonly changes: readonly { readonly key: string; readonly outcome: Found | NotFound }[]
+  /** The consumers that share a page get the same array, and differ only in `eventId`. */
+  readonly changes: readonly Change[]
   readonly lost?: readonly string[]
   readonly cursor: string
   /** Present if an event id was asked for and the cursor is too long for one. It may stand for an earlier cursor. */
@@ -48,6 +49,7 @@ export type ChangesOutcome =
   | { readonly type: 'cursor-expired' }
   | { readonly type: 'bad-cursor' }
   | { readonly type: 'no-feed' }
+  | { readonly type: 'overloaded' }
   | { readonly type: 'not-serving'; readonly detail: string }
   | (Failure & { readonly key?: string })
 
@@ -113,11 +115,12 @@ async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stor
   const why = deps.notServing()
   if (why !== null) return { type: 'not-serving', detail: why }
   const feed = feedOf(deps, options, stored)
-  const { partitions, identity } = feed
+  const { partitions } = feed
   const start = await startOf(deps, options, feed)
   if ('type' in start) return start
 
-  let cursor = start
+  using held = start
+  let cursor: FeedCursor = held.cursor
   // A consumer that starts `now` first moves its cursor to the present, with a page that returns nothing.
   let isSkipping = options.cursor === 'now'
   let wasNudged = false
@@ -133,21 +136,26 @@ async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stor
       const woken = alarm.reset()
       const limit: number = isSkipping ? 0 : options.limit
       const question = { view, stored, prefix, limit, timeoutMs, skipsLost, partitions }
-      const page: FeedPage = await deps.pages.after(cursor, question)
+      const page: FeedPage | 'overloaded' = await deps.pages.after(cursor, question)
+      const waitedMs = clock.monotonic() - startedAt
+      const isInterrupted = signal?.aborted === true || deps.notServing() !== null
+      if (page === 'overloaded') {
+        if (isInterrupted || waitedMs >= waitMs) return { type: page }
+        await sleep(clock, PAUSE_MS, signal)
+        continue
+      }
       cursor = page.cursor
       if (page.isExpired || deps.storedNameOf(bucket) !== stored) return { type: 'cursor-expired' }
 
-      const waitedMs = clock.monotonic() - startedAt
       const state = stateOf(page, isSkipping)
       const isStuck = state === 'stalled' || state === 'failed'
-      const isInterrupted = signal?.aborted === true || deps.notServing() !== null
       const isOver = isInterrupted || waitedMs >= (isStuck ? STUCK_MS : waitMs)
-      const isEmpty = page.changes.size === 0 && page.lost.size === 0
+      const { isEmpty } = page
       if (isEmpty && isOver && state === 'failed')
         return page.failure ?? { type: 'not-serving', detail: 'the replicas did not report their clocks in time' }
       if (!isEmpty || isOver) return await finish(deps, options, feed, page, changesSeconds)
 
-      if (isSkipping && page.more) cursor = newCursor(identity)
+      if (isSkipping && page.more) cursor = held.cursor
       else isSkipping = false
       if (isStuck || wasNudged) await sleep(clock, PAUSE_MS, signal)
       if (state === 'caught-up') await sleep(clock, idleMsOf(waitMs - waitedMs, changesSeconds), woken)
@@ -238,20 +246,20 @@ async function startOf(
   { eventIds, cursorCache }: FeedDeps,
   { cursor: text, timeoutMs }: ChangesOptions,
   { identity, changesSeconds }: Feed,
-): Promise<FeedCursor | Exclude<ChangesOutcome, Changes>> {
-  const given = text === null || text === 'now' ? newCursor(identity) : cursorCache.decode(text, identity)
+): Promise<HeldCursor | Exclude<ChangesOutcome, Changes>> {
+  const given = text === null || text === 'now' ? cursorCache.first(identity) : cursorCache.decode(text, identity)
   if (typeof given === 'string') return { type: given }
-  if (!('own' in given)) return given
+  if (!('own' in given)) return cursorCache.hold(given) ?? { type: 'overloaded' }
   if (changesSeconds === 0) return { type: 'no-feed' }
   const { partitions } = identity
   const cursor = await eventIds.resolve(given, { partitions, changesSeconds, budgetMs: timeoutMs / 2 })
   if (cursor === 'unreachable')
     return { type: 'not-serving', detail: 'the members that may hold the cursor of this event id did not answer' }
-  return cursor === 'cursor-expired' ? { type: cursor } : cursor
+  if (cursor === 'cursor-expired') return { type: cursor }
+  return cursorCache.hold(cursor) ?? { type: 'overloaded' }
 }
 
-function resultOf({ changes: all, lost, more }: FeedPage, cursor: string): Changes {
-  const items = [...all].map(([key, outcome]) => ({ key, outcome }))
+function resultOf({ changes: items, lost, more }: FeedPage, cursor: string): Changes {
   return {
     type: 'changes',
     changes: items,

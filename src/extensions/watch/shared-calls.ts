@@ -23,17 +23,27 @@ export class SharedCalls<Result> {
   }
 
   run(question: string, work: () => Promise<Result>): Promise<Result> {
+    return this.runDeferred(question, (begin) => {
+      begin()
+      return work()
+    })
+  }
+
+  /** For work that first waits for its turn. Callers join until it calls `begin`, which must precede its first read. */
+  runDeferred(question: string, work: (begin: () => void) => Promise<Result>): Promise<Result> {
     const previous = this.#latest.get(question)
     if (previous && !previous.hasBegun) return previous.result
-    const begin = async (): Promise<Result> => {
+    const begin = (): void => {
       call.hasBegun = true
+    }
+    const run = async (): Promise<Result> => {
       try {
-        return await work()
+        return await work(begin)
       } finally {
         if (this.#latest.get(question) === call) this.#latest.delete(question)
       }
     }
-    const call: Call<Result> = { hasBegun: false, result: this.#gather(previous).then(begin) }
+    const call: Call<Result> = { hasBegun: false, result: this.#gather(previous).then(run) }
     this.#latest.set(question, call)
     return call.result
   }

@@ -358,7 +358,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, request.routeOptions.url ?? '', status)
     watchRoute(scope, { node, service, streams, onSent })
-    changesRoutes(scope, { node, service, streams, onSent, responses, problemOf })
+    changesRoutes(scope, { node, service, streams, onSent, problemOf })
     done()
   })
   await app.register((scope, _options, done) => {

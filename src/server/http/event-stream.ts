@@ -71,7 +71,7 @@ export class EventStreams {
   dropped = 0
   readonly limits: Pick<HttpLimits, 'streamStallMs' | 'streamCommentMs'>
   readonly #budget: BodyBudget
-  /** How many streams are sending each buffer. */
+  /** How many streams, or responses with a page of a feed, are sending each buffer. */
   readonly #senders = new Map<Buffer, number>()
 
   constructor(limits: EventStreams['limits'], budget: BodyBudget) {

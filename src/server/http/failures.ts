@@ -287,6 +287,8 @@ export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 
 
 export function problemOfChanges(failure: ChangesFailure, bucket: string): Problem {
   switch (failure.type) {
+    case 'overloaded':
+      return overloaded('this node is busy with other consumers of change feeds; retry with the same cursor')
     case 'no-feed':
       return {
         code: 'no-feed',

@@ -19,6 +19,7 @@ import { Interests } from '../../extensions/watch/interests.ts'
 import { ReplicaClocks } from '../../extensions/watch/replica-clocks.ts'
 import { Subscriptions } from '../../extensions/watch/subscriptions.ts'
 import { Watches } from '../../extensions/watch/watches.ts'
+import { HEAP_SHARE_BYTES } from '../../support/telemetry/heap-share.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
@@ -139,7 +140,7 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     subscriptions,
     notifiesByPrefix: () => below.featureLevels.allSupport('prefixWatches'),
     pages,
-    cursorCache: new CursorCache(limits.bytesMax),
+    cursorCache: new CursorCache(limits.bytesMax, HEAP_SHARE_BYTES / 2),
     clusterView: below.clusterView,
     notServing: lifecycle.whyNotServing,
     eventIds: new EventIds(clock, cursors),

@@ -19,6 +19,7 @@ import {
 import { type MethodDeps, seal } from './methods.ts'
 import {
   type BucketRequest,
+  type ChangesPage,
   type ChangesResult,
   type FeedRequest,
   type WatchedState,
@@ -64,6 +65,8 @@ export class Watchers {
   readonly #open: Record<Kind, Set<Entry>> = { watch: new Set(), changes: new Set() }
   /** The watchers of a key get the same outcome, which is sealed once. */
   readonly #results = new WeakMap<GetOutcome, WatchResult>()
+  /** The same goes for the changes of a page that consumers share. */
+  readonly #changes = new WeakMap<object, ChangesPage['changes']>()
   #isDraining = false
 
   constructor(node: WatchersNode, deps: MethodDeps) {
@@ -135,10 +138,10 @@ export class Watchers {
       const rejection = this.#deps.access.authorize(principal, 'read', { operation: 'changes', bucket })
       if (rejection !== null || this.#isDraining) return rejection ?? DRAINING
       if (outcome.type !== 'changes') return outcome
-      const changes = outcome.changes.map(({ key, outcome: read }) => ({
-        key,
-        state: this.#stateOf(bucket, key, read),
-      }))
+      const changes =
+        this.#changes.get(outcome.changes) ??
+        outcome.changes.map(({ key, outcome: read }) => ({ key, state: this.#stateOf(bucket, key, read) }))
+      this.#changes.set(outcome.changes, changes)
       return { ...outcome, changes }
     }
     return { type: 'open', next, close: this.#add('changes', request, () => closed.abort(), onEnd) }

@@ -7,7 +7,7 @@ import { newCursor } from '../../../src/extensions/watch/feed-cursor.ts'
 const identity = { question: ['kitchen', '', '0/1'], source: ['cluster', 'kitchen'], partitions: 64 }
 
 test('a cached cursor is valid only for its own feed', () => {
-  const cache = new CursorCache(Infinity)
+  const cache = new CursorCache(Infinity, Infinity)
   const cursor = newCursor(identity)
   const text = cache.encode(cursor, identity)
   expect(cache.decode(text, { ...identity })).toBe(cursor)
@@ -16,7 +16,7 @@ test('a cached cursor is valid only for its own feed', () => {
 })
 
 test('the oldest cursors make room, and one beyond the whole budget displaces none', () => {
-  const cache = new CursorCache(1 << 20)
+  const cache = new CursorCache(1 << 20, Infinity)
   const cursors = Array.from({ length: 10 }, (_, next) => ({ ...newCursor(identity), next }))
   const texts = cursors.map((cursor) => cache.encode(cursor, identity))
   const large = { ...identity, partitions: 1024 }

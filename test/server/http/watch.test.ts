@@ -408,6 +408,17 @@ test('unsent events count against the budget for responses, once for all watcher
   for (const client of clients) expect((await dataOf(client, 2))[1]).toMatchObject({ code: 'overloaded' })
 })
 
+test('a page counts once against the budget for responses, however many consumers share it', async () => {
+  await start({ responseBytesMax: 300_000 })
+  const { cursor } = await changes({})
+  const pages = Array.from({ length: 20 }, () => changes({ cursor, wait: 60 }))
+  await watchers(20)
+  await put('k', 'x'.repeat(100_000))
+  for (const page of await Promise.all(pages)) expect(page).toMatchObject({ changes: [{ key: 'k' }] })
+  await put('k', 'x'.repeat(400_000))
+  expect(await changes({})).toMatchObject({ status: 429, code: 'overloaded' })
+})
+
 test('shutdown ends all watchers at once, also those that do not read', async () => {
   await start({ streamStallMs: 600_000 })
   await put('large', 'first')

@@ -7,7 +7,6 @@ import { EVENT_ID_INTERVAL_MS } from '../../../core/event-id-lag.ts'
 import { optional, type Shape, text } from '../../../support/schemas/parts.ts'
 import type { ChangesPage, ChangesResult } from '../../service/requests.ts'
 import { endingInList } from '../batch/formats.ts'
-import type { BodyBudget } from '../body-budget.ts'
 import { EVENT_STREAM_TYPE, EventStream, eventText, wantsEvents } from '../event-stream.ts'
 import { NO_ROOM, problemOfChanges, refusalOfRejected, refusalOfWatcher, throwIfRejected } from '../failures.ts'
 import { exemptFromPacing, whenGone } from '../incoming-request.ts'
@@ -23,8 +22,6 @@ export const CHANGES_PATH = '/v1/changes/'
 export const CHANGES_ROUTE: string = `${CHANGES_PATH}:bucket`
 
 export interface ChangesRouteDeps extends WatchRouteDeps {
-  /** The budget for the values in responses that are not sent yet. */
-  readonly responses: BodyBudget
   /** Also logs an error that is a bug. */
   readonly problemOf: (error: unknown, request: FastifyRequest) => Problem
 }
@@ -95,7 +92,7 @@ export function changesRoutes(app: FastifyInstance, deps: ChangesRouteDeps): voi
 }
 
 async function serve(
-  { node, service, streams, responses, onSent, problemOf }: ChangesRouteDeps,
+  { node, service, streams, onSent, problemOf }: ChangesRouteDeps,
   request: FastifyRequest<ChangesRoute>,
   reply: FastifyReply,
 ): Promise<void> {
@@ -124,25 +121,30 @@ async function serve(
     if (!wantsEvents(request)) {
       // Only a waiting request is cancelled on disconnect, because a client that has half-closed also looks gone.
       if (waitMs > 0) whenGone(raw, reply.raw, () => feed.close())
-      const json = pageJson(bucket, pageOf(await feed.next(cursor, waitMs)))
-      if (!responses.openFor(reply.raw)(json.length) && !reply.raw.destroyed) throw NO_ROOM
+      const json = jsonOf(bucket, pageOf(await feed.next(cursor, waitMs)))
+      if (!reply.raw.destroyed) {
+        if (!streams.hold(json)) throw NO_ROOM
+        reply.raw.once('close', () => streams.release(json))
+      }
       return void reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(json)
     }
-    // Read the first page before starting the stream, so that a failure can still set the HTTP status.
-    let page = pageOf(await feed.next(cursor, 0, null))
-    const open = (stream = new EventStream(streams, reply, () => feed.close()))
-    onSent(request, 200)
-    whenGone(raw, reply.raw, () => open.end())
-    while (open.isOpen) {
-      await open.send(pageEvents(bucket, page))
-      // Send a fresh cursor at least four times per `changesSeconds`, so that the reader's last event id does not
-      // expire.
-      const idleMs = Math.min(streams.limits.streamCommentMs, node.getBucket(bucket).settings.changesSeconds * 250)
-      // An id may lag behind the changes of its page, so a newer one follows as soon as it can.
-      const mayIdLag = page.eventId !== undefined && page.changes.length > 0
-      const nextMs = Math.max(IDLE_MS_MIN, Math.ceil(mayIdLag ? Math.min(idleMs, EVENT_ID_INTERVAL_MS) : idleMs))
-      if (open.isOpen) page = pageOf(await feed.next(page.cursor, nextMs, page.eventId ?? page.cursor))
+    const startStream = (): EventStream => {
+      const started = new EventStream(streams, reply, () => feed.close())
+      onSent(request, 200)
+      whenGone(raw, reply.raw, () => started.end())
+      return started
     }
+    // This function is not `async`, because a stream that waits must not keep the values of its last page.
+    const send = (result: ChangesResult): Promise<NextPage> => {
+      const page = pageOf(result)
+      // The stream starts after the first page was read, so that a failure can still set the HTTP status.
+      stream ??= startStream()
+      const next = nextAfter(page, streams.limits.streamCommentMs, node.getBucket(bucket).settings.changesSeconds)
+      return stream.send(eventsOf(bucket, page)).then(() => next)
+    }
+    let next: NextPage = { cursor, waitMs: 0, lastEventId: null }
+    do next = await feed.next(next.cursor, next.waitMs, next.lastEventId).then(send)
+    while (stream?.isOpen)
   } catch (error) {
     if (stream === undefined) throw error
     stream.end(problemOf(error, request))
@@ -152,6 +154,41 @@ async function serve(
 }
 
 const IDLE_MS_MIN = 100
+
+/** What a stream asks of its feed. */
+interface NextPage {
+  readonly cursor: string | null
+  readonly waitMs: number
+  readonly lastEventId: string | null
+}
+
+function nextAfter({ changes, cursor, eventId }: ChangesPage, commentMs: number, changesSeconds: number): NextPage {
+  // Send a fresh cursor at least four times per `changesSeconds`, so that the reader's last event id does not expire.
+  const idleMs = Math.min(commentMs, changesSeconds * 250)
+  // An id may lag behind the changes of its page, so a newer one follows as soon as it can.
+  const mayIdLag = eventId !== undefined && changes.length > 0
+  const waitMs = Math.max(IDLE_MS_MIN, Math.ceil(mayIdLag ? Math.min(idleMs, EVENT_ID_INTERVAL_MS) : idleMs))
+  return { cursor, waitMs, lastEventId: eventId ?? cursor }
+}
+
+/** Consumers that share a page also share its encoded forms, each of which counts once in the budget for responses. */
+const encodedPages = new WeakMap<ChangesPage['changes'], Map<string, Buffer>>()
+
+function encodedOnce({ changes }: ChangesPage, form: string, encode: () => Buffer): Buffer {
+  const forms = encodedPages.get(changes) ?? new Map<string, Buffer>()
+  const encoded = forms.get(form) ?? encode()
+  forms.set(form, encoded)
+  encodedPages.set(changes, forms)
+  return encoded
+}
+
+function jsonOf(bucket: string, page: ChangesPage): Buffer {
+  return encodedOnce(page, 'json', () => pageJson(bucket, page))
+}
+
+function eventsOf(bucket: string, page: ChangesPage): Buffer {
+  return encodedOnce(page, `events ${page.eventId ?? ''}`, () => pageEvents(bucket, page))
+}
 
 function pageJson(bucket: string, { changes, cursor, more, lost }: ChangesPage): Buffer {
   const items = changes.map(({ key, state }) => Buffer.from(itemJson(bucket, key, state)))

@@ -2,7 +2,10 @@
 
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { Changes, ChangesOptions } from '../../../../src/extensions/watch/feed.ts'
+import { FeedPage } from '../../../../src/extensions/watch/feed-page.ts'
+import { SCANNING_PAGES_MAX } from '../../../../src/extensions/watch/feed-pages.ts'
 import { Subscriptions } from '../../../../src/extensions/watch/subscriptions.ts'
+import { WorkPool } from '../../../../src/extensions/watch/work-pool.ts'
 import { levelRequiredFor } from '../../../../src/support/protocol/feature-support.ts'
 import { REPLIES, REQUESTS } from '../../../../src/support/protocol/message-table.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
@@ -57,6 +60,38 @@ test.each(['up', 'dead', 'full'])('twenty consumers ask once about one partition
   expect(sent.requests('clocks')).toBeLessThanOrEqual(3)
   expect(sent.clocks()).toBeLessThanOrEqual(3)
   expect(sent.savedCursors()).toBeLessThanOrEqual(3)
+})
+
+describe('consumers that start together', () => {
+  test('share one page', async () => {
+    const { run, ask } = await begin()
+    const pages = await run(Promise.all(Array.from({ length: 200 }, () => ask({ cursor: null }))))
+    expect(pages[0]!.changes).toHaveLength(20)
+    expect(new Set(pages.map(({ changes }) => changes)).size).toBe(1)
+  })
+
+  test('take turns if their questions differ, and do not hold up one that has caught up', async () => {
+    const { s, time, run, ask } = await begin()
+    await s.write(s.r0, 'tea')
+    const begun = vi.spyOn(FeedPage.prototype, 'fill').mock.calls
+    const start = (more: Partial<ChangesOptions>) => nodeOf(s.last).changes({ ...QUESTION, cursor: null, ...more })
+    const crowd = Array.from({ length: 50 }, (_, at) => start({ limit: 100 + at }))
+    const impatient = start({ timeoutMs: 2 })
+    await time.runFor(0)
+    expect(begun).toHaveLength(SCANNING_PAGES_MAX)
+    expect(await run(ask())).toMatchObject(CHANGED)
+    expect(begun.length).toBeLessThan(crowd.length)
+    expect(await run(impatient)).toEqual({ type: 'overloaded' })
+    for (const page of await run(Promise.all(crowd))) expect(page).toHaveProperty('changes.length', 21)
+  })
+})
+
+test('a consumer whose reads find no room is told so, and misses no change', async () => {
+  const { s, run, ask } = await begin()
+  await s.write(s.r0, 'tea')
+  vi.spyOn(WorkPool.prototype, 'reserve').mockResolvedValueOnce(null).mockResolvedValueOnce(null)
+  await expect(run(ask())).rejects.toThrow('overloaded')
+  expect(await run(ask({ waitMs: 1000 }))).toMatchObject(CHANGED)
 })
 
 test('only a change within its prefix wakes a consumer', async () => {

@@ -1,0 +1,48 @@
+// How large a cursor may become when it is decoded.
+
+import { expect, test } from 'vitest'
+import { DotSet } from '../../../src/core/causality/dot-set.ts'
+import { CursorCache } from '../../../src/extensions/watch/cursor-cache.ts'
+import { decodeCursor, encodeCursor, type FeedCursor } from '../../../src/extensions/watch/feed-cursor.ts'
+
+/** All partitions have the same clock, so the cursor compresses as well as any can. */
+function cursorOf(partitions: number, actors: number, intervalsEach: number): FeedCursor {
+  const seen = DotSet.empty()
+  for (let number = 1; number <= actors; number++) {
+    const actor = number.toString(16).padStart(16, '0')
+    for (let at = 0; at < intervalsEach; at++) seen.add({ actor, counter: 2 * at + 1 })
+  }
+  return { partitions: Array.from({ length: partitions }, () => ({ seen, pass: null })), next: 0 }
+}
+
+function sentBack(cursor: FeedCursor): ReturnType<typeof decodeCursor> {
+  const identity = { question: ['kitchen'], source: ['cluster'], partitions: cursor.partitions.length }
+  return decodeCursor(encodeCursor(cursor, identity), identity)
+}
+
+test.each([
+  [1, 400_000],
+  [1024, 400],
+])('a short cursor of %i clocks with %i intervals each is refused', (partitions, intervals) => {
+  expect(sentBack(cursorOf(partitions, 1, intervals))).toBe('bad-cursor')
+})
+
+test.each([
+  [65_536, 5, 1],
+  [1024, 500, 1],
+  [1024, 10, 10],
+])('a cursor of %i partitions and %i actors with %i intervals each is accepted', (partitions, actors, intervals) => {
+  expect(sentBack(cursorOf(partitions, actors, intervals))).toHaveProperty('partitions.length', partitions)
+})
+
+test('large cursors share a budget, in which each counts once, and do not lock out small ones', () => {
+  const cache = new CursorCache(Infinity, 1 << 20)
+  const [large, other] = [cursorOf(1024, 40, 1), cursorOf(1024, 40, 1)]
+  const holders = [cache.hold(large), cache.hold(large)]
+  expect(cache.hold(cursorOf(1024, 3, 1))).not.toBeNull()
+  for (const holder of holders) {
+    expect(cache.hold(other)).toBeNull()
+    holder![Symbol.dispose]()
+  }
+  expect(cache.hold(other)).not.toBeNull()
+})
