@@ -33,8 +33,11 @@ export class FeedPages {
     const { version } = view.settingsOf(stored)
     const name = `${view.membersDigest} ${version} ${limit} ${timeoutMs} ${skipsLost}`
     if (this.#comparisons.get(cursor)?.isCaughtUp) return calls.run(name, () => this.#fill(cursor, question))
-    return calls.runDeferred(name, async (begin) => {
-      using turn = await this.#scans.reserve(1, timeoutMs / 2)
+    const { clock } = this.#deps
+    const givesUpAt = clock.monotonic() + timeoutMs / 2
+    // Equal pages run one after another, so that more consumers share each.
+    return calls.runDeferred(name, timeoutMs / 4, async (begin) => {
+      using turn = await this.#scans.reserve(1, Math.max(0, givesUpAt - clock.monotonic()))
       begin()
       return turn === null ? 'overloaded' : await this.#fill(cursor, question)
     })

@@ -23,14 +23,14 @@ export class SharedCalls<Result> {
   }
 
   run(question: string, work: () => Promise<Result>): Promise<Result> {
-    return this.runDeferred(question, (begin) => {
+    return this.runDeferred(question, GATHER_MS_MAX, (begin) => {
       begin()
       return work()
     })
   }
 
   /** For work that first waits for its turn. Callers join until it calls `begin`, which must precede its first read. */
-  runDeferred(question: string, work: (begin: () => void) => Promise<Result>): Promise<Result> {
+  runDeferred(question: string, gatherMs: number, work: (begin: () => void) => Promise<Result>): Promise<Result> {
     const previous = this.#latest.get(question)
     if (previous && !previous.hasBegun) return previous.result
     const begin = (): void => {
@@ -43,16 +43,16 @@ export class SharedCalls<Result> {
         if (this.#latest.get(question) === call) this.#latest.delete(question)
       }
     }
-    const call: Call<Result> = { hasBegun: false, result: this.#gather(previous).then(run) }
+    const call: Call<Result> = { hasBegun: false, result: this.#gather(previous, gatherMs).then(run) }
     this.#latest.set(question, call)
     return call.result
   }
 
   /** Without a previous call, only the callers that one event has woken together are gathered. */
-  #gather(previous: Call<Result> | undefined): Promise<void> {
+  #gather(previous: Call<Result> | undefined, gatherMs: number): Promise<void> {
     if (previous === undefined) return Promise.resolve()
     return new Promise((resolve) => {
-      const timer = this.#clock.after(GATHER_MS_MAX, resolve)
+      const timer = this.#clock.after(gatherMs, resolve)
       const end = (): void => {
         timer.cancel()
         resolve()

@@ -12,6 +12,7 @@ import type { BodyBudget } from './body-budget.ts'
 import { NO_ROOM } from './failures.ts'
 import { type HttpLimits, STREAM_SLICE_BYTES } from './limits.ts'
 import { type Problem, problemBody, PROBLEMS } from './problems.ts'
+import { SendPacer } from './send-pacer.ts'
 
 export const EVENT_STREAM_TYPE = 'text/event-stream'
 
@@ -70,6 +71,7 @@ export class EventStreams {
   /** The readers that were dropped because they stalled. */
   dropped = 0
   readonly limits: Pick<HttpLimits, 'streamStallMs' | 'streamCommentMs'>
+  readonly pacer: SendPacer = new SendPacer()
   readonly #budget: BodyBudget
   /** How many streams, or responses with a page of a feed, are sending each buffer. */
   readonly #senders = new Map<Buffer, number>()
@@ -124,6 +126,8 @@ export class EventStream {
     invariant(!this.#isSending, 'a stream sends one buffer at a time')
     if (!this.#isOpen) return
     if (!this.#streams.hold(events)) return this.end(NO_ROOM)
+    const turn = this.#streams.pacer.turnFor(events.length)
+    if (turn !== null) await turn
     this.#isSending = true
     for (let at = 0; at < events.length && this.#isOpen; at += STREAM_SLICE_BYTES)
       if (!this.#response.write(events.subarray(at, at + STREAM_SLICE_BYTES))) await this.#drained()

@@ -125,6 +125,7 @@ async function serve(
       if (!reply.raw.destroyed) {
         if (!streams.hold(json)) throw NO_ROOM
         reply.raw.once('close', () => streams.release(json))
+        await streams.pacer.turnFor(json.length)
       }
       return void reply.header('cache-control', 'no-store').header('content-type', 'application/json').send(json)
     }
