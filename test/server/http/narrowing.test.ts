@@ -62,3 +62,7 @@ test('a plan may be called a dry run', async () => {
   const answer = await app.inject({ method: 'POST', url: '/v1/cluster/plan?dryRun=true', payload: {} })
   expect(answer.statusCode).toBe(200)
 })
+
+test('losses cannot be accepted in part or as a trial', async () => {
+  await expectRefusals('POST', '/v1/repair/accept-loss')
+})

@@ -108,6 +108,7 @@ export function clusterRoutes(
     handler: () => node.repairNow(),
   })
   route('POST', '/v1/repair/accept-loss', {
+    ifNarrowed: 'it accepts all losses; GET /v1/cluster lists them',
     permission: 'admin',
     operationId: 'acceptLoss',
     summary: 'Accepts that damage has lost keys',
