@@ -154,6 +154,7 @@ test('a round with a rebuilding member does not count as a sync before a removal
   await scenario.kill(r2)
   await loseDisk(scenario, r1)
   await scenario.restartAlone(r1)
+  await cluster.time.runFor(5000)
   await cluster.time.runToCompletion(nodeOf(r0).repairNow())
   const planning = nodeOf(r0).changeMembers([{ type: 'remove', name: r2.name, isForced: true }], false)
   const outcome = await cluster.time.runToCompletion(planning)
