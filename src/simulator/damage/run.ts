@@ -66,6 +66,7 @@ class DamageRun {
     const { time } = cluster
     await this.#fill()
     for (const host of this.#destroy()) {
+      faults.losses.note(host.name)
       cluster.start(host)
       await wait(time, this.#random.exponential(300))
     }
