@@ -5,7 +5,6 @@
 // because they hold the deletes that concern the older ones. A merge can be repeated, so a crash needs no care.
 
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
-import { policyOf } from '../../core/causality/merge-policy.ts'
 import { EMPTY_RECORD, isEmptyRecord, type KeyRecord } from '../../core/causality/record.ts'
 import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.ts'
 import { type BucketTable, decodeBucketTable, encodeBucketTable } from '../../core/membership/bucket-entries.ts'
@@ -68,7 +67,7 @@ async function mergeLists(disk: Disk, present: Holdings, options: NodeOptions): 
     const old = holdingsOf(read.state, options)
     await present.storage.values?.reinstate(read.state.memtable.references.byFile.keys())
     const lackedThen = lackingIn(old)
-    const obstacle = await mergeState(old, present.storage, isWanted, options)
+    const obstacle = await mergeState(old, present, isWanted, options)
     if (obstacle !== null) return obstacle
     present.losses.inherit(old.losses)
     if (!old.losses.awaitsReread) return old.losses.isDamaged ? 'they were incomplete after earlier damage' : null
@@ -94,7 +93,7 @@ function lackingIn({ storage, losses, bootstrap }: Holdings): PartitionTest {
 /** Resolves with null if all wanted partitions were merged, and otherwise with the reason. */
 async function mergeState(
   { storage: old, bootstrap }: Holdings,
-  storage: Storage,
+  { storage, losses }: Holdings,
   isWanted: PartitionTest,
   { name, clock }: NodeOptions,
 ): Promise<string | null> {
@@ -113,6 +112,7 @@ async function mergeState(
   const merge = {
     old,
     storage,
+    losses,
     buckets,
     isSameCluster: members?.clusterId === oldMembers?.clusterId,
     nowMs: clock.now(),
@@ -129,6 +129,7 @@ async function mergeState(
 interface Merge {
   readonly old: Storage
   readonly storage: Storage
+  readonly losses: LossTable
   readonly buckets: BucketTable
   readonly isSameCluster: boolean
   readonly nowMs: number
@@ -136,7 +137,7 @@ interface Merge {
 
 /** Resolves with false if the disk has no room for the rest. */
 async function mergePartition(partition: PartitionId, merge: Merge): Promise<boolean> {
-  const { old, storage, buckets, isSameCluster, nowMs } = merge
+  const { old, storage, losses, buckets, isSameCluster, nowMs } = merge
   // Another cluster counts its actor epochs from the beginning, so the old bound would retire its actors.
   const oldClock = isSameCluster ? old.clockOf(partition) : old.clockOf(partition).open()
   const clock = storage.clockOf(partition).clone()
@@ -148,7 +149,7 @@ async function mergePartition(partition: PartitionId, merge: Merge): Promise<boo
     if (settings.eviction || generation !== current) continue
     const before = { record: recordOf(old, partition, bucket, key), clock: oldClock }
     const now = { record: recordOf(storage, partition, bucket, key), clock }
-    const record = mergeReread(before, now, policyOf(settings).rule, nowMs)
+    const record = mergeReread(before, now, { conflict: settings.conflict, wasLost: losses.isLost(partition), nowMs })
     const bytes = isEmptyRecord(record) ? null : splitRecord(record)
     const size = key.length + (bytes?.length ?? 0)
     if (size > storage.space.diskRoomBytes) return false

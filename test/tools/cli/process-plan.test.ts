@@ -42,6 +42,9 @@ test('auto follows the cores and the memory, and never drops a member that has d
   mkdirSync(`${data}/p5`)
   writeFileSync(`${data}/p5/manifest`, '')
   expect(auto('600MiB')).toBe(5)
+  mkdirSync(`${data}/p6`)
+  writeFileSync(`${data}/p6/log-00000001`, '')
+  expect(auto('600MiB')).toBe(6)
 })
 
 test.for([

@@ -4,8 +4,9 @@
 import { expect, test } from 'vitest'
 import type { BucketSettings } from '../../../../src/core/membership/bucket-settings.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
+import { versionsIn } from '../../../../src/simulator/stored-values.ts'
 import { DamagedCluster } from './damaged-cluster.ts'
-import { BUCKET, configure, nodeOf } from './scenario.ts'
+import { BUCKET, configure, KEY, nodeOf, Scenario } from './scenario.ts'
 
 /** The keys have the first host as a replica, and the value `old`. */
 async function filled(settings: Partial<BucketSettings>): Promise<[DamagedCluster, string, string, string]> {
@@ -77,6 +78,25 @@ test('the unreadable files replace the outdated records that survived', async ()
     'not-found',
   ])
   expectWhole(cluster)
+})
+
+test('a restart during the rebuild keeps a value that is concurrent with a delete', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, repairOptions: { antiEntropy: false, readRepair: false } })
+  const { cluster, r0, r1 } = scenario
+  const context = await scenario.write(r0, 'deleted', { w: 3 })
+  await scenario.write(r1, 'concurrent', { w: 3 })
+  await scenario.kill(r0)
+  r0.disk.failReadsOf(() => true)
+  await scenario.restart(r0)
+  r0.disk.failReadsOf(() => false)
+  await cluster.time.runToCompletion(nodeOf(r1).coordinator.delete({ bucket: BUCKET, key: KEY, context, timeoutMs: 4000 }))
+  await scenario.until(() => scenario.records(r0) === 1)
+  await cluster.time.runToCompletion(r0.node!.lifecycle.stop())
+  await scenario.kill(r0)
+  await scenario.restart(r0)
+  const { storage } = r0.node!.components!
+  const values = [...versionsIn(storage)].flatMap(({ version: { content } }) => content ? [Buffer.from(content.bytes).toString()] : [])
+  expect(values).toEqual(['concurrent'])
 })
 
 test('read errors at several starts lose nothing', async () => {
