@@ -28,7 +28,8 @@ export function mergeReread(old: Copy, present: Copy, { conflict, wasLost, nowMs
   const keyState = keyStateOf(present.record, present.clock)
   const later = keyState.versions.filter(({ dot }) => !knows(old.record, old.clock, dot))
   // Registers and data types store a delete as an expired version.
-  const isDelete = (version: Version): boolean => conflict === 'siblings' ? version.content === null : !isLive(version, nowMs)
+  const isDelete = (version: Version): boolean =>
+    conflict === 'siblings' ? version.content === null : !isLive(version, nowMs)
   // A delete could not name the versions that were unreadable, but it came after them.
   const isDeletedSince = wasLost && later.some(isDelete)
   const received = present.clock.open()

@@ -151,6 +151,8 @@ export class NodeLifecycle implements LifecycleState {
     // afterwards.
     if (this.#options.reservedMode) await this.#waitFor(this.#reserveMode(components), timings.failureTimeoutMs)
     await this.#awaitSeeds(components)
+    // A sole member has nothing to rebuild from, and could answer no read until it has found that out.
+    if (corrupted.length > 0 && membership.table?.names.length === 1) await components.antiEntropy.singleNodeRound()
     while (this.#whyDirectoryIsRefused !== null) {
       await sleep(clock, timings.heartbeatMs)
       this.#throwIfStopped()

@@ -32,6 +32,7 @@ import type { StorageLayer } from './storage-layer.ts'
 import { valueSourcesOf } from './value-sources.ts'
 
 export interface RepairLayer {
+  readonly antiEntropy: AntiEntropy
   readonly repairScheduler: RepairScheduler
   readonly repairSwitches: RepairSwitches
   readonly repairReports: RepairReports
@@ -185,5 +186,5 @@ export function buildRepairLayer(
   })
   const absences = new Absences({ ...below, options, antiEntropy, syncSoon: () => repairScheduler.syncSoon() })
   const removalNotices = new RemovalNotices(options, links)
-  return { repairScheduler, repairSwitches, repairReports, handover, absences, removalNotices }
+  return { antiEntropy, repairScheduler, repairSwitches, repairReports, handover, absences, removalNotices }
 }

@@ -107,7 +107,6 @@ class LoneRun {
   async #start(): Promise<boolean> {
     this.#cluster.start(this.#host)
     await this.#cluster.untilServing()
-    await this.#cluster.time.runUntilCondition(() => this.#host.node?.components?.bootstrap.isActive !== true, 60_000)
     return this.#host.serving
   }
 

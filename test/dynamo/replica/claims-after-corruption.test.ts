@@ -128,7 +128,7 @@ describe('a corrupt checkpoint whose preceding WAL is gone', () => {
 
     for (const affected of [image, rotten(image, 'checkpoint-00000002', 20)]) {
       const again = await openStorage(CrashDisk.of(affected), limits)
-      expect(again.recovery.corrupted).toHaveLength(1)
+      expect(again.recovery.corrupted[0]?.file).toBe(affected === image ? first : 'checkpoint-00000002')
       await replicaOn(again).maintenance.rebuildAfterCorruption('epoch')
       expect(again.memtable.has(0, 'b', 'k')).toBe(true)
       expect(claims(again, named('k'), LOST)).toBe(false)

@@ -89,13 +89,17 @@ test('a restart during the rebuild keeps a value that is concurrent with a delet
   r0.disk.failReadsOf(() => true)
   await scenario.restart(r0)
   r0.disk.failReadsOf(() => false)
-  await cluster.time.runToCompletion(nodeOf(r1).coordinator.delete({ bucket: BUCKET, key: KEY, context, timeoutMs: 4000 }))
+  await cluster.time.runToCompletion(
+    nodeOf(r1).coordinator.delete({ bucket: BUCKET, key: KEY, context, timeoutMs: 4000 }),
+  )
   await scenario.until(() => scenario.records(r0) === 1)
   await cluster.time.runToCompletion(r0.node!.lifecycle.stop())
   await scenario.kill(r0)
   await scenario.restart(r0)
   const { storage } = r0.node!.components!
-  const values = [...versionsIn(storage)].flatMap(({ version: { content } }) => content ? [Buffer.from(content.bytes).toString()] : [])
+  const values = [...versionsIn(storage)].flatMap(({ version: { content } }) =>
+    content ? [Buffer.from(content.bytes).toString()] : [],
+  )
   expect(values).toEqual(['concurrent'])
 })
 
