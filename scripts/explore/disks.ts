@@ -23,19 +23,21 @@ export function loseDisk(state: State, name: string): boolean {
   return true
 }
 
-/**
- * Whether rule 1 still covers a write that has lost its copy on `loser`. E12 excuses one that only removed members hold now.
- * But the repeated check must save it if `loser` was a new replica that had not acknowledged, and all members have seen that
- * the holders were up.
- */
+/** Whether rule 1 still covers a write that has lost its copy on `loser`. */
 function mustSurvive(state: State, loser: string, { partition, holders }: Write): boolean {
-  const removed = [...state.nodes.values()].flatMap(({ table }) => [...membersGivenUp(table)])
-  if ((holders & ~bitsOf(removed)) !== 0) return true
   const { table } = state.node(loser)
   const { step, waitingFor, participants } = table.transitions
-  const isReceiving =
-    step === 'streaming' && waitingFor.includes(loser) && ringIn(table).isArriving(idOf(partition), loser)
-  return holders !== 0 && isReceiving && participants.every((member) => state.areLinked(loser, member))
+  const ring = ringIn(table)
+  const id = idOf(partition)
+  // Until the cutover, an added change may choose other new replicas, so only the old ones count towards G1's limit.
+  const counted = holders & bitsOf(step === 'cutover' ? ring.primaries(id) : ring.quorumsOf(id).readers)
+  if (counted === 0) return false
+  const removed = [...state.nodes.values()].flatMap((node) => [...membersGivenUp(node.table)])
+  if ((counted & ~bitsOf(removed)) !== 0) return true
+  // E12 excuses a write that only removed members hold. But the repeated check must save it if `loser` was still
+  // receiving it, and was not alone in seeing that they were up.
+  const isReceiving = step === 'streaming' && waitingFor.includes(loser) && ring.isArriving(id, loser)
+  return isReceiving && participants.every((member) => state.areLinked(loser, member))
 }
 
 /** Starts the node on its empty disk. It takes its tables from a member, so it needs one that lists it. */

@@ -5,7 +5,7 @@ import { type Edit, edit, type Mutant } from './mutant.ts'
 export interface MembershipMutant extends Mutant {
   /** The explorer's rule that it breaks. */
   readonly rule: number
-  /** The options of a short search that finds it. */
+  /** The options of a short search that finds it. It needs no lost disk unless they say so. */
   readonly search: readonly string[]
 }
 
@@ -99,7 +99,7 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
     name: 'cutover-needs-no-handover',
     guarantee: 'G12',
     rule: 1,
-    search: ['--members', '4', '--w', 'one', '--steps', '5', '--commands', '1', ...first('leave a, through a')],
+    search: ['--disks', '1', '--members', '4', '--w', 'one', '--steps', '5', '--commands', '1', ...first('leave a, through a')],
     edits: [
       edit('core/membership/handover.ts', '[...lacking, ...notIntact]', '[]'),
       edit('core/membership/handover.ts', '!former?.includes(self) || next.includes(self)', 'true'),
@@ -124,7 +124,7 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
     name: 'lost-disk-repeats-no-check',
     guarantee: 'G24',
     rule: 1,
-    search: [
+    search: ['--disks', '1', 
       '--members',
       '4',
       '--w',

@@ -16,7 +16,8 @@ function explore(...args: string[]) {
 
 test.for(MEMBERSHIP_MUTANTS)('$name breaks rule $rule', { timeout: TIMEOUT_MS }, ({ name, rule, search }, { skip }) => {
   skip(rule === 6 && !hasRelease, 'the latest release is not in git')
-  const { status, stdout, stderr } = explore('--mutant', name, '--rules', String(rule), '--walks', '0', ...search)
+  const narrow = ['--rules', String(rule), '--walks', '0', '--disks', '0']
+  const { status, stdout, stderr } = explore('--mutant', name, ...narrow, ...search)
   expect({ status, stderr }).toEqual({ status: 1, stderr: '' })
   expect(stdout).toMatch(new RegExp(`\n  1\\. [^]*\nrule ${rule} is broken: .+\n$`))
 })
