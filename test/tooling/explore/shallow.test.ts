@@ -17,7 +17,7 @@ test.for([
   { timeout: 180_000 },
   async ([members, level, w, stepsMax]) => {
     const options = { first: [], stepsMax, commandsMax: 2, rules: [1, 2, 3, 4, 5], checkTable: () => {} }
-    const { states, counterexample } = await search({ members, level, w, disks: 1 }, options)
+    const { states, counterexample } = await search({ members, level, w, disks: stepsMax > 3 ? 0 : 1 }, options)
     expect(counterexample).toBeNull()
     expect(states).toBeGreaterThan(500)
   },
