@@ -45,8 +45,10 @@ export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly mayForgetResults: () => boolean
   /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
-  /** Whether the peers contradict that time. Every link brings a sample, so a node that reaches a quorum knows. */
+  /** Whether the peers contradict that time. Every link brings a sample, so a node that reaches a peer knows. */
   readonly isClockOff: () => boolean
+  /** Whether a peer supports that time. With `n=1`, a node has a quorum without any. */
+  readonly isClockConfirmed: () => boolean
   /** Keeps the node from stopping until the work has ended, and reports its error. */
   readonly background: (work: Promise<void>) => void
 }
@@ -212,7 +214,10 @@ export class ProposalBatch {
   }
 
   #mustWrite({ isChange }: Proposal): boolean {
-    return isChange || this.#jobs.some(({ command }) => command.steps.length === 0)
+    if (this.#jobs.some(({ command }) => command.steps.length === 0)) return true
+    if (!isChange) return false
+    // Reads change a register only to make its expiry final.
+    return !this.#jobs.every(isPlainRead) || this.#deps.isClockConfirmed()
   }
 
   #propose(base: Register | null, ballot: Ballot): Proposal {
@@ -331,4 +336,8 @@ function registerOf({ register }: Held): Register | null {
 
 function isOver(job: Job): boolean {
   return job.isOver
+}
+
+function isPlainRead({ command: { steps, token, locking } }: Job): boolean {
+  return token === null && locking === undefined && steps.every(({ op }) => op === 'get')
 }

@@ -98,6 +98,7 @@ export function buildAtomicPlane(
     mayForgetResults: () => featureLevels.allSupport('writeNumbers'),
     nowMs,
     isClockOff,
+    isClockConfirmed: () => lifecycle.clockWatch.isConfirmed,
     cacheBatchOf: cacheBatchOf.bind(null, { clock, random, nowMs, keys, programs }),
     background,
     beginWork: () => lifecycle.background.begin(),

@@ -96,8 +96,8 @@ test.each([
   expect(await scenario.shows(r0, { r: 'all' })).toEqual(['live'])
 })
 
-test('a node that starts alone reports its only copy as expired, and keeps it', async () => {
-  const scenario = await Scenario.begin({ nodes: 3, bucket: { n: 1 } })
+test.each(['siblings', 'atomic'] as const)('a node that starts alone keeps its only copy (%s)', async (conflict) => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { n: 1, conflict } })
   const owner = scenario.r0
   await scenario.write(owner, 'live', { ttlMs: HOUR_MS })
   await bootFirst(scenario, owner)
