@@ -27,7 +27,7 @@ export const STORAGE_SCRIPTS: readonly StorageScript[] = [
   { name: 'hints', limits: { segmentBytesMax: 8 << 10, checkpointBytesMin: 12 << 10 }, run: hints },
   { name: 'large', limits: { segmentBytesMax: 600 << 10, checkpointBytesMin: 900 << 10 }, run: large },
   { name: 'records-tiny-files', limits: { segmentBytesMax: 5 << 10, checkpointBytesMin: 8 << 10 }, run: records },
-  { name: 'hints-tiny-files', limits: { segmentBytesMax: 2 << 10, checkpointBytesMin: 3 << 10 }, run: hints },
+  { name: 'hints-tiny-files', limits: { segmentBytesMax: 2 << 10, checkpointBytesMin: 3000 }, run: hints },
   VALUE_SCRIPT,
 ]
 
