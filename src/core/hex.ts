@@ -50,11 +50,14 @@ function parsed(hex: string): HexWords {
 }
 
 // A few actors account for nearly all dots. This direct-mapped table interns their strings, so comparisons and Map
-// lookups work by pointer. A collision only costs a conversion.
+// lookups work by pointer. A collision costs a conversion and a lookup in `uniqueActors`.
 const INTERNED = 1024
 const internedHigh = new Int32Array(INTERNED)
 const internedLow = new Int32Array(INTERNED)
 const internedHex: string[] = new Array<string>(INTERNED).fill('')
+/** `uniqueString` takes microseconds, which is too long to repeat for each clock that has a colliding actor. */
+const uniqueActors = new Map<string, string>()
+const UNIQUE_ACTORS_MAX = 1 << 15
 
 /** The actor in the 8 bytes at offset `at`. The caller checks the bounds. */
 export function actorAt(buffer: Buffer, at: number): string {
@@ -63,11 +66,20 @@ export function actorAt(buffer: Buffer, at: number): string {
   const place = (high ^ low) & (INTERNED - 1)
   const known = internedHex[place] as string
   if (known !== '' && internedHigh[place] === high && internedLow[place] === low) return known
-  const hex = uniqueString(buffer.toString('hex', at, at + 8))
+  const hex = uniqueActor(buffer.toString('hex', at, at + 8))
   internedHigh[place] = high
   internedLow[place] = low
   internedHex[place] = hex
   return hex
+}
+
+function uniqueActor(hex: string): string {
+  const known = uniqueActors.get(hex)
+  if (known !== undefined) return known
+  if (uniqueActors.size >= UNIQUE_ACTORS_MAX) uniqueActors.clear()
+  const unique = uniqueString(hex)
+  uniqueActors.set(unique, unique)
+  return unique
 }
 
 export function wordAt(buffer: Uint8Array, at: number): number {

@@ -71,8 +71,9 @@ export function encodeLists(
 }
 
 /** Decodes into `built` and returns the number of actors. */
-export function decodeLists(reader: ByteReader, intervalsMax: number): number {
+export function decodeLists(reader: ByteReader, intervalsMax: number, actorsMax: number): number {
   const entries = reader.count(ACTOR_BYTES + 1)
+  if (entries > actorsMax) throw new MalformedBytes('too many actors')
   built.retired = NONE_RETIRED
   let previous = NONE_RETIRED
   let count = 0

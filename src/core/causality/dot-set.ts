@@ -373,8 +373,8 @@ export class DotSet {
     encodeLists(writer, this.#retired, this.#actors, this.#ends, this.#bounds)
   }
 
-  static decode(reader: ByteReader, intervalsMax: number = Infinity): DotSet {
-    const count = decodeLists(reader, intervalsMax)
+  static decode(reader: ByteReader, intervalsMax: number = Infinity, actorsMax: number = Infinity): DotSet {
+    const count = decodeLists(reader, intervalsMax, actorsMax)
     return DotSet.#built(count, count === 0 ? 0 : (built.ends[count - 1] as number), built.retired)
   }
 

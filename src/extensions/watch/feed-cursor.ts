@@ -5,6 +5,7 @@
 
 import { deflateSync, inflateSync } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'
+import type { Actor } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { hashOfFields, hexOf } from '../../core/hash64.ts'
 import { KEY_BYTES_MAX } from '../../support/protocol/fields.ts'
@@ -52,6 +53,8 @@ const BYTES_MAX = 16 << 20
  * intervals. In the cursors that nodes make, an interval takes a character or more unless the clocks are nearly equal.
  */
 const INTERVALS = { base: 1 << 17, perChar: 16, max: 1 << 20 }
+/** Limits the different actors of a cursor, because a new actor is slow to decode. A member has a few that are not retired. */
+const ACTORS_MAX = 1 << 14
 const STARTED = 1
 const IN_PASS = 2
 const ABSENT = 0
@@ -126,12 +129,7 @@ export function decodeCursor(
       return id
     }
     const next = reader.varint()
-    let intervalsLeft = Math.min(INTERVALS.max, INTERVALS.base + INTERVALS.perChar * text.length)
-    const readClock = (): DotSet => {
-      const clock = DotSet.decode(reader, intervalsLeft)
-      intervalsLeft -= clock.intervalCount
-      return clock
-    }
+    const readClock = clockReader(reader, text.length)
     const partitions = Array.from({ length: identity.partitions }, (): Progress => {
       const flags = reader.u8()
       const seen = flags & STARTED ? readClock() : null
@@ -143,6 +141,20 @@ export function decodeCursor(
   } catch (error) {
     if (error instanceof MalformedBytes) return 'bad-cursor'
     throw error
+  }
+}
+
+/** Returns a function that reads the next clock, and throws once the clocks together exceed a limit. */
+function clockReader(reader: ByteReader, cursorChars: number): () => DotSet {
+  let intervalsLeft = Math.min(INTERVALS.max, INTERVALS.base + INTERVALS.perChar * cursorChars)
+  const actors = new Set<Actor>()
+  return () => {
+    const clock = DotSet.decode(reader, intervalsLeft, ACTORS_MAX)
+    intervalsLeft -= clock.intervalCount
+    actors.add(clock.retired)
+    for (const actor of clock.actors()) actors.add(actor)
+    if (actors.size > ACTORS_MAX) throw new MalformedBytes('too many actors')
+    return clock
   }
 }
 

@@ -1,6 +1,7 @@
 // How large a cursor may become when it is decoded.
 
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { ByteReader, ByteWriter } from '../../../src/core/bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { CursorCache } from '../../../src/extensions/watch/cursor-cache.ts'
 import { decodeCursor, encodeCursor, type FeedCursor } from '../../../src/extensions/watch/feed-cursor.ts'
@@ -33,6 +34,28 @@ test.each([
   [1024, 10, 10],
 ])('a cursor of %i partitions and %i actors with %i intervals each is accepted', (partitions, actors, intervals) => {
   expect(sentBack(cursorOf(partitions, actors, intervals))).toHaveProperty('partitions.length', partitions)
+})
+
+/** A clock with one dot of each of `count` actors. */
+function clockOf(firstActor: number, count: number): DotSet {
+  const writer = new ByteWriter(16 * count)
+  writer.varint(count)
+  for (let number = firstActor; number < firstActor + count; number++) {
+    writer.actor(number.toString(16).padStart(16, '0'))
+    for (const field of [1, 0, 0]) writer.varint(field)
+  }
+  return DotSet.decode(new ByteReader(writer.finish()))
+}
+
+test.each([
+  [1, 40_000],
+  [400, 100],
+])('a cursor of %i clocks with %i different actors each is refused before all are read', (length, actors) => {
+  const partitions = Array.from({ length }, (_, at) => ({ seen: clockOf(at * actors, actors), pass: null }))
+  const read = vi.spyOn(ByteReader.prototype, 'actor')
+  onTestFinished(() => read.mockRestore())
+  expect(sentBack({ partitions, next: 0 }) === 'bad-cursor').toBe(true)
+  expect(read.mock.calls.length).toBeLessThan(20_000)
 })
 
 test('large cursors share a budget, in which each counts once, and do not lock out small ones', () => {
