@@ -48,6 +48,7 @@ export interface PageQuestion {
   readonly limit: number
   readonly timeoutMs: number
   readonly skipsLost: boolean
+  readonly hasRoomFor?: ((bytes: number) => boolean) | undefined
   /** In the same order as the cursor's partitions. */
   readonly partitions: readonly PartitionId[]
 }
@@ -82,6 +83,10 @@ interface Place {
 type Findings = Map<Place, ChangedPartition | null>
 
 export const PAGE_BYTES_MAX: number = 4 << 20
+/** A page of this size usually fits into the reserve for small responses. */
+const SHORT_PAGE_BYTES_MAX = 16 << 10
+/** Allows for base64, and for the value that takes a page beyond its limit. */
+const RESPONSE_BYTES_PER_PAGE = 2 * PAGE_BYTES_MAX
 /** A read counts as at least this many bytes, which also bounds the number of reads of small values. */
 const READ_BYTES_MIN = 16 << 10
 /** Limits on the keys that are read concurrently. */
@@ -114,6 +119,7 @@ export class FeedPage {
   readonly #tables = new Map<string, ClockTable>()
   readonly #versions = new Map<string, ClocksVersion>()
   readonly #outcomes = new Map<string, Found | NotFound>()
+  readonly #bytesMax: number
   #bytes = 0
   /** See `FeedCursor.next`. */
   #next: number
@@ -126,6 +132,8 @@ export class FeedPage {
     const overlapping = Math.max(effectiveQuorum(r, size), size - effectiveQuorum(lowestW ?? w, size) + 1)
     this.#deps = deps
     this.#question = question
+    const hasRoom = question.hasRoomFor?.(RESPONSE_BYTES_PER_PAGE) ?? true
+    this.#bytesMax = hasRoom ? PAGE_BYTES_MAX : SHORT_PAGE_BYTES_MAX
     this.cursor = cursor
     this.#next = cursor.next
     this.#quorum = conflict === 'atomic' ? effectiveQuorum('quorum', size) : overlapping
@@ -139,7 +147,7 @@ export class FeedPage {
   get #isFull(): boolean {
     const { limit } = this.#question
     if (this.lacksRoom) return true
-    return limit > 0 && (this.#outcomes.size + this.lost.size >= limit || this.#bytes >= PAGE_BYTES_MAX)
+    return limit > 0 && (this.#outcomes.size + this.lost.size >= limit || this.#bytes >= this.#bytesMax)
   }
 
   async fill(previous: Comparison | undefined): Promise<Comparison> {
@@ -352,7 +360,7 @@ export class FeedPage {
     const count = this.#outcomes.size
     const largestBytes = this.#deps.largestValueBytes()
     const likelyBytes = count === 0 ? largestBytes : this.#bytes / count
-    const byBytes = Math.min((PAGE_BYTES_MAX - this.#bytes) / likelyBytes, GROUP.bytesMax / largestBytes)
+    const byBytes = Math.min((this.#bytesMax - this.#bytes) / likelyBytes, GROUP.bytesMax / largestBytes)
     return Math.min(Math.ceil(byBytes), GROUP.keysMax, this.#question.limit - count)
   }
 

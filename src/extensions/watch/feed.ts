@@ -28,6 +28,8 @@ export interface ChangesOptions {
   readonly timeoutMs: number
   /** A key whose value is lost is named in `lost`, instead of holding up its partition. */
   readonly skipsLost?: boolean | undefined
+  /** Whether the node could send a response of this size now. Without room for a full page, a short one is read. */
+  readonly hasRoomFor?: ((bytes: number) => boolean) | undefined
   /** Ends the wait. */
   readonly signal?: AbortSignal | undefined
 }
@@ -111,7 +113,7 @@ export async function changes(deps: FeedDeps, options: ChangesOptions): Promise<
 /** Fills pages until one has changes, or until the wait is over. */
 async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stored: string): Promise<ChangesOutcome> {
   const { clock } = deps
-  const { bucket, prefix, waitMs, timeoutMs, signal, skipsLost = false } = options
+  const { bucket, prefix, waitMs, timeoutMs, signal, hasRoomFor, skipsLost = false } = options
   const why = deps.notServing()
   if (why !== null) return { type: 'not-serving', detail: why }
   const feed = feedOf(deps, options, stored)
@@ -135,7 +137,7 @@ async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stor
       // The alarm is set before the page is filled, so that a change in the meantime ends the wait that follows.
       const woken = alarm.reset()
       const limit: number = isSkipping ? 0 : options.limit
-      const question = { view, stored, prefix, limit, timeoutMs, skipsLost, partitions }
+      const question = { view, stored, prefix, limit, timeoutMs, skipsLost, hasRoomFor, partitions }
       const page: FeedPage | 'overloaded' = await deps.pages.after(cursor, question)
       const waitedMs = clock.monotonic() - startedAt
       const isInterrupted = signal?.aborted === true || deps.notServing() !== null

@@ -81,6 +81,8 @@ export class EventStreams {
     this.#budget = budget
   }
 
+  readonly hasRoomFor = (bytes: number): boolean => this.#budget.fits(bytes)
+
   hold(events: Buffer): boolean {
     const senders = this.#senders.get(events) ?? 0
     if (senders === 0 && !this.#budget.take(events.length)) return false

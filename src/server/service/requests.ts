@@ -213,6 +213,7 @@ export interface WatchRequest extends BucketRequest {
 export interface FeedRequest extends BucketRequest {
   /** See `ChangesOptions`. */
   readonly skipsLost?: boolean
+  readonly hasRoomFor?: (bytes: number) => boolean
   readonly prefix?: string | undefined
   /** The index counts from 0. */
   readonly shard?: { readonly index: number; readonly count: number } | undefined

@@ -109,7 +109,7 @@ export class Watchers {
   }
 
   follow(request: FeedRequest, onEnd: OnEnd = () => {}): Feed | Rejected | WrongBucketMode {
-    const { principal, bucket, prefix = '', shard = null, skipsLost } = request
+    const { principal, bucket, prefix = '', shard = null, skipsLost, hasRoomFor } = request
     const { limit = CHANGES_LIMIT_MAX, timeoutMs = OPERATION_TIMEOUT_MS } = request
     const invalid =
       checkNames(bucket) ??
@@ -133,6 +133,7 @@ export class Watchers {
         waitMs,
         timeoutMs,
         skipsLost,
+        hasRoomFor,
         signal,
       })
       const rejection = this.#deps.access.authorize(principal, 'read', { operation: 'changes', bucket })

@@ -419,6 +419,17 @@ test('a page counts once against the budget for responses, however many consumer
   expect(await changes({})).toMatchObject({ status: 429, code: 'overloaded' })
 })
 
+test('while the budget for responses has no room for a full page, a feed goes on in short ones', async () => {
+  await start({ responseBytesMax: 300_000 })
+  const keys = Array.from({ length: 40 }, (_, at) => `k${at}`)
+  for (const key of keys) await put(key, 'x'.repeat(10_000))
+  const seen: string[] = []
+  for (let page = await changes({}); page.changes.length > 0; page = await changes({ cursor: page.cursor }))
+    seen.push(...page.changes.map(({ key }) => key))
+  expect(seen.toSorted()).toEqual(keys.toSorted())
+  expect(await dataOf(await open(FEED, SSE), keys.length)).toHaveLength(keys.length)
+})
+
 test('shutdown ends all watchers at once, also those that do not read', async () => {
   await start({ streamStallMs: 600_000 })
   await put('large', 'first')

@@ -109,7 +109,7 @@ async function serve(
   const skipsLost = readFlag('skipLost', query.skipLost, 'bad-query') && !wantsEvents(request)
   let stream: EventStream | undefined
   const feed = service.watchers.follow(
-    { principal, bucket, prefix, shard, limit, timeoutMs, expectConflict, skipsLost },
+    { principal, bucket, prefix, shard, limit, timeoutMs, expectConflict, skipsLost, hasRoomFor: streams.hasRoomFor },
     (why) => stream?.end(refusalOfRejected(why)),
   )
   if (feed.type !== 'open') throw refusalOfWatcher(feed)
