@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        workload: [ordinary, atomic, data-types, buckets, transactions, operator]
+        workload: [ordinary, atomic, data-types, buckets, transactions, operator, damage]
     steps:
       - uses: actions/checkout@v5
         with:
