@@ -21,8 +21,8 @@ export interface LossGossipDeps {
   readonly budgetMs: number
 }
 
-/** A loss takes at most 128 KiB, with the greatest number of partitions. */
-const LOSSES_PER_REQUEST_MAX = 8
+/** A loss takes at most 256 KiB, with the greatest number of partitions. */
+const LOSSES_PER_REQUEST_MAX = 4
 
 interface Delivery {
   readonly revision: number

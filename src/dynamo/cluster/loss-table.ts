@@ -4,7 +4,7 @@
 // Every member keeps the whole table (`loss-gossip.ts`). So any coordinator can tell, and a loss outlasts the move of
 // its partitions and the departure of its member. `repair/source-check.ts` finds the losses.
 //
-// Invariant: a loss only gains partitions until it is settled, and then stays settled.
+// Invariant: a settled partition of a loss stays settled. A partition that is found later opens the loss again.
 
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { compareText } from '../../core/membership/identity.ts'
@@ -23,7 +23,7 @@ export interface LossTableDeps {
 /** Files that are `unreadable` may be read whole at a later start. For `accepted` damage, the operator has consented. */
 export type DamageKind = 'final' | 'unreadable' | 'accepted'
 
-/** Followed by a loss's id; the value is `<member> <found at> <open or settled> <partitions in base64>`. */
+/** Followed by a loss's id; the value is `<member> <found at> <open or settled> <partitions> <settled partitions>`. */
 const LOSS = 'loss/'
 /**
  * Followed by the id of an open loss of this directory, whose quarantined files may therefore hold the only copy of a key.
@@ -142,11 +142,19 @@ export class LossTable {
 
   record(member: string, id: string, partitions: readonly PartitionId[]): void {
     const foundAtMs = Math.max(0, Math.floor(this.#deps.nowMs()))
-    this.merge([{ id, member, foundAtMs, partitions: bitsOf(partitions), isSettled: false }])
+    this.merge([
+      { id, member, foundAtMs, partitions: bitsOf(partitions), settledPartitions: NO_PARTITIONS, isSettled: false },
+    ])
   }
 
   settle(losses: readonly Loss[]): void {
-    this.merge(losses.map((loss) => ({ ...loss, isSettled: true })))
+    this.merge(
+      losses.map((loss) => ({
+        ...loss,
+        settledPartitions: union(loss.settledPartitions, loss.partitions),
+        isSettled: true,
+      })),
+    )
   }
 
   /** The caller waits for the disk. */
@@ -194,19 +202,29 @@ export function partitionsOf({ partitions }: Loss): PartitionId[] {
 }
 
 function mergeLoss(a: Loss, b: Loss): Loss {
-  const isSettled = a.isSettled || b.isSettled
-  const partitions = isSettled ? NO_PARTITIONS : union(a.partitions, b.partitions)
-  return { id: a.id, member: a.member, foundAtMs: Math.min(a.foundAtMs, b.foundAtMs), partitions, isSettled }
+  const settledPartitions = union(a.settledPartitions, b.settledPartitions)
+  const partitions = difference(union(a.partitions, b.partitions), settledPartitions)
+  const isSettled = partitions.length === 0 && (a.isSettled || b.isSettled || settledPartitions.length > 0)
+  return {
+    id: a.id,
+    member: a.member,
+    foundAtMs: Math.min(a.foundAtMs, b.foundAtMs),
+    partitions,
+    settledPartitions,
+    isSettled,
+  }
 }
 
-function encode({ member, foundAtMs, isSettled, partitions }: Loss): string {
-  return [member, foundAtMs, isSettled ? 'settled' : 'open', Buffer.from(partitions).toString('base64')].join(' ')
+function encode({ member, foundAtMs, isSettled, partitions, settledPartitions }: Loss): string {
+  const sets = [partitions, settledPartitions].map((bits) => Buffer.from(bits).toString('base64'))
+  return [member, foundAtMs, isSettled ? 'settled' : 'open', ...sets].join(' ')
 }
 
 function decode(id: string, text: string): Loss {
-  const [member = '', foundAt, state, bits = ''] = text.split(' ')
+  const [member = '', foundAt, state, bits = '', settledBits = ''] = text.split(' ')
   const partitions = Buffer.from(bits, 'base64')
-  return { id, member, foundAtMs: Number(foundAt), partitions, isSettled: state === 'settled' }
+  const settledPartitions = Buffer.from(settledBits, 'base64')
+  return { id, member, foundAtMs: Number(foundAt), partitions, settledPartitions, isSettled: state === 'settled' }
 }
 
 function hasBit(bits: Uint8Array, at: number): boolean {
@@ -217,6 +235,12 @@ function bitsOf(partitions: readonly PartitionId[]): Uint8Array {
   const bits = Buffer.alloc(partitions.reduce((bytes, id) => Math.max(bytes, (id >> 3) + 1), 0))
   for (const id of partitions) bits[id >> 3] = (bits[id >> 3] ?? 0) | (1 << (id & 7))
   return bits
+}
+
+/** The result has no trailing zeros, so an empty set has no bytes. */
+function difference(a: Uint8Array, b: Uint8Array): Uint8Array {
+  const bits = a.map((byte, at) => byte & ~(b[at] ?? 0))
+  return bits.subarray(0, bits.findLastIndex((byte) => byte !== 0) + 1)
 }
 
 function union(a: Uint8Array, b: Uint8Array): Uint8Array {

@@ -8,8 +8,9 @@ const LOSS = tuple({
   id: textOf(LABEL_BYTES_MAX, 1),
   member: NAME,
   foundAtMs: SAFE_INTEGER,
-  /** A bit for each partition id that had no intact source. Empty if the operator consented when the node started. */
+  /** A bit for each partition id that had no intact source, until it is settled. Empty after consent at the start. */
   partitions: BINARY,
+  settledPartitions: BINARY,
   /** The operator has accepted the loss, or the files turned out to be whole. */
   isSettled: BOOLEAN,
 })

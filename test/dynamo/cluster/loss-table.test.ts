@@ -31,6 +31,18 @@ test('a loss gains partitions until it is settled, also across restarts', () => 
   expect(open(catalog)).toMatchObject({ open: [], hasLostPartitions: false })
 })
 
+test('acceptances of different partitions of a loss add up', () => {
+  const [left, right] = [open(), open()]
+  for (const [partition, table] of [left, right].entries()) {
+    table.record('b', 'id', [partition])
+    table.settle(table.open)
+    table.record('b', 'id', [0, 1])
+    expect(table.open.map(partitionsOf)).toEqual([[1 - partition]])
+  }
+  left.merge(right.all)
+  expect(left).toMatchObject({ open: [], hasLostPartitions: false })
+})
+
 test('damage with consent is reported, but marks no partition', () => {
   const table = open()
   table.noteDamage('accepted')

@@ -368,7 +368,14 @@ const request: Arbitrary<Request> = fc.oneof(
     type: fc.constant('losses' as const),
     isDamaged: fc.boolean(),
     losses: fc.array(
-      fc.record({ id: bucket, member: bucket, foundAtMs: fc.nat(), partitions: binary, isSettled: fc.boolean() }),
+      fc.record({
+        id: bucket,
+        member: bucket,
+        foundAtMs: fc.nat(),
+        partitions: binary,
+        settledPartitions: binary,
+        isSettled: fc.boolean(),
+      }),
     ),
   }),
   fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),

@@ -98,6 +98,23 @@ test('an acceptance does not cover later damage', async () => {
   }
 })
 
+test('an acceptance does not cover partitions that are found lost later', async () => {
+  const { s, holder, others } = await begin({ bucket: { n: 2 } })
+  await s.cluster.time.runToCompletion(nodeOf(holder).putBucket('single', { n: 1 }))
+  const second = s.cluster.host(nodeOf(holder).status.place(BUCKET, KEY).preferenceList[1]!)
+  await damage(s, holder, second)
+  second.disk.wipe()
+  await s.restartAlone(holder)
+  await s.until(() => nodeOf(holder).status.cluster().losses !== undefined)
+  await accept(s, holder)
+  await s.restart(second)
+  await s.untilFull(holder, ...others)
+  await expectEverywhere(s, 'value-lost')
+  expect(nodeOf(holder).status.cluster().losses).toMatchObject([{ replicationFactors: [2] }])
+  await accept(s, second)
+  await expectEverywhere(s, 'not-found')
+})
+
 test('empty replicas are no source for a damaged one', async () => {
   const { s, holder, others } = await begin({})
   await damage(s, holder, ...others)
