@@ -219,6 +219,11 @@ export function afterGuard([first]: readonly Step[], result: StepResult): StepRe
   return first?.condition === 'revision' && result.status === 'unmet' ? result : null
 }
 
+/** Makes a delete leave a tombstone even if the key is absent, so that a lost key does not return with its files. */
+export function withTombstone(step: Step): Step {
+  return step.op === 'delete' ? { ...step, op: 'clear' } : step
+}
+
 /** Whether an operation of a transaction leaves its key alone. */
 export function isReading({ op }: { readonly op: Op | 'check' }): boolean {
   return op === 'get' || op === 'check'

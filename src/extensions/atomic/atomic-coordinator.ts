@@ -55,6 +55,7 @@ export interface AtomicCoordinatorDeps extends ReadingDeps, TransactionDeps {
   readonly router: Router
   /** Configures a bucket whose mode is only reserved so far. It is called with the stored name before each write. */
   readonly claim: (bucket: string) => void
+  readonly mayHaveLost?: (bucket: string, key: string) => boolean
 }
 
 /** The results of a command, one for each step. */
@@ -163,7 +164,7 @@ export class AtomicCoordinator {
     const members = this.#deps.featureLevels.knownMembersWithout('transactions')
     if (members.length > 0)
       return { type: 'upgrade-required', feature: 'a transaction', members, ...emptyResult(plan, majorityOf(plan.n)) }
-    const body = bodyOf(options, plan.settings, random)
+    const body = bodyOf(options, plan.settings, random, this.#deps.mayHaveLost)
     const operation = body.mayWrite ? 'write' : 'read'
     if (plan.settingsVersion === NOT_FINALIZED) return notFinalized(plan, operation)
     if (body.mayWrite) claim(options.bucket)

@@ -17,6 +17,7 @@ import {
   type Status,
   type Step,
   type StepResult,
+  withTombstone,
 } from '../../core/atomic/steps.ts'
 import type { CommandToken } from '../../core/atomic/result-window.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
@@ -34,9 +35,17 @@ const COMMITTED = 0
 const VERDICTS = 16
 const UNKNOWN_STATE = applyStep({ revision: 0, value: null }, GET, 0).result
 
-export function bodyOf(options: TransactOptions, settings: BucketSettings, random: Random): Body {
+export function bodyOf(
+  options: TransactOptions,
+  settings: BucketSettings,
+  random: Random,
+  mayHaveLost?: (bucket: string, key: string) => boolean,
+): Body {
   const { keys, ops, program, valueBytesMax, commitMs = 0 } = options
-  const steps = ops.map((operation) => stepOf(operation.op, operation, settings, random))
+  const steps = ops.map((operation) => {
+    const step = stepOf(operation.op, operation, settings, random)
+    return mayHaveLost?.(options.bucket, operation.key) ? withTombstone(step) : step
+  })
   const mayWrite = program !== undefined || !ops.every(isReading)
   // A retry of a transaction that only reads must get values, so it just runs again.
   const token = mayWrite ? tokenOf(options) : null

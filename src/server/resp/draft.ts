@@ -1,6 +1,14 @@
 // Copies of keys, on which commands run synchronously. `key-commands/serial-batch.ts` or a transaction stores the outcome.
 
-import { applyStep, type Cell, type Cells, GET, type Step, type StepResult } from '../../core/atomic/steps.ts'
+import {
+  applyStep,
+  type Cell,
+  type Cells,
+  GET,
+  type Step,
+  type StepResult,
+  withTombstone,
+} from '../../core/atomic/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
 import { ValueTooLarge } from './reply.ts'
 
@@ -10,17 +18,24 @@ export class Draft {
   readonly node: { nowMs(): number }
   readonly limits: { readonly valueBytesMax: number }
   readonly random: () => number
+  readonly #mayBeLost: boolean
 
-  constructor(cell: Cell, nowMs: number, valueBytesMax: number, random: () => number) {
+  constructor(cell: Cell, nowMs: number, valueBytesMax: number, random: () => number, mayBeLost: boolean = false) {
+    this.#mayBeLost = mayBeLost
     this.cell = cell
     this.node = { nowMs: () => nowMs }
     this.limits = { valueBytesMax }
     this.random = random
   }
 
+  /** Whether the key is absent, and may have been lost to damage. */
+  get isPossiblyLost(): boolean {
+    return this.#mayBeLost && this.cell.value === null
+  }
+
   apply(step: Step): StepResult {
     const limited = step.op === 'append' ? { ...step, by: BigInt(this.limits.valueBytesMax) } : step
-    const { cell, result } = applyStep(this.cell, limited, this.node.nowMs())
+    const { cell, result } = applyStep(this.cell, this.#mayBeLost ? withTombstone(limited) : limited, this.node.nowMs())
     this.cell = cell
     return result
   }
@@ -91,15 +106,20 @@ export class Drafts {
   of(key: string): Draft {
     let draft = this.#drafts.get(key)
     if (draft === undefined) {
-      draft = new Draft(this.#cellOf(key), this.node.nowMs(), this.limits.valueBytesMax, this.random)
+      draft = new Draft(
+        this.#cellOf(key),
+        this.node.nowMs(),
+        this.limits.valueBytesMax,
+        this.random,
+        this.#mayBeLost?.(key),
+      )
       this.#drafts.set(key, draft)
     }
     return draft
   }
 
-  /** Whether the key is absent, and may have been lost to damage. */
   isPossiblyLost(key: string): boolean {
-    return this.#mayBeLost?.(key) === true && this.of(key).cell.value === null
+    return this.#mayBeLost?.(key) === true && this.of(key).isPossiblyLost
   }
 
   discardChanges(): void {

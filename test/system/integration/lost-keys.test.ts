@@ -87,6 +87,38 @@ test('a Redis read of a lost key fails alone, in a pipeline, a transaction and a
   expect(await redis.pipeline('SELECT 1', 'GET victim', 'GET kept')).toEqual(['+OK', lost, '$text'])
 })
 
+test('no command of a script takes a lost key for empty', WITHIN, async () => {
+  using redis = await RawClient.connect(cluster.node(1).sparePort)
+  for (const call of [
+    "'getdel',KEYS[1]",
+    "'getex',KEYS[1]",
+    "'spop',KEYS[1]",
+    "'sunionstore',KEYS[2],KEYS[1]",
+    "'rename',KEYS[1],KEYS[2]",
+  ]) {
+    const replies = await redis.pipeline(`EVAL return(redis.call(${call})) 2 victim other`)
+    expect.soft(replies, call).toEqual([saying('value-lost')])
+  }
+})
+
+test('transactions and scripts store the deletion of a lost key', WITHIN, async () => {
+  using redis = await RawClient.connect(cluster.node(1).sparePort)
+  const script = "EVAL return(redis.call('del',KEYS[1]))"
+  const deletes = {
+    d1: () => post('/v1/transactions/redis-0', { ops: ['d1', 'other'].map((key) => ({ op: 'delete', key })) }),
+    d2: () => redis.pipeline(`${script} 1 d2`),
+    d3: () => redis.pipeline(`${script} 2 d3 other`),
+    d4: () => redis.pipeline('MULTI', 'DEL d4', 'DEL other', 'EXEC'),
+  }
+  using watcher = await RawClient.connect(cluster.node(0).sparePort)
+  for (const [key, run] of Object.entries(deletes)) {
+    expect(await watcher.pipeline(`WATCH ${key}`)).toEqual(['+OK'])
+    expect.soft(JSON.stringify(await run()), key).not.toMatch(/ERR|value-lost/)
+    // Only a stored change ends a watch.
+    expect.soft((await watcher.pipeline('MULTI', `SET ${key} 1`, 'EXEC')).at(-1), key).toEqual(['*-1'])
+  }
+})
+
 test('a feed still reports a deletion', WITHIN, async () => {
   await send('DELETE', keyUrl(url, 'files', 'first'))
   expect(await send('GET', `${url}/v1/changes/files`)).toContain('{"key":"first","deleted":true}')

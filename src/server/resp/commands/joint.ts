@@ -7,7 +7,7 @@ import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
 import { needsAtomic } from '../databases.ts'
 import type { Drafts } from '../draft.ts'
 import { exclusiveJob, type Job, jobOnKeys, runOperations, type Task } from '../execution.ts'
-import { needsTransactions, PartlyApplied, TOO_MANY_KEYS } from '../failures.ts'
+import { needsTransactions, PartlyApplied, TOO_MANY_KEYS, POSSIBLY_LOST } from '../failures.ts'
 import type { Result } from '../key-operation.ts'
 import { READ_MEMBERS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
@@ -57,6 +57,7 @@ function renaming(condition: 'always' | 'absent'): KeyCommand {
     changeAll(words, drafts) {
       const source = drafts.of(keyOf(words[1]))
       const target = drafts.of(keyOf(words[2]))
+      if (source.isPossiblyLost) return POSSIBLY_LOST
       const copy = copyOf(source.apply(GET))
       const isMoved = source !== target && target.apply(copy).status === 'done'
       if (isMoved) source.apply(DELETE)
@@ -86,6 +87,7 @@ function sunionstore(words: Words, drafts: Drafts): Reply {
   let members = 0
   let bytes = 0
   for (const source of new Set(words.slice(2).map((word) => drafts.of(keyOf(word))))) {
+    if (source.isPossiblyLost) return POSSIBLY_LOST
     if (source.cell.value === null) continue
     if (members >= READ_MEMBERS_MAX) throw TOO_MANY_MEMBERS
     const set = collectionIn(SET, source.apply(GET))

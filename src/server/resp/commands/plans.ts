@@ -94,12 +94,23 @@ export function heapWordsOf(command: Command, words: Words, bytes: number): numb
 export function runOnDrafts(drafts: Drafts, command: KeyCommand, words: Words): Reply {
   return attempt(() => {
     if (command.changeAll) return command.changeAll(words, drafts)
-    if (command.change) return command.change(words, drafts.of(keyOf(words[1])))
+    if (command.change) {
+      const draft = drafts.of(keyOf(words[1]))
+      const before = draft.cell
+      const reply = command.change(words, draft)
+      return draft.isPossiblyLost && draft.cell === before ? POSSIBLY_LOST : reply
+    }
     const { operations, reply } = command.plan(words, drafts)
-    if (command.access === 'readonly' && operations.some(({ key }) => drafts.isPossiblyLost(key))) return POSSIBLY_LOST
+    if (operations.some(({ key, steps }) => drafts.isPossiblyLost(key) && needsValue(steps))) return POSSIBLY_LOST
     if (operations.length > 1) requireFewMembers(operations, drafts)
     return reply(operations.flatMap(({ key, steps }) => steps.map((step) => drafts.of(key).apply(step))))
   })
+}
+
+/** Whether the steps read or touch a value, without giving the key a new one. */
+function needsValue(steps: readonly Step[]): boolean {
+  const ops = new Set(steps.map(({ op }) => op))
+  return (ops.has('get') || ops.has('strlen') || ops.has('touch')) && !ops.has('put') && !ops.has('replace')
 }
 
 /** MGET has to decode a collection to tell it from a string, and on drafts it reads all its keys without a pause. */
