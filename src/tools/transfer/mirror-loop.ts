@@ -13,7 +13,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { expectJson, jsonBody } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
-import { flagAt, jsonObject, numberAt, objectsAt, textAt, textsAt } from '../command/json-object.ts'
+import { flagAt, type JsonObject, jsonObject, numberAt, objectsAt, textAt, textsAt } from '../command/json-object.ts'
 import { quote } from '../command/text.ts'
 import { keyHash, partitionOfHash } from '../../core/ring/key-hash.ts'
 import { listPage, readKeys } from './bucket-reader.ts'
@@ -63,6 +63,14 @@ const RETRY_SKIPPED_MS = 60_000
 const SETTLE_MS = 10_000
 /** With more keys in doubt, the mirror copies nothing new until they have been compared again. */
 const DOUBTS_MAX = 20_000
+
+/** Damage may have removed keys or rolled them back, and a mirror would do the same to the target. */
+export function refuseDamagedSource({ connection }: Side): void {
+  if (connection.hasSeenLoss)
+    throw new CommandError(
+      'the source may have lost keys to damage, so the mirror stops: the target may have their only good copy. Back up the target, and restore that into the source; values that were rolled back need --overwrite, which also undoes later writes. Then run quorate repair --accept-loss on the source, and start the mirror again',
+    )
+}
 
 export class MirrorLoop {
   fullCopies = 0
@@ -160,9 +168,17 @@ export class MirrorLoop {
     return isDropped
   }
 
+  /** Call between a read and its write: a loss is recorded only just before its partitions can be read again. */
+  async #confirmSource(): Promise<JsonObject> {
+    const { from } = this.parts
+    const cluster = await from.ask(from.connection.confirm())
+    refuseDamagedSource(from)
+    return cluster
+  }
+
   async #startOver(warning: string): Promise<void> {
-    const { from, source, options, warn, prepare } = this.parts
-    await from.ask(from.connection.confirm())
+    const { source, options, warn, prepare } = this.parts
+    await this.#confirmSource()
     if (this.#cursor !== null) {
       warn(warning)
       this.fullCopies++
@@ -212,6 +228,7 @@ export class MirrorLoop {
     )
     for (const key of textsAt(page, 'lost')) values.set(key, null)
     if (values.size > 0) {
+      await this.#confirmSource()
       // A write to a deleted bucket would create it with default settings, some of which cannot change later.
       if (await this.#checkGeneration()) return
       await this.save([...values.keys()])
@@ -242,6 +259,7 @@ export class MirrorLoop {
       const groups = readKeys(from.connection, [...absent], options)
       for (let next = await from.ask(groups.next()); !next.done; next = await from.ask(groups.next())) {
         const { records, lost } = next.value
+        if (records.length > 0) await this.#confirmSource()
         for (const [key, reason] of lost) {
           absent.delete(key)
           target.skip(key, `source: ${reason}`)
@@ -249,7 +267,7 @@ export class MirrorLoop {
         for (const { key } of records) absent.delete(key)
         await to.ask(target.apply(records, level))
       }
-      if (absent.size > 0) await from.ask(from.connection.confirm())
+      if (absent.size > 0) await this.#confirmSource()
       await to.ask(
         target.apply(
           [...absent].map((key): ExportRecord => ({ key, values: [] })),
@@ -285,11 +303,11 @@ export class MirrorLoop {
 
   /** Each key has one writer, so a shard prunes only its own keys. */
   async #prunePage(cursor: string | null): Promise<void> {
-    const { from, to, source, options } = this.parts
+    const { to, source, options } = this.parts
     const listing = { bucket: source.name, prefix: '', levels: ['quorum'], cursor } as const
     const page = await to.ask(listPage(to.connection, listing, PAGE_KEYS))
     const [index, count = 1] = (options.shard ?? '0/1').split('/').map(Number)
-    const partitions = numberAt(await from.ask(from.connection.confirm()), 'partitions') ?? 1
+    const partitions = numberAt(await this.#confirmSource(), 'partitions') ?? 1
     const keys = page.keys.filter((key) => partitionOfHash(keyHash(source.name, key), partitions) % count === index)
     await this.save(keys)
     await this.#copyKeys(keys, 'quorum')

@@ -5,13 +5,14 @@ import { escapeText, quote } from '../command/text.ts'
 import { holdsKeys } from './bucket-reader.ts'
 import { type Bucket, lookUpBucket } from './buckets.ts'
 import type { Warn } from './environment.ts'
-import { MirrorLoop, type MirrorOptions, type MirrorParts, type Side } from './mirror-loop.ts'
+import { MirrorLoop, type MirrorOptions, type MirrorParts, refuseDamagedSource, type Side } from './mirror-loop.ts'
 import { type MirrorState, NO_STATE, StateStore } from './mirror-state.ts'
 import { MirrorTarget, prepareTarget } from './mirror-target.ts'
 
 export async function prepareMirror(from: Side, to: Side, options: MirrorOptions, warn: Warn): Promise<MirrorLoop> {
   if (from.connection.clusterId === to.connection.clusterId)
     throw new UsageError('--from and --to lead to the same cluster')
+  refuseDamagedSource(from)
   const prepare = async (): Promise<readonly [Bucket, Bucket]> => {
     const bucket = await lookUpSource(from, options.bucket)
     return [bucket, await to.ask(prepareTarget(to.connection, bucket, warn))]

@@ -88,6 +88,10 @@ export async function runRestore(file: string, options: RestoreOptions, env: Env
   const lines = [`${done} ${stopwatch.describe(stored)}: ${details}`, ...snapshotLines(contents, entries)]
   await env.summarize(json, lines.map(escapeText).join('\n'))
   if (kept > 0) env.warn(`${counted(kept, 'key')} kept another value than the backup's; --overwrite replaces them`)
+  if (kept > 0 && connection.hasSeenLoss)
+    env.warn(
+      'the cluster has lost data, so a kept value may be older than the backup; keep this file until you have checked those keys, or add --overwrite, which also undoes later writes to them',
+    )
   if (failed === 0) return
   tally.printReasons()
   throw new CommandError('restore incomplete; fix the cause and run it again: stored keys are not written twice')

@@ -21,5 +21,5 @@ export function lossWarning({ member, foundAt, partitions, replicationFactors }:
     partitions === 0
       ? 'it was started with --accept-loss'
       : `${where} had no intact replica. A key that is not found there gets the error value-lost`
-  return `Keys may be lost: the data of ${member} was found damaged at ${foundAt}, and ${effect}. Restore a backup, and then run quorate repair --accept-loss.`
+  return `Keys may be lost: the data of ${member} was found damaged at ${foundAt}, and ${effect}. Restore a backup, and then run quorate repair --accept-loss. Values that the damage has rolled back need restore --overwrite, which also undoes later writes to the backup's keys.`
 }
