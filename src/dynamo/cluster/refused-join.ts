@@ -55,7 +55,7 @@ export class RefusedJoin {
     onFatal(new QuorateError('cluster', message))
   }
 
-  /** Of several processes, none knows that the others are empty. A lost cluster has its own advice. */
+  /** One of several processes cannot know that the others are empty. A lost cluster has its own advice. */
   get #mayStop(): boolean {
     const { storage, table, lostCluster } = this.#deps
     const isEmpty = !this.#hasHeldKeys && storage.memtable.totalKeys === 0

@@ -69,7 +69,10 @@ export class CursorCache {
 
   #release(cursor: FeedCursor, bytes: number): void {
     const holders = (this.#holders.get(cursor) ?? 0) - 1
-    if (holders > 0) return void this.#holders.set(cursor, holders)
+    if (holders > 0) {
+      this.#holders.set(cursor, holders)
+      return
+    }
     this.#holders.delete(cursor)
     this.#heldBytes -= bytes
   }

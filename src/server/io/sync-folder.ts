@@ -21,7 +21,7 @@ export async function syncFolder(path: string): Promise<void> {
   }
 }
 
-/** Syncs the folders above `path` on its file system. Any of them may be new, whoever has created it. */
+/** Syncs the folders above `path` on its file system. Any of them may have just been created. */
 export async function syncParents(path: string): Promise<void> {
   try {
     const { dev } = await stat(path)
