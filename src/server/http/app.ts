@@ -46,6 +46,7 @@ import { isBrowserAtRoot, pageRoutes, redirect } from './pages/routes.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-requests.ts'
 import { type Problem, PROBLEMS, Refusal, sendProblem } from './problems.ts'
 import { answerConnect, answerParserError } from './raw-errors.ts'
+import { refusalOfOtherN } from './replication-factor.ts'
 import { refusalOfCluster, refusalOfHead } from './request-head.ts'
 import { BATCH_ROUTE, batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
@@ -64,8 +65,8 @@ import { snapshotRoutes } from './routes/snapshots.ts'
 import { TRANSACTION_ROUTE, transactionRoute, TRANSACTIONS_PATH } from './routes/transactions.ts'
 import { watchRoute } from './routes/watch.ts'
 import type { ServerCertificate } from './tls-termination.ts'
+import { problemOfUnmatched } from './unmatched.ts'
 import { validatingFastify } from './validation.ts'
-import { quoted } from './wording.ts'
 
 export interface HttpAppOptions {
   readonly node: NodeApi
@@ -283,19 +284,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     done()
   })
   const answerUnmatched = (request: FastifyRequest, reply: FastifyReply): FastifyReply => {
-    const methods = allow.methodsOf(pathOf(request.url))
-    const problem: Problem =
-      methods.length === 0
-        ? {
-            code: 'unknown-route',
-            detail: `no route has the path ${quoted(pathOf(request.url))}; keys are at /v1/kv/{bucket}/{key} (a / in a key is %2F), and /openapi.json lists all routes`,
-          }
-        : {
-            code: 'method-not-allowed',
-            detail: `${request.method} is not allowed on this route; use one of: ${methods.join(', ')}${isKeyTarget(request.url) && methods.includes('POST') ? ' (a / in a key is %2F)' : ''}`,
-            headers: { allow: methods.join(', ') },
-          }
-    return answerProblem(request, reply, problem)
+    const { method, url } = request
+    return answerProblem(request, reply, problemOfUnmatched(method, url, allow.methodsOf(pathOf(url))))
   }
   app.setNotFoundHandler(answerUnmatched)
   app.addHook('onClose', (_app, done) => {
@@ -327,6 +317,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     if (isForService(request)) {
       if (caller !== undefined) caller.isForService = true
       if (admission.refusesAll(caller?.isOverdue)) return shed(request, reply)
+      const otherN = refusalOfOtherN(node, request)
+      if (otherN !== null) return done(otherN)
     }
     if (caller?.awaitsContinue) reply.raw.writeContinue()
     if (request.is404) answerUnmatched(request, reply)

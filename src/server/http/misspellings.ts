@@ -5,7 +5,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { editDistance } from '../../support/config/nearest.ts'
 import { HEADER_NAMES } from './options.ts'
 import { Refusal } from './problems.ts'
-import { quoted } from './wording.ts'
+import { bucketCommand, quoted } from './wording.ts'
 
 const REQUEST_HEADERS = HEADER_NAMES.filter((name) => /^quorate-(?!meta-)/.test(name)).map((name) =>
   name.replace(/ttl|\b\w/g, (start) => start.toUpperCase()),
@@ -34,6 +34,13 @@ const SYNONYMS: ReadonlyMap<string, string> = new Map([
   ['since', 'cursor'],
 ])
 
+/** What other stores call N, and their one option for both R and W, as `letters` returns them. */
+const N_NAMES: ReadonlySet<string> = new Set(['n', 'nval', 'replicas', 'replicationfactor'])
+const CONSISTENCY_NAME = /^(?:read|write)?(?:consistency(?:level)?|quorum)$/
+
+const CONSISTENCY_ADVICE =
+  'choose the consistency of a read with Quorate-R or ?r=, and of a write with Quorate-W or ?w=. Each is one, quorum, all or a number of replicas'
+
 /** Bounds the work of comparing two names. */
 const COMPARED_CHARS_MAX = 40
 
@@ -47,7 +54,26 @@ export function unknownHeader(headers: IncomingHttpHeaders): string | null {
   return null
 }
 
+export function meansN(name: string): boolean {
+  return N_NAMES.has(letters(name))
+}
+
+/** The example has the N that was asked for, if that is a valid one. */
+export function adviceOnN(bucket: string = 'NAME', asked?: unknown): string {
+  const n = typeof asked === 'string' && /^(?:[1-9]|1[0-5])$/.test(asked) ? asked : '5'
+  return `N is a setting of the bucket, not of a request. Set it before the bucket's first write, with PUT /v1/buckets/{bucket} and the body {"n":${n}}, or with: ${bucketCommand(bucket, `n=${n}`)}`
+}
+
+/** For a name that asks for N or for a consistency level, the nearest spelling would mislead. Null for other names. */
+export function adviceOnQuorums(name: string): string | null {
+  if (meansN(name)) return adviceOnN()
+  return CONSISTENCY_NAME.test(letters(name)) ? CONSISTENCY_ADVICE : null
+}
+
 export function refusalOfUnknownHeader(name: string): Refusal {
+  const advice = adviceOnQuorums(name)
+  if (advice !== null)
+    return new Refusal('bad-header', `unknown header ${quoted(name)}; ${advice}`, { fields: { header: name } })
   const metaName = /^meta(?:data)?(?:[-_](.{1,40}))?/.exec(name.replace(OUR_PREFIX, ''))
   const nearest =
     metaName === null
@@ -62,14 +88,19 @@ export function refusalOfUnknownHeader(name: string): Refusal {
   return new Refusal('bad-header', detail, { fields: { header: name, nearest } })
 }
 
-/** Refuses the first parameter that is a near miss of one that the route knows, and a snapshot that it cannot read. */
+/** Refuses the first parameter that is meant as one that the route knows, and a snapshot that it cannot read. */
 export function refusalOfNearMiss(given: readonly string[], known: readonly string[]): Refusal | null {
   if (given.includes('snapshot') && !known.includes('snapshot')) {
     const detail = 'only a listing reads a snapshot; for one key, use GET /v1/kv/{bucket}?snapshot=ID&prefix=KEY'
     return new Refusal('bad-query', detail, { fields: { parameter: 'snapshot' } })
   }
   for (const name of given) {
-    const nearest = known.includes(name) ? undefined : known.find((one) => isNearMiss(name, one))
+    if (known.includes(name)) continue
+    if (known.includes('r') && CONSISTENCY_NAME.test(letters(name))) {
+      const detail = `unknown query parameter ${quoted(name)}; ${CONSISTENCY_ADVICE}`
+      return new Refusal('bad-query', detail, { fields: { parameter: name } })
+    }
+    const nearest = known.find((one) => isNearMiss(name, one))
     if (nearest === undefined) continue
     const detail = `unknown query parameter ${quoted(name)}; did you mean ${nearest}?`
     return new Refusal('bad-query', detail, { fields: { parameter: name, nearest } })

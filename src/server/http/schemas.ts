@@ -123,9 +123,16 @@ const preset = oneOf(
   'A starting point, which the other properties override. `sessions`: siblings, durable, quorum reads and writes. `cache`: lww, memory durability, eviction, r=1 and a TTL jitter of 0.1.',
 )
 
-export type BucketChangesShape = Partial<BucketSettings> & { readonly preset?: Preset }
+export type BucketChangesShape = Partial<BucketSettings> & {
+  readonly preset?: Preset
+  readonly mode?: BucketSettings['conflict']
+}
 
-export const BucketChangesJson = only({ preset: optional(preset), ...bucketChanges.properties })
+export const BucketChangesJson = only({
+  preset: optional(preset),
+  ...bucketChanges.properties,
+  mode: optional(oneOf(CONFLICT_MODES, 'Another name for `conflict`. If both are given, the two must agree.')),
+})
 
 // Fails to compile if the schema and the `BucketSettings` type disagree.
 void ((changes: Static<typeof bucketChanges>): Partial<BucketSettings> => changes)

@@ -66,3 +66,14 @@ test('a plan may be called a dry run', async () => {
 test('losses cannot be accepted in part or as a trial', async () => {
   await expectRefusals('POST', '/v1/repair/accept-loss')
 })
+
+test('the deletion of a key has no trial, and ignores the other names', async () => {
+  await app.inject({ method: 'PUT', url: KEY, payload: 'paid' })
+  for (const query of ['dryRun=true', 'dry-run', 'DRY_RUN=All', 'dryRun=false&dryRun=true']) {
+    const answer = await app.inject({ method: 'DELETE', url: `${KEY}?${query}` })
+    expect(answer.json()).toMatchObject({ status: 400, code: 'bad-query' })
+  }
+  expect((await app.inject(KEY)).body).toBe('paid')
+  await app.inject({ method: 'DELETE', url: `${KEY}?dryRun=false&key=a&limit=1` })
+  expect((await app.inject(KEY)).statusCode).toBe(404)
+})

@@ -5,7 +5,7 @@ import type { KvService } from '../../service/kv-service.ts'
 import type { RequestOf, ResultOf } from '../../service/methods.ts'
 import type { KeyRequest, GetResult } from '../../service/requests.ts'
 import { readAmount } from '../increment.ts'
-import { isNearMiss } from '../misspellings.ts'
+import { adviceOnQuorums, isNearMiss } from '../misspellings.ts'
 import { OPTIONS } from '../options.ts'
 import { Refusal } from '../problems.ts'
 import { readChanges, runUpdate, tooLong, UPDATE_BYTES_MAX } from '../update.ts'
@@ -206,6 +206,8 @@ export function refuseUnknown(fields: Fields, known: ReadonlySet<string>, offere
     const nearest = [...offered].find((one) => isNearMiss(name, one))
     const hint = nearest === undefined ? `the properties are: ${[...offered].join(', ')}` : `did you mean ${nearest}?`
     const properties = [name.slice(0, NAME_CHARS_MAX)]
-    throw new Refusal('unknown-property', `unknown property ${quoted(name)}; ${hint}`, { fields: { properties } })
+    throw new Refusal('unknown-property', `unknown property ${quoted(name)}; ${adviceOnQuorums(name) ?? hint}`, {
+      fields: { properties },
+    })
   }
 }

@@ -36,6 +36,7 @@ import {
   BucketsJson,
   BucketsQuery,
 } from '../schemas.ts'
+import { quoted } from '../wording.ts'
 
 const CONDITIONS = Type.Object({
   'if-match': optional(text('The ETag of the bucket’s settings, or `*` for any configured bucket.')),
@@ -220,7 +221,12 @@ function sendSettings(reply: FastifyReply, state: BucketState): FastifyReply {
 }
 
 /** The body may not have been validated yet. An unknown preset stays in the result, as an unknown setting does. */
-function changesIn(body: BucketChangesShape): Partial<BucketSettings> {
+function changesIn({ mode, ...others }: BucketChangesShape): Partial<BucketSettings> {
+  if (mode !== undefined && others.conflict !== undefined && mode !== others.conflict) {
+    const detail = `mode (${quoted(mode)}) contradicts conflict (${quoted(others.conflict)}), which is the same setting; send only one of them`
+    throw new Refusal('bad-body', detail)
+  }
+  const body = mode === undefined ? others : { ...others, conflict: mode }
   const { preset, ...given } = body
   return typeof preset === 'string' && Object.hasOwn(PRESETS, preset) ? { ...PRESETS[preset], ...given } : body
 }

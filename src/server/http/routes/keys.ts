@@ -41,6 +41,7 @@ import {
   TOUCH_ROUTE,
   UPDATE_ROUTE,
 } from '../key-target.ts'
+import { refuseTrial } from '../narrowing.ts'
 import { OPTIONS } from '../options.ts'
 import { Refusal } from '../problems.ts'
 import {
@@ -171,7 +172,8 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   )
   const writing = { config: { permission: 'write' }, onRequest } as const
   app.put<KeyRoute>(KEY_ROUTE, { ...writing, schema: PUT_SCHEMA }, put)
-  app.delete<KeyRoute>(KEY_ROUTE, { ...writing, schema: DELETE_SCHEMA }, remove)
+  const preValidation = refuseTrial('a GET of the key shows what a DELETE would remove')
+  app.delete<KeyRoute>(KEY_ROUTE, { ...writing, preValidation, schema: DELETE_SCHEMA }, remove)
   app.post<KeyRoute>(TOUCH_ROUTE, { ...writing, schema: TOUCH_SCHEMA }, touch)
   app.post<KeyRoute>(INCREMENT_ROUTE, { ...writing, schema: INCREMENT_SCHEMA }, increment)
   app.post<KeyRoute>(UPDATE_ROUTE, { ...writing, schema: UPDATE_SCHEMA }, update)
