@@ -8,13 +8,13 @@
 // Invariants: a run in a group counts only if the group has committed with it. After an unknown outcome, no member whose
 // run may have committed runs again.
 
-import type { Cell, Cells } from '../../core/atomic/steps.ts'
-import type { TransactionProgram } from '../../dynamo/coordinator/operations.ts'
+import type { Cells } from '../../core/atomic/steps.ts'
 import { reportIfBug } from '../../errors.ts'
 import type { TransactRequest } from '../service/requests.ts'
-import type { Shared } from './commands/command.ts'
+import type { CellSource, Shared } from './commands/command.ts'
 import { newBytesOf } from './draft.ts'
 import { errorOf, UnknownOutcome } from './failures.ts'
+import { GroupCells } from './group-cells.ts'
 import type { Target } from './key-operation.ts'
 import { COMMIT_GROUP_MS, COMMIT_MS } from './limits.ts'
 
@@ -24,7 +24,7 @@ export interface Commit {
   /** No run starts after this time, which is on the clock of `performance.now`. */
   readonly endsAt: number
   /** May be called several times, but not concurrently. Only the last call counts. */
-  readonly program: TransactionProgram
+  readonly program: (source: CellSource, nowMs: number) => Promise<Cells>
 }
 
 export type CommitDeps = Pick<Shared, 'service' | 'limits'>
@@ -35,7 +35,11 @@ export function requestOf(target: Target, endsAt: number): TransactRequest & { r
 }
 
 export async function commitAlone({ target, keys, endsAt, program }: Commit, { service }: CommitDeps): Promise<void> {
-  const outcome = await service.call('transact', { ...requestOf(target, endsAt), keys, program })
+  const outcome = await service.call('transact', {
+    ...requestOf(target, endsAt),
+    keys,
+    program: (cells, nowMs) => program({ read: () => cells }, nowMs),
+  })
   if (outcome.type !== 'committed') throw errorOf(outcome)
 }
 
@@ -85,55 +89,40 @@ export class CommitGroup {
   }
 
   async #runAll(locked: Cells, nowMs: number): Promise<Cells> {
-    const cells = new Map(locked)
+    const cells = new GroupCells(locked)
     const timeUp = Promise.withResolvers<null>()
-    let isTimeUp = false
     const timer = setTimeout(() => {
-      isTimeUp = true
+      cells.close()
       timeUp.resolve(null)
     }, COMMIT_GROUP_MS.runs)
     using _timer = { [Symbol.dispose]: () => clearTimeout(timer) }
     let bytesLeft = this.#deps.limits.valueBytesMax
     const runOne = async (member: Commit): Promise<void> => {
-      const before = new Map(member.keys.map((key) => [key, cells.get(key) as Cell]))
-      const changes = isTimeUp ? null : await Promise.race([this.#run(member, before, nowMs), timeUp.promise])
-      const bytes = changes === null ? 0 : newBytesOf(changes, before)
-      if (changes === null || bytes > bytesLeft) {
-        this.#included.delete(member)
-        return
-      }
+      const run = cells.startRun(member.keys)
+      const changes = await Promise.race([this.#run(member, run.source, nowMs), timeUp.promise])
+      const before = run.end()
+      if (changes === null) return this.#leaveOut(member)
+      if (before === 'stale') return runOne(member)
+      const bytes = newBytesOf(changes, before)
+      if (bytes > bytesLeft) return this.#leaveOut(member)
       bytesLeft -= bytes
-      for (const [key, cell] of changes) cells.set(key, cell)
+      cells.accept(changes)
     }
-    for (const members of disjointSetsOf(this.#included)) await Promise.all(members.map(runOne))
-    return cells
+    await Promise.all([...this.#included].map(runOne))
+    return cells.accepted
+  }
+
+  #leaveOut(member: Commit): void {
+    this.#included.delete(member)
   }
 
   /** Resolves with null if the program throws. The error may follow from another member's write, so it does not count. */
-  #run(member: Commit, cells: Cells, nowMs: number): Promise<Cells | null> {
-    const run = member.program(cells, nowMs).catch((error: unknown) => {
+  #run(member: Commit, source: CellSource, nowMs: number): Promise<Cells | null> {
+    const run = member.program(source, nowMs).catch((error: unknown) => {
       reportIfBug(error)
       return null
     })
     this.#unfinished.set(member, run)
     return run
   }
-}
-
-/**
- * Divides the members into sets within which they share no key. The scripts of a set can then share a slice of the program
- * queue, whose watchdog costs more than a short script.
- */
-function disjointSetsOf(members: Iterable<Commit>): Commit[][] {
-  const sets: { readonly members: Commit[]; readonly keys: Set<string> }[] = []
-  for (const member of members) {
-    let set = sets.find(({ keys }) => !member.keys.some((key) => keys.has(key)))
-    if (set === undefined) {
-      set = { members: [], keys: new Set() }
-      sets.push(set)
-    }
-    set.members.push(member)
-    for (const key of member.keys) set.keys.add(key)
-  }
-  return sets.map((set) => set.members)
 }

@@ -115,29 +115,42 @@ export class RedisPrograms implements Programs {
     return { cell: drafts.of(key).cell, reply: packed }
   }
 
-  /** Fetches the programs' scripts. No program starts after `endsAt`, which is on the clock of `performance.now`. */
+  /**
+   * Fetches the programs' scripts and loads Lua, so that no key is locked meanwhile. No program starts after `endsAt`, which
+   * is on the clock of `performance.now`.
+   */
   async sequenceOf(programs: readonly Program[], endsAt: number): Promise<Sequence> {
     const owner: Owner = { script: null }
     await Promise.all(programs.flatMap((program) => this.#prepare(program, owner) ?? []))
     const queue = owner.script === null ? this.#transactionQueue : this.#scriptQueue
+    // The queue loads Lua before any task.
+    if (owner.script !== null && this.#runner === null) await queue.run({ script: null }, 1, () => {})
     const seeded = programs.map((program) => ({ ...program, seed: program.seed ?? this.random() }))
     let times: (() => number)[] = []
-    return async (before, nowMs, holder, repeatsTime = false) => {
+    return async (source, nowMs, holder, repeatsTime = false) => {
       if (!repeatsTime) times = []
-      const cells = new Map(before)
+      let before: Cells = new Map()
+      let cells = new Map(before)
       const keys = new Set<string>()
       const replies: Reply[] = []
       // A step may be repeated, so it only records its changes, and the next one applies them.
       let last = { next: 0, changes: new Map() as Cells, weight: 0 }
       let type = 'done' as Run['type']
+      const begin = (): void => {
+        const given = source.read()
+        if (given === null) type = 'skipped'
+        else before = given
+        cells = new Map(before)
+      }
       const advance = (): void => {
         for (const [key, cell] of last.changes) cells.set(key, cell)
         if (last.weight > REPLY_BYTES_MAX) type = 'reply-too-large'
       }
       const runStep = (at: number, stop: ReplyError | null): void => {
         if (at < last.next) return
+        if (at === 0) begin()
         advance()
-        if (performance.now() >= endsAt) type = 'late'
+        if (type === 'done' && performance.now() >= endsAt) type = 'late'
         if (type !== 'done' || keys.size > TRANSACTION_KEYS_MAX) return
         const micros = (times[at] ??= this.#newTime())
         const { drafts, reply } = this.#run(seeded[at] as Program, cells, nowMs, micros, stop)
@@ -146,7 +159,11 @@ export class RedisPrograms implements Programs {
         replies[at] = isTooLarge ? TOO_LARGE : reply
         for (const key of drafts.keys) keys.add(key)
         last = { next: at + 1, changes: drafts.changes, weight: last.weight + weightOf(replies[at]) }
+        if (last.next < programs.length) return
+        advance()
+        source.passOn?.(cells)
       }
+      if (programs.length === 0) begin()
       // The holder is used only between slices, where the watchdog cannot interrupt it.
       const isRunning = (): boolean => type === 'done' && keys.size <= TRANSACTION_KEYS_MAX
       while (last.next < programs.length && isRunning()) {

@@ -7,7 +7,7 @@
 import { type Cell, type Cells, GET } from '../../core/atomic/steps.ts'
 import { OPERATION_TIMEOUT_MS, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
 import type { GetResult } from '../service/requests.ts'
-import type { Execution, Run, Sequence, Shared } from './commands/command.ts'
+import type { CellSource, Execution, Run, Sequence, Shared } from './commands/command.ts'
 import { commitAlone, requestOf } from './commit-group.ts'
 import { CommitLanes } from './commit-lanes.ts'
 import { groupSizeOf } from './execution.ts'
@@ -86,9 +86,10 @@ export async function runTransaction(
     const keys = [...new Set([...watched.keys(), ...used, ...work.keys])].slice(0, TRANSACTION_KEYS_MAX)
     let ran = null as Run | null
     if (explores || keys.length === 0) {
-      ran = await runner.run(await read(keys, runner.cells, execution))
+      const cells = await read(keys, runner.cells, execution)
+      ran = await runner.run({ read: () => cells })
     } else if (isWrite) {
-      const program = async (locked: Cells, clockMs: number): Promise<Cells> => {
+      const program = async (locked: CellSource, clockMs: number): Promise<Cells> => {
         ran = await runner.run(locked, clockMs)
         return ran?.type === 'done' ? ran.changes : NO_CELLS
       }
@@ -97,7 +98,8 @@ export async function runTransaction(
       const mayShare = used.length === 0 && commands.length <= COMMIT_GROUP_COMMANDS_MAX
       await (mayShare ? lanesOf(shared).commit(commit) : commitAlone(commit, shared))
     } else {
-      ran = await runner.run(await readAtomically(keys, execution, endsAt))
+      const cells = await readAtomically(keys, execution, endsAt)
+      ran = await runner.run({ read: () => cells })
     }
     if (ran === null) return null
 
@@ -135,15 +137,23 @@ class Runner {
     this.#execution = execution
   }
 
-  /** Resolves with null if a watched key has changed. */
-  async run(cells: Cells, clockMs: number = this.#execution.shared.node.nowMs()): Promise<Run | null> {
-    this.cells = cells
+  /** Resolves with null if a watched key has changed, or if the source skips the run. */
+  async run(source: CellSource, clockMs: number = this.#execution.shared.node.nowMs()): Promise<Run | null> {
     const repeatsTime = (this.misses + 1) % MISSES_PER_REPEATED_TIME === 0
     if (!repeatsTime) this.#nowMs = clockMs
-    for (const [key, revision] of this.#watched) if (cells.get(key)?.revision !== revision) return null
     this.#partial?.[Symbol.dispose]()
     this.#partial = new PartialReply(this.#execution)
-    return this.#sequence(cells, this.#nowMs, this.#partial, repeatsTime)
+    const checked = { ...source, read: () => this.#readIfUnchanged(source) }
+    const ran = await this.#sequence(checked, this.#nowMs, this.#partial, repeatsTime)
+    return ran.type === 'skipped' ? null : ran
+  }
+
+  #readIfUnchanged(source: CellSource): Cells | null {
+    const cells = source.read()
+    if (cells === null) return null
+    this.cells = cells
+    for (const [key, revision] of this.#watched) if (cells.get(key)?.revision !== revision) return null
+    return cells
   }
 
   [Symbol.dispose](): void {

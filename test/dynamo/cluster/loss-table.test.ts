@@ -32,7 +32,8 @@ test('a loss gains partitions until it is settled, also across restarts', () => 
 })
 
 test('acceptances of different partitions of a loss add up', () => {
-  const [left, right] = [open(), open()]
+  const left = open()
+  const right = open()
   for (const [partition, table] of [left, right].entries()) {
     table.record('b', 'id', [partition])
     table.settle(table.open)

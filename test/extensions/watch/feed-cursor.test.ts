@@ -60,7 +60,8 @@ test.each([
 
 test('large cursors share a budget, in which each counts once, and do not lock out small ones', () => {
   const cache = new CursorCache(Infinity, 1 << 20)
-  const [large, other] = [cursorOf(1024, 40, 1), cursorOf(1024, 40, 1)]
+  const large = cursorOf(1024, 40, 1)
+  const other = cursorOf(1024, 40, 1)
   const holders = [cache.hold(large), cache.hold(large)]
   expect(cache.hold(cursorOf(1024, 3, 1))).not.toBeNull()
   for (const holder of holders) {

@@ -3,6 +3,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { applyStep, type Cell, type Cells, EMPTY, GET } from '../../../src/core/atomic/steps.ts'
 import { QuorateError } from '../../../src/errors.ts'
+import type { CellSource } from '../../../src/server/resp/commands/command.ts'
 import type { Commit, CommitDeps } from '../../../src/server/resp/commit-group.ts'
 import { CommitLanes } from '../../../src/server/resp/commit-lanes.ts'
 import { COMMIT_GROUP_KEYS_MAX, COMMIT_GROUP_MS, COMMIT_MS } from '../../../src/server/resp/limits.ts'
@@ -50,8 +51,8 @@ function incremented(cells: Cells): Cells {
 /** Increments the keys. Resolves with the new value of the first, or with the code of the error. */
 function send(keys: string[], change = async (cells: Cells) => incremented(cells), more: Partial<Commit> = {}) {
   let reply = NaN
-  const program = async (cells: Cells): Promise<Cells> => {
-    const changes = await change(cells)
+  const program = async (source: CellSource): Promise<Cells> => {
+    const changes = await change(source.read()!)
     reply = numberIn(changes.get(keys[0] as string))
     return changes
   }
@@ -190,8 +191,7 @@ it('commits without a slow member, which runs again only after its run has ended
   const replies = [send(['k', 'x']), send(['k', 'y'], slow), send(['k', 'z'])]
   await vacate()
   await Promise.all([answer(), pass(COMMIT_GROUP_MS.runs)])
-  expect(pending.map(keysOf)).toEqual([['k', 'z']])
-  await answer()
+  expect([pending, storedAt('k', 'y')]).toEqual([[], [2, 0]])
   gate.resolve()
   await pass(0)
   await answer()
@@ -235,34 +235,78 @@ it('lets callers that each have their own busy keys commit side by side', async 
 
 it('finds a key busy when many callers begin at once, and quiet again after other commits', async () => {
   for (let count = 0; count < 20; count++) void send(['k'])
-  expect(pending).toHaveLength(7)
+  await pass(0)
+  expect(pending).toHaveLength(3)
   await pass(COMMIT_GROUP_MS.turn)
   await answerAll()
   expect(storedAt('k')).toEqual([20])
   await use(['other'], 32)
   for (let count = 0; count < 5; count++) void send(['k'])
+  await pass(0)
   expect(pending).toHaveLength(5)
 })
 
-it('starts the members that share no key together, and the others after them', async () => {
+it('keeps the anchor of a lane while that key is used at all', async () => {
+  await use(['a', 'k'], 6)
+  await use(['k'], 29)
+  for (let count = 0; count < 4; count++) void send(['k'])
+  await vacate()
+  expect(pending.map(keysOf)).toEqual([['a', 'k']])
+  await answer()
+  await pass(COMMIT_GROUP_MS.linger)
+  for (let count = 0; count < 4; count++) void send(['k'])
+  await vacate()
+  expect(pending.map(keysOf)).toEqual([['k']])
+})
+
+/** Increments `k` and passes that on at once, as a script does within its slice. Returns the values that its runs read. */
+function sendChained(counts = true): number[] {
+  const seen: number[] = []
+  const program = async (source: CellSource): Promise<Cells> => {
+    const cells = source.read()!
+    seen.push(numberIn(cells.get('k')))
+    const changes = incremented(cells)
+    source.passOn?.(changes)
+    return counts ? changes : new Map()
+  }
+  void send(['k'], undefined, { program })
+  return seen
+}
+
+it('runs each member once, on what the one before it has passed on', async () => {
+  await occupy()
+  const seen = [sendChained(), sendChained(), sendChained()]
+  await vacate()
+  await answer()
+  expect([seen, storedAt('k')]).toEqual([[[0], [1], [2]], [3]])
+})
+
+it('runs a member again if it has built on a run that does not count', async () => {
+  await occupy()
+  const seen = [sendChained(), sendChained(false), sendChained()]
+  await vacate()
+  await answer()
+  expect([seen, storedAt('k')]).toEqual([[[0], [1], [2, 1]], [2]])
+})
+
+it('skips the run of a member whose turn comes after the time of the group, and commits it alone', async () => {
   await occupy()
   const gate = Promise.withResolvers<void>()
-  const started: string[] = []
-  const held = (cells: Cells): Promise<Cells> => {
-    started.push([...cells.keys()].join())
-    return gate.promise.then(() => incremented(cells))
+  const wasSkipped: boolean[] = []
+  const program = async (source: CellSource): Promise<Cells> => {
+    await gate.promise
+    const cells = source.read()
+    wasSkipped.push(cells === null)
+    return incremented(cells ?? new Map())
   }
-  const replies = Promise.all([send(['k', 'x'], held), send(['k', 'y'], held), send(['y', 'a'], held)])
+  void send(['k'])
+  void send(['k'], undefined, { program })
   await vacate()
-  const answered = answer()
-  await pass(0)
-  expect(started).toEqual(['k,x', 'y,a'])
+  await Promise.all([answer(), pass(COMMIT_GROUP_MS.runs)])
   gate.resolve()
-  await answered
-  expect([await replies, storedAt('a', 'k', 'x', 'y')]).toEqual([
-    [1, 2, 1],
-    [1, 2, 1, 2],
-  ])
+  await pass(0)
+  await answer()
+  expect([wasSkipped, storedAt('k')]).toEqual([[true, false], [2]])
 })
 
 it('limits the keys of a group, keeps out a member with little time, and drops one whose client has gone', async () => {

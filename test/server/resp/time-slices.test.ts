@@ -121,7 +121,7 @@ it('runs a command on one key while transactions wait', async () => {
   const programs = new RedisPrograms(1 << 20, vi.fn(), Math.random, () => [], vi.fn())
   const words = [Buffer.from('EXISTS'), Buffer.from('key')] as const
   const sequence = await programs.sequenceOf([{ key: null, words, mayWrite: true, mayAddKeys: true }], Infinity)
-  const transactions = [1, 2, 3].map(() => sequence(new Map(), 0))
+  const transactions = [1, 2, 3].map(() => sequence({ read: () => new Map() }, 0))
   await Promise.all([...transactions, programs.schedule(() => work('command'), {}, 0)])
   expect(log).toEqual(['transaction', 'command', 'transaction', 'transaction'])
 })
@@ -140,7 +140,7 @@ it('runs a command on a collection while scripts wait', async () => {
   const run = async (...texts: string[]): Promise<void> => {
     const words = texts.map((text) => Buffer.from(text)) as unknown as Words
     const sequence = await programs.sequenceOf([{ key: null, words, mayWrite: true, mayAddKeys: true }], Infinity)
-    await sequence(new Map(), 0)
+    await sequence({ read: () => new Map() }, 0)
     ended.push(texts[0] as string)
   }
   await Promise.all([run('EVAL', 'while 1 do end', '0'), run('EVAL', 'while 2 do end', '0'), run('SADD', 'set', 'a')])

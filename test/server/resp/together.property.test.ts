@@ -115,7 +115,9 @@ async function compare(database: keyof typeof DATABASES, from: 'one' | 'many', c
     thenMs: fc.constantFrom(0, 10_000),
   })
   const property = fc.asyncProperty(fc.array(wave, { minLength: 2, maxLength: 3 }), async (waves) => {
-    const [together, alone] = [`together-${++cases}-`, `alone-${cases}-`]
+    cases++
+    const together = `together-${cases}-`
+    const alone = `alone-${cases}-`
     for (const { calls, isRepeated, thenMs } of waves) {
       const sent = isRepeated ? calls.map((_, at) => calls[at % 3]!) : calls
       const ended = await Promise.all(

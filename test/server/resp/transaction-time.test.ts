@@ -56,7 +56,7 @@ async function runSequence(valueBytesMax: number, commands: readonly string[]): 
   })
   const runner = new RedisPrograms(valueBytesMax, vi.fn(), Math.random, () => [], vi.fn())
   const sequence = await runner.sequenceOf(programs, 1)
-  return sequence(new Map(['a', 'b'].map((key) => [key, { revision: 0, value: null }])), 0)
+  return sequence({ read: () => new Map(['a', 'b'].map((key) => [key, { revision: 0, value: null }])) }, 0)
 }
 
 it('does not encode a collection again for each member that a transaction adds', async () => {

@@ -29,7 +29,15 @@ export interface Context {
  * Runs commands in order, on copies of keys. Each call repeats the random numbers of the first. With `repeatsTime`, each
  * script gets the same TIME as in the call before.
  */
-export type Sequence = (cells: Cells, nowMs: number, holder?: Holder, repeatsTime?: boolean) => Promise<Run>
+export type Sequence = (source: CellSource, nowMs: number, holder?: Holder, repeatsTime?: boolean) => Promise<Run>
+
+/** Gives a run its keys. The methods are called within a slice of the program queue, which may stop and repeat them. */
+export interface CellSource {
+  /** Is called just before the first command. Null skips the run. */
+  read(): Cells | null
+  /** Is called right after the last command, although the run may yet turn out not to count. */
+  passOn?(cells: Cells): void
+}
 
 /** A `PartialReply`, which holds a run's replies and counts its new values. */
 export interface Holder {
@@ -41,9 +49,9 @@ export interface Holder {
 export interface Run {
   /**
    * The replies and changes count only with `done`. `lacks-key`: the commands used a key that they were not given.
-   * `stopped`: the holder has no room.
+   * `stopped`: the holder has no room. `skipped`: the source gave no keys.
    */
-  readonly type: 'done' | 'lacks-key' | 'reply-too-large' | 'drafts-too-large' | 'stopped' | 'late'
+  readonly type: 'done' | 'lacks-key' | 'reply-too-large' | 'drafts-too-large' | 'stopped' | 'skipped' | 'late'
   readonly replies: readonly Reply[]
   readonly changes: Cells
   /** In the order of their first use. */

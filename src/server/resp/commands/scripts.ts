@@ -97,7 +97,7 @@ function wantedBy(reply: Reply): readonly string[] | null {
 
 async function runHere(program: Program, cells: Cells, { programs, node }: Shared): Promise<Reply> {
   const sequence = await programs.sequenceOf([program], Infinity)
-  const { type, keys, replies } = await sequence(cells, node.nowMs())
+  const { type, keys, replies } = await sequence({ read: () => cells }, node.nowMs())
   return type === 'lacks-key' ? { wanted: keys } : (replies[0] as Reply)
 }
 
