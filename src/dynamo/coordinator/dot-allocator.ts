@@ -27,13 +27,15 @@ const GAPS_MAX = 8
 export class DotAllocator {
   readonly #random: Random
   readonly #epochNow: () => ActorEpoch
+  readonly #onNewActor: (actor: Actor) => void
   #epoch: ActorEpoch = 0
   #actor: Actor = ''
   readonly #series = new PartitionMap<Series>()
 
-  constructor(random: Random, epochNow: () => ActorEpoch) {
+  constructor(random: Random, epochNow: () => ActorEpoch, onNewActor: (actor: Actor) => void = () => {}) {
     this.#random = random
     this.#epochNow = epochNow
+    this.#onNewActor = onNewActor
   }
 
   next(partition: PartitionId): Dot {
@@ -75,7 +77,9 @@ export class DotAllocator {
   }
 
   #newActor(): Actor {
-    return actorOf(this.#epoch, this.#random.bytes(ACTOR_BYTES))
+    const actor = actorOf(this.#epoch, this.#random.bytes(ACTOR_BYTES))
+    this.#onNewActor(actor)
+    return actor
   }
 }
 

@@ -86,6 +86,10 @@ const ALL = {
   'Quorate-Context': text(
     'The opaque causal context. Send it with the next write of this key. Absent if there is none.',
   ),
+  'Quorate-Clock': text(
+    'With ?explain=1, in `siblings` and `lww` buckets: the context as a vector clock, such as `node-0:2, node-1:1`. It is only for reading. Beyond 2 KiB it ends in `... (N more cut)`.',
+  ),
+  'Quorate-Dot': text('With Quorate-Clock: the version’s writer and counter, such as `node-1:1`.'),
   'Quorate-Siblings': count('The number of live versions.'),
   'Quorate-Version': text('The version’s identifier (its dot).'),
   'Quorate-Revision': count(

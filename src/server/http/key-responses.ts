@@ -2,7 +2,8 @@
 
 import type { FastifyReply } from 'fastify'
 import type { Failure, Incremented, RenewOutcome } from '../../dynamo/coordinator/operations.ts'
-import { formatDot } from '../../core/causality/dot.ts'
+import { type Dot, formatDot } from '../../core/causality/dot.ts'
+import type { Version } from '../../core/causality/version.ts'
 import { jsonInteger } from '../../core/data-types/counter.ts'
 import type { NodeApi } from '../node/api.ts'
 import type {
@@ -24,11 +25,13 @@ import { type HttpKeyRequest, keyPath } from './key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'
 import { OPTIONS } from './options.ts'
 import { type Problem, PROBLEM_TYPE, problemBody, PROBLEMS } from './problems.ts'
+import { type ReadableClock, readableClock } from './readable-clock.ts'
 import { explainOf, formatReceipt, type Receipted } from './receipt.ts'
 import { prefersRepresentation, readOption } from './request-headers.ts'
 import {
   addSandbox,
   addVersionHeaders,
+  addVersionId,
   asBuffer,
   type HeaderList,
   isCode,
@@ -47,10 +50,30 @@ export interface KeyResponse {
   readonly body: Buffer | null
 }
 
+/** The fields in which the outcomes of key operations have their context and their versions. */
+export interface KeyOutcome {
+  readonly type: string
+  readonly context?: string | null
+  readonly version?: Dot | null
+  readonly versions?: readonly Version[]
+  readonly representation?: readonly Version[]
+}
+
+export function clockOfOutcome(
+  node: NodeApi,
+  { params }: HttpKeyRequest,
+  outcome: KeyOutcome,
+): Promise<ReadableClock | undefined> {
+  const dots = (outcome.versions ?? outcome.representation ?? []).map(({ dot }) => dot)
+  if (outcome.version) dots.push(outcome.version)
+  return readableClock(node, params, outcome.context, dots.map(formatDot))
+}
+
 export function getResponse(
   node: NodeApi,
   request: HttpKeyRequest,
   outcome: (FoundResult | NotFoundResult | Failure) & { readonly lease?: LeaseResult },
+  readable?: ReadableClock,
 ): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
   const { lease } = outcome
@@ -59,9 +82,9 @@ export function getResponse(
   if (lease?.isNegative) headers.push('quorate-negative', '?1')
   switch (outcome.type) {
     case 'found':
-      return foundResponse(node, request, outcome, headers)
+      return foundResponse(node, request, outcome, headers, readable)
     case 'not-found':
-      if (outcome.context !== null) headers.push('quorate-context', outcome.context)
+      addContext(headers, outcome.context, readable)
       return problemResponse(headers, problemOfMiss(lease))
     case 'context-too-large':
       return problemResponse(headers, { code: outcome.type, detail: 'the key’s causal context does not fit in 4 KiB' })
@@ -84,7 +107,13 @@ export function unchangedResponse(node: NodeApi, request: HttpKeyRequest, state:
   return { status: 304, headers, body: null }
 }
 
-function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResult, headers: HeaderList): KeyResponse {
+function foundResponse(
+  node: NodeApi,
+  request: HttpKeyRequest,
+  found: FoundResult,
+  headers: HeaderList,
+  readable?: ReadableClock,
+): KeyResponse {
   const { sibling } = request.query
   const { context, etag, aliases } = found
   const versions = onlyLive(found.versions)
@@ -94,8 +123,8 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
     versions.length !== 1 &&
     readOption(OPTIONS.resolve, request.headers, request.query) === undefined
   ) {
-    addStateHeaders(headers, context, versions.length, etag, modifiedMs)
-    return siblingsResponse(300, node, request, headers, context, versions)
+    addStateHeaders(headers, context, versions.length, etag, modifiedMs, readable)
+    return siblingsResponse(300, node, request, headers, context, versions, readable)
   }
   const version =
     sibling === undefined
@@ -125,16 +154,16 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
         const detail = `the value has ${length} bytes, so it has no part ${quoted(request.headers.range)}`
         return problemResponse(headers, { code: 'range-not-satisfiable', detail })
       }
-      addStateHeaders(headers, context, versions.length, etag, modifiedMs)
+      addStateHeaders(headers, context, versions.length, etag, modifiedMs, readable)
       if (isCode(version) && !isEmbeddedByAllowedPage(request.raw))
         headers.push('cross-origin-resource-policy', 'same-origin')
-      if (range === null) return versionResponse(headers, version)
-      addVersionHeaders(headers, version)
+      if (range === null) return versionResponse(headers, version, readable)
+      addVersionHeaders(headers, version, readable?.dots)
       headers.push('content-range', `bytes ${range.first}-${range.last}/${length}`)
       return { status: 206, headers, body: asBuffer(version.content.bytes).subarray(range.first, range.last + 1) }
     }
     case 'not-modified':
-      addStateHeaders(headers, context, versions.length, etag, modifiedMs)
+      addStateHeaders(headers, context, versions.length, etag, modifiedMs, readable)
       return { status: 304, headers, body: null }
     case 'not-modified-since':
       // Omit the context: a client that sent no entity tag may hold an earlier version from the same second, and could
@@ -152,15 +181,20 @@ function foundResponse(node: NodeApi, request: HttpKeyRequest, found: FoundResul
   }
 }
 
-export function putResponse(node: NodeApi, request: HttpKeyRequest, outcome: StoredResult | Failure): KeyResponse {
+export function putResponse(
+  node: NodeApi,
+  request: HttpKeyRequest,
+  outcome: StoredResult | Failure,
+  readable?: ReadableClock,
+): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
   if (outcome.type !== 'stored') return problemResponse(headers, problemOfFailure(outcome, request.headers))
   const { context, representation, siblings, etag } = outcome
-  if (context !== null) headers.push('quorate-context', context)
+  addContext(headers, context, readable)
   const shown =
     representation !== undefined && prefersRepresentation(request.headers) ? onlyLive(representation) : NO_VERSIONS
   // If the body is a single version, `versionResponse` sets Quorate-Version.
-  if (shown.length !== 1) headers.push('quorate-version', formatDot(outcome.version))
+  if (shown.length !== 1) addVersionId(headers, outcome.version, readable?.dots)
   headers.push('quorate-siblings', String(siblings))
   if (etag !== null && siblings === 1) headers.push('etag', `"${etag}"`)
   const first = shown[0]
@@ -169,17 +203,22 @@ export function putResponse(node: NodeApi, request: HttpKeyRequest, outcome: Sto
   headers.push('last-modified', formatHttpDate(lastModifiedMs(shown, node.nowMs())))
   addSandbox(headers)
   return shown.length === 1
-    ? versionResponse(headers, first)
-    : siblingsResponse(200, node, request, headers, context, shown)
+    ? versionResponse(headers, first, readable)
+    : siblingsResponse(200, node, request, headers, context, shown, readable)
 }
 
 const NO_VERSIONS: readonly LiveVersion[] = []
 
-export function deleteResponse(node: NodeApi, request: HttpKeyRequest, outcome: DeletedResult | Failure): KeyResponse {
+export function deleteResponse(
+  node: NodeApi,
+  request: HttpKeyRequest,
+  outcome: DeletedResult | Failure,
+  readable?: ReadableClock,
+): KeyResponse {
   const headers = commonHeaders(node, request, outcome)
   if (outcome.type !== 'deleted') return problemResponse(headers, problemOfFailure(outcome, request.headers))
-  if (outcome.context !== null) headers.push('quorate-context', outcome.context)
-  if (outcome.version !== null) headers.push('quorate-version', formatDot(outcome.version))
+  addContext(headers, outcome.context, readable)
+  if (outcome.version !== null) addVersionId(headers, outcome.version, readable?.dots)
   return { status: 204, headers, body: null }
 }
 
@@ -187,10 +226,11 @@ export function touchResponse(
   node: NodeApi,
   request: HttpKeyRequest,
   outcome: TouchedResult | NotFoundResult | Failure,
+  readable?: ReadableClock,
 ): KeyResponse {
-  if (outcome.type !== 'touched') return getResponse(node, request, outcome)
+  if (outcome.type !== 'touched') return getResponse(node, request, outcome, readable)
   const headers = commonHeaders(node, request, outcome)
-  addWritten(headers, outcome.context, outcome.etag, outcome.expiresAtMs)
+  addWritten(headers, outcome.context, outcome.etag, outcome.expiresAtMs, readable)
   return { status: 204, headers, body: null }
 }
 
@@ -216,13 +256,20 @@ export function updateResponse(node: NodeApi, request: HttpKeyRequest, outcome: 
   return { status: 200, headers, body: asBuffer(outcome.body) }
 }
 
+function addContext(headers: HeaderList, context: string | null, readable: ReadableClock | undefined): void {
+  if (context === null) return
+  headers.push('quorate-context', context)
+  if (readable !== undefined) headers.push('quorate-clock', readable.clock)
+}
+
 function addWritten(
   headers: HeaderList,
   context: string | null,
   etag: string | null,
   expiresAtMs: number | null,
+  readable?: ReadableClock,
 ): void {
-  if (context !== null) headers.push('quorate-context', context)
+  addContext(headers, context, readable)
   if (etag !== null) headers.push('etag', `"${etag}"`)
   if (expiresAtMs !== null) headers.push('quorate-expires', new Date(expiresAtMs).toISOString())
 }
@@ -243,14 +290,15 @@ function addStateHeaders(
   siblings: number,
   etag: string,
   modifiedMs: number,
+  readable?: ReadableClock,
 ): void {
-  if (context !== null) headers.push('quorate-context', context)
+  addContext(headers, context, readable)
   headers.push('quorate-siblings', String(siblings), 'etag', `"${etag}"`, 'last-modified', formatHttpDate(modifiedMs))
   addSandbox(headers)
 }
 
-function versionResponse(headers: HeaderList, version: LiveVersion): KeyResponse {
-  addVersionHeaders(headers, version)
+function versionResponse(headers: HeaderList, version: LiveVersion, readable?: ReadableClock): KeyResponse {
+  addVersionHeaders(headers, version, readable?.dots)
   return { status: 200, headers, body: asBuffer(version.content.bytes) }
 }
 
@@ -261,16 +309,22 @@ function siblingsResponse(
   headers: HeaderList,
   context: string | null,
   versions: readonly LiveVersion[],
+  readable?: ReadableClock,
 ): KeyResponse {
   const { params, raw } = request
   headers.push('vary', varyingBy(request, 'Accept'))
   if (prefersMultipart(raw.headers.accept)) {
-    const { contentType, body } = multipartSiblings(keyPath(params.bucket, params.key), versions, node.nowMs())
+    const { contentType, body } = multipartSiblings(
+      keyPath(params.bucket, params.key),
+      versions,
+      node.nowMs(),
+      readable?.dots,
+    )
     headers.push('content-type', contentType)
     return { status, headers, body }
   }
   headers.push('content-type', 'application/json')
-  return { status, headers, body: siblingListing(params.bucket, params.key, context, versions) }
+  return { status, headers, body: siblingListing(params.bucket, params.key, context, versions, readable?.dots) }
 }
 
 function problemResponse(headers: HeaderList, problem: Problem): KeyResponse {

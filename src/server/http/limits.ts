@@ -73,6 +73,7 @@ export const DECODING_SLICE_MS = 20
 export const JSON_BODY_LIMITS = { depth: 32, items: 40_000 } as const
 
 export const EXPLAIN_BYTES_MAX = 4096
+export const CLOCK_BYTES_MAX = 2048
 
 /** The combined size of the values in one list of siblings, in bytes. */
 export const SIBLING_LISTING_BYTES_MAX: number = 1024 * 1024

@@ -23,6 +23,8 @@ const RESPONSE_HEADERS = [
 ]
 const OUR_HEADERS = [...REQUEST_HEADERS, 'Quorate-Forwarded', ...RESPONSE_HEADERS]
 const KNOWN_HEADERS: ReadonlySet<string> = new Set(OUR_HEADERS.map((name) => name.toLowerCase()))
+/** Ignored beside the context that they explain. Without it, their sender has taken them for a context. */
+const CLOCK_HEADERS = ['quorate-clock', 'quorate-dot']
 /** Standard headers to which users may add our prefix. */
 const STANDARD_HEADERS = ['Idempotency-Key', 'If-Match', 'If-None-Match', 'Prefer']
 
@@ -49,6 +51,7 @@ export function unknownHeader(headers: IncomingHttpHeaders): string | null {
   for (const name in headers) {
     const first = name.charCodeAt(0)
     if ((first !== 0x71 && first !== 0x78) || KNOWN_HEADERS.has(name)) continue
+    if (CLOCK_HEADERS.includes(name) && headers['quorate-context'] !== undefined) continue
     if (OUR_PREFIX.test(name) && !name.startsWith('quorate-meta-')) return name
   }
   return null
@@ -74,6 +77,10 @@ export function refusalOfUnknownHeader(name: string): Refusal {
   const advice = adviceOnQuorums(name)
   if (advice !== null)
     return new Refusal('bad-header', `unknown header ${quoted(name)}; ${advice}`, { fields: { header: name } })
+  if (CLOCK_HEADERS.includes(name)) {
+    const detail = `the header ${quoted(name)} is only for reading; send the Quorate-Context of the same response instead`
+    return new Refusal('bad-header', detail, { fields: { header: name, nearest: 'Quorate-Context' } })
+  }
   const metaName = /^meta(?:data)?(?:[-_](.{1,40}))?/.exec(name.replace(OUR_PREFIX, ''))
   const nearest =
     metaName === null

@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto'
 import { formatDot } from '../../core/causality/dot.ts'
 import { acceptWeight } from './accept.ts'
 import { formatHttpDate } from './conditions.ts'
+import type { ReadableDots } from './readable-clock.ts'
 import { addVersionHeaders, type HeaderList, lastModifiedMs, type LiveVersion } from './version-reply.ts'
 
 /** JSON is the default, so it loses a tie: a client that names both can read both. */
@@ -18,6 +19,7 @@ export function multipartSiblings(
   path: string,
   versions: readonly LiveVersion[],
   nowMs: number,
+  dots: ReadableDots | undefined,
 ): { readonly contentType: string; readonly body: Buffer } {
   // The boundary is random and chosen after the values were stored, so no client can put it into a value.
   const boundary = randomUUID()
@@ -26,7 +28,7 @@ export function multipartSiblings(
     const { bytes } = version.content
     const headers: HeaderList = ['content-location', `${path}?sibling=${formatDot(version.dot)}`]
     headers.push('last-modified', formatHttpDate(lastModifiedMs([version], nowMs)))
-    addVersionHeaders(headers, version)
+    addVersionHeaders(headers, version, dots)
     headers.push('content-length', String(bytes.length))
     const lines = headers.map((text, index) => (index % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join('')
     chunks.push(Buffer.from(`--${boundary}\r\n${lines}\r\n`, 'latin1'), bytes, CRLF)

@@ -87,7 +87,7 @@ export const OPTIONS = {
     { parameter: 'explain', field: 'explain' },
     BOOLEAN,
     [...KEY, ...LEASE],
-    'Adds Quorate-Explain, or `explain` to a result of a batch.',
+    'Adds each replica’s answer (Quorate-Explain), the vector clock (Quorate-Clock) and each version’s dot.',
   ),
   deadline: option(
     { header: 'quorate-deadline' },

@@ -251,6 +251,7 @@ export const RingQuery = Type.Object({ n: optional(Type.Integer({ minimum: 1, ma
 /** The fields that describe one version. */
 export const VERSION_FIELDS = {
   version: text(),
+  dot: optional(text('With `explain`: the version’s writer and counter, such as `node-1:1`.')),
   contentType: text(),
   contentEncoding: optional(text('How the value is encoded, if it was stored so.')),
   lastModified: Type.String({ format: 'date-time' }),

@@ -2,12 +2,13 @@
 
 import { isUtf8 } from 'node:buffer'
 import { CONTENT_ENCODING_NAME, contentEncodingOf, userMetaOf } from '../../core/causality/content-encoding.ts'
-import { formatDot } from '../../core/causality/dot.ts'
+import { type Dot, formatDot } from '../../core/causality/dot.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { compareByTimestamp, type Content, type Version } from '../../core/causality/version.ts'
 import { isMetadataName, isMetadataValue } from '../service/checks.ts'
 import { keyPath } from './key-target.ts'
 import { SIBLING_LISTING_BYTES_MAX } from './limits.ts'
+import type { ReadableDots } from './readable-clock.ts'
 
 /** Name, value, name, value, …, as `writeHead` takes them. Names are in lower case. */
 export type HeaderList = string[]
@@ -54,9 +55,20 @@ export function isCode({ content }: LiveVersion): boolean {
   return /(?:^|,)\s*(?:text|application)\/[\w-]*(?:script|css)/i.test(content.contentType)
 }
 
+export function addVersionId(headers: HeaderList, dot: Dot, dots: ReadableDots | undefined): void {
+  const id = formatDot(dot)
+  headers.push('quorate-version', id)
+  const words = dots?.get(id)
+  if (words !== undefined) headers.push('quorate-dot', words)
+}
+
 /** Throws if the stored metadata is not valid in a header, which the service prevents when it accepts a write. */
-export function addVersionHeaders(headers: HeaderList, { content, expiresAtMs, dot }: LiveVersion): void {
-  headers.push('quorate-version', formatDot(dot))
+export function addVersionHeaders(
+  headers: HeaderList,
+  { content, expiresAtMs, dot }: LiveVersion,
+  dots?: ReadableDots,
+): void {
+  addVersionId(headers, dot, dots)
   if (expiresAtMs !== null) headers.push('quorate-expires', new Date(expiresAtMs).toISOString())
   for (const [name, value] of content.meta) {
     if (!isMetadataName(name) || !isMetadataValue(value))
@@ -102,6 +114,15 @@ export function describeVersion({ dot, timestamp, expiresAtMs, content }: LiveVe
   return fields
 }
 
+export interface ListedSibling extends VersionFields {
+  href: string
+  dot?: string | undefined
+}
+
+export function withDots(siblings: readonly ListedSibling[], dots: ReadableDots): readonly ListedSibling[] {
+  return siblings.map(({ version, ...fields }) => ({ version, dot: dots.get(version), ...fields }))
+}
+
 /** Values beyond a total of `bytesMax` are left out, and the client follows their `href`. */
 export function describeSiblings(
   bucket: string,
@@ -109,7 +130,7 @@ export function describeSiblings(
   versions: readonly LiveVersion[],
   bytesMax: number,
   valueField: (bytes: Uint8Array) => object = textOrBase64,
-): readonly object[] {
+): readonly ListedSibling[] {
   let space = bytesMax
   const path = keyPath(bucket, key)
   return versions.map((sibling) => {
@@ -127,8 +148,10 @@ export function siblingListing(
   key: string,
   context: string | null,
   versions: readonly LiveVersion[],
+  dots: ReadableDots | undefined,
 ): Buffer {
-  const siblings = describeSiblings(bucket, key, versions, SIBLING_LISTING_BYTES_MAX)
+  const listed = describeSiblings(bucket, key, versions, SIBLING_LISTING_BYTES_MAX)
+  const siblings = dots === undefined ? listed : withDots(listed, dots)
   return Buffer.from(`${JSON.stringify({ context, siblings })}\n`)
 }
 

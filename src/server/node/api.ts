@@ -5,6 +5,8 @@ import type { Refusal } from '../../core/removal/verdict.ts'
 import type { Feature } from '../../core/feature-levels.ts'
 import type { BucketChange } from '../../dynamo/cluster/bucket-registry.ts'
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
+import type { ActorName } from '../../core/causality/clock-text.ts'
+import type { Actor } from '../../core/causality/dot.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
 import type { Change } from '../../core/membership/changes.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
@@ -158,6 +160,8 @@ export interface StatusApi {
   place(bucket: string, key: string): KeyPlacement
   /** Like `place`, but also asks each replica whether the key's partition is bootstrapping. */
   pollPlacement(bucket: string, key: string): Promise<KeyPlacement>
+  /** The known names of these actors. It asks the members for missing ones, and waits only briefly. */
+  actorNames(actors: readonly Actor[]): Promise<readonly ActorName[]>
   hints(): HintStatus
   repair(): RepairStatus
   /** Asks every member for the keys that were requested most through it. */

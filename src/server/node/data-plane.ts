@@ -4,6 +4,7 @@
 import { HotKeys, KEYS_PER_MEMBER_MAX } from '../../extensions/cache/hot-keys.ts'
 import { LeaseTable } from '../../extensions/cache/lease-table.ts'
 import { Leases } from '../../extensions/cache/leases.ts'
+import { ActorNames } from '../../dynamo/cluster/actor-names.ts'
 import { type Coordinator, coordinatorOf } from '../../dynamo/coordinator/calls.ts'
 import { DotAllocator } from '../../dynamo/coordinator/dot-allocator.ts'
 import { SharedFanOuts } from '../../dynamo/coordinator/fan-out.ts'
@@ -45,6 +46,7 @@ export interface DataPlane extends WatchLayer {
   readonly atomic: AtomicPlane
   readonly snapshots: SnapshotPlane
   readonly leases: Leases
+  readonly actorNames: ActorNames
   /** The last actor whose retirement a counter has asked for. */
   readonly wantedRetired: () => Actor
   readonly hintWrites: HintWriteDeps
@@ -92,6 +94,10 @@ export function buildDataPlane(
     // A request to this node's own replica is never encoded, so it may use every feature.
     featureLevels: { supports: (member, what) => member === options.name || featureLevels.supports(member, what) },
   })
+  const linked = (): readonly string[] => links.members
+  const actorNames = new ActorNames({ self: options.name, clock, storage, peers: links, linked, featureLevels })
+  below.requests.register('actor-names', (_from, asked) => ({ type: 'actor-names', names: actorNames.answer(asked) }))
+  const epochNow = (): number => clusterView().epochBounds.epoch
   const hintWrites = { ...below, clock, replicas }
   let readRepairs = 0
   const coarseClock = new CoarseClock(clock)
@@ -106,7 +112,7 @@ export function buildDataPlane(
     hybrid,
     pauses: lifecycle.pauses,
     random,
-    dotAllocator: new DotAllocator(random, () => clusterView().epochBounds.epoch),
+    dotAllocator: new DotAllocator(random, epochNow, (actor) => actorNames.add(actor)),
     clockBoundMs: timings.clockBoundMs,
     hedgeMs: timings.hedgeMs,
     reachGraceMs: timings.reachGraceMs,
@@ -213,6 +219,7 @@ export function buildDataPlane(
     coordinator,
     keyCoordinator: keys,
     hotKeys,
+    actorNames,
     leases,
     atomic,
     snapshots,

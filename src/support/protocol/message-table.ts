@@ -28,7 +28,7 @@ import {
   SNAPSHOT_SCAN,
   SNAPSHOT_TAKE,
 } from './snapshot-messages.ts'
-import { BUCKETS, PROGRESS, RATES, SIZE, STALLS } from './status-messages.ts'
+import { ACTOR_NAMES, BUCKETS, PROGRESS, RATES, SIZE, STALLS } from './status-messages.ts'
 import { VITALS } from './vitals-messages.ts'
 import { CHANGES, CLOCKS, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
@@ -133,6 +133,7 @@ export const MESSAGES = {
   'lower-quorums': { code: 98, level: 5, ...LOWER_QUORUMS },
   'counter-survey': { code: 99, level: 5, ...SURVEY },
   losses: { code: 110, level: 6, ...LOSSES },
+  'actor-names': { code: 111, level: 6, ...ACTOR_NAMES },
 } satisfies Record<string, Row>
 
 type Table = typeof MESSAGES

@@ -1,6 +1,18 @@
 // The messages with which a node collects reports for operators from the other members.
 
-import { AMOUNT, BOOLEAN, BUCKET, INTEGER, KEY, listOf, type Message, tuple, type ValueOf } from './layout.ts'
+import {
+  AMOUNT,
+  BOOLEAN,
+  BUCKET,
+  HASH,
+  INTEGER,
+  KEY,
+  listOf,
+  type Message,
+  NAME,
+  tuple,
+  type ValueOf,
+} from './layout.ts'
 import { PACE, REASON } from './vitals-messages.ts'
 
 /** Asks for the receiver's streaming and rebuild progress, for display to operators. */
@@ -63,4 +75,13 @@ export const RATES = {
 export const STALLS = {
   request: {},
   reply: { warnings: listOf(REASON) },
+}
+
+const NAMES = listOf(tuple({ actor: HASH, member: NAME, number: INTEGER }))
+
+/** Tells the receiver the names of some of the sender's actors, and asks for others (cluster/actor-names.ts). */
+export const ACTOR_NAMES = {
+  request: { announced: NAMES, wanted: listOf(HASH) },
+  /** Those of the wanted names that the receiver knows. */
+  reply: { names: NAMES },
 }

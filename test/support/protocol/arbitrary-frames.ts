@@ -15,6 +15,7 @@ const bucket = label.filter((text) => text !== '')
 const runPosition = { number: fc.nat(), run: bucket, lsn: amount }
 const key = fc.oneof(bucket, fc.constant('ключ'.repeat(100)))
 const hash = fc.bigInt(0n, 2n ** 64n - 1n).map((value) => value.toString(16).padStart(16, '0'))
+const actorNames = fc.array(fc.record({ actor: hash, member: bucket, number: uint }))
 const orNull = <T>(arbitrary: Arbitrary<T>): Arbitrary<T | null> => fc.option(arbitrary, { nil: null })
 
 const whole = fc.maxSafeNat().map((n) => Math.floor(n / 4))
@@ -334,6 +335,7 @@ const request: Arbitrary<Request> = fc.oneof(
   fc.record({ type: fc.constant('removal-notes' as const) }),
   fc.record({ type: fc.constant('lower-quorums' as const) }),
   fc.record({ type: fc.constant('lowest-w' as const) }),
+  fc.record({ type: fc.constant('actor-names' as const), announced: actorNames, wanted: fc.array(hash) }),
   fc.record({
     type: fc.constant('snapshot-hold' as const),
     nonce: label,
@@ -556,6 +558,7 @@ const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ type: fc.constant('sentinel' as const) }),
   fc.record({ type: fc.constant('losses' as const) }),
+  fc.record({ type: fc.constant('actor-names' as const), names: actorNames }),
   fc.record({ type: fc.constant('counter-survey' as const), state: orNull(binary) }),
   fc.record({
     type: fc.constant('snapshot-hold' as const),

@@ -23,14 +23,25 @@ import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditi
 import type { Decoder } from '../decoder.ts'
 import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../failures.ts'
 import { type Problem, PROBLEMS } from '../problems.ts'
+import { readableClock } from '../readable-clock.ts'
 import { explainOf, formatReceipt, type Receipted } from '../receipt.ts'
-import { describeSiblings, describeVersion, newestOf, onlyLive } from '../version-reply.ts'
+import {
+  describeSiblings,
+  describeVersion,
+  type ListedSibling,
+  newestOf,
+  onlyLive,
+  withDots,
+} from '../version-reply.ts'
 import type { PlainCalls } from './plain-calls.ts'
 import type { ResponseSpace } from './response-space.ts'
 import { UPDATED_VALUE_BYTES_MAX } from './limits.ts'
 
 export interface Result {
   status: number
+  context?: string
+  version?: string
+  siblings?: readonly ListedSibling[]
   [field: string]: unknown
 }
 
@@ -73,6 +84,18 @@ export function withReceipt(result: Result, { node }: ResultScope, { request }: 
   result['receipt'] = formatReceipt(outcome.receipt)
   if (outcome.revision !== undefined) result['revision'] = outcome.revision
   if (outcome.explain !== undefined) result['explain'] = explainOf(node, request, outcome)
+  return result
+}
+
+/** Adds the clock and the dots to the result of an operation with `explain`. */
+export async function withClock(result: Result, { node }: ResultScope, request: KeyRequest): Promise<Result> {
+  const { context, version, siblings } = result
+  const versions = (siblings ?? [result]).flatMap((one) => one.version ?? [])
+  const readable = await readableClock(node, request, context, versions)
+  if (readable === undefined) return result
+  result['clock'] = readable.clock
+  if (version !== undefined) result['dot'] = readable.dots.get(version)
+  if (siblings !== undefined) result.siblings = withDots(siblings, readable.dots)
   return result
 }
 

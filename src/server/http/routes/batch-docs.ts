@@ -21,6 +21,7 @@ const ResultJson = Type.Object({
   receipt: optional(text('As Quorate-Receipt. Absent if the operation was refused before any replica was asked.')),
   explain: optional(text('As Quorate-Explain.')),
   context: optional(text('As Quorate-Context.')),
+  clock: optional(text('As Quorate-Clock.')),
   etag: optional(text('As ETag, with its quotes.')),
   revision: optional(integer('As Quorate-Revision.')),
   value: optional(

@@ -10,7 +10,7 @@ import { BATCH_BYTES_MAX, BATCH_OPERATION_BYTES, BATCH_START_MS_MAX } from '../b
 import { type Entry, type Overrides, parseBatch, type SharedRead, type ValidEntry } from '../batch/operations.ts'
 import { PlainCalls } from '../batch/plain-calls.ts'
 import { ResponseSpace } from '../batch/response-space.ts'
-import { problemResult, type Result, RESULT_TOO_LARGE } from '../batch/results.ts'
+import { problemResult, type Result, RESULT_TOO_LARGE, withClock } from '../batch/results.ts'
 import { type Attempt, retriableWrites } from '../batch/retries.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import { sharedReads } from '../batch/shared-reads.ts'
@@ -92,7 +92,8 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       if (overrides === undefined)
         ageRetry(operation.request, performance.now() - arrivedAt + (callerOf(request.raw)?.pausedMs ?? 0))
       try {
-        return await operation.run(service, scope, read, overrides)
+        const result = await operation.run(service, scope, read, overrides)
+        return operation.request.explain ? await withClock(result, scope, operation.request) : result
       } catch (error) {
         const result = problemResult(problemOf(error, request))
         if (kind.isWrite && result.status >= 500) result['outcome'] ??= 'unknown'

@@ -21,7 +21,15 @@ const TEXT_CHARS_MAX = 65_536
 const RELAYS_MAX = 64
 /** Longer than the member's own timeout of 5 s, so that its error arrives. */
 const WITHIN_MS = 8000
-const RETURNED_HEADERS = ['content-type', 'quorate-receipt', 'quorate-explain', 'quorate-context', 'quorate-siblings']
+const RETURNED_HEADERS = [
+  'content-type',
+  'quorate-receipt',
+  'quorate-explain',
+  'quorate-context',
+  'quorate-clock',
+  'quorate-dot',
+  'quorate-siblings',
+]
 
 const level = optional(Type.Union([Type.Integer({ minimum: 1, maximum: 15 }), Type.Enum(['one', 'quorum', 'all'])]))
 const RelayJson = only({

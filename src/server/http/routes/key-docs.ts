@@ -50,7 +50,7 @@ const writeResponses: typeof responses = (own, ...problems) =>
 
 /** The headers that a problem response for a key carries besides the receipt, by status. */
 const MORE: Readonly<Record<number, ResponseDoc['headers']>> = {
-  404: headerDocs('Quorate-Context', 'Quorate-Lease-Token', 'Quorate-Negative', 'Retry-After'),
+  404: headerDocs('Quorate-Context', 'Quorate-Clock', 'Quorate-Lease-Token', 'Quorate-Negative', 'Retry-After'),
   412: headerDocs('ETag'),
   416: headerDocs('Accept-Ranges', 'Content-Range'),
 }
@@ -62,13 +62,21 @@ const bytes = {
   '*/*': { schema: { description: 'Any bytes, of any media type.' } },
 } as const
 const RECEIPT: readonly AnswerHeader[] = ['Quorate-Receipt', 'Quorate-Explain']
-const WRITTEN: readonly AnswerHeader[] = ['Quorate-Context', 'Quorate-Version', 'Quorate-Siblings', 'ETag']
+const WRITTEN: readonly AnswerHeader[] = [
+  'Quorate-Context',
+  'Quorate-Clock',
+  'Quorate-Version',
+  'Quorate-Dot',
+  'Quorate-Siblings',
+  'ETag',
+]
 const LEASED: readonly AnswerHeader[] = ['Quorate-Lease-Token', 'Quorate-Stale']
 /** The headers about all live versions of a key. */
 const STATE: readonly AnswerHeader[] = [
   'ETag',
   'Last-Modified',
   'Quorate-Context',
+  'Quorate-Clock',
   'Quorate-Siblings',
   'X-Content-Type-Options',
   'Content-Security-Policy',
@@ -77,6 +85,7 @@ const STATE: readonly AnswerHeader[] = [
 const VERSION: readonly AnswerHeader[] = [
   'Content-Encoding',
   'Quorate-Version',
+  'Quorate-Dot',
   'Quorate-Revision',
   'Quorate-Expires',
   'Quorate-Meta-*',
@@ -234,7 +243,9 @@ export const DELETE_SCHEMA: FastifySchema = {
       204: empty(
         'Deleted; the receipt says how many live versions were superseded.',
         'Quorate-Context',
+        'Quorate-Clock',
         'Quorate-Version',
+        'Quorate-Dot',
       ),
     },
     'idempotency-mismatch',
@@ -253,7 +264,7 @@ export const TOUCH_SCHEMA: FastifySchema = {
   description:
     'Gives the live value the TTL in Quorate-TTL or `?ttl=`, one of which is required. The TTL counts from now, and `none` removes the expiry. The value, its metadata and its ETag stay. A touch never undoes a concurrent PUT or DELETE and never revives an expired value. It needs W primary replicas, whatever Quorate-Sloppy says, and is refused in `siblings` buckets. A key without a live value is 404, except with If-Match in an `atomic` bucket, where it is 412.',
   response: writeResponses(
-    { 204: empty('The expiry was changed.', 'Quorate-Context', 'Quorate-Expires', 'ETag') },
+    { 204: empty('The expiry was changed.', 'Quorate-Context', 'Quorate-Clock', 'Quorate-Expires', 'ETag') },
     'not-found',
     'context-not-reached',
     'touch-unsupported',

@@ -22,9 +22,11 @@ import { refusalOfRejected, throwIfRejected } from '../failures.ts'
 import { arrivedBeforeDrain, callerOf, whileConnected } from '../incoming-request.ts'
 import { readIncrement } from '../increment.ts'
 import {
+  clockOfOutcome,
   deleteResponse,
   getResponse,
   incrementResponse,
+  type KeyOutcome,
   type KeyResponse,
   putResponse,
   renewResponse,
@@ -44,6 +46,7 @@ import {
 import { refuseTrial } from '../narrowing.ts'
 import { OPTIONS } from '../options.ts'
 import { Refusal } from '../problems.ts'
+import type { ReadableClock } from '../readable-clock.ts'
 import {
   ageRetry,
   prefersRepresentation,
@@ -109,10 +112,10 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   }
 
   const handler =
-    <Parsed, Outcome extends { readonly type: string }>(
+    <Parsed extends Pick<KeyRequest, 'explain'>, Outcome extends KeyOutcome>(
       parse: (request: HttpKeyRequest, reply: FastifyReply) => Parsed,
       call: (parsed: Parsed) => Promise<Outcome | Rejected>,
-      format: (node: NodeApi, request: HttpKeyRequest, outcome: Outcome) => KeyResponse,
+      format: (node: NodeApi, request: HttpKeyRequest, outcome: Outcome, readable?: ReadableClock) => KeyResponse,
     ) =>
     (request: HttpKeyRequest, reply: FastifyReply): void => {
       let parsed: Parsed
@@ -124,18 +127,22 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
         throw error
       }
       const fail = (error: unknown): void => void reply.send(error instanceof Error ? error : new Error(String(error)))
-      // An async handler would cost a suspended function and an extra promise in fastify for every request.
-      call(parsed).then((outcome) => {
+      const respond = (outcome: Outcome | Rejected, readable?: ReadableClock): void => {
         try {
           if (isRejected(outcome))
             return outcome.reason === 'overloaded' ? shed(request, reply) : fail(refusalOfRejected(outcome))
-          const response = format(node, request, outcome)
+          const response = format(node, request, outcome, readable)
           sendKeyResponse(reply, response)
           onSent(request, response.status)
         } catch (error) {
           fail(error)
         }
-      }, fail)
+      }
+      // An async handler would cost a suspended function and an extra promise in fastify for every request.
+      if (parsed.explain !== true) return void call(parsed).then(respond, fail)
+      call(parsed)
+        .then(async (outcome) => respond(outcome, await clockOfOutcome(node, request, outcome)))
+        .catch(fail)
     }
   const get = handler(
     parseGet,

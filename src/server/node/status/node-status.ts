@@ -4,6 +4,8 @@
 // Until the storage is recovered, every report throws. Those that describe the cluster also throw until the node has
 // joined one, and say what it is waiting for.
 
+import type { ActorName } from '../../../core/causality/clock-text.ts'
+import type { Actor } from '../../../core/causality/dot.ts'
 import { QuorateError } from '../../../errors.ts'
 import type {
   BucketSize,
@@ -131,6 +133,10 @@ export class NodeStatus implements StatusApi {
   pollPlacement(bucket: string, key: string): Promise<KeyPlacement> {
     const { heartbeatMs } = this.#options.timings
     return withBootstrappingReplicas(this.#joined(), this.place(bucket, key), bucket, heartbeatMs)
+  }
+
+  actorNames(actors: readonly Actor[]): Promise<readonly ActorName[]> {
+    return this.#lifecycle.requireComponents().actorNames.find(actors)
   }
 
   hints(): HintStatus {
