@@ -37,7 +37,7 @@ export function addKeyFlags(command: Command): Command {
     .option('--sloppy', 'let fallbacks answer for unreachable replicas')
     .option('--no-sloppy', 'count primary replicas only')
     .option('--timeout <duration>', 'limit for the whole operation, up to 60s; a number is milliseconds', timeout)
-    .option('--explain', 'show what each replica answered')
+    .option('--explain', 'show the vector clock, the dots and what each replica answered')
     .option('-q, --quiet', 'do not print the version, context and receipt to stderr')
 }
 

@@ -1,4 +1,4 @@
-// Reports the metadata of a response for a key: version, context, receipt and each replica's response.
+// Reports the metadata of a response for a key: version, context, receipt, vector clock and each replica's response.
 
 import { isUtf8 } from 'node:buffer'
 import { type Answer, receiptOf } from '../command/answers.ts'
@@ -20,6 +20,10 @@ export function printAnswer(io: CommandIo, answer: Answer, flags: { readonly qui
     if (value === undefined || (name === 'siblings' && value === '1')) continue
     printLabelled(io, name.padEnd(8), value)
   }
+  for (const name of ['clock', 'dot']) {
+    const value = answer.headers.get(`quorate-${name}`)
+    if (value !== undefined) printLabelled(io, name.padEnd(8), value)
+  }
   for (const entry of splitList(answer.headers.get('quorate-explain') ?? '')) printLabelled(io, 'replica ', entry)
 }
 
@@ -34,6 +38,8 @@ export function answerFacts(answer: Answer): Record<string, unknown> {
     contentType: answer.status === 200 ? header('content-type') : undefined,
     version: header('quorate-version'),
     context: header('quorate-context'),
+    clock: header('quorate-clock'),
+    dot: header('quorate-dot'),
     etag: header('etag'),
     lastModified: header('last-modified'),
     expires: header('quorate-expires'),

@@ -174,6 +174,8 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await step('This is hinted handoff')
     await step('Neither write overwrote the other. The read returns 2 siblings')
     await shows(page, 'Siblings (HTTP 300)')
+    await shows(page, /^Vector clock \S+:\S+, \S+:/)
+    await page.locator('.chips code', { hasText: /^milk, eggs \S+:\d+$/ }).waitFor()
     await step('The walk is complete')
     const key = await page.getByLabel('Key', { exact: true }).inputValue()
     const cart = await fetch(`${cluster.urls[2]}/v1/kv/playground/${key}?r=all`)

@@ -100,6 +100,11 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
       for (const text of ['milk', 'bread']) await api('PUT', `kv/carts/${key}`, text, { 'quorate-meta-by': text })
     await open('carts', 'kept')
     await shows(page, 'This key has 2 siblings')
+    await page
+      .locator('.clock', { hasText: /^Vector clock node-\S+:\d/ })
+      .first()
+      .waitFor()
+    expect(await page.locator('.sibling dt:text-is("Dot") + dd', { hasText: /^node-\S+:\d+$/ }).count()).toBe(2)
     await page.locator('.sibling', { hasText: 'milk' }).getByRole('button', { name: 'Keep this one' }).click()
     await page.getByRole('button', { name: 'Edit' }).waitFor()
     const kept = await api('GET', 'kv/carts/kept')

@@ -47,6 +47,19 @@ describe('get', () => {
     })
   })
 
+  it('shows the clock and the dots with --explain, even if quiet', async () => {
+    const clock = 'node-0:2, node-1:1'
+    const body = { siblings: ['node-0:2', 'node-1:1'].map((dot, at) => ({ version: `v${at}`, dot, text: 'x' })) }
+    reply = () => ({ status: 300, headers: { 'quorate-clock': clock }, body })
+    const { stdout, stderr } = await cli('get', 'b', 'k', '--explain', '--quiet')
+    expect(stdout).toMatch(/version +dot .*\nv0 +node-0:2 .*\nv1 +node-1:1 /i)
+    expect(stderr).toMatch(/^clock +node-0:2, node-1:1$/m)
+    expect(JSON.parse((await cli('get', 'b', 'k', '--explain', '--json')).stdout)).toMatchObject({ clock, ...body })
+
+    reply = () => ({ status: 200, headers: { 'quorate-clock': clock, 'quorate-dot': 'node-1:1' }, body: 'x' })
+    expect((await cli('get', 'b', 'k', '--explain')).stderr).toMatch(/^dot +node-1:1$/m)
+  })
+
   it('sends the key ".." unchanged, for the node to validate', async () => {
     reply = () => ({ status: 200, body: '' })
     await cli('get', 'b', '..')

@@ -19,6 +19,8 @@ type Content = { readonly head: Bytes; readonly size: number }
 
 export interface Version {
   readonly id: string
+  /** Its writer and counter, in `siblings` and `lww` buckets. */
+  readonly dot?: string | undefined
   readonly contentType: string
   readonly contentEncoding: string | null
   readonly modifiedMs: number
@@ -39,6 +41,7 @@ export interface KeyState {
 
 interface VersionJson {
   readonly version: string
+  readonly dot?: string | undefined
   readonly contentType: string
   readonly contentEncoding?: string
   readonly lastModified: string
@@ -56,6 +59,7 @@ interface BatchResult extends VersionJson {
   readonly etag?: string
   readonly receipt?: string
   readonly explain?: string
+  readonly clock?: string
   readonly siblings?: readonly VersionJson[]
 }
 
@@ -163,8 +167,12 @@ export class KeyApi {
     this.#compareClocks(response.headers)
     const [result] = ((await response.json()) as { results: readonly [BatchResult] }).results
     if (result.code === 'result-too-large') return null
-    const get = (name: string): string | null => (name === 'quorate-receipt' ? result.receipt : result.explain) ?? null
-    this.#onExchange(exchangeOf('GET', result.status, { get }))
+    const headers: Readonly<Record<string, string | undefined>> = {
+      'quorate-receipt': result.receipt,
+      'quorate-explain': result.explain,
+      'quorate-clock': result.clock,
+    }
+    this.#onExchange(exchangeOf('GET', result.status, { get: (name) => headers[name] ?? null }))
     if (result.status >= 400 && result.status !== 404)
       throw new ApiError(result.status, result.code ?? 'unknown', result.detail ?? '')
     const versions = result.status === 404 ? [] : (result.siblings ?? [result]).map((one) => this.#versionOf(one))
@@ -172,11 +180,12 @@ export class KeyApi {
   }
 
   #versionOf(json: VersionJson): Version {
-    const { version, contentType, contentEncoding, lastModified, expires, meta, text, base64 } = json
+    const { version, dot, contentType, contentEncoding, lastModified, expires, meta, text, base64 } = json
     const head =
       text === undefined ? (base64 === undefined ? null : bytesOf(atob(base64))) : new TextEncoder().encode(text)
     return {
       id: version,
+      dot,
       contentType,
       contentEncoding: contentEncoding ?? null,
       modifiedMs: Date.parse(lastModified),
@@ -198,6 +207,7 @@ function fieldsOf(headers: Headers): VersionJson {
   const contentEncoding = headers.get('content-encoding')
   return {
     version: headers.get('quorate-version') ?? '',
+    dot: headers.get('quorate-dot') ?? undefined,
     contentType: headers.get('content-type') ?? '',
     lastModified: headers.get('last-modified') ?? '',
     ...(expires !== null && { expires }),

@@ -22,6 +22,8 @@ export interface Exchange {
   readonly method: string
   readonly status: number
   readonly receipt: Receipt | null
+  /** The response's context as a vector clock. */
+  readonly clock: string | null
   readonly replicas: readonly ReplicaAnswer[]
 }
 
@@ -34,6 +36,7 @@ export function exchangeOf(method: string, status: number, headers: Pick<Headers
     method,
     status,
     receipt: receipt === null ? null : parseReceipt(receipt),
+    clock: headers.get('quorate-clock'),
     replicas: headers.get('quorate-explain')?.split(',').map(parseAnswer) ?? [],
   }
 }

@@ -75,7 +75,7 @@ export function Facts({
   size?: number | undefined
   revision?: string | null | undefined
 }) {
-  const { id, contentType, contentEncoding, modifiedMs, expiresMs, meta } = version
+  const { id, dot, contentType, contentEncoding, modifiedMs, expiresMs, meta } = version
   const facts = [
     ['Size', size === undefined ? null : formatBytes(size)],
     ['Type', contentType],
@@ -83,6 +83,7 @@ export function Facts({
     ['Written', formatTime(modifiedMs)],
     ['Expires', expiresMs === null ? 'Never' : `${formatTime(expiresMs)}, in ${formatSpan(expiresMs - Date.now())}`],
     ['Version', id],
+    ['Dot', dot],
     ['Revision', revision],
   ] as const
   const rows = [

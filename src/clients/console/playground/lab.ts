@@ -28,6 +28,8 @@ export interface Result {
   readonly context: string | undefined
   /** What a read returned: nothing, one value, or the siblings. */
   readonly values: readonly string[]
+  /** The dot of each sibling. */
+  readonly dots: readonly (string | undefined)[]
   readonly error: ApiError | null
 }
 
@@ -101,18 +103,21 @@ export async function loseCopy(member: string, key: string): Promise<void> {
 /** Resolves with the member's response, whatever its status, and logs it. */
 export async function relay(member: string, keyRequest: KeyRequest): Promise<Result> {
   const { status, headers, text, truncated } = await sendThrough(member, keyRequest)
+  const siblings = status === 300 ? siblingsIn(text, truncated) : []
   const result: Result = {
     request: keyRequest,
     exchange: exchangeOf(keyRequest.method, status, { get: (name) => headers[name] ?? null }),
     context: headers['quorate-context'],
-    values: status === 200 ? [text] : status !== 300 ? [] : truncated ? ['(too large to show)'] : siblingsIn(text),
+    values: status === 200 ? [text] : siblings.map((one) => one.text ?? '(not text)'),
+    dots: siblings.map(({ dot }) => dot),
     error: status >= 400 && status !== 404 ? problemIn(status, text) : null,
   }
   lab.set({ log: [result, ...lab.state.log].slice(0, LOG_MAX) })
   return result
 }
 
-function siblingsIn(json: string): string[] {
-  const { siblings } = JSON.parse(json) as { siblings: readonly { text?: string }[] }
-  return siblings.map(({ text }) => text ?? '(not text)')
+type Siblings = readonly { readonly text?: string; readonly dot?: string }[]
+
+function siblingsIn(json: string, isTruncated: boolean): Siblings {
+  return isTruncated ? [{ text: '(too large to show)' }] : (JSON.parse(json) as { siblings: Siblings }).siblings
 }

@@ -133,7 +133,7 @@ export function PlaygroundScreen({ polled }: { polled: Polled }) {
   )
 }
 
-function Values({ result: { request, values, error } }: { result: Result }) {
+function Values({ result: { request, values, dots, error } }: { result: Result }) {
   if (error) return <p class="note">{sentence(error.message)}</p>
   const shown = request.text === undefined ? values : [request.text]
   if (shown.length === 0) return null
@@ -142,9 +142,15 @@ function Values({ result: { request, values, error } }: { result: Result }) {
       <span class="note">
         {request.method === 'PUT' ? 'Wrote' : shown.length > 1 ? `${shown.length} siblings` : 'Read'}
       </span>
-      {shown.map((value) => (
+      {shown.map((value, at) => (
         <code>
           <Visible text={value.length > VALUE_CHARS_MAX ? `${value.slice(0, VALUE_CHARS_MAX)}…` : value} />
+          {dots[at] && (
+            <span class="note" title="Its dot">
+              {' '}
+              {dots[at]}
+            </span>
+          )}
         </code>
       ))}
     </p>

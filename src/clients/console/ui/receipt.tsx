@@ -1,4 +1,4 @@
-// One request on a key: its receipt in words, and what each replica answered.
+// One request on a key: its receipt in words, its vector clock, and what each replica answered.
 
 import type { ComponentChildren } from 'preact'
 import type { Exchange, Receipt, ReplicaAnswer } from '../api/receipt.ts'
@@ -49,7 +49,7 @@ interface Props {
 }
 
 export function ExchangeView({ exchange, primaries = [], isOpen, title, children }: Props) {
-  const { method, status, receipt, replicas } = exchange
+  const { method, status, receipt, clock, replicas } = exchange
   const [tone, word] = STATUSES[status] ?? ['bad', status < 500 ? 'Refused' : 'Failed']
   const isServed = receipt !== null && receipt.required > 0
   const others = primaries.filter((node) => replicas.length > 0 && !replicas.some((one) => one.node === node))
@@ -76,6 +76,11 @@ export function ExchangeView({ exchange, primaries = [], isOpen, title, children
         )}
       </details>
       {children}
+      {clock && (
+        <p class="note clock">
+          Vector clock <code>{clock}</code>
+        </p>
+      )}
     </li>
   )
 }

@@ -63,13 +63,14 @@ async function showSiblings(io: CommandIo, answer: Answer, flags: GetFlags, json
   const body = jsonObject(jsonBody(answer))
   if (json) return printJson(io, { ...answerFacts(answer), siblings: listAt(body, 'siblings') })
   const siblings = objectsAt(body, 'siblings')
+  const ids = answer.headers.has('quorate-clock') ? ['version', 'dot'] : ['version']
   const rows = siblings.map((one) => [
-    textAt(one, 'version'),
+    ...ids.map((id) => textAt(one, id)),
     decodeHeader(textAt(one, 'contentType') ?? ''),
     textAt(one, 'lastModified'),
     preview(one),
   ])
-  await printTable(io, ['version', 'content type', 'last modified', 'value'], rows)
+  await printTable(io, [...ids, 'content type', 'last modified', 'value'], rows)
   printAnswer(io, answer, flags)
   // A script that expects a value gets a table, so even `--quiet` says so.
   const notice = `${siblings.length} siblings: ${UNMERGED}. "--sibling <version>" prints one`
