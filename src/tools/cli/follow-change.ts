@@ -7,7 +7,7 @@ import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } fro
 import { counted, escapeText } from '../command/text.ts'
 import { awaitedNodes, departingIn, type Goal, GoalTracker, silentIn } from './change-goal.ts'
 import { ChangeObserver, type ObserverOptions } from './change-observer.ts'
-import { printStatus, warn } from './command-io.ts'
+import { warn } from './command-io.ts'
 import { formatAge, formatSize } from './display.ts'
 import { startProgress } from './progress.ts'
 
@@ -62,7 +62,6 @@ export async function followChange(
     progress.stop()
   }
   await observer.awaitExit()
-  printStatus(io, 'done: all data has moved')
 }
 
 function stateOf(

@@ -272,6 +272,13 @@ test('status --wait shows the change in progress and waits for it', async () => 
   expect([status, stderr]).toEqual([0, expect.stringContaining('d joins; waiting for d')])
 })
 
+test.each([[[]], [['--json']]])('status --wait %j lists only the members after the change', async (flags) => {
+  const answers = [{ members: [{ name: 'old-one' }], change }, settled, { members: [{ name: 'new-one' }] }]
+  node = await fakeNode(() => ({ status: 200, body: answers.shift()! }))
+  const { status, stdout } = await runCli(['cluster', 'status', '--wait', '--url', node.url, ...flags])
+  expect([status, stdout.match(/\w+-one/g)]).toEqual([0, ['new-one']])
+})
+
 test('status shows the countdown or the obstacle of an automatic removal', async () => {
   const removals = [
     { host: 'a', state: 'waiting', remainingMs: 600_000, obstacle: null },

@@ -20,12 +20,12 @@ export function register(command: Command, io: CommandIo): void {
     addNodeFlags(command.command(name, { isDefault: name === 'status' }).description(description))
   addNodeFlags(command)
   subcommand('status', 'show the members')
-    .option('--wait', WAIT)
+    .option('--wait', `first ${WAIT}`)
     .action((_flags: unknown, status: Command) =>
       withNode(nodeFlags(status), io, async (node) => {
         const cluster = await readCluster(node)
-        await present(node, io, cluster, showMembers)
-        await awaitGoal({ command: status, node, io, cluster }, { type: 'rest' }, textsAt(cluster, 'warnings'))
+        if (isAwaited(status)) await showAtRest({ command: status, node, io, cluster })
+        else await present(node, io, cluster, showStatus)
       }),
     )
   subcommand('plan', 'show what a membership change would move, without making it')
@@ -155,6 +155,26 @@ async function confirmRemoval(cluster: JsonObject, io: CommandIo, name: string, 
   throw new CommandError(`${escapeText(name)} was not removed`)
 }
 
+async function showStatus(io: CommandIo, cluster: JsonObject): Promise<void> {
+  await showMembers(io, cluster)
+  showNotices(io, cluster)
+}
+
+/** Says at once what is pending, and shows the members when that is done. */
+async function showAtRest(context: Context): Promise<void> {
+  const { node, io, cluster } = context
+  const shown = node.isJson ? [] : textsAt(cluster, 'warnings')
+  if (!node.isJson) showNotices(io, cluster)
+  await follow(context, { type: 'rest' }, shown)
+  const atRest = await node.lookUp('/v1/cluster', 'members')
+  if (atRest === null) warn(io, `${node.origin} no longer answers, so these are the members from before the wait`)
+  await present(node, io, atRest ?? cluster, async (_io, latest) => {
+    await showMembers(io, latest)
+    for (const warning of textsAt(latest, 'warnings')) if (!shown.includes(warning)) warn(io, warning)
+  })
+  printStatus(io, DONE)
+}
+
 async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
   const hosts = Map.groupBy(objectsAt(cluster, 'members'), (member) => textAt(member, 'host') ?? textAt(member, 'name'))
   const members = [...hosts.values()].flat()
@@ -181,6 +201,9 @@ async function showMembers(io: CommandIo, cluster: JsonObject): Promise<void> {
     io,
     `cluster ${textAt(cluster, 'name') ?? '?'} (${id}), ${counted(members.length, 'member')}${showsHosts ? ` on ${counted(hosts.size, 'host')}` : ''}, ${counted(numberAt(cluster, 'partitions') ?? 0, 'partition')}`,
   )
+}
+
+function showNotices(io: CommandIo, cluster: JsonObject): void {
   for (const warning of textsAt(cluster, 'warnings')) warn(io, warning)
   for (const removal of objectsAt(cluster, 'removals')) printStatus(io, removalInWords(removal))
   const pending = cluster.get('change')
@@ -299,8 +322,13 @@ async function change(
 }
 
 /** Does nothing without `--wait`. */
-async function awaitGoal({ command, ...rest }: Context, goal: Goal, shownWarnings?: readonly string[]): Promise<void> {
-  if (!isAwaited(command)) return
+async function awaitGoal(context: Context, goal: Goal): Promise<void> {
+  if (!isAwaited(context.command)) return
+  await follow(context, goal)
+  printStatus(context.io, DONE)
+}
+
+async function follow({ command, ...rest }: Context, goal: Goal, shownWarnings?: readonly string[]): Promise<void> {
   // It loads the HTTP client, which `--help` does not need.
   const { followChange } = await import('../follow-change.ts')
   await followChange({ ...rest, flags: nodeFlags(command) }, goal, shownWarnings)
@@ -346,6 +374,7 @@ function isAwaited(command: Command): boolean {
 }
 
 const LEAVE = '/v1/cluster/leave'
+const DONE = 'done: all data has moved'
 const WAIT = 'wait until all data has moved, and show progress'
 
 const HEAD = ['name', 'status', 'clients', 'peers', 'zone', 'weight', 'partitions', 'heard', 'storage', 'version']
