@@ -39,6 +39,7 @@ async function describe(routes: readonly RouteOptions[], version: string): Promi
     transformObject: (document) => {
       if ('swaggerObject' in document) return document.swaggerObject
       addBodyExamples(document.openapiObject.paths ?? {})
+      putPathParametersFirst(document.openapiObject.paths ?? {})
       return document.openapiObject
     },
     refResolver: {
@@ -51,4 +52,11 @@ async function describe(routes: readonly RouteOptions[], version: string): Promi
     app.route({ method, url, schema: withParameterTypes(schema), config, handler })
   await app.ready()
   return Buffer.from(`${JSON.stringify(app.swagger())}\n`)
+}
+
+/** The others keep their order, which is that of the arguments in some generated clients. */
+function putPathParametersFirst(paths: object): void {
+  const items = Object.values(paths) as readonly Record<string, { readonly parameters?: { readonly in: string }[] }>[]
+  for (const { parameters } of items.flatMap((item) => Object.values(item)))
+    parameters?.sort((a, b) => Number(b.in === 'path') - Number(a.in === 'path'))
 }

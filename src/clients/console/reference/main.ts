@@ -1,6 +1,7 @@
 // Starts Swagger UI on the node's own OpenAPI document, in the console's theme.
 
 import { followTheme } from '../shell/theme.ts'
+import { condensed, type Operation } from './condense.ts'
 
 declare const SwaggerUIBundle: (options: object) => unknown
 
@@ -8,7 +9,7 @@ followTheme((isDark) => document.documentElement.classList.toggle('dark-mode', i
 
 interface Document {
   servers: readonly object[]
-  readonly paths: Readonly<Record<string, { readonly put?: { readonly requestBody: { content: object } } } | undefined>>
+  readonly paths: Readonly<Record<string, Record<string, Operation>>>
 }
 
 async function start(): Promise<void> {
@@ -18,8 +19,10 @@ async function start(): Promise<void> {
   // Behind a proxy, the API is under the same path prefix as this page.
   spec.servers = [{ url: new URL('.', location.href).href.slice(0, -1) }]
   // The document declares a value as bytes, for code generators. Swagger UI would then offer only to upload a file.
-  const value = spec.paths['/v1/kv/{bucket}/{key}']?.put?.requestBody
+  const value = spec.paths['/v1/kv/{bucket}/{key}']?.['put']?.requestBody
   if (value) value.content = { 'text/plain': { schema: { type: 'string' }, example: 'good day' }, ...value.content }
+  for (const methods of Object.values(spec.paths))
+    for (const [method, operation] of Object.entries(methods)) methods[method] = condensed(operation)
   SwaggerUIBundle({
     dom_id: '#reference',
     spec,
