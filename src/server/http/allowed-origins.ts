@@ -6,7 +6,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { FastifyCorsOptions, FastifyCorsOptionsDelegateCallback } from '@fastify/cors'
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify'
 import { refusalOnArrival } from './incoming-request.ts'
 import { decodePart, normalTarget, pathOf } from './key-target.ts'
 
@@ -60,15 +60,18 @@ export class AllowedOrigins {
     app.addHook('onRoute', (route) => {
       if (route.url !== PREFLIGHT_ROUTE) return
       route.config = { permission: 'authenticated' }
-      route.onRequest = (_request, reply, _done) => reply.callNotFound()
+      route.onRequest = function refusePreflight(_request, reply, _done) {
+        reply.callNotFound()
+      }
     })
     const delegator: FastifyCorsOptionsDelegateCallback = ({ raw }, decide) =>
       decide(null, this.#grantsPreflight(raw) ? GRANTED : NOT_GRANTED)
     await app.register(cors, { delegator })
-    app.addHook('onRequest', (request, reply, done) => {
+    const shareWithOrigin: onRequestHookHandler = (request, reply, done) => {
       this.share(request, reply)
       done()
-    })
+    }
+    app.addHook('onRequest', shareWithOrigin)
   }
 
   #grantsPreflight(request: IncomingMessage): boolean {

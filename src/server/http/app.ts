@@ -46,7 +46,6 @@ import { isBrowserAtRoot, pageRoutes, redirect } from './pages/routes.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-requests.ts'
 import { type Problem, PROBLEMS, Refusal, sendProblem } from './problems.ts'
 import { answerConnect, answerParserError } from './raw-errors.ts'
-import { refusalOfOtherN } from './replication-factor.ts'
 import { refusalOfCluster, refusalOfHead } from './request-head.ts'
 import { BATCH_ROUTE, batchRoute } from './routes/batch.ts'
 import { bucketRoutes } from './routes/buckets.ts'
@@ -276,7 +275,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
         'request',
       )
   }
-  app.addHook('onSend', (request, reply, _payload, done) => {
+  app.addHook('onSend', function countResponse(request, reply, _payload, done) {
     const route = request.routeOptions.url
     // A request that the listening server refused is not counted in its route's metrics.
     if (route === undefined || refusalOnArrival(request.raw) !== null) countUnmatched(reply.statusCode)
@@ -304,7 +303,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     record(request, request.routeOptions.url ?? '', PROBLEMS.overloaded.status)
   }
   await origins?.register(app)
-  app.addHook('onRequest', (request, reply, done) => {
+  app.addHook('onRequest', function admitRequest(request, reply, done) {
     request.routedAtMs = performance.now()
     if (isBrowserAtRoot(request.raw) && refusalOf(request.raw) === null) return void redirect(reply, 'console')
     const refusal =
@@ -317,21 +316,20 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     if (isForService(request)) {
       if (caller !== undefined) caller.isForService = true
       if (admission.refusesAll(caller?.isOverdue)) return shed(request, reply)
-      const otherN = refusalOfOtherN(node, request)
-      if (otherN !== null) return done(otherN)
     }
     if (caller?.awaitsContinue) reply.raw.writeContinue()
     if (request.is404) answerUnmatched(request, reply)
     else done()
   })
 
-  await app.register((scope, _options, done) => {
+  // Instrumentation names its spans after the plugins and hooks, so they are named functions.
+  await app.register(function keys(scope, _options, done) {
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, hasOneRoute(request.method) ? KEY_ROUTE : (request.routeOptions.url ?? KEY_ROUTE), status)
     keyRoutes(scope, { node, service, bodies, decoder, valueBytesMax: limits.valueBytesMax, onSent, shed })
     done()
   })
-  await app.register((scope, _options, done) => {
+  await app.register(function batches(scope, _options, done) {
     const countOperation = metrics.batchOperations(OPERATIONS.map(({ name }) => name))
     const onResult = (operation: string, status: number): void => {
       countOperation(operation, status)
@@ -341,11 +339,11 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     batchRoute(scope, { ...shared, problemOf, onResult, onSent: record })
     done()
   })
-  await app.register((scope, _options, done) => {
+  await app.register(function transactions(scope, _options, done) {
     transactionRoute(scope, { node, service, limits, bodies, decoder, responses, onSent: record })
     done()
   })
-  await app.register((scope, _options, done) => {
+  await app.register(function watching(scope, _options, done) {
     takeJson(scope, CHANGES_BODY_BYTES_MAX)
     const onSent = (request: FastifyRequest, status: number): void =>
       record(request, request.routeOptions.url ?? '', status)
@@ -353,15 +351,17 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     changesRoutes(scope, { node, service, streams, onSent, problemOf })
     done()
   })
-  await app.register((scope, _options, done) => {
+  await app.register(function snapshots(scope, _options, done) {
     takeJson(scope, SNAPSHOT_BODY_BYTES_MAX)
     snapshotRoutes(scope, service)
     done()
   })
-  await app.register((scope, _options, done) => {
+  await app.register(function general(scope, _options, done) {
     takeJson(scope, limits.valueBytesMax)
     if (access.isEnabled)
-      scope.addHook('preHandler', (request, _reply, next) => next(refusalAfterBody(access, request) ?? undefined))
+      scope.addHook('preHandler', function authorizeAgain(request, _reply, next) {
+        next(refusalAfterBody(access, request) ?? undefined)
+      })
     listingRoute(scope, { service, responses, scheduler })
     bucketRoutes(scope, node, service)
     revisionFloorRoutes(scope, node)

@@ -19,7 +19,7 @@ export function refuseBodyFieldsInQuery(route: RouteOptions): void {
   const onlyInBody = schemas.flatMap(fieldsOf).filter((field) => !parameters.includes(field))
   if (onlyInBody.length === 0) return
   const fields = new Map(onlyInBody.map((field) => [letters(field), field]))
-  const check: onRequestHookHandler = ({ query }, _reply, done) => {
+  const checkBodyFields: onRequestHookHandler = ({ query }, _reply, done) => {
     for (const parameter in query as object) {
       const field = fields.get(letters(parameter))
       if (field === undefined) continue
@@ -28,7 +28,7 @@ export function refuseBodyFieldsInQuery(route: RouteOptions): void {
     }
     done()
   }
-  route.onRequest = [check, route.onRequest ?? []].flat()
+  route.onRequest = [checkBodyFields, route.onRequest ?? []].flat()
 }
 
 /** The names at every depth, such as those of a batch's operations. */

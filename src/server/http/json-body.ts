@@ -28,7 +28,7 @@ export function takeJsonBody(app: FastifyInstance, bytesMax: number, budget: Bod
     void parseJson(request, text, (error, value) => done(error === null ? null : malformedJson(text), value))
   }
   app.decorateRequest('reserveBody', null)
-  app.addHook('onRequest', (request, reply, done) => {
+  app.addHook('onRequest', function openBodyBudget(request, reply, done) {
     if (request.method !== 'GET') request.reserveBody = budget.openFor(reply.raw)
     done()
   })

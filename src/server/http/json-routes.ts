@@ -69,7 +69,8 @@ export function jsonRoutes(app: FastifyInstance, tag: string): AddRoute {
       url,
       config,
       schema: { ...schema, tags: [tag], response },
-      handler: answering(handler),
+      // Instrumentation names the handler's span after the function.
+      handler: Object.defineProperty(answering(handler), 'name', { value: schema.operationId }),
       ...options,
     })
   }

@@ -3,24 +3,32 @@
 
 import type { FastifyRequest } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
-import { areNames, namesOfTarget } from './key-target.ts'
+import { checkNames } from '../service/checks.ts'
 import { adviceOnN, meansN } from './misspellings.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
-/** Null also for a request that is not for a key. */
-export function refusalOfOtherN(node: NodeApi, { query, url }: FastifyRequest): Refusal | null {
-  const parameters = query as Readonly<Record<string, unknown>>
-  for (const parameter in parameters) {
-    if (!meansN(parameter)) continue
-    const names = namesOfTarget(url)
-    // The route reports a bad name, or a node that is not ready.
-    if (names === null || !areNames(names) || !node.readiness().ready) return null
-    const { n } = node.getBucket(names.bucket).settings
-    const given = parameters[parameter]
-    if (given === String(n)) continue
-    const detail = `this bucket's n is ${n} (got ${quoted(given)}); ${adviceOnN(names.bucket, given)}`
-    return new Refusal('bad-query', detail, { fields: { parameter } })
+/** `bucketsOf` returns the buckets of the request's keys. It is called only if the query names an N. */
+export function refuseOtherN<Request extends Pick<FastifyRequest, 'query'>>(
+  node: NodeApi,
+  request: Request,
+  bucketsOf: (request: Request) => readonly string[],
+): void {
+  const query = request.query as Readonly<Record<string, unknown>>
+  let asked: { readonly parameter: string; readonly given: unknown }[] | null = null
+  for (const parameter in query) if (meansN(parameter)) (asked ??= []).push({ parameter, given: query[parameter] })
+  // The service reports a node that is not ready, or a bad name.
+  if (asked === null || !node.readiness().ready) return
+  for (const bucket of new Set(bucketsOf(request))) {
+    if (checkNames(bucket) !== null) continue
+    const { n } = node.getBucket(bucket).settings
+    const other = asked.find(({ given }) => given !== String(n))
+    if (other === undefined) continue
+    const detail = `the bucket ${quoted(bucket)} has n=${n} (got ${quoted(other.given)}); ${adviceOnN(bucket, other.given)}`
+    throw new Refusal('bad-query', detail, { fields: { parameter: other.parameter } })
   }
-  return null
+}
+
+export function bucketInPath({ params }: { readonly params: { readonly bucket: string } }): string[] {
+  return [params.bucket]
 }

@@ -37,7 +37,15 @@ test('the n of the bucket is accepted, also with fewer members than that', async
   await node.putBucket('five', { n: 5 })
   expect(await ask('PUT /v1/kv/five/k?n=5')).toEqual({ status: 201 })
   expect(await ask('PUT /v1/kv/unconfigured/k?n=3')).toEqual({ status: 201 })
-  expect(await ask('PUT /v1/kv/five/k?n=3')).toMatchObject(refusal('bad-query', "this bucket's n is 5"))
+  expect(await ask('PUT /v1/kv/five/k?n=3')).toMatchObject(refusal('bad-query', '"five" has n=5'))
+})
+
+test('a batch and a transaction are told how to set N', async () => {
+  const ops = [{ op: 'get', bucket: 'b', key: 'k' }]
+  for (const request of ['POST /v1/batch?n=5', 'POST /v1/transactions/b?n=5'])
+    expect(await ask(request, { ops })).toMatchObject(refusal('bad-query', 'quorate bucket b n=5'))
+  expect(await ask('POST /v1/batch?n=3', { ops })).toMatchObject({ status: 200 })
+  expect(JSON.stringify(await ask('POST /v1/batch', { ops: [{ ...ops[0], n: 5 }] }))).toContain('N is a setting')
 })
 
 test.each([

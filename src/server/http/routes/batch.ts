@@ -22,6 +22,7 @@ import { arrivedBeforeDrain, callerOf } from '../incoming-request.ts'
 import { sendKeyResponse } from '../key-responses.ts'
 import { OPTIONS } from '../options.ts'
 import { type Problem, Refusal } from '../problems.ts'
+import { refuseOtherN } from '../replication-factor.ts'
 import { ageRetry, type OptionQuery, readCommonOptions, readMeta, readOption } from '../request-headers.ts'
 import type { RequestSchema } from '../schema-mismatch.ts'
 import { compileValidator } from '../validation.ts'
@@ -149,6 +150,12 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
         const defaults = readDefaults(request, limits)
         return parseBatch(takeDecoded(request, ofRequest), defaults)
       })
+      // The refusal reveals a bucket's N, which needs read access.
+      refuseOtherN(node, request, ({ principal }) =>
+        entries
+          .flatMap(({ operation }) => operation?.request.bucket ?? [])
+          .filter((bucket) => service.access.allows(principal, 'read', bucket)),
+      )
       if (request.reserveBody?.(entries.length * BATCH_OPERATION_BYTES) === false) throw bodyBudgetExhausted()
       const format = responseFormat(headers.accept, ofRequest)
       let heapBytes = entries.length * BATCH_OPERATION_BYTES
@@ -176,7 +183,7 @@ export function takeBatchBody(
   tooLarge: () => Refusal,
 ): void {
   app.decorateRequest('reserveBody', null)
-  app.addHook('onRequest', (request, reply, done) => {
+  app.addHook('onRequest', function openBodyBudget(request, reply, done) {
     request.reserveBody = bodies.openFor(reply.raw)
     done()
   })

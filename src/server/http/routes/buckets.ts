@@ -148,7 +148,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       'precondition-failed',
       'members-unreachable',
     ],
-    preValidation: (request, reply, done) => {
+    preValidation: function authorizeChanges(request, reply, done) {
       const { principal, params, headers, body } = request
       normalizeSpellings(body)
       if (service.access.allows(principal, 'admin')) return done()

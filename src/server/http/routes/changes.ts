@@ -75,7 +75,7 @@ export function changesRoutes(app: FastifyInstance, deps: ChangesRouteDeps): voi
     description:
       'Needs the bucket setting `changesSeconds`. Each changed key comes at least once, from a strict read. A cursor works through any node, with the same bucket, prefix and shard. Keep the cursor of every page, also of an empty one. After `cursor-expired`, discard the copy and start without a cursor. The body takes precedence over the query.',
     body: ChangesBody,
-    preValidation: (request, _reply, done) => {
+    preValidation: function allowNoBody(request, _reply, done) {
       request.body ??= {}
       done()
     },

@@ -46,6 +46,7 @@ import {
 import { refuseTrial } from '../narrowing.ts'
 import { OPTIONS } from '../options.ts'
 import { Refusal } from '../problems.ts'
+import { bucketInPath, refuseOtherN } from '../replication-factor.ts'
 import type { ReadableClock } from '../readable-clock.ts'
 import {
   ageRetry,
@@ -103,7 +104,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   app.addContentTypeParser(OPAQUE_TYPE, (request, _payload, done) => {
     readBody(request.raw, valueBytesMax, request.reserveBody, done)
   })
-  const onRequest: onRequestHookHandler = (request, reply, done) => {
+  const prepareForValue: onRequestHookHandler = (request, reply, done) => {
     const { headers } = request.raw
     request.valueContentType = headers['content-type'] ?? ''
     headers['content-type'] = OPAQUE_TYPE
@@ -120,6 +121,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     (request: HttpKeyRequest, reply: FastifyReply): void => {
       let parsed: Parsed
       try {
+        refuseOtherN(node, request, bucketInPath)
         parsed = parse(request, reply)
       } catch (error) {
         // A bad name, or a node that is not ready, is reported before a bad header.
@@ -177,7 +179,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
     (parsed) => service.call('renewLease', parsed),
     renewResponse,
   )
-  const writing = { config: { permission: 'write' }, onRequest } as const
+  const writing = { config: { permission: 'write' }, onRequest: prepareForValue } as const
   app.put<KeyRoute>(KEY_ROUTE, { ...writing, schema: PUT_SCHEMA }, put)
   const preValidation = refuseTrial('a GET of the key shows what a DELETE would remove')
   app.delete<KeyRoute>(KEY_ROUTE, { ...writing, preValidation, schema: DELETE_SCHEMA }, remove)

@@ -15,6 +15,7 @@ import { bodyBudgetExhausted, throwIfRejected } from '../failures.ts'
 import { arrivedBeforeDrain, callerOf } from '../incoming-request.ts'
 import { sendKeyResponse } from '../key-responses.ts'
 import { Refusal, refusalOf } from '../problems.ts'
+import { bucketInPath, refuseOtherN } from '../replication-factor.ts'
 import { explainOf, formatReceipt } from '../receipt.ts'
 import { ageRetry, type OptionQuery } from '../request-headers.ts'
 import { TRANSACTION_SCHEMA } from './batch-docs.ts'
@@ -95,6 +96,7 @@ export function transactionRoute(app: FastifyInstance, deps: TransactionRouteDep
       const { raw, params } = request
       const { bucket } = params
       throwIfRejected(checkNames(bucket) ?? service.checkReady(arrivedBeforeDrain(raw)))
+      refuseOtherN(node, request, bucketInPath)
       const ofRequest = requestFormat(raw.headers['content-type'])
       const arrivedAt = performance.now()
       const defaults = readDefaults(request, limits)

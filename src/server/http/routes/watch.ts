@@ -13,6 +13,7 @@ import { type HttpKeyRequest, type KeyRoute, WATCH_ROUTE } from '../key-target.t
 import { WATCH_WAIT_MS } from '../limits.ts'
 import { OPTIONS } from '../options.ts'
 import { type Refusal, refusalOf } from '../problems.ts'
+import { bucketInPath, refuseOtherN } from '../replication-factor.ts'
 import { NO_VALUE, readAfter, readOption, readWaitMs } from '../request-headers.ts'
 import { WATCH_SCHEMA } from './key-docs.ts'
 
@@ -49,6 +50,7 @@ export function watchRoute(app: FastifyInstance, deps: WatchRouteDeps): void {
     exemptFromPacing(raw)
     // A bad name, or a node that is not ready, is reported before a bad header.
     throwIfRejected(deps.service.admit(bucket, key))
+    refuseOtherN(deps.node, request, bucketInPath)
     readOption(OPTIONS.resolve, headers, query)
     const after = readAfter(headers, query.after)
     const waitMs = readWaitMs(query.wait, 'bad-query') ?? WATCH_WAIT_MS
