@@ -32,7 +32,7 @@ export function askedIn(cluster: JsonObject): JsonObject | undefined {
 }
 
 /** `origin` is that of `--url`. */
-export function addressOf(member: JsonObject, flags: NodeFlags, origin: string): Address {
+export function addressOf(member: JsonObject, flags: Pick<NodeFlags, 'tlsName'>, origin: string): Address {
   const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
   // Members advertise IP addresses, which a certificate for the cluster's name does not list.
   return { url, tlsName: flags.tlsName ?? new URL(origin).hostname }

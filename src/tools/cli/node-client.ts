@@ -13,7 +13,7 @@ import { originOf } from './node-address.ts'
 
 /** Longer than any operation may take (Quorate-Timeout is at most 60 s). */
 const ANSWER_TIMEOUT_MS = 75_000
-const LOOKUP_TIMEOUT_MS = 5_000
+export const LOOKUP_TIMEOUT_MS = 5_000
 
 export interface AskOptions {
   readonly query?: Readonly<Record<string, string | number | undefined>>
@@ -25,7 +25,7 @@ export interface AskOptions {
   readonly timeoutMs?: number
 }
 
-export class NodeClient {
+export class NodeClient implements AsyncDisposable {
   readonly origin: string
   /** Whether the command prints JSON. A node's error response is then printed as JSON too. */
   readonly isJson: boolean
@@ -75,6 +75,10 @@ export class NodeClient {
     this.#closing.abort()
     await this.#client.close()
     await this.#agent[Symbol.asyncDispose]()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 }
 

@@ -1,7 +1,7 @@
 // `quorate bench` reports what the node saw, touches only its own keys, and fails when requests do.
 
 import { afterEach, expect, it } from 'vitest'
-import type { LoadResult } from '../../../src/tools/cli/load-generator.ts'
+import type { LoadResult } from '../../../src/tools/cli/bench/load-generator.ts'
 import { fakeNode, problem, runCli, type FakeNode, type Reply, type Seen } from './fake-node.ts'
 
 const SMALL = ['--duration', '300ms', '--concurrency', '2', '--keys', '5']

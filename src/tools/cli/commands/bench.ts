@@ -8,7 +8,7 @@ import { quote } from '../../../support/config/messages.ts'
 import { runCloneScript } from '../clone-script.ts'
 import { IS_CLONE, PROJECT_FOLDER } from '../clone.ts'
 import { print, printStatus, type CommandIo } from '../command-io.ts'
-import { addLoadFlags, runLoad } from '../load-command.ts'
+import { addLoadFlags, runLoad } from '../bench/load-command.ts'
 import { nodeFlags } from '../node-command.ts'
 
 const FOLDER = 'scripts/bench'

@@ -1,0 +1,70 @@
+// Finds an address for each member that can take a command's requests: the one that the member advertises, or else one
+// from `--url`. The advertised one comes first, because a given address may be a load balancer's.
+
+import { bucketPath } from '../../../clients/client/http.ts'
+import { fingerprintOf } from '../../../clients/client/probes.ts'
+import type { Credentials } from '../../command/credentials.ts'
+import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { type JsonObject, objectsAt, textAt } from '../../command/json-object.ts'
+import { addressOf, askedIn, nameOf } from '../named-members.ts'
+import { LOOKUP_TIMEOUT_MS, NodeClient } from '../node-client.ts'
+
+export interface Coordinators {
+  /** One client for each member that answers, and at least one. The caller closes them. */
+  readonly nodes: readonly NodeClient[]
+  /** The names of the other members. */
+  readonly unreached: readonly string[]
+  readonly bucketSettings: JsonObject
+}
+
+/** An address from `--url`, with its answers. */
+interface Seed {
+  readonly origin: string
+  readonly cluster: JsonObject
+  readonly bucketSettings: JsonObject
+}
+
+export async function findCoordinators(
+  origins: readonly string[],
+  credentials: Credentials,
+  bucket: string,
+): Promise<Coordinators> {
+  const asked = await Promise.allSettled(origins.map((origin) => askSeed(origin, credentials, bucket)))
+  const seeds = asked.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
+  const [first] = seeds
+  if (first === undefined) throw asked.find((result) => result.status === 'rejected')?.reason
+  const stranger = seeds.find(({ cluster }) => cluster.get('id') !== first.cluster.get('id'))
+  if (stranger)
+    throw new UsageError(`${first.origin} and ${stranger.origin} belong to different clusters; give one's nodes`)
+
+  const members = objectsAt(first.cluster, 'members')
+  const connect = async (member: JsonObject): Promise<NodeClient | null> => {
+    const { url, tlsName } = addressOf(member, credentials, first.origin)
+    const forMember = { ...credentials, tlsName }
+    if (await isServing(nameOf(member), url, forMember, first)) return new NodeClient(url, forMember)
+    const seed = seeds.find(({ cluster }) => askedIn(cluster)?.get('name') === nameOf(member))
+    return seed === undefined ? null : new NodeClient(seed.origin, credentials)
+  }
+  const found = await Promise.all(members.map(connect))
+  const nodes = found.filter((node) => node !== null)
+  if (nodes.length === 0) throw new CommandError(`${first.origin} is not a member; give --url the address of one`)
+  const unreached = members.filter((_, index) => found[index] === null).map(nameOf)
+  return { nodes, unreached, bucketSettings: first.bucketSettings }
+}
+
+async function askSeed(origin: string, credentials: Credentials, bucket: string): Promise<Seed> {
+  await using node = new NodeClient(origin, credentials)
+  const options = { timeoutMs: 2 * LOOKUP_TIMEOUT_MS }
+  const bucketSettings = await node.askJson('GET', bucketPath(bucket), 'conflict', options)
+  return { origin, bucketSettings, cluster: await node.askJson('GET', '/v1/cluster', 'members', options) }
+}
+
+/** An advertised address may lead to a stranger from here, or lack the seed's TLS. Then it must not get the token. */
+async function isServing(member: string, url: string, credentials: Credentials, seed: Seed): Promise<boolean> {
+  if (!URL.canParse(url) || (seed.origin.startsWith('https:') && !url.startsWith('https:'))) return false
+  const { token: _, ...anonymous } = credentials
+  await using node = new NodeClient(url, anonymous)
+  const [health, readiness] = await Promise.all([node.lookUp('/healthz', 'node'), node.lookUp('/readyz', 'node')])
+  const fingerprint = fingerprintOf(textAt(seed.cluster, 'id') ?? '')
+  return readiness !== null && health?.get('clusterFingerprint') === fingerprint && health.get('node') === member
+}

@@ -1,0 +1,52 @@
+// What `quorate bench --quorums` prints: its table, and the circumstances that make the table say less.
+
+import { numberAt, textAt } from '../../command/json-object.ts'
+import { type CommandIo, warn } from '../command-io.ts'
+import type { Coordinators } from './coordinators.ts'
+import { type Cell, printTable } from '../display.ts'
+import type { Latencies } from './load-stats.ts'
+import type { NamedLevel, PairResult } from './quorum-load.ts'
+
+/** A key has no more replicas than the cluster has members. */
+export function replicasOf({ nodes, unreached, bucketSettings }: Coordinators): number {
+  return Math.min(numberAt(bucketSettings, 'n') ?? Infinity, nodes.length + unreached.length)
+}
+
+export function warnOfSetup(io: CommandIo, found: Coordinators): void {
+  const { nodes, unreached, bucketSettings } = found
+  if (unreached.length > 0)
+    warn(
+      io,
+      `no requests go through ${unreached.join(', ')}; if a member is up, add an address that reaches it to --url`,
+    )
+  if (replicasOf(found) === 1) warn(io, 'each key has one replica, so one, quorum and all are the same')
+  else if (nodes.length === 1) warn(io, 'reads go through the same address as their writes, which hides stale reads')
+  if (textAt(bucketSettings, 'conflict') === 'atomic')
+    warn(io, 'an atomic bucket uses a majority whatever R and W are; choose a siblings or lww bucket with --bucket')
+  if (bucketSettings.get('eviction') === true) warn(io, 'this bucket is a cache, so an evicted value counts as stale')
+}
+
+export function printQuorums(io: CommandIo, quorums: readonly PairResult[], n: number): Promise<void> {
+  const sizes: Record<NamedLevel, number> = { one: 1, quorum: Math.floor(n / 2) + 1, all: n }
+  const rows = quorums.map((pair) => [
+    pair.r,
+    pair.w,
+    sizes[pair.r] + sizes[pair.w] > n,
+    ...percentiles(pair.readLatencyMs),
+    ...percentiles(pair.writeLatencyMs),
+    staleCell(pair),
+    pair.failed,
+  ])
+  const head = ['R', 'W', 'R+W>N', 'read p50', 'read p99', 'write p50', 'write p99', 'stale reads', 'failed']
+  return printTable(io, head, rows, 2)
+}
+
+function percentiles(ms: Latencies | null): Cell[] {
+  return [ms?.p50.toFixed(2), ms?.p99.toFixed(2)]
+}
+
+function staleCell({ stale, reads }: PairResult): Cell {
+  if (reads === 0) return null
+  const text = `${stale} of ${reads}`
+  return stale === 0 ? text : { text, style: 'yellow' }
+}
