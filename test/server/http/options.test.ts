@@ -140,7 +140,7 @@ describe('misspelled names', () => {
     await app.inject({ method: 'PUT', url: '/v1/kv/b/echo?ttl=9', headers: { 'quorate-meta-a': 'b' } })
     const { headers } = await app.inject('/v1/kv/b/echo?explain=1')
     const ours = Object.entries(headers).filter(([name]) => name.startsWith('quorate-'))
-    expect(ours).toHaveLength(7)
+    expect(ours).toHaveLength(9)
     const echoed = Object.fromEntries(ours.map(([name, value]) => [name, String(value)]))
     expect(await outcome('PUT', '/v1/kv/b/echo', { ...echoed, 'x-request-id': '1' })).toMatchObject({ key: 'echo' })
   })
