@@ -135,6 +135,8 @@ describe('a replica with too small a disk', { timeout: 60_000 }, () => {
     resize(r0, 0.75 * DISK_BYTES)
     await cluster.time.runFor(2000)
     await cluster.time.runToCompletion(nodeOf(r1).putBucket(BUCKET, { values: to }))
+    // The warning may pause while the node frees files and moves the values that fit.
+    await cluster.time.runFor(5000)
     await untilWarned(scenario, new RegExp(`${r0.name} has no disk space to move the values of ${BUCKET} to ${to}`))
     // Even now the disk cannot hold the values twice.
     resize(r0)
