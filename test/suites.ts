@@ -70,7 +70,7 @@ export const SHORT_TORTURE_SUITES: readonly string[] = ['test/system/integration
  */
 export const SHARING_SUITES: readonly string[] = [
   'test/{core,dynamo,simulator}/**/*.test.ts',
-  'test/extensions/{cache,watch}/**/*.test.ts',
+  'test/extensions/{cache,data-types,watch}/**/*.test.ts',
   'test/server/{http,node,service}/**/*.test.ts',
   'test/support/protocol/**/*.test.ts',
   'test/system/scenarios/**/*.test.ts',

@@ -433,7 +433,16 @@ export class ByteReader {
 
   /** Rejects invalid UTF-8: a replacement character would silently turn a key into a different key. */
   text(): string {
-    const bytes = this.bytes()
+    const length = this.varint()
+    // A view would cost as much as decoding a short text.
+    if (length <= SHORT_TEXT_MAX && length <= this.#left) {
+      const short = this.#buffer.toString('utf8', this.#position, this.#position + length)
+      if (!short.includes('\ufffd')) {
+        this.#position += length
+        return short
+      }
+    }
+    const bytes = this.raw(length)
     const text = bytes.toString('utf8')
     // Invalid input always decodes to a replacement character, so only such text needs the round trip.
     if (text.includes('\ufffd') && !Buffer.from(text, 'utf8').equals(bytes)) throw new MalformedBytes('not UTF-8')

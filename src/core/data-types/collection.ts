@@ -11,7 +11,9 @@ import { DotSet } from '../causality/dot-set.ts'
 import { type HybridTime, hybridFromMs } from '../causality/hybrid-clock.ts'
 import type { IdempotencyToken } from '../causality/version.ts'
 import { hashOfFields } from '../hash64.ts'
-import type { DataType } from './data-type.ts'
+import { type Element, type Entry, newestOf, type Renderer } from './chunk.ts'
+import type { DataType, Packed } from './data-type.ts'
+import { Elements } from './elements.ts'
 
 /** The limit on a set's elements or a map's fields. */
 export const ELEMENTS_MAX = 10_000
@@ -21,21 +23,12 @@ export const ELEMENT_BYTES_MAX = 1024
 /** How many idempotent updates a key remembers. */
 export const UPDATES_REMEMBERED = 128
 
-interface Entry {
-  readonly dot: Dot
-  /** Orders concurrent values of a map's field. 0 in a set. */
-  readonly timestamp: HybridTime
-  /** Empty in a set. */
-  readonly json: string
-}
-
 interface Remembered extends IdempotencyToken {
   readonly timestamp: HybridTime
 }
 
 export interface Collection {
-  /** Each list is in dot order and not empty. It has several entries after concurrent writes. */
-  readonly elements: ReadonlyMap<string, readonly Entry[]>
+  readonly elements: Elements
   /** Includes the dots of all entries. */
   readonly seen: DotSet
   /** Oldest first. */
@@ -61,10 +54,20 @@ export function change(
   by: Carrier,
   scope: DotSet | null,
 ): Collection {
-  const elements = new Map(state.elements)
-  for (const name of remove) store(elements, name, unseenBy(scope, elements.get(name) ?? []))
-  for (const [name, json] of put) elements.set(name, [{ dot: by.dot, timestamp: json ? by.timestamp : 0, json }])
+  const changes = remove.map((name): Element => [name, []])
+  for (const [name, json] of put) changes.push([name, [{ dot: by.dot, timestamp: json ? by.timestamp : 0, json }]])
+  const elements = state.elements.update(changes, (held, added) => (added.length > 0 ? added : unseenBy(scope, held)))
   return { ...state, elements, seen: state.seen.union(DotSet.of(by.dot)) }
+}
+
+/** Whether the change names an element to remove, or gives a field another value. */
+export function removesOrReplaces({ elements }: Collection, { put, remove }: ElementChange): boolean {
+  const fields = put.filter(([, json]) => json !== '')
+  const held = elements.pick([...remove, ...fields.map(([name]) => name)])
+  return (
+    remove.some((name) => held.has(name)) ||
+    fields.some(([name, json]) => held.get(name)?.some((entry) => entry.json !== json))
+  )
 }
 
 /** Whether the key remembers an update with this idempotency key: `same` if it had the same body, and otherwise `other`. */
@@ -81,9 +84,7 @@ export function remember(state: Collection, token: IdempotencyToken, timestamp: 
 
 /** The two sizes that `ELEMENTS_MAX` and `COLLECTION_BYTES_MAX` limit. */
 export function sizeOf({ elements }: Collection): { readonly elements: number; readonly bytes: number } {
-  let bytes = 0
-  for (const [name, entries] of elements) bytes += Buffer.byteLength(name) + Buffer.byteLength(newestOf(entries).json)
-  return { elements: elements.size, bytes }
+  return { elements: elements.size, bytes: elements.contentBytes }
 }
 
 function isRecent({ timestamp }: Remembered, now: HybridTime): boolean {
@@ -94,24 +95,12 @@ function unseenBy(scope: DotSet | null, entries: readonly Entry[]): readonly Ent
   return scope === null ? [] : entries.filter(({ dot }) => !scope.has(dot))
 }
 
-function store(elements: Map<string, readonly Entry[]>, name: string, entries: readonly Entry[]): void {
-  if (entries.length > 0) elements.set(name, entries)
-  else elements.delete(name)
-}
-
-function newestOf(entries: readonly Entry[]): Entry {
-  return entries.reduce((newest, entry) => (entry.timestamp >= newest.timestamp ? entry : newest))
-}
-
 function join(a: Collection, b: Collection): Collection {
-  const elements = new Map<string, readonly Entry[]>()
-  for (const name of new Set([...a.elements.keys(), ...b.elements.keys()])) {
-    const mine = a.elements.get(name) ?? []
-    const theirs = b.elements.get(name) ?? []
+  const elements = a.elements.merge(b.elements, (mine, theirs) => {
     const kept = mine.filter(({ dot }) => !b.seen.has(dot) || theirs.some((other) => sameDot(other.dot, dot)))
-    const entries = [...kept, ...unseenBy(a.seen, theirs)].sort((x, y) => compareDots(x.dot, y.dot))
-    store(elements, name, entries)
-  }
+    const added = unseenBy(a.seen, theirs)
+    return added.length === 0 ? kept : [...kept, ...added].sort((x, y) => compareDots(x.dot, y.dot))
+  })
   return { elements, seen: a.seen.union(b.seen), updates: uniteUpdates(a.updates, b.updates) }
 }
 
@@ -121,8 +110,7 @@ function uniteUpdates(a: readonly Remembered[], b: readonly Remembered[]): reado
 }
 
 function clear(state: Collection, scope: DotSet | null): Collection {
-  const elements = new Map<string, readonly Entry[]>()
-  for (const [name, entries] of state.elements) store(elements, name, unseenBy(scope, entries))
+  const elements = scope === null ? Elements.NONE : state.elements.filter(({ dot }) => !scope.has(dot))
   return { ...state, elements }
 }
 
@@ -150,37 +138,33 @@ function without(state: Collection, removals: Uint8Array): Collection {
   const seen = DotSet.decode(reader)
   const held = new Set<number>()
   for (let last = 0; reader.remaining > 0;) held.add((last += reader.varint()))
-  const elements = new Map<string, readonly Entry[]>()
-  for (const [name, entries] of state.elements) {
-    const kept = entries.filter((entry) => !seen.has(entry.dot) || held.has(fingerprintOf(name, entry)))
-    store(elements, name, kept)
-  }
+  const elements = state.elements.filter((entry, name) => !seen.has(entry.dot) || held.has(fingerprintOf(name, entry)))
   return { ...state, elements, seen: state.seen.union(seen) }
 }
 
-/** By UTF-16 code units, as JavaScript sorts. */
-function sorted({ elements }: Collection): (readonly [string, readonly Entry[]])[] {
-  return [...elements].sort(([a], [b]) => (a < b ? -1 : 1))
+/** A generous estimate of a state's encoding without its elements. */
+function historyBytesOf({ seen, updates }: Collection): number {
+  return 256 + 24 * (seen.intervalCount + updates.length)
+}
+
+/** Dot sets and updates take up to this many times as much in the heap as encoded. */
+const HEAP_FACTOR = 8
+
+function pack(state: Collection, renderer: Renderer): Packed<Collection> | null {
+  // A change leaves too little of a small state to reuse.
+  if (state.elements.chunks.length <= 2) return null
+  const elements = state.elements.pack(renderer)
+  const memoryBytes = elements.packedSize('memoryBytes') + HEAP_FACTOR * historyBytesOf(state)
+  return { state: { ...state, elements }, memoryBytes }
 }
 
 const FORMAT = 1
 
 function encode(state: Collection): Buffer {
-  const writer = new ByteWriter()
-  const actors = [...new Set([...state.elements.values()].flat().map(({ dot }) => dot.actor))].sort()
-  const places = new Map(actors.map((actor, place) => [actor, place]))
+  const writer = new ByteWriter(state.elements.packedSize('encodedBytes') + historyBytesOf(state))
   writer.u8(FORMAT)
   state.seen.encode(writer)
-  writer.list(actors, (actor) => writer.actor(actor))
-  writer.list(sorted(state), ([name, entries]) => {
-    writer.text(name)
-    writer.list(entries, ({ dot, timestamp, json }) => {
-      writer.varint(places.get(dot.actor) ?? 0)
-      writer.varint(dot.counter)
-      writer.varint(timestamp)
-      writer.text(json)
-    })
-  })
+  state.elements.encode(writer)
   writer.list(state.updates, ({ id, fingerprint, timestamp }) => {
     writer.hex(id, 8)
     writer.hex(fingerprint, 4)
@@ -189,19 +173,11 @@ function encode(state: Collection): Buffer {
   return writer.finish()
 }
 
-function decode(bytes: Uint8Array): Collection {
+function decode(bytes: Uint8Array, similar?: Collection): Collection {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== FORMAT) throw new MalformedBytes('unknown format of a set or map')
   const seen = DotSet.decode(reader)
-  const actors = reader.list(8, () => reader.actor())
-  const entry = (): Entry => {
-    const actor = actors[reader.varint()]
-    const counter = reader.varint()
-    if (actor === undefined || !seen.has({ actor, counter })) throw new MalformedBytes('an entry with an unseen dot')
-    return { dot: { actor, counter }, timestamp: reader.varint(), json: reader.text() }
-  }
-  const elements = new Map<string, readonly Entry[]>()
-  for (let left = reader.count(2); left > 0; left--) store(elements, reader.text(), reader.list(4, entry))
+  const elements = Elements.decode(reader, seen, similar)
   const updates = reader.list(13, () => ({
     id: reader.hex(8),
     fingerprint: reader.hex(4),
@@ -211,23 +187,26 @@ function decode(bytes: Uint8Array): Collection {
   return { elements, seen, updates }
 }
 
-export const SET: DataType<Collection> = {
-  empty: { elements: new Map(), seen: DotSet.empty(), updates: [] },
-  join,
-  clear,
-  isCleared: ({ elements }) => elements.size === 0,
-  removalsOf,
-  without,
-  dotsOf: ({ seen }) => seen,
-  render: (state) => JSON.stringify(sorted(state).map(([name]) => name)),
-  encode,
-  decode,
+function collectionType(opening: Buffer, closing: Buffer, renderer: Renderer): DataType<Collection> {
+  return {
+    empty: { elements: Elements.NONE, seen: DotSet.empty(), updates: [] },
+    join,
+    clear,
+    isCleared: ({ elements }) => elements.size === 0,
+    removalsOf,
+    without,
+    dotsOf: ({ seen }) => seen,
+    render: ({ elements }) => [opening, ...elements.render(renderer), closing],
+    encode,
+    decode,
+    pack: (state) => pack(state, renderer),
+  }
 }
 
-export const MAP: DataType<Collection> = {
-  ...SET,
-  render: (state) => {
-    const fields = sorted(state).map(([name, entries]) => `${JSON.stringify(name)}:${newestOf(entries).json}`)
-    return `{${fields.join()}}`
-  },
-}
+export const SET: DataType<Collection> = collectionType(Buffer.from('['), Buffer.from(']'), (elements) =>
+  JSON.stringify(elements.map(([name]) => name)).slice(1, -1),
+)
+
+export const MAP: DataType<Collection> = collectionType(Buffer.from('{'), Buffer.from('}'), (elements) =>
+  elements.map(([name, entries]) => `${JSON.stringify(name)}:${newestOf(entries).json}`).join(),
+)

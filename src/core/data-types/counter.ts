@@ -42,7 +42,7 @@ export const COUNTER: DataType<Counter> = {
     return wasDeleted(expired) ? COUNTER.join(counter, COUNTER.clear(expired, null)) : counter
   },
   dotsOf: () => null,
-  render: (counter) => JSON.stringify(jsonInteger(valueOf(counter))),
+  render: (counter) => [Buffer.from(JSON.stringify(jsonInteger(valueOf(counter))))],
   encode: ({ added, deleted }) => {
     const writer = new ByteWriter()
     writer.u8(FORMAT)

@@ -25,11 +25,19 @@ export interface DataType<State> {
   readonly without: (state: State, removals: Uint8Array) => State
   /** The dots that a context needs in order to cover the state. Null if this type's `clear` ignores contexts. */
   readonly dotsOf: (state: State) => DotSet | null
-  /** The value that clients see, as JSON text. */
-  readonly render: (state: State) => string
+  /** The value that clients see, as pieces of JSON text. States share the pieces, so the caller must not change them. */
+  readonly render: (state: State) => readonly Uint8Array[]
   readonly encode: (state: State) => Buffer
-  /** Throws `MalformedBytes`. */
-  readonly decode: (bytes: Uint8Array) => State
+  /** Throws `MalformedBytes`. A `similar` state from `pack` saves work, and has no effect on the result. */
+  readonly decode: (bytes: Uint8Array, similar?: State) => State
+  /** Returns an equal state in a compact form, whose parts `decode` can reuse. Null if it is too small for that to pay. */
+  readonly pack?: (state: State) => Packed<State> | null
+}
+
+export interface Packed<State> {
+  readonly state: State
+  /** An estimate. */
+  readonly memoryBytes: number
 }
 
 /**
@@ -73,13 +81,18 @@ export function isForeign({ content }: Version): boolean {
  * Joins the live versions and the deletion markers, and applies the removals of expired versions. The result does not
  * depend on which of those a replica has replaced with expiry markers. Throws `MalformedBytes`.
  */
-export function stateOf<State>(type: DataType<State>, versions: readonly Version[], nowMs: number): State {
+export function stateOf<State>(
+  type: DataType<State>,
+  versions: readonly Version[],
+  nowMs: number,
+  similar?: State,
+): State {
   const states: State[] = []
   const removals: Uint8Array[] = []
   for (const version of versions) {
     if (version.content === null || isForeign(version)) continue
     const { bytes } = version.content
-    if (isLive(version, nowMs) || isMarker(version)) states.push(type.decode(bytes))
+    if (isLive(version, nowMs) || isMarker(version)) states.push(type.decode(bytes, similar))
     else if (hasRemovals(version)) removals.push(isExpiryMarker(version) ? keptIn(version) : type.removalsOf(bytes))
   }
   const joined = states.length === 0 ? type.empty : states.reduce((a, b) => type.join(a, b))

@@ -28,6 +28,6 @@ export function onlyRemoves({ before, keyState }: Proposed, mode: ConflictMode):
   if ((mode !== 'set' && mode !== 'map') || isForeign(version)) return false
   const type = mode === 'set' ? SET : MAP
   const { elements } = type.decode(version.content.bytes)
-  const addsElement = elements.values().some((entries) => entries.some(({ dot }) => sameDot(dot, version.dot)))
+  const addsElement = [...elements].some(([, entries]) => entries.some(({ dot }) => sameDot(dot, version.dot)))
   return !addsElement
 }

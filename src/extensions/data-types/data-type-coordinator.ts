@@ -25,10 +25,10 @@ import type { CausalContext } from '../../core/causality/context-token.ts'
 import { compareByTimestamp, NO_META, type Version } from '../../core/causality/version.ts'
 import type { Collection } from '../../core/data-types/collection.ts'
 import type { Counter } from '../../core/data-types/counter.ts'
-import { isMarker, stateOf } from '../../core/data-types/data-type.ts'
+import { isMarker } from '../../core/data-types/data-type.ts'
 import { COUNTERS, deleting, type Kind, MAPS, SETS, updating } from './edits.ts'
 import { type IncrementDeps, Increments } from './increments.ts'
-import { KeyWriter } from './key-writer.ts'
+import { keyIdOf, KeyWriter } from './key-writer.ts'
 import { withinReach } from './quorums.ts'
 
 export class DataTypeCoordinator {
@@ -63,8 +63,9 @@ export class DataTypeCoordinator {
     if (second.r < first.r && clock.monotonic() < plan.deadlineAt) outcome = await read(second)
     if (outcome.type !== 'found') return outcome
     const { versions, removals, ...found } = outcome
-    return this.#withWriter(plan, ({ kind }) => {
-      const state = stateOf(kind, removals?.versions ?? versions, removals?.asOfMs ?? 0)
+    return this.#withWriter(plan, ({ kind, recent }) => {
+      const keyId = keyIdOf(options)
+      const state = recent.keep(keyId, recent.decode(keyId, removals?.versions ?? versions, removals?.asOfMs ?? 0))
       const newest = versions.reduce((a, b) => (compareByTimestamp(b, a) > 0 ? b : a))
       const contentType = `application/json; quorate-type=${kind.name}`
       const shown: Version = { ...newest, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }
@@ -141,8 +142,11 @@ export class DataTypeCoordinator {
   }
 }
 
+const BODY_START = Buffer.from('{"value":')
+const BODY_END = Buffer.from('}\n')
+
 function bodyOf<State>(kind: Kind<State>, state: State): Buffer {
-  return Buffer.from(`{"value":${kind.render(state)}}\n`)
+  return Buffer.concat([BODY_START, ...kind.render(state), BODY_END])
 }
 
 /**

@@ -17,6 +17,7 @@ import {
   MAP,
   recall,
   remember,
+  removesOrReplaces,
   SET,
   sizeOf,
   UPDATES_REMEMBERED,
@@ -160,9 +161,7 @@ export function updating(options: UpdateOptions): Edit<Collection> {
     ownsShare: false,
     needsFloors: false,
     renewsExpiry: true,
-    removesFrom: ({ elements: held }) =>
-      remove.some((name) => held.has(name)) ||
-      put.some(([name, json]) => held.get(name)?.some((entry) => entry.json !== json)),
+    removesFrom: (state) => removesOrReplaces(state, { put, remove }),
     windowOf: ({ updates }) => {
       const timesMs = updates.map(({ timestamp }) => msFromHybrid(timestamp))
       return { timesMs, lengthMax: UPDATES_REMEMBERED, endsWithValue: true }

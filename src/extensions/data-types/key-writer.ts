@@ -37,12 +37,13 @@ import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates, writeKeyState } from '.
 import { entityTag } from '../../core/causality/key-state-digest.ts'
 import { compareByTimestamp, isLive, type Version } from '../../core/causality/version.ts'
 import type { Carrier } from '../../core/data-types/collection.ts'
-import { contentOf, DELETED_AT_MS, removedAtMsOf, stateOf } from '../../core/data-types/data-type.ts'
+import { contentOf, DELETED_AT_MS, removedAtMsOf } from '../../core/data-types/data-type.ts'
 import { sparingExpired } from '../../core/data-types/expiry.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import type { Replica } from '../../dynamo/replica/replica.ts'
 import type { Edit, Kind } from './edits.ts'
 import { withinReach } from './quorums.ts'
+import { RecentStates } from './recent-states.ts'
 
 export interface KeyWriterDeps extends KeyCoordinatorDeps {
   readonly replica: Pick<Replica, 'localRead' | 'missing'>
@@ -95,6 +96,7 @@ const GRACE_MS = 20
 
 export class KeyWriter<State> {
   readonly kind: Kind<State>
+  readonly recent: RecentStates<State>
   readonly #deps: KeyWriterDeps
   readonly #reach: QuorumReachability
   readonly #queues = new Map<string, Job<State>[]>()
@@ -107,6 +109,7 @@ export class KeyWriter<State> {
 
   constructor(kind: Kind<State>, deps: KeyWriterDeps, reach: QuorumReachability) {
     this.kind = kind
+    this.recent = new RecentStates(kind)
     this.#deps = deps
     this.#reach = reach
   }
@@ -206,7 +209,7 @@ export class KeyWriter<State> {
     if (doubtsExpiry) known = unexpired
     const receipt = found.type === 'read' ? readReceipt(plan, found) : found.receipt
     const diagnostics = explanation === null ? { receipt } : { receipt, explain: explanation.entries }
-    const draft = this.#edit(jobs, known, fresh, carrier, diagnostics)
+    const draft = this.#edit(keyIdOf(lead.options), jobs, known, fresh, carrier, diagnostics)
     if (draft.applied.size === 0) return
     const version = this.#versionOf(draft, known, carrier, partition)
     const keyState = writeKeyState(version, known.seen, [])
@@ -290,6 +293,7 @@ export class KeyWriter<State> {
 
   /** Applies the jobs' edits in order, and answers the jobs that are refused or have nothing to write. */
   #edit(
+    keyId: string,
     jobs: readonly Job<State>[],
     known: KeyState,
     fresh: Reread | null,
@@ -301,7 +305,7 @@ export class KeyWriter<State> {
     const live = known.versions.filter((version) => isLive(version, nowMs))
     const ownsShare = jobs.some(({ edit }) => edit.ownsShare)
     const draft: Draft<State> = {
-      state: kind.prepare(stateOf(kind, known.versions, nowMs), known.seen, carrier, ownsShare),
+      state: kind.prepare(this.recent.decode(keyId, known.versions, nowMs), known.seen, carrier, ownsShare),
       exists: live.length > 0,
       expiresAtMs: live.toSorted(compareByTimestamp).at(-1)?.expiresAtMs ?? null,
       removedAtMs: Math.max(0, ...known.versions.map(removedAtMsOf)),
@@ -323,6 +327,7 @@ export class KeyWriter<State> {
         job.end({ type: 'precondition-failed', etag: existed ? shownTag(live, known.versions) : null, ...diagnostics })
       else this.#apply(job, draft, carrier, diagnostics)
     }
+    draft.state = this.recent.keep(keyId, draft.state)
     return draft
   }
 

@@ -37,12 +37,13 @@ test.each([
       const [expired, live] = [edited(base, B, expiring), edited(base, C, staying)]
       const versions = [versionOf(B, expired, EXPIRY_MS), versionOf(C, live, null)]
       const after = stateOf(type, versions, AFTER_MS)
-      expect(stateOf(type, withExpiryMarkers(versions, mode, AFTER_MS), AFTER_MS)).toEqual(after)
+      const marked = stateOf(type, withExpiryMarkers(versions, mode, AFTER_MS), AFTER_MS)
+      expect(type.encode(marked)).toEqual(type.encode(after))
       const isReplaced = (name: string) => mode === 'map' && expiring.some(({ put }) => put.includes(name))
       const kept = [...live.elements].filter(
-        ([name, [entry]]) => entry!.dot.actor === C || (expired.elements.has(name) && !isReplaced(name)),
+        ([name, [entry]]) => entry!.dot.actor === C || (new Map(expired.elements).has(name) && !isReplaced(name)),
       )
-      expect(after.elements).toEqual(new Map(kept))
+      expect([...after.elements]).toEqual(kept)
     }),
   )
 })

@@ -71,7 +71,7 @@ function check<State>({ type, edit, expected, overwrites }: Subject<State>): voi
         }
         replica.known = { added, removed }
         const live = [...added].filter(([id]) => !removed.has(id)).sort(([a], [b]) => a - b)
-        expect(JSON.parse(type.render(replica.state))).toEqual(expected(live))
+        expect(JSON.parse(Buffer.concat(type.render(replica.state)).toString())).toEqual(expected(live))
         states.push(type.decode(type.encode(replica.state)))
       }
       const [a, b, c] = picks.map((pick) => states[pick % states.length]!) as [State, State, State]

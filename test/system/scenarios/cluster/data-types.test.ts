@@ -242,6 +242,27 @@ describe('a set', () => {
   })
 })
 
+test('every node shows a large map as it is after a partition, and after it is deleted and written again', async () => {
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'map' } })
+  const { r0, r1, cluster } = scenario
+  const names = Array.from({ length: 500 }, (_, i) => `f${i}`)
+  const zeros = Object.fromEntries(names.map((name) => [name, 0]))
+  const fill = () => update(scenario, r0, { set: names.map((name) => [name, '0']), w: 'all' })
+  const expectEverywhere = async (fields: object): Promise<void> => {
+    for (const host of cluster.hosts) expect(await valueOf(scenario, host, 'all')).toEqual(fields)
+  }
+  await fill()
+  await expectEverywhere(zeros)
+  await scenario.cutOff(r0)
+  await update(scenario, r0, { set: [['f100', '1']], remove: ['f200'] })
+  await update(scenario, r1, { set: [['f300', '2']], remove: ['f100', 'f400'] })
+  await heal(scenario)
+  await expectEverywhere({ ...zeros, f100: 1, f200: undefined, f300: 2, f400: undefined })
+  await scenario.delete(r1)
+  await fill()
+  await expectEverywhere(zeros)
+})
+
 test('a map keeps concurrent writes of different fields, and the newest of one field', async () => {
   const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'map' } })
   const { r0, r1 } = scenario
