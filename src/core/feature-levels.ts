@@ -107,6 +107,10 @@ export const LEVEL_OF = {
   writeNumbers: 5,
   /** A scan may ask for a count of each partition instead of its keys. */
   scanCounts: 5,
+
+  // Release 0.7.0.
+  /** A step may say how many writes it `combines`. */
+  combinedWrites: 6,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

@@ -116,6 +116,7 @@ export function fieldsOf(operation: Operation, { clock }: Channel): Record<strin
   if (operation.idempotencyKey !== undefined) fields['idempotencyKey'] = operation.idempotencyKey
   if (operation.retryAgeMs !== undefined) fields['retryAge'] = operation.retryAgeMs
   if (operation.by !== undefined) fields['by'] = operation.by
+  if (operation.combines !== undefined) fields['combines'] = operation.combines
   if (operation.ifMatch !== undefined) fields['ifMatch'] = operation.ifMatch
   if (operation.ifNoneMatch !== undefined) fields['ifNoneMatch'] = operation.ifNoneMatch
   if (operation.leaseMs !== undefined) fields['lease'] = `${operation.leaseMs}ms`

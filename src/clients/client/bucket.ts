@@ -21,6 +21,8 @@ import {
 } from './arguments.ts'
 import { type BeforeClear, clearBucket } from './bucket-admin.ts'
 import type { Call } from './call.ts'
+import { updateCombiner, watchingStamps } from './combined-updates.ts'
+import { writeCombiner } from './combined-writes.ts'
 import type { Computations } from './computations.ts'
 import { keyId } from './context-memory.ts'
 import { amountOf, fieldsOf, namesOf, updateContent } from './data-types.ts'
@@ -28,6 +30,7 @@ import { QuorateError } from './errors.ts'
 import { endable, followFeed, followKey } from './following.ts'
 import { keptExpiry } from './kept-expiry.ts'
 import { change as sendChange, create, read, replace, write } from './key-operations.ts'
+import type { Combinable, Compute, Lead, UpdateRun } from './key-queues.ts'
 import { pages, untilAborted } from './listing.ts'
 import type { Locks } from './locks.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
@@ -108,6 +111,8 @@ export class BucketHandle<T> implements Bucket<T> {
   readonly #defaults: BucketOptions<T>
   readonly #values: Values<T>
   readonly #beforeClear: BeforeClear | undefined
+  readonly #combineWrites: Lead
+  readonly #combineUpdates: Lead
 
   constructor(
     session: Session,
@@ -131,6 +136,8 @@ export class BucketHandle<T> implements Bucket<T> {
     this.#defaults = { ...options }
     this.#values = new Values(name, options, session.warnings)
     this.#beforeClear = beforeClear
+    this.#combineWrites = writeCombiner(session)
+    this.#combineUpdates = updateCombiner(session)
   }
 
   async get(key: string, options: GetOptions = {}): Promise<T | undefined> {
@@ -232,21 +239,38 @@ export class BucketHandle<T> implements Bucket<T> {
     const session = this.#session
     const id = keyId(this.name, key)
     let next: T | undefined
-    await this.#enqueue('update', put, options, null, (call) =>
-      update(session, call, this.#operation('get', key, options, UPDATE), put, hasMerge, async (found) => {
-        const entry = this.#entryOf(key, found)
-        const value = await session.queues.whileInCallback(id, call, () => change(entry.value, entry))
-        next = value
-        return beforeWrite(() => {
-          if (value === undefined) throw invalid('the function given to update must return the new value', 'bad-value')
-          const content = this.#values.encode(key, value, options)
-          const keepsTtl = options.keepTtl === true && found.values.length > 0
-          return {
-            content: options.keepMeta === true ? { ...content, meta: { ...entry.meta, ...content.meta } } : content,
-            ...(keepsTtl && keptExpiry(entry.expiresAt)),
-          }
-        })
-      }),
+    const compute: Compute = async (call, found, earlierWrites) => {
+      const entry = this.#entryOf(key, found)
+      let needsStored = false
+      const given = earlierWrites === undefined ? entry : watchingStamps(entry, () => (needsStored = true))
+      try {
+        next = await session.queues.whileInCallback(id, call, () => change(entry.value, given), earlierWrites)
+      } catch (error) {
+        if (!needsStored) throw error
+      }
+      if (needsStored) return null
+      return beforeWrite(() => {
+        if (next === undefined) throw invalid('the function given to update must return the new value', 'bad-value')
+        const content = this.#values.encode(key, next, options)
+        const keepsTtl = options.keepTtl === true && found.values.length > 0
+        return {
+          ...put,
+          content: options.keepMeta === true ? { ...content, meta: { ...entry.meta, ...content.meta } } : content,
+          ...(keepsTtl && keptExpiry(entry.expiresAt)),
+        }
+      })
+    }
+    // The user's codec, and a function that declares the entry, may well use what only a node can tell.
+    const mayCombine = typeof this.#defaults.codec !== 'object' && change.length < 2
+    const operation = { ...put, isExpiryKept: options.keepTtl }
+    const get = this.#operation('get', key, options, UPDATE)
+    await this.#enqueue(
+      'update',
+      put,
+      options,
+      null,
+      (call, begun) => update(session, call, get, put, hasMerge, compute, begun),
+      mayCombine ? { operation, lead: this.#combineUpdates, compute } : undefined,
     )
     return next as T
   }
@@ -476,10 +500,15 @@ export class BucketHandle<T> implements Bucket<T> {
       idempotencyKey: usersKeyOf(options.idempotencyKey ?? undefined),
       needsIdempotencyKey: true,
     }))
-    return this.#enqueue(op, operation, options, null, async (call) => {
-      if (op === 'increment' && this.#values.mayStoreFalseDigits) await this.#checkIncrement(call, key)
+    const needsCheck =
+      op === 'increment' && this.#values.mayStoreFalseDigits && this.#defaults.expectConflict !== 'counter'
+    const isPlain = !needsCheck && (operation.context ?? operation.idempotencyKey) === undefined
+    const perform = async (call: Call): Promise<Success> => {
+      if (needsCheck) await this.#checkIncrement(call, key)
       return sendChange(this.#session, call, operation)
-    })
+    }
+    const combinable = isPlain ? { operation, lead: this.#combineWrites } : undefined
+    return this.#enqueue(op, operation, options, null, perform, combinable)
   }
 
   /** Only an atomic key can hold both what a codec wrote and a sum. */
@@ -534,13 +563,15 @@ export class BucketHandle<T> implements Bucket<T> {
       this.#session.settings.known(this.name)?.isAtomic === false ? sharing(operation) : null
     return async () => {
       let wasSent = false
-      const result = await this.#enqueue('set', operation, options, isPlain ? shares : null, (call) => {
+      const send = (call: Call): Promise<Success> => {
         wasSent = true
         return perform(this.#session, call, operation)
-      })
+      }
+      const combinable = isPlain && shares() === null ? { operation, lead: this.#combineWrites } : undefined
+      const result = await this.#enqueue('set', operation, options, isPlain ? shares : null, send, combinable)
       const { version, etag, revision, status, siblings, receipt } = result
       // A later `set` was sent in place of this one. Its context covers a value that this caller has not seen.
-      if (!wasSent)
+      if (!wasSent && result.isDerived !== true)
         return { context: null, version: null, etag: null, revision: null, created: false, siblings, receipt }
       return { context: result.context, version, etag, revision, created: status === 201, siblings, receipt }
     }
@@ -571,14 +602,15 @@ export class BucketHandle<T> implements Bucket<T> {
     { op, key }: Operation,
     { timeout = this.#defaults.timeout, signal }: CallOptions,
     shares: (() => string | null) | null,
-    perform: (call: Call) => Promise<R>,
+    perform: (call: Call, begun?: UpdateRun) => Promise<R>,
+    combinable?: Combinable,
   ): Promise<R> {
     const describe = (): string => `${verb} of ${shownKey(this.name, key)}`
     const isWrite = op !== 'get'
     const id = keyId(this.name, key)
     if (isWrite) this.#computations.detach(id)
     return this.#session.call(describe, isWrite, { timeout, signal }, (call) =>
-      this.#session.queues.run(id, { call, isWrite, shares, run: () => perform(call) }),
+      this.#session.queues.run(id, { call, isWrite, shares, combinable, run: (begun) => perform(call, begun) }),
     )
   }
 }

@@ -50,6 +50,8 @@ export class Call {
   isInDoubt = false
   /** Whether a write has been sent and not answered. */
   isWriting = false
+  /** The call that sends this one's write together with others, and goes on if this one stops. */
+  carrier: Call | null = null
   /** The address that the current attempt waits for. */
   waitingFor: Endpoint | null = null
   /** Interrupts what the call is waiting for when it stops. */
@@ -60,11 +62,16 @@ export class Call {
   #lastAnswer: Failure | null = null
   #reject: (error: unknown) => void = () => {}
 
-  constructor(spec: CallSpec, topology: Topology) {
+  constructor(spec: CallSpec, topology: Topology, deadline: number = clock.now() + spec.timeoutMs) {
     this.#spec = spec
     this.#topology = topology
     this.timeoutMs = spec.timeoutMs
-    this.deadline = clock.now() + spec.timeoutMs
+    this.deadline = deadline
+  }
+
+  /** A call with the same name and deadline, which only `abort` stops. */
+  copy(): Call {
+    return new Call({ ...this.#spec, signal: undefined }, this.#topology, this.deadline)
   }
 
   /** The timer also keeps the process alive while the call is in progress. */
@@ -161,20 +168,25 @@ export class Call {
     return this.#spec.explain?.(failure) ?? failure.message
   }
 
+  get #mayApply(): boolean {
+    return this.isInDoubt || this.isWriting || this.carrier !== null
+  }
+
   #fate(): string {
     if (!this.#spec.isWrite) return ''
-    return this.isInDoubt || this.isWriting ? '; the write may have been applied' : '; nothing was written'
+    return this.#mayApply ? '; the write may have been applied' : '; nothing was written'
   }
 
   #details(): ErrorDetails & { readonly attempts: readonly Attempt[] } {
     const now = clock.now()
+    const sender = this.carrier ?? this
     const attempts = this.#topology.endpoints.flatMap((endpoint): Attempt[] => {
       const skipped = endpoint.isUsable(now) ? undefined : (endpoint.lastFailure ?? NO_RESPONSE)
-      const failure = endpoint === this.waitingFor ? NO_RESPONSE : (this.#failures?.get(endpoint) ?? skipped)
+      const failure = endpoint === sender.waitingFor ? NO_RESPONSE : (sender.#failures?.get(endpoint) ?? skipped)
       if (failure === undefined) return []
       return [{ url: endpoint.url, node: endpoint.name, code: failure.code, message: this.#explain(failure) }]
     })
-    const outcome = this.isInDoubt || this.isWriting ? 'unknown' : 'not-applied'
+    const outcome = this.#mayApply ? 'unknown' : 'not-applied'
     return { attempts, outcome: this.#spec.isWrite ? outcome : undefined }
   }
 }

@@ -48,6 +48,8 @@ export interface Operation {
   readonly isCopy?: boolean
   /** The digits of an increment's amount. */
   readonly by?: string
+  /** How many calls' writes this one stands for. Only a batch can say so. */
+  readonly combines?: number | undefined
   readonly ifMatch?: string | undefined
   readonly ifNoneMatch?: '*' | undefined
   /** Makes a get a lease read. For a renewal, the new duration. */
@@ -86,6 +88,8 @@ export interface Success {
   readonly siblings: number
   readonly receipt: Receipt
   readonly lease?: LeaseResult
+  /** Whether the revision and the entity tag were computed from those of a neighbouring write. */
+  readonly isDerived?: boolean
 }
 
 export interface Failure {

@@ -60,10 +60,10 @@ export class Sender {
     const bytes = estimatedBytes(operation)
     const hasNoBatchForm = operation.op === 'renew' || operation.op === 'release' || operation.waits === true
     const isAlone = !this.#batches || hasNoBatchForm || bytes > BATCHED_BYTES_MAX
-    // Only a batch can carry an exact expiry, or a lease read that does not wait.
+    // Only a batch can carry an exact expiry, a combined write, or a lease read that does not wait.
     const needsBatch = isAlone
-      ? operation.isExpiryKept === true && bytes <= NODE_BATCH_BYTES_MAX
-      : (operation.expiresAtMs ?? operation.leaseMs) !== undefined
+      ? (operation.isExpiryKept === true || operation.combines !== undefined) && bytes <= NODE_BATCH_BYTES_MAX
+      : (operation.expiresAtMs ?? operation.leaseMs ?? operation.combines) !== undefined
     return new Promise((resolve) => {
       // Nothing needs to wait for a read whose caller has gone. A write keeps its key until the node has answered.
       if (operation.op === 'get') call.onStop = () => resolve(NOT_SENT)

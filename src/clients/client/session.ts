@@ -37,6 +37,7 @@ export class Session {
   /** Aborts when `close` is called, which does not wait for long polls. */
   readonly closing: AbortController = new AbortController()
   readonly timeoutMs: number
+  readonly #batches: boolean
   readonly #sender: Sender
   readonly #hotReads = new HotReads()
   #calls = 0
@@ -49,14 +50,20 @@ export class Session {
     this.contexts = new ContextMemory(options.contextBytesMax ?? CONTEXT_BYTES_DEFAULT)
     this.topology = new Topology(urls, options, () => this.forget())
     this.settings = new SettingsCache(this.topology)
+    this.#batches = options.batch ?? true
     this.warnings = new Warnings(options.warnings ?? true)
-    this.#sender = new Sender(options.batch ?? true, (endpoint) => this.topology.suspect(endpoint))
+    this.#sender = new Sender(this.#batches, (endpoint) => this.topology.suspect(endpoint))
   }
 
   /** Forgets what the client knows about one bucket, or about all. */
   forget(bucket?: string): void {
     this.contexts.clear(bucket)
     this.settings.forget(bucket)
+  }
+
+  /** The nodes' limit on a value, or null unless a write may say that it `combines` several. */
+  combinedValueBytesMax(bucket: string): number | null {
+    return this.#batches ? this.settings.combinedValueBytesMax(bucket) : null
   }
 
   checkCall(describe: () => string, isWrite: boolean, signal: AbortSignal | undefined): void {

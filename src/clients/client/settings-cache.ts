@@ -34,6 +34,8 @@ interface Cached {
   settings: KnownSettings | undefined
   mode: Mode | undefined
   lookUpAt: number
+  /** The header `Quorate-Combines`, or null without it. Undefined until a lookup begins. */
+  combines?: number | null
   /** The first lookup, while it is in progress. */
   first: Promise<void> | null
 }
@@ -61,6 +63,18 @@ export class SettingsCache {
     if (cached === undefined) return
     cached.mode = guarded(mode)
     cached.lookUpAt = 0
+  }
+
+  /** Only a lookup tells, so this starts one if the settings came from elsewhere. */
+  combinedValueBytesMax(bucket: string): number | null {
+    const cached = this.#buckets.get(bucket)
+    if (cached !== undefined && cached.combines === undefined) void this.#lookUp(bucket, cached)
+    return cached?.combines ?? null
+  }
+
+  noteCombiningRefused(bucket: string): void {
+    const cached = this.#buckets.get(bucket)
+    if (cached !== undefined) cached.combines = null
   }
 
   /** Looks the settings up if that is due. Returns a promise only if the call should wait for them. */
@@ -109,6 +123,7 @@ export class SettingsCache {
   async #lookUp(bucket: string, cached: Cached): Promise<void> {
     const topology = this.#topology
     cached.lookUpAt = clock.now() + RETRY_MS
+    cached.combines ??= null
     let endpoint = topology.choose(null, [], clock.now())
     if (endpoint === null && topology.probes.length > 0) {
       await Promise.race(topology.probes)
@@ -116,7 +131,9 @@ export class SettingsCache {
     }
     if (endpoint === null) return
     const reply = await ask(endpoint, bucket, LOOKUP_TIMEOUT_MS)
-    if (reply.ok) await this.#store(cached, reply.json)
+    if (!reply.ok) return
+    cached.combines = Number(reply.headers['quorate-combines']) || null
+    await this.#store(cached, reply.json)
   }
 
   async #store(cached: Cached, { n, r, w, conflict, eviction, localCacheMs }: Fields): Promise<void> {

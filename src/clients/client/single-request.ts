@@ -54,6 +54,14 @@ export const UNCHANGED: Failure = {
   fault: 'cluster',
 }
 
+const NEEDS_BATCH: Failure = {
+  ok: false,
+  code: 'upgrade-required',
+  message: 'it was combined with other calls, which needs a batch, and the batch was refused',
+  outcome: 'not-applied',
+  fault: 'request',
+}
+
 /** A node gets less time than the client waits, so that its answer, which names the cause, arrives first. */
 export function nodeTimeoutMs(timeoutMs: number): number {
   return Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(timeoutMs * 0.85))
@@ -65,6 +73,7 @@ export async function sendSingle(
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<Result> {
+  if (operation.combines !== undefined) return NEEDS_BATCH
   const { op, bucket, key, content, watch, isCopy = false } = operation
   const limitMs = timeoutMs + (watch?.waitMs ?? 0)
   const deadline = clock.now() + limitMs

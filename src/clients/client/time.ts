@@ -19,3 +19,8 @@ export const clock: { readonly originMs: number; readonly now: () => number } = 
 export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
+
+/** Resolves after all promise callbacks of this turn of the event loop. */
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve))
+}

@@ -256,7 +256,7 @@ function applied(
   return [before === undefined ? unwritten({ bytes: value, contentType: INCREMENT_TYPE }) : { ...before, value }]
 }
 
-function unwritten({ bytes, contentType, contentEncoding, meta = NO_META }: Content): StoredSibling {
+export function unwritten({ bytes, contentType, contentEncoding, meta = NO_META }: Content): StoredSibling {
   const notYet = { version: '', timestamp: new Date(), expiresAt: null }
   return { value: bytes, contentType, contentEncoding: storedEncodingOf(contentEncoding), meta: { ...meta }, ...notYet }
 }

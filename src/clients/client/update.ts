@@ -9,8 +9,9 @@ import { isLinearizable } from './atomic.ts'
 import type { Call } from './call.ts'
 import { afterConflict } from './conflict-backoff.ts'
 import { isConflict } from './errors.ts'
-import { type Expiry, hasKeptExpiryPassed } from './kept-expiry.ts'
+import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
+import type { Compute, UpdateRun } from './key-queues.ts'
 import type { Mode, Operation, Success } from './operations.ts'
 import { backOff } from './retry.ts'
 import type { Session } from './session.ts'
@@ -22,12 +23,15 @@ export async function update(
   get: Operation,
   put: Operation,
   hasMerge: boolean,
-  change: (found: Success) => Promise<Pick<Operation, 'content'> & Expiry>,
+  compute: Compute,
+  begun?: UpdateRun,
 ): Promise<void> {
   for (let retries = 0; ; retries++) {
     const startedAt = clock.now()
-    const found = await read(session, call, { ...get })
-    const next = { ...put, ...(await change(found)) }
+    const run = retries === 0 ? begun : undefined
+    const found = run?.found ?? (await read(session, call, { ...get }))
+    const next = await (run?.next ?? compute(call, found))
+    if (next === null) continue
     let isAtomic = isLinearizable(found)
     try {
       if (!isAtomic) {

@@ -6,6 +6,7 @@
 // so the lists are append-only. An operation's name is also hashed into the fingerprint of an idempotent command.
 
 import { type Content, NO_META } from '../causality/version.ts'
+import { hasRoomForCombined } from '../combined-writes.ts'
 import { appendedBytes } from './appended-bytes.ts'
 import { COLLECTION_TYPES, collectionTypeOf } from './collections.ts'
 
@@ -58,6 +59,8 @@ export interface Step {
   readonly by: bigint | null
   /** If set, the step fails with `wrong-type` when the value is a hash, set or sorted set. */
   readonly needsString?: true | undefined
+  /** For `put` and `increment`: how many of a client's writes the step stands for. Each takes a revision. */
+  readonly combines?: number | undefined
 }
 
 /** Also the template for other steps: spread it, and override the fields that they need. */
@@ -120,7 +123,7 @@ const HOLDS: Readonly<Record<Condition, (value: Value | null, step: Step, at: Mo
   extends: (value, step, at) => value !== null && (expiryOf(step, at) ?? Infinity) > (value.expiresAtMs ?? Infinity),
   shortens: (value, step, at) => value !== null && (expiryOf(step, at) ?? Infinity) < (value.expiresAtMs ?? Infinity),
   'shortens-existing-ttl': (value, step, at) => HOLDS['has-ttl'](value, step, at) && HOLDS.shortens(value, step, at),
-  revision: (_value, { versions }, { version }) => versions.includes(version - 1),
+  revision: (_value, { versions, combines = 1 }, { version }) => versions.includes(version - combines),
 }
 
 /** Returns the next value, which is the same object if nothing changes, or why the step does not apply. */
@@ -142,6 +145,7 @@ const CHANGES: Readonly<Record<Op, Change>> = {
     if (before === null) return 'not-an-integer'
     const sum = before + (step.by ?? 0n)
     if (!isInt64(sum)) return 'overflow'
+    if (step.combines !== undefined && !hasRoomForCombined(before)) return 'overflow'
     const content = { ...(value?.content ?? EMPTY), bytes: Buffer.from(String(sum), 'latin1') }
     return written(content, value === null ? expiryOf(step, at) : value.expiresAtMs, at)
   },
@@ -182,7 +186,7 @@ export function applyStep(
   step: Step,
   nowMs: number,
 ): { readonly cell: Cell; readonly result: StepResult } {
-  const version = before.revision + 1
+  const version = before.revision + (step.combines ?? 1)
   const at = { nowMs, version }
   const wrongType = step.needsString && before.value ? collectionTypeOf(before.value.content) : null
   const next = wrongType ? 'wrong-type' : changeIfHolds(before.value, step, at)

@@ -77,6 +77,8 @@ export interface RetryOptions {
   readonly idempotencyKey?: string
   /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. */
   readonly retryAgeMs?: number
+  /** How many of a client's writes this one stands for. See `core/combined-writes.ts`. */
+  readonly combines?: number
   /** When the request reached this node, in monotonic time. By default, when the coordinator gets it. */
   readonly arrivedAt?: number
   /** The monotonic time since which a pause of another node may have delayed the request. */
@@ -376,6 +378,7 @@ export interface KeyOperation {
   readonly precondition?: Precondition | undefined
   readonly content?: Content | undefined
   readonly by?: bigint | undefined
+  readonly combines?: number | undefined
   readonly ttlMs?: number | null | undefined
   readonly expiresAtMs?: number | undefined
   readonly returnRepresentation?: boolean | undefined

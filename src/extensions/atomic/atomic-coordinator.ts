@@ -133,10 +133,10 @@ export class AtomicCoordinator {
   putterOf(call: Call<'put'>, batch: RequestBatch): (item: Item, at: number) => void {
     const plan = batch.plan(call.options)
     if ('type' in plan) return (_item, at) => call.resolve(plan, at)
-    const { precondition, expiresAtMs, ignoresContext, returnRepresentation } = call.options
+    const { precondition, expiresAtMs, ignoresContext, returnRepresentation, combines } = call.options
     return ({ key, content, ttlMs }, at) => {
       const name = key === plan.name.key ? plan.name : nameOfOtherKey(plan, key)
-      const fields = { key, content, ttlMs, precondition, expiresAtMs, ignoresContext, returnRepresentation }
+      const fields = { key, content, ttlMs, precondition, expiresAtMs, ignoresContext, returnRepresentation, combines }
       this.#startOne(plan, name, 'put', fields, call, at)
     }
   }
@@ -195,7 +195,8 @@ export class AtomicCoordinator {
     const options: KeyOptions & RetryOptions = plan.options
     // Commands on caches need the same feature level as programs.
     const needsPrograms = plan.settings.eviction || steps.some(needsProgramLevel)
-    const members = needsPrograms ? this.#deps.featureLevels.knownMembersWithout('programs') : NOBODY
+    const feature = steps[0]?.combines === undefined ? needsPrograms && 'programs' : 'combinedWrites'
+    const members = feature ? this.#deps.featureLevels.knownMembersWithout(feature) : NOBODY
     if (members.length > 0) {
       const nothing = emptyResult(plan, majorityOf(plan.n))
       return receiver.resolve({ type: 'upgrade-required', feature: 'this command', members, ...nothing }, at)

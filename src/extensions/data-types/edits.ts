@@ -8,6 +8,7 @@ import type { Actor } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { type IdempotencyToken, NO_META } from '../../core/causality/version.ts'
+import { COMBINED_UPDATE_BYTES_MAX } from '../../core/combined-writes.ts'
 import {
   type Carrier,
   change,
@@ -176,6 +177,9 @@ export function updating(options: UpdateOptions): Edit<Collection> {
       const exceeds = (measure: 'elements' | 'bytes', most: number): boolean =>
         size[measure] > most * allowance && size[measure] > sizeOf(before)[measure]
       if (exceeds('elements', ELEMENTS_MAX) || exceeds('bytes', COLLECTION_BYTES_MAX))
+        return { type: 'collection-too-large', ...size }
+      const isCombinedSet = options.combines !== undefined && set !== undefined
+      if (isCombinedSet && sizeOf(before).bytes > COLLECTION_BYTES_MAX - COMBINED_UPDATE_BYTES_MAX)
         return { type: 'collection-too-large', ...size }
       return { state: token ? remember(state, token, write.timestamp) : state, exists: true }
     },

@@ -363,7 +363,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
         next(refusalAfterBody(access, request) ?? undefined)
       })
     listingRoute(scope, { service, responses, scheduler })
-    bucketRoutes(scope, node, service)
+    bucketRoutes(scope, node, service, limits.valueBytesMax)
     revisionFloorRoutes(scope, node)
     clusterRoutes(scope, node, access, watch.metrics)
     memberRoutes(scope, node)

@@ -98,6 +98,7 @@ const ALL = {
   'Quorate-Generation': count(
     '0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent.',
   ),
+  'Quorate-Combines': count('Present if all members take the batch field `combines`: the most bytes in a value.'),
   'Quorate-New-Buckets': word(
     ['lww', 'atomic', 'refuse'],
     'If the bucket is not configured: the node’s `--new-buckets`, unless that is `siblings`. It applies if the bucket has no keys.',

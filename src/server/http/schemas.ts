@@ -2,6 +2,7 @@
 // request body allows unknown properties.
 
 import { type Static, type TSchema, Type } from 'typebox'
+import { COMBINED_WRITES_MAX } from '../../core/combined-writes.ts'
 import { CONFLICT_MODES } from '../../core/causality/merge-policy.ts'
 import {
   type BucketSettings,
@@ -181,6 +182,14 @@ export const OPERATION_FIELDS = {
   contentType: optional(text('Default: `application/json` with `json`, and otherwise `application/octet-stream`.')),
   expiresAt: numberOrText('Instead of `ttl`: a future time, in RFC 3339 format or in milliseconds since 1970.'),
   by: numberOrText('Of an increment: a signed 64-bit integer, as a string beyond 2^53. Default: 1.'),
+  combines: optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: COMBINED_WRITES_MAX,
+      description:
+        'How many of a client’s writes this put, increment or update stands for. In an atomic bucket, each takes a revision.',
+    }),
+  ),
   ...UPDATE_FIELDS,
 }
 

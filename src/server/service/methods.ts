@@ -488,7 +488,9 @@ export function seal(
   return ignoresContext ? '' : sealContext(context, bucket, key, deps.node.sealer)
 }
 
-function prepareRetry({ idempotencyKey, retryAgeMs }: DeleteRequest, options: Mutable<RetryOptions>): Rejected | null {
+function prepareRetry(request: DeleteRequest, options: Mutable<RetryOptions>): Rejected | null {
+  const { idempotencyKey, retryAgeMs, combines } = request
+  if (combines !== undefined) options.combines = combines
   if (idempotencyKey === undefined) return null
   options.idempotencyKey = idempotencyKey
   if (retryAgeMs === undefined || retryAgeMs === 0) return checkIdempotencyKey(idempotencyKey)

@@ -105,6 +105,8 @@ export interface DeleteRequest extends KeyRequest {
   readonly idempotencyKey?: string | undefined
   /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. For atomic buckets. */
   readonly retryAgeMs?: number | undefined
+  /** See `RetryOptions`. */
+  readonly combines?: number | undefined
   /** From a lease read. It makes a PUT a lease write, and a DELETE a negative entry. */
   readonly leaseToken?: string | undefined
 }

@@ -7,6 +7,7 @@ import type { CommandToken } from '../../core/atomic/result-window.ts'
 import { CONDITIONS, OPS, parseInt64, STATUSES, type Step, type StepResult } from '../../core/atomic/steps.ts'
 import { inPlace } from '../../core/bytes.ts'
 import type { Content } from '../../core/causality/version.ts'
+import { COMBINED_WRITES_MAX } from '../../core/combined-writes.ts'
 import { WRITE_NUMBER_MAX, type WriteNumber } from '../../core/write-number.ts'
 import type {
   AcceptReply,
@@ -212,19 +213,22 @@ function lockAt(fields: Fields, at: number): Lock {
   }
 }
 
-function packStep({ op, condition, versions, content, ttlMs, expiresAtMs, by, needsString }: Step): Fields {
+function packStep({ op, condition, versions, content, ttlMs, expiresAtMs, by, needsString, combines }: Step): Fields {
   const to: unknown[] = [OPS.indexOf(op), CONDITIONS.indexOf(condition), checked(versions, whole), packContent(content)]
   millisecondsOrNull(to, to.push(ttlMs) - 1)
   millisecondsOrNull(to, to.push(expiresAtMs) - 1)
   packInt64(by, to)
-  if (needsString) to.push(true)
+  if (combines !== undefined) to.push(needsString === true, combines)
+  else if (needsString) to.push(true)
   return to
 }
 
 function step(list: Fields, at: number): Step {
   const fields = arrayOf(list, at)
   const needsString = fields[7] === true || undefined
-  exactly(fields, needsString ? 8 : 7)
+  const isCombined = fields.length === 9
+  if (isCombined) boolean(fields, 7)
+  else exactly(fields, needsString ? 8 : 7)
   return {
     op: enumValue(fields, 0, OPS),
     condition: enumValue(fields, 1, CONDITIONS),
@@ -234,6 +238,7 @@ function step(list: Fields, at: number): Step {
     expiresAtMs: millisecondsOrNull(fields, 5),
     by: int64OrNull(fields, 6),
     needsString,
+    combines: isCombined ? integer(fields, 8, COMBINED_WRITES_MAX) || reject(8, 'a count from 1') : undefined,
   }
 }
 

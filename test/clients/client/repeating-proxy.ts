@@ -16,6 +16,7 @@ interface Answer {
 export interface SentOperation {
   readonly op: string
   readonly key: string
+  readonly combines?: number
 }
 
 /** Decides the answer to one request. Each call of `forward` sends it to the node. */
@@ -27,7 +28,7 @@ export function refusal(status: number, code: string, detail: string = code): An
   return { status, headers: { 'content-type': 'application/problem+json' }, body }
 }
 
-/** `deliver` gets the transactions, and the batches that write. Returns the proxy's address. */
+/** `deliver` gets the requests that write keys. If it rejects, the answer is lost. Returns the proxy's address. */
 export async function repeatingProxy(port: number, deliver: Delivery): Promise<string> {
   async function answerTo(incoming: IncomingMessage): Promise<Answer> {
     const { method, url: path = '', headers } = incoming
@@ -38,6 +39,7 @@ export async function repeatingProxy(port: number, deliver: Delivery): Promise<s
       return { status: response.statusCode!, headers: response.headers, body: await buffer(response) }
     }
     const ops = /^\/v1\/(?:transactions|batch)/.test(path) ? (unpack(body) as { ops: SentOperation[] }).ops : []
+    if (path.startsWith('/v1/kv/') && method !== 'GET') ops.push({ op: 'single', key: path.split('/')[4]! })
     return ops.every(({ op }) => op === 'get') ? forward() : deliver(forward, ops)
   }
   const server = createServer((incoming, response) => {

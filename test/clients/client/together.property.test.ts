@@ -1,11 +1,14 @@
 // Calls that share a commit must get the results, and leave the values, that they would one at a time. Each wave of calls runs
 // at once on one set of keys, through a proxy that repeats requests, and then in the same order and one by one on another.
 //
-// To cover another kind of call, generate a `Caller` for it and pass that to `compare`.
+// To cover another kind of call, generate a `Caller` for it and pass that to `compare`, or add it to `KEY_CALLS`.
 
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { type Client, type Codec, createClient, type Transaction } from '../../../src/clients/client/index.ts'
+import * as combining from '../../../src/clients/client/combined-writes.ts'
+import { type Bucket, type Client, type Codec, createClient, type Entry, type QuorateError, type Transaction } from '../../../src/clients/client/index.ts'
+import { COMBINED_UPDATE_BYTES_MAX, COMBINED_WRITES_MAX } from '../../../src/core/combined-writes.ts'
+import { COLLECTION_BYTES_MAX } from '../../../src/core/data-types/collection.ts'
 import { startNode, StoppedClock } from '../../server/http/in-memory-node.ts'
 import { type Delivery, refusal, repeatingProxy } from './repeating-proxy.ts'
 import { serve } from './served-node.ts'
@@ -31,18 +34,20 @@ const DELIVERIES = {
   twice: (forward) => forward().then(forward),
   'twice at once': async (forward) => (await Promise.all([forward(), forward()]))[1],
   'again to a node that is cut off': (forward) => forward().then(() => refusal(503, 'quorum-not-met')),
+  'without an answer': (forward) => forward().then(() => Promise.reject(new Error('lost'))),
   'only to a node that is cut off': async () => refusal(503, 'quorum-not-met'),
 } satisfies Record<string, Delivery>
 
 /** The node's clock moves only when the test moves it, and in whole seconds, to which a single read rounds a timestamp. */
 async function start(deliver: Delivery) {
   const clock = Object.assign(new StoppedClock(), { nowMs: Math.floor(Date.now() / 1000) * 1000 })
-  const { admin: direct, port } = await serve('siblings', await startNode({ clock }))
+  const node = await startNode({ clock })
+  const { admin: direct, port } = await serve('siblings', node)
   await direct.atomic('b')
   const options = { token: 'admin', discover: false, timeout: '30s', warnings: false }
   const proxied = createClient(await repeatingProxy(port, deliver), options)
   onTestFinished(() => proxied.close())
-  return { clock, direct, proxied }
+  return { clock, node, direct, proxied }
 }
 
 async function stateOf({ db, prefix }: Side): Promise<unknown> {
@@ -212,5 +217,229 @@ describe('together equals alone', () => {
     const add = async (tx: Transaction<number>): Promise<void> => tx.get('n').then(() => tx.increment('n'))
     await Promise.all(Array.from({ length: 6 }, () => proxied.bucket<number>('b').transaction(add)))
     expect([held.length > 0, await direct.bucket('b').get('n')]).toEqual([true, 6])
+  })
+})
+
+type Opener = 'atomic' | 'counters' | 'sets' | 'maps'
+
+/** One call on a busy key. */
+interface KeyCall {
+  readonly bucket: Bucket<unknown>
+  readonly key: string
+  /** From 0 to 9. It chooses the operand. */
+  readonly n: number
+  readonly options: object
+  /** The key's revision before the first call. */
+  readonly base: number
+}
+
+const INT64_MAX = 2n ** 63n - 1n
+const nameOf = (n: number): string => (n === 9 ? 'too long'.repeat(200) : `"${n}]}`.repeat(4))
+const grown = (value: unknown, n: number): number => ((Number(value) || 0) * 3 + n) % 1000
+const nothing = (): null => null
+
+const increment = ({ bucket, key, n, options }: KeyCall) =>
+  n % 2 === 0 ? bucket.increment(key, n - 4, options) : bucket.increment(key, n === 9 ? INT64_MAX : BigInt(n - 2), options)
+
+async function stored({ bucket, key, base }: Pick<KeyCall, 'bucket' | 'key' | 'base'>): Promise<unknown> {
+  const { value, revision, expiresAt, meta } = await bucket.getEntry(key)
+  return { value, revision: revision && revision - base, expiresAt, meta }
+}
+
+const KEY_CALLS: Record<Opener, Record<string, (call: KeyCall) => Promise<unknown>>> = {
+  atomic: {
+    increment,
+    async set({ bucket, key, n, options, base }) {
+      const value = n === 9 ? 'too large'.repeat(120_000) : n
+      const { revision, etag, version, created } = await bucket.set(key, value, options)
+      expect([etag, version]).toEqual(Array(2).fill(`0000000000000000-${revision}`))
+      return { revision: revision! - base, created }
+    },
+    update({ bucket, key, n, options, base }) {
+      // With a default value, a function does not show that it takes the entry.
+      const change = (value: unknown = 0, entry: Entry<unknown>): unknown => {
+        if (n === 4) return [entry.revision && entry.revision - base, entry.meta]
+        if (n === 5) return [entry.expiresAt?.getTime() ?? null, entry.siblings[0]?.timestamp.getTime() ?? null]
+        if (n === 6) return bucket.get(key).then((read) => grown(read, n))
+        if (n === 7) throw Object.assign(new Error('thrown'), { code: JSON.stringify(value) })
+        return n === 8 ? Promise.resolve(grown(value, n)) : grown(value, n)
+      }
+      const { idempotencyKey: _unsupported, ...own } = options as { idempotencyKey?: string }
+      return bucket.update(key, change, n === 9 ? { ...own, meta: { n: '9' } } : own)
+    },
+    'update that keeps': ({ bucket, key, n }) =>
+      bucket.update(key, (value) => grown(value, n), { keepTtl: true, keepMeta: true }),
+  },
+  counters: { increment },
+  sets: {
+    add: ({ bucket, key, n, options }) => bucket.add(key, n === 8 ? [] : [nameOf(n)], options).then(nothing),
+    remove: ({ bucket, key, n, options }) => bucket.remove(key, [nameOf(n)], options).then(nothing),
+  },
+  maps: {
+    setFields: ({ bucket, key, n, options }) =>
+      bucket.setFields(key, { [nameOf(n === 9 ? n : n % 2)]: 'v'.repeat(8 * n) }, options).then(nothing),
+    removeFields: ({ bucket, key, n, options }) => bucket.removeFields(key, [nameOf(n % 3)], options).then(nothing),
+  },
+}
+
+/** Gives a key its first value, which may leave room for only a few of the calls. */
+const FILL: Record<Opener, (bucket: Bucket<unknown>, key: string, isNearLimit: boolean) => Promise<unknown>> = {
+  atomic: (bucket, key, isNearLimit) => bucket.increment(key, isNearLimit ? INT64_MAX - 3n : 0n),
+  counters: (...given) => FILL.atomic(...given),
+  sets: (bucket, key, isNearLimit) =>
+    bucket.add(key, times(isNearLimit ? 256 : 1, (at) => String(at).padEnd(at === 0 ? 980 : 1024))),
+  maps: (bucket, key, isNearLimit) => bucket.setFields(key, { f: 'v'.repeat(isNearLimit ? COLLECTION_BYTES_MAX - 70 : 1) }),
+}
+
+function times<T>(length: number, make: (at: number) => T): T[] {
+  return Array.from({ length }, (_, at) => make(at))
+}
+
+/** Returns once the client knows what the node can combine. `sent` has the writes from then on. */
+async function startBusy(opener: Opener, hasOlderMember = false) {
+  const proxy = { deliver: DELIVERIES.once as Delivery, sent: [] as Parameters<Delivery>[1][number][] }
+  const { node, direct, proxied } = await start((forward, ops) => {
+    proxy.sent.push(...ops)
+    return proxy.deliver(forward, ops)
+  })
+  if (hasOlderMember) Object.assign(node, { knownMembersWithout: () => ['older'] })
+  await direct[opener](opener)
+  const together = proxied.bucket<unknown>(opener)
+  await together.get('k')
+  return { proxy, together, alone: direct.bucket<unknown>(opener) }
+}
+
+const codeOf = (error: QuorateError): string => error.code ?? expect.unreachable(String(error))
+
+describe('calls on a busy key', () => {
+  const OPENERS = Object.keys(KEY_CALLS) as Opener[]
+
+  test.for(OPENERS)('equal the same calls alone, in %s', { timeout: 180_000 }, async (opener) => {
+    const { proxy, together, alone } = await startBusy(opener)
+    const rarely = <T>(usual: T, ...others: T[]) =>
+      fc.oneof({ arbitrary: fc.constant(usual), weight: 6 }, fc.constantFrom(...others))
+    const series = fc.record({
+      name: nameIn(KEY_CALLS[opener]),
+      options: fc.constantFrom({}, { ttl: '1h' }),
+      calls: fc.array(
+        fc.record({
+          n: fc.noBias(fc.nat(9)),
+          own: rarely<object>({}, { ttl: '2h' }, { ttl: null }, { w: 3 }, { idempotencyKey: 'own' }),
+          isAborted: rarely(false, true),
+        }),
+        { minLength: 3, maxLength: 9 },
+      ),
+      after: rarely('nothing', 'get', 'delete'),
+    })
+    const deliveries = fc.array(fc.oneof(fc.constant('once'), nameIn(DELIVERIES)), { maxLength: 5 })
+    let cases = 0
+    const all = fc.array(series, { minLength: 1, maxLength: 3 })
+    const property = fc.asyncProperty(all, deliveries, fc.constantFrom(false, false, true), async (given, plan, isNearLimit) => {
+      const callsOn = async (bucket: Bucket<unknown>) => {
+        const key = `k${++cases}`
+        await FILL[opener](alone, key, isNearLimit)
+        const on = { bucket, key, base: (await alone.getEntry(key)).revision ?? 0 }
+        const get = () => stored(on)
+        const starts = given.flatMap(({ name, options, calls, after }) => [
+          ...calls.map(({ n, own, isAborted }) => () => {
+            const abort = new AbortController()
+            const call = KEY_CALLS[opener][name]!({ ...on, n, options: { ...options, ...own, signal: abort.signal } })
+            if (isAborted) abort.abort()
+            return call.catch(codeOf)
+          }),
+          ...(after === 'nothing' ? [] : [after === 'get' ? get : () => bucket.delete(key).then(nothing)]),
+        ])
+        return [...starts, get]
+      }
+      const planned = [...plan]
+      proxy.deliver = (forward) => DELIVERIES[planned.shift() ?? 'once'](forward)
+      const results = await Promise.all((await callsOn(together)).map((call) => call()))
+      const expected: unknown[] = []
+      for (const call of await callsOn(alone)) expected.push(await call())
+      expect(results).toEqual(expected)
+    })
+    await fc.assert(property, { numRuns: opener === 'atomic' ? 60 : 25, endOnFailure: true })
+  })
+
+  const EVERY_CALL = OPENERS.flatMap((opener) => Object.keys(KEY_CALLS[opener]).map((name) => ({ opener, name })))
+
+  test.for(EVERY_CALL)('share their writes: $name in $opener', async ({ opener, name }) => {
+    const { proxy, together } = await startBusy(opener)
+    await Promise.all(times(300, () => KEY_CALLS[opener][name]!({ bucket: together, key: 'k', n: 2, options: {}, base: 0 })))
+    // A slow machine may split a group of updates.
+    expect(proxy.sent.length).toBeLessThanOrEqual(name.startsWith('update') ? 60 : 3)
+  })
+
+  test.for(['atomic', 'counters'] as const)('outlast one that is aborted in flight, in %s', async (opener) => {
+    const { proxy, together } = await startBusy(opener)
+    const abort = new AbortController()
+    proxy.deliver = (forward) => {
+      if (proxy.sent.length !== 2) return forward()
+      abort.abort()
+      return DELIVERIES['without an answer'](forward)
+    }
+    const sums = times(4, (at) => together.increment('k', 1, at === 1 ? { signal: abort.signal } : {}))
+    const ended = sums.map((sum) => sum.catch(({ outcome }: QuorateError) => outcome))
+    expect(await Promise.all([...ended, together.get('k')])).toEqual([1, 'unknown', 3, 4, 4])
+  })
+
+  test('are not sent again once all are aborted', async () => {
+    const { proxy, together } = await startBusy('atomic')
+    const abort = new AbortController()
+    proxy.deliver = async (forward, [first]) => {
+      if (first?.combines === undefined) return forward()
+      abort.abort()
+      return refusal(503, 'quorum-not-met')
+    }
+    await Promise.allSettled(times(4, () => together.increment('k', 1, { signal: abort.signal })))
+    expect([await together.get('k'), proxy.sent.length]).toEqual([1, 2])
+  })
+
+  test('run their functions again after another client has written', async () => {
+    const { proxy, together, alone } = await startBusy('atomic')
+    proxy.deliver = async (forward) => {
+      if (proxy.sent.length === 2) await alone.increment('k', 100)
+      return forward()
+    }
+    const add = (value: unknown): number => Number(value ?? 0) + 1
+    const refuseSmall = (value: unknown): number => (Number(value) < 100 ? expect.unreachable() : add(value))
+    const values = [add, add, add, refuseSmall, add].map((change) => together.update('k', change))
+    expect(await Promise.all(values)).toEqual([1, 102, 103, 104, 105])
+  })
+
+  test.for(['before', 'after'])('apply once if a refused copy finds room %s its cancellation', async (when) => {
+    const { proxy, together, alone } = await startBusy('sets')
+    let late = async (): Promise<unknown> => null
+    proxy.deliver = async (forward) => {
+      if (proxy.sent.length !== 2) return forward()
+      late = forward
+      if (when === 'before') await late()
+      return refusal(413, 'collection-too-large')
+    }
+    await Promise.all([...['a', 'b', 'c'].map((name) => together.add('k', [name])), together.remove('k', ['b'])])
+    await late()
+    expect(await alone.get('k')).toEqual(['a', 'c'])
+  })
+
+  test('get no context that covers a later call', async () => {
+    const { together } = await startBusy('sets')
+    const results = await Promise.all(times(3, () => together.add('k', ['a'])))
+    expect(results.map(({ context }) => context !== null)).toEqual([true, false, true])
+  })
+
+  test.for([
+    { why: 'a member is older', answer: null },
+    { why: 'the node was rolled back', answer: refusal(422, 'unknown-property') },
+    { why: 'a proxy passes no batches', answer: refusal(404, 'unknown-route') },
+  ])('go one by one if $why', async ({ answer }) => {
+    const { proxy, together } = await startBusy('atomic', answer === null)
+    proxy.deliver = async (forward, [first]) => (answer && first?.combines ? answer : forward())
+    expect(await Promise.all(times(4, () => together.increment('k')))).toEqual([1, 2, 3, 4])
+    expect(await Promise.all(times(4, () => together.increment('k')))).toEqual([5, 6, 7, 8])
+    expect(proxy.sent.filter(({ combines }) => combines).length).toBe(answer ? 1 : 0)
+  })
+
+  test('stay within the limits that the nodes assume', () => {
+    expect({ ...combining }).toMatchObject({ COMBINED_WRITES_MAX, COMBINED_UPDATE_BYTES_MAX })
   })
 })

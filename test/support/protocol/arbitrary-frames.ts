@@ -73,6 +73,7 @@ const atomicRequest: Arbitrary<AtomicRequest> = fc.oneof(
           expiresAtMs: orNull(whole),
           by: orNull(int64),
           needsString: fc.constant(true as const),
+          combines: fc.integer({ min: 1, max: 256 }),
         },
         { requiredKeys: ['op', 'condition', 'versions', 'content', 'ttlMs', 'expiresAtMs', 'by'] },
       ),

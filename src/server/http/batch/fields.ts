@@ -4,6 +4,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Content } from '../../../core/causality/version.ts'
+import { COMBINED_WRITES_MAX } from '../../../core/combined-writes.ts'
 import { checkNames } from '../../service/checks.ts'
 import { KEY_BYTES_MAX } from '../../service/limits.ts'
 import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
@@ -140,7 +141,14 @@ export function readWrite(fields: Fields, defaults: Defaults, conditions: Incomi
   request.idempotencyKey = optionalToken('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
   request.retryAgeMs = readField(OPTIONS.retryAge, fields['retryAge']) ?? defaults.retryAgeMs
   request.leaseToken = optionalToken('leaseToken', fields['leaseToken']) ?? defaults.leaseToken
+  request.combines = readCombines(fields['combines'])
   return request
+}
+
+function readCombines(value: unknown): number | undefined {
+  if (value === undefined || value === null) return undefined
+  if (typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= COMBINED_WRITES_MAX) return value
+  throw badField('combines', `a whole number from 1 to ${COMBINED_WRITES_MAX}`, value)
 }
 
 export function readWriteWithTtl(fields: Fields, defaults: Defaults, conditions: IncomingHttpHeaders): ParsedRequest {

@@ -64,6 +64,7 @@ export const BATCH_ONLY_FIELDS: Readonly<Record<string, string>> = {
   timeout: 'the header Quorate-Timeout covers the whole transaction',
   explain: 'the query parameter explain covers the whole transaction',
   expectConflict: 'a transaction always needs an atomic bucket',
+  combines: 'a transaction lists each of its writes',
   lease: NO_LEASES,
   leaseToken: NO_LEASES,
   add: NO_UPDATES,

@@ -73,7 +73,7 @@ interface DroppingRoute extends BucketRoute {
   Querystring: { readonly withoutAbsent?: string }
 }
 
-export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvService): void {
+export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvService, valueBytesMax: number): void {
   const route = jsonRoutes(app, 'buckets')
   route<{ Querystring: { readonly all?: string; readonly salvage?: string } }>('GET', '/v1/buckets', {
     permission: 'authenticated',
@@ -105,7 +105,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     answer: jsonDoc(
       'The current settings.',
       BucketJson,
-      headerDocs('ETag', 'Quorate-Generation', 'Quorate-New-Buckets'),
+      headerDocs('ETag', 'Quorate-Generation', 'Quorate-New-Buckets', 'Quorate-Combines'),
     ),
     problems: ['bad-key', 'key-too-long'],
     handler: (request, reply) => {
@@ -113,7 +113,10 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       throwIfRejected(service.admit(bucket))
       const policy = service.newBuckets?.policyFor(bucket)
       if (policy) reply.header('quorate-new-buckets', policy)
-      return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), node.getBucket(bucket))
+      const state = node.getBucket(bucket)
+      const bytesMax = Math.min(valueBytesMax, state.settings.maxBytes ?? Infinity)
+      if (node.knownMembersWithout('combinedWrites').length === 0) reply.header('quorate-combines', bytesMax)
+      return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), state)
     },
   })
   route<BucketRoute>('GET', '/v1/buckets/:bucket/size', {
