@@ -3,6 +3,7 @@
 //
 // To cover another kind of call, generate a `Caller` for it and pass that to `compare`, or add it to `KEY_CALLS`.
 
+import { inspect } from 'node:util'
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import * as combining from '../../../src/clients/client/combined-writes.ts'
@@ -261,7 +262,7 @@ const KEY_CALLS: Record<Opener, Record<string, (call: KeyCall) => Promise<unknow
         if (n === 4) return [entry.revision && entry.revision - base, entry.meta]
         if (n === 5) return [entry.expiresAt?.getTime() ?? null, entry.siblings[0]?.timestamp.getTime() ?? null]
         if (n === 6) return bucket.get(key).then((read) => grown(read, n))
-        if (n === 7) throw Object.assign(new Error('thrown'), { code: JSON.stringify(value) })
+        if (n === 7) throw Object.assign(new Error('thrown'), { code: inspect(value) })
         return n === 8 ? Promise.resolve(grown(value, n)) : grown(value, n)
       }
       const { idempotencyKey: _unsupported, ...own } = options as { idempotencyKey?: string }

@@ -38,9 +38,9 @@ async function run(scenario: Scenario, through: Host, ...steps: Step[]): Promise
   return lastOf(await execute(scenario, through, ...steps))
 }
 
-async function restartOlder(scenario: Scenario, host: Host): Promise<void> {
+async function restartOlder(scenario: Scenario, host: Host, featureLevel = LEVEL_OF.programs - 1): Promise<void> {
   await scenario.kill(host)
-  configure(host, { featureLevel: LEVEL_OF.programs - 1 })
+  configure(host, { featureLevel })
   await scenario.restart(host)
 }
 
@@ -169,6 +169,18 @@ describe('in an atomic bucket with an older member', () => {
     await run(scenario, f, putOf(-1))
     await restartOlder(scenario, last)
     for (const through of [r0, f]) expect(await run(scenario, through, APPEND)).toMatchObject({ status: 'wrong-type' })
+  })
+
+  test('a combined write takes a revision for each of its parts, but only while no member is older', async () => {
+    const scenario = await beginAtomic()
+    const { r0, f, cluster } = scenario
+    const options = { bucket: BUCKET, key: KEY, timeoutMs: 4000, by: 7n, combines: 3, idempotencyKey: 'sum' }
+    const increment = () => cluster.time.runToCompletion(nodeOf(f).coordinator.increment(options))
+    const { revision } = await run(scenario, f, INCREMENT)
+    const expected = { value: 8n, revision: revision + 3 }
+    expect([await increment(), await increment()]).toMatchObject([expected, expected])
+    await restartOlder(scenario, r0, LEVEL_OF.combinedWrites - 1)
+    expect(await increment()).toMatchObject({ type: 'upgrade-required' })
   })
 
   test('an older proposer is not sent a field that it cannot read', async () => {
