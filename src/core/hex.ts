@@ -12,6 +12,13 @@ export function digitAt(hex: string, at: number): number {
   return digit
 }
 
+/** Parses eight digits as a signed 32-bit word. */
+export function wordOfDigits(hex: string, from: number): number {
+  let word = 0
+  for (let at = from; at < from + 8; at++) word = (word << 4) | digitAt(hex, at)
+  return word
+}
+
 const WORDS_CACHED_MAX = 1024
 const words = new Map<string, HexWords>()
 
@@ -37,14 +44,8 @@ function parsed(hex: string): HexWords {
   const known = words.get(hex)
   if (known !== undefined) return known
   if (hex.length !== 16) throw new RangeError('expected 8 bytes of hex')
-  let high = 0
-  let low = 0
-  for (let i = 0; i < 8; i++) {
-    high = (high << 4) | digitAt(hex, i)
-    low = (low << 4) | digitAt(hex, i + 8)
-  }
   if (words.size >= WORDS_CACHED_MAX) words.clear()
-  const made = { high, low }
+  const made = { high: wordOfDigits(hex, 0), low: wordOfDigits(hex, 8) }
   words.set(hex, made)
   return made
 }

@@ -3,7 +3,7 @@
 // accidents, not adversaries.
 
 import { type Hash64, hash64OfBytes } from './hash64.ts'
-import { wordsOfActor } from './hex.ts'
+import { wordOfDigits, wordsOfActor } from './hex.ts'
 
 const PLACE_BYTES = 1024
 
@@ -36,7 +36,11 @@ export class WordHash {
     this.add(first, second)
   }
 
-  /** Adds an actor or a token id (16 hex digits). */
+  /** Adds 16 hex digits as `addActor` does. A key has so many token ids that they would empty the cache of actors. */
+  addTokenId(id: string): void {
+    this.add(wordOfDigits(id, 0), wordOfDigits(id, 8))
+  }
+
   addActor(actor: string): void {
     const { high, low } = wordsOfActor(actor)
     this.add(high, low)

@@ -172,6 +172,11 @@ function placeAmong(sorted: readonly TokenTombstone[], low: number, token: Token
 /** Keeps the `max` latest entries, in their order. Among equal timestamps, the first ones stay. */
 export function latestTombstones(tokenTombstones: readonly TokenTombstone[], max: number): readonly TokenTombstone[] {
   if (tokenTombstones.length <= max) return tokenTombstones
+  if (tokenTombstones.length === max + 1) {
+    // Each write to a full list drops one entry, which needs no sorting.
+    const oldest = tokenTombstones.reduce((a, b) => (b.timestamp <= a.timestamp ? b : a))
+    return tokenTombstones.toSpliced(tokenTombstones.lastIndexOf(oldest), 1)
+  }
   const timestamps = new Float64Array(tokenTombstones.map(({ timestamp }) => timestamp))
   const keptTimestamps = timestamps.sort().subarray(timestamps.length - max)
   const earliest = keptTimestamps[0] ?? Infinity

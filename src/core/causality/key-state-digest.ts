@@ -35,7 +35,7 @@ export function keyStateDigest(keyState: KeyState | null): string {
     hash.addNumbers(dot.counter, 0)
   }
   for (const { id, dot, supersedesDuplicates } of keyState.tokenTombstones) {
-    hash.addActor(id)
+    hash.addTokenId(id)
     hash.addActor(dot.actor)
     hash.addNumbers(dot.counter, supersedesDuplicates ? 1 : 0)
   }

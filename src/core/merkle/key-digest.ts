@@ -25,7 +25,7 @@ export function keyDigest(
     digest.addNumbers(dot.counter, 0)
   }
   for (const { id, dot, supersedesDuplicates } of tokenTombstones) {
-    digest.addActor(id)
+    digest.addTokenId(id)
     digest.addActor(dot.actor)
     digest.addNumbers(dot.counter, supersedesDuplicates ? 1 : 0)
   }

@@ -64,3 +64,11 @@ test('the same bytes name other actors under another table', () => {
   const decoded = decodeTokenTombstones(new ByteReader(encode(tokens, [ACTORS[0]!])), [ACTORS[1]!])
   expect(new Set(decoded.map(({ dot }) => dot.actor))).toEqual(new Set([ACTORS[1]]))
 })
+
+test('a list with one entry too many loses the one that sorting would drop', () => {
+  const property = fc.property(lists(2), (tokens) => {
+    const max = tokens.length - 1
+    expect(latestTombstones(tokens, max)).toEqual(plainUnion(tokens, max))
+  })
+  fc.assert(property)
+})
