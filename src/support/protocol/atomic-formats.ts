@@ -218,7 +218,7 @@ function packStep({ op, condition, versions, content, ttlMs, expiresAtMs, by, ne
   millisecondsOrNull(to, to.push(ttlMs) - 1)
   millisecondsOrNull(to, to.push(expiresAtMs) - 1)
   packInt64(by, to)
-  if (combines !== undefined) to.push(needsString === true, combines)
+  if (combines !== undefined) combinedCount(to, to.push(needsString === true, combines) - 1)
   else if (needsString) to.push(true)
   return to
 }
@@ -238,8 +238,12 @@ function step(list: Fields, at: number): Step {
     expiresAtMs: millisecondsOrNull(fields, 5),
     by: int64OrNull(fields, 6),
     needsString,
-    combines: isCombined ? integer(fields, 8, COMBINED_WRITES_MAX) || reject(8, 'a count from 1') : undefined,
+    combines: isCombined ? combinedCount(fields, 8) : undefined,
   }
+}
+
+function combinedCount(fields: Fields, at: number): number {
+  return integer(fields, at, COMBINED_WRITES_MAX) || reject(at, 'a count from 1')
 }
 
 function packStepResult(result: StepResult): Fields {

@@ -7,7 +7,15 @@ import { inspect } from 'node:util'
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import * as combining from '../../../src/clients/client/combined-writes.ts'
-import { type Bucket, type Client, type Codec, createClient, type Entry, type QuorateError, type Transaction } from '../../../src/clients/client/index.ts'
+import {
+  type Bucket,
+  type Client,
+  type Codec,
+  createClient,
+  type Entry,
+  type QuorateError,
+  type Transaction,
+} from '../../../src/clients/client/index.ts'
 import { COMBINED_UPDATE_BYTES_MAX, COMBINED_WRITES_MAX } from '../../../src/core/combined-writes.ts'
 import { COLLECTION_BYTES_MAX } from '../../../src/core/data-types/collection.ts'
 import { startNode, StoppedClock } from '../../server/http/in-memory-node.ts'
@@ -240,7 +248,9 @@ const grown = (value: unknown, n: number): number => ((Number(value) || 0) * 3 +
 const nothing = (): null => null
 
 const increment = ({ bucket, key, n, options }: KeyCall) =>
-  n % 2 === 0 ? bucket.increment(key, n - 4, options) : bucket.increment(key, n === 9 ? INT64_MAX : BigInt(n - 2), options)
+  n % 2 === 0
+    ? bucket.increment(key, n - 4, options)
+    : bucket.increment(key, n === 9 ? INT64_MAX : BigInt(n - 2), options)
 
 async function stored({ bucket, key, base }: Pick<KeyCall, 'bucket' | 'key' | 'base'>): Promise<unknown> {
   const { value, revision, expiresAt, meta } = await bucket.getEntry(key)
@@ -288,8 +298,12 @@ const FILL: Record<Opener, (bucket: Bucket<unknown>, key: string, isNearLimit: b
   atomic: (bucket, key, isNearLimit) => bucket.increment(key, isNearLimit ? INT64_MAX - 3n : 0n),
   counters: (...given) => FILL.atomic(...given),
   sets: (bucket, key, isNearLimit) =>
-    bucket.add(key, times(isNearLimit ? 256 : 1, (at) => String(at).padEnd(at === 0 ? 980 : 1024))),
-  maps: (bucket, key, isNearLimit) => bucket.setFields(key, { f: 'v'.repeat(isNearLimit ? COLLECTION_BYTES_MAX - 70 : 1) }),
+    bucket.add(
+      key,
+      times(isNearLimit ? 256 : 1, (at) => String(at).padEnd(at === 0 ? 980 : 1024)),
+    ),
+  maps: (bucket, key, isNearLimit) =>
+    bucket.setFields(key, { f: 'v'.repeat(isNearLimit ? COLLECTION_BYTES_MAX - 70 : 1) }),
 }
 
 function times<T>(length: number, make: (at: number) => T): T[] {
@@ -335,30 +349,35 @@ describe('calls on a busy key', () => {
     const deliveries = fc.array(fc.oneof(fc.constant('once'), nameIn(DELIVERIES)), { maxLength: 5 })
     let cases = 0
     const all = fc.array(series, { minLength: 1, maxLength: 3 })
-    const property = fc.asyncProperty(all, deliveries, fc.constantFrom(false, false, true), async (given, plan, isNearLimit) => {
-      const callsOn = async (bucket: Bucket<unknown>) => {
-        const key = `k${++cases}`
-        await FILL[opener](alone, key, isNearLimit)
-        const on = { bucket, key, base: (await alone.getEntry(key)).revision ?? 0 }
-        const get = () => stored(on)
-        const starts = given.flatMap(({ name, options, calls, after }) => [
-          ...calls.map(({ n, own, isAborted }) => () => {
-            const abort = new AbortController()
-            const call = KEY_CALLS[opener][name]!({ ...on, n, options: { ...options, ...own, signal: abort.signal } })
-            if (isAborted) abort.abort()
-            return call.catch(codeOf)
-          }),
-          ...(after === 'nothing' ? [] : [after === 'get' ? get : () => bucket.delete(key).then(nothing)]),
-        ])
-        return [...starts, get]
-      }
-      const planned = [...plan]
-      proxy.deliver = (forward) => DELIVERIES[planned.shift() ?? 'once'](forward)
-      const results = await Promise.all((await callsOn(together)).map((call) => call()))
-      const expected: unknown[] = []
-      for (const call of await callsOn(alone)) expected.push(await call())
-      expect(results).toEqual(expected)
-    })
+    const property = fc.asyncProperty(
+      all,
+      deliveries,
+      fc.constantFrom(false, false, true),
+      async (given, plan, isNearLimit) => {
+        const callsOn = async (bucket: Bucket<unknown>) => {
+          const key = `k${++cases}`
+          await FILL[opener](alone, key, isNearLimit)
+          const on = { bucket, key, base: (await alone.getEntry(key)).revision ?? 0 }
+          const get = () => stored(on)
+          const starts = given.flatMap(({ name, options, calls, after }) => [
+            ...calls.map(({ n, own, isAborted }) => () => {
+              const abort = new AbortController()
+              const call = KEY_CALLS[opener][name]!({ ...on, n, options: { ...options, ...own, signal: abort.signal } })
+              if (isAborted) abort.abort()
+              return call.catch(codeOf)
+            }),
+            ...(after === 'nothing' ? [] : [after === 'get' ? get : () => bucket.delete(key).then(nothing)]),
+          ])
+          return [...starts, get]
+        }
+        const planned = [...plan]
+        proxy.deliver = (forward) => DELIVERIES[planned.shift() ?? 'once'](forward)
+        const results = await Promise.all((await callsOn(together)).map((call) => call()))
+        const expected: unknown[] = []
+        for (const call of await callsOn(alone)) expected.push(await call())
+        expect(results).toEqual(expected)
+      },
+    )
     await fc.assert(property, { numRuns: opener === 'atomic' ? 60 : 25, endOnFailure: true })
   })
 
@@ -366,7 +385,9 @@ describe('calls on a busy key', () => {
 
   test.for(EVERY_CALL)('share their writes: $name in $opener', async ({ opener, name }) => {
     const { proxy, together } = await startBusy(opener)
-    await Promise.all(times(300, () => KEY_CALLS[opener][name]!({ bucket: together, key: 'k', n: 2, options: {}, base: 0 })))
+    await Promise.all(
+      times(300, () => KEY_CALLS[opener][name]!({ bucket: together, key: 'k', n: 2, options: {}, base: 0 })),
+    )
     // A slow machine may split a group of updates.
     expect(proxy.sent.length).toBeLessThanOrEqual(name.startsWith('update') ? 60 : 3)
   })
@@ -438,6 +459,16 @@ describe('calls on a busy key', () => {
     expect(await Promise.all(times(4, () => together.increment('k')))).toEqual([1, 2, 3, 4])
     expect(await Promise.all(times(4, () => together.increment('k')))).toEqual([5, 6, 7, 8])
     expect(proxy.sent.filter(({ combines }) => combines).length).toBe(answer ? 1 : 0)
+  })
+
+  test('are refused by a node if their count is out of range', async () => {
+    const { port } = await serve('atomic')
+    const ops = [1, 256, 0, 257, 1.5, '2'].map((combines) => ({ op: 'increment', bucket: 'b', key: 'k', combines }))
+    const headers = { authorization: 'Bearer admin', 'content-type': 'application/json' }
+    const request = { method: 'POST', headers, body: JSON.stringify({ ops }) }
+    const response = await fetch(`http://127.0.0.1:${port}/v1/batch`, request)
+    const refused = times(4, () => ({ code: 'bad-body', property: 'combines' }))
+    expect(await response.json()).toMatchObject({ results: [{ value: 1 }, { value: 2 }, ...refused] })
   })
 
   test('stay within the limits that the nodes assume', () => {
