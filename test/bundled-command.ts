@@ -1,8 +1,8 @@
-// Makes the `quorate` processes of the long suites and of `torture --bundle` start from a bundle of the current sources, as the package does.
+// Makes the `quorate` processes of the long suites and of `torture --bundle` start from a bundle of the current sources.
 //
 // These suites start hundreds of nodes, and most of a start goes into finding and loading more than a thousand modules.
 // Tests, examples and supervisors all run `src/main.ts`, so a preload in `NODE_OPTIONS` redirects that file to the
-// bundle. The package and image tests run the real build.
+// bundle. Unlike the package's bundle, it includes most libraries. The package and image tests run the real build.
 
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,10 +12,20 @@ import { bundleServer } from '../scripts/build/server.js'
 
 const ROOT = resolve(import.meta.dirname, '..')
 const MAIN = join(ROOT, 'src/main.ts')
+const EXTERNAL = [
+  // These load an addon or WebAssembly from their own folders.
+  'msgpackr',
+  'wasmoon-lua5.1',
+  // Fastify requires these on demand, for features that a node does not use.
+  '@fastify/ajv-compiler',
+  '@fastify/fast-json-stringify-compiler',
+  'light-my-request',
+]
 
 /** Writes the bundle's entry file, and its other files beside that. `root` is where its processes see the checkout. */
-export function bundleCommand(entry: string, root: string = ROOT): Promise<void> {
-  return bundleServer(dirname(entry), basename(entry), (source) => pathToFileURL(join(root, 'src', source)).href)
+export async function bundleCommand(entry: string, root: string = ROOT): Promise<void> {
+  const locationOf = (source: string): string => pathToFileURL(join(root, 'src', source)).href
+  await bundleServer(dirname(entry), basename(entry), locationOf, EXTERNAL)
 }
 
 /** A process that preloads a TypeScript file keeps the sources, because that file may patch or mutate them. */

@@ -6,37 +6,35 @@ import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 import manifest from '../../package.json' with { type: 'json' }
-import { licences } from './licences.js'
-
-const root = fileURLToPath(new URL('../../', import.meta.url))
+import { filesOf } from './copied-libraries.js'
+import { ROOT } from './inputs.js'
 
 /** @type {Record<string, string>} The source of each entry point, by its path in `dist` without an extension. */
 const input = {}
 for (const targets of Object.values(manifest.exports)) {
   if (typeof targets === 'string') continue
   const name = posix.relative('dist', targets.default).replace(/\.js$/, '')
-  input[name] = join(root, targets['quorate-source'])
+  input[name] = join(ROOT, targets['quorate-source'])
 }
 
-await bundle('esm', 'js')
-await bundle('cjs', 'cjs')
+export const copiedFiles = [await bundle('esm', 'js'), await bundle('cjs', 'cjs')].flatMap(filesOf)
 
 /**
  * @param {'esm' | 'cjs'} format
  * @param {string} extension
  */
-async function bundle(format, extension) {
-  await build({
+function bundle(format, extension) {
+  return build({
     input,
     platform: 'node',
-    external: Object.keys(manifest.dependencies),
-    plugins: [portableMessagePack(), licences('shared/licences.txt')],
+    external: Object.keys(manifest.dependencies).filter((name) => name !== 'msgpackr'),
+    plugins: [portableMessagePack()],
     transform: { target: 'node20' },
     onLog: (_level, log) => {
       if (log.code === 'UNRESOLVED_IMPORT') throw new Error(log.message)
     },
     output: {
-      dir: join(root, 'dist'),
+      dir: join(ROOT, 'dist'),
       format,
       entryFileNames: `[name].${extension}`,
       chunkFileNames: `shared/[name].${extension}`,
@@ -51,7 +49,8 @@ async function bundle(format, extension) {
 }
 
 /**
- * Takes the form of msgpackr that looks for no native addon, which an application's own bundler could not include.
+ * Copies the form of msgpackr that looks for no native addon, which an application's own bundler could not include.
+ * msgpackr exports that form only as an ES module.
  * @returns {import('rolldown').Plugin}
  */
 function portableMessagePack() {

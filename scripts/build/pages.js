@@ -2,62 +2,54 @@
 // the same reason as `run.js`. A node that runs from the sources calls it before it serves its first page.
 //
 // Several nodes may do so at once. Every file is therefore written under a temporary name and renamed, each page after
-// the files that it refers to, and nothing is deleted.
+// the files that it refers to, and none of them is deleted.
 /// <reference types="node" />
 
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
+import { filesOf, librariesOf, noticesOf } from './copied-libraries.js'
+import { digestOf, filesAt, ROOT, STAMP } from './inputs.js'
 
-const root = fileURLToPath(new URL('../../', import.meta.url))
-const source = join(root, 'src/clients/console')
-const target = join(root, 'dist/pages')
+const source = join(ROOT, 'src/clients/console')
+const target = join(ROOT, 'dist/pages')
 const SWAGGER = 'node_modules/swagger-ui-dist'
-/** The notices that the licences of the bundled libraries require. */
-const LICENCES = {
-  Preact: ['node_modules/preact/LICENSE'],
-  uPlot: ['node_modules/uplot/LICENSE'],
-  'Swagger UI': [`${SWAGGER}/NOTICE`, `${SWAGGER}/LICENSE`, `${SWAGGER}/swagger-ui-bundle.js.LICENSE.txt`],
-}
 
-const inputs = [fileURLToPath(import.meta.url), join(root, 'package-lock.json'), ...filesIn(source)].filter(existsSync)
-const digest = hashOf(inputs.map((file) => hashOf(readFileSync(file))).join())
+/** @type {string[]} The files that the pages are made of, if this run has built them. */
+export const copiedFiles = []
+
+const digest = digestOf(['scripts/build', 'package-lock.json', 'src/clients/console'])
 const stamp = join(target, 'sources.sha256')
 if (!existsSync(stamp) || readFileSync(stamp, 'utf8') !== digest) await build()
 
 async function build() {
+  // The rest of `dist` may come from other sources.
+  rmSync(STAMP, { force: true })
   mkdirSync(target, { recursive: true })
-  const shared = {
-    icon: asset('icon', 'svg', text('src/clients/console/icon.svg')),
-    licences: asset(
-      'licences',
-      'txt',
-      Object.entries(LICENCES)
-        .map(([name, files]) => `${name}\n\n${text(...files)}`)
-        .join('\n\n'),
-    ),
-  }
-  const styles = filesIn(join(source, 'styles')).map((file) => readFileSync(file, 'utf8'))
-  page('console', {
-    ...shared,
+  const styles = filesAt('src/clients/console/styles')
+  const consoleFiles = {
     script: asset('console', 'js', await bundle('main.tsx')),
-    style: asset('console', 'css', [text('node_modules/uplot/dist/uPlot.min.css'), ...styles].join('\n')),
-  })
-  page('docs', {
-    ...shared,
-    renderer: asset('swagger-ui', 'js', text(`${SWAGGER}/swagger-ui-bundle.js`)),
+    style: asset('console', 'css', copy('node_modules/uplot/dist/uPlot.min.css', ...styles)),
+  }
+  const docsFiles = {
+    renderer: asset('swagger-ui', 'js', copy(`${SWAGGER}/swagger-ui-bundle.js`)),
     script: asset('docs', 'js', await bundle('reference/main.ts')),
-    style: asset('docs', 'css', text(`${SWAGGER}/swagger-ui.css`, 'src/clients/console/reference/style.css')),
-  })
+    style: asset('docs', 'css', copy(`${SWAGGER}/swagger-ui.css`, 'src/clients/console/reference/style.css')),
+  }
+  const shared = {
+    icon: asset('icon', 'svg', copy('src/clients/console/icon.svg')),
+    licences: asset('licences', 'txt', noticesOf(librariesOf(copiedFiles))),
+  }
+  page('console', { ...shared, ...consoleFiles })
+  page('docs', { ...shared, ...docsFiles })
   write('sources.sha256', digest)
 }
 
 /** @param {string} entry */
 async function bundle(entry) {
   const { build } = await import('rolldown')
-  const { output } = await build({
+  const result = await build({
     input: join(source, entry),
     platform: 'browser',
     tsconfig: join(source, 'tsconfig.json'),
@@ -68,7 +60,8 @@ async function bundle(entry) {
       if (log.code === 'UNRESOLVED_IMPORT') throw new Error(log.message)
     },
   })
-  return output[0].code
+  copiedFiles.push(...filesOf(result))
+  return result.output[0].code
 }
 
 /**
@@ -77,7 +70,7 @@ async function bundle(entry) {
  * @param {Record<string, string>} files
  */
 function page(name, files) {
-  const html = text(`src/clients/console/${name}.html`)
+  const html = copy(`src/clients/console/${name}.html`)
   write(
     `${name}.html`,
     html.replace(/\{\{(\w+)\}\}/g, (all, /** @type {string} */ file) => (files[file] ? `${name}/${files[file]}` : all)),
@@ -108,17 +101,14 @@ function write(name, content) {
   renameSync(temporary, join(target, name))
 }
 
-/** @param {string[]} files */
-function text(...files) {
-  return files.map((file) => readFileSync(join(root, file), 'utf8')).join('\n')
-}
-
-/** @param {string} folder */
-function filesIn(folder) {
-  return readdirSync(folder, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath, entry.name))
-    .sort()
+/**
+ * Returns the joined text of the files, and records them by their real paths, as the bundler does.
+ * @param {string[]} files
+ */
+function copy(...files) {
+  const paths = files.map((file) => realpathSync(join(ROOT, file)))
+  copiedFiles.push(...paths)
+  return paths.map((path) => readFileSync(path, 'utf8')).join('\n')
 }
 
 /** @param {string | Uint8Array} content */

@@ -1,3 +1,8 @@
 // The types of `server.js`, for the tests that import it.
 
-export function bundleServer(folder: string, entry: string, locationOf: (source: string) => string): Promise<void>
+export function bundleServer(
+  folder: string,
+  entry: string,
+  locationOf: (source: string) => string,
+  external?: string[],
+): Promise<string[]>

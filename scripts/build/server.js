@@ -1,40 +1,34 @@
-// Bundles the `quorate` command with its libraries. Unbundled, most of a start goes into finding and loading more than
-// a thousand modules. It is plain JavaScript for the same reason as `run.js`.
+// Bundles the sources of the `quorate` command, which saves a start the loading of hundreds of modules. Its libraries stay
+// outside, where a package manager can audit and update them. It is plain JavaScript for the same reason as `run.js`.
 //
 // The command shares no file with the entry points that applications import. A process runs either of them, since
 // `quorate/testing` starts its nodes as child processes, so no object meets a second copy of its class.
 /// <reference types="node" />
 
 import { join, relative, sep } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
-import { licences } from './licences.js'
+import manifest from '../../package.json' with { type: 'json' }
+import { filesOf } from './copied-libraries.js'
+import { ROOT } from './inputs.js'
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const SOURCES = join(ROOT, 'src')
-const EXTERNAL = [
-  // This loads WebAssembly from its own folder.
-  'wasmoon-lua5.1',
-  // Fastify requires these on demand, for features that a node does not use. The package leaves them out.
-  '@fastify/ajv-compiler',
-  '@fastify/fast-json-stringify-compiler',
-  'light-my-request',
-]
 
 /**
- * Writes the command to `entry` in `folder`, and everything that it loads to `bundle` beside that.
+ * Writes the command to `entry` in `folder`, and its other modules to `bundle` beside that.
  * @param {string} folder
  * @param {string} entry
  * @param {(source: string) => string} locationOf Takes a path below `src`, and returns the URL that this module sees as
  *   its own. A relative one starts at `folder`.
+ * @param {string[]} external The packages that are loaded from `node_modules`.
+ * @returns {Promise<string[]>} The files that the bundle is made of.
  */
-export async function bundleServer(folder, entry, locationOf) {
-  await build({
+export async function bundleServer(folder, entry, locationOf, external = Object.keys(manifest.dependencies)) {
+  const result = await build({
     input: join(SOURCES, 'main.ts'),
     cwd: ROOT,
     platform: 'node',
-    external: EXTERNAL,
-    plugins: [keepLocations(locationOf), prebuiltAddon(), requireHttp(), licences('bundle/licences.txt')],
+    external: external.map((name) => new RegExp(`^${name}(/|$)`)),
+    plugins: [keepLocations(locationOf), requireHttp()],
     onLog: (_level, log) => {
       if (log.code === 'UNRESOLVED_IMPORT') throw new Error(log.message)
     },
@@ -50,6 +44,7 @@ export async function bundleServer(folder, entry, locationOf) {
       charset: 'ascii',
     },
   })
+  return filesOf(result)
 }
 
 /**
@@ -72,26 +67,6 @@ function keepLocations(locationOf) {
     return { code: code.replace(/import\.meta\.(\w+)/g, (all, name) => values[String(name)] ?? all), map: null }
   }
   return { name: 'keep-locations', transform: { filter: { code: /import\.meta/ }, handler } }
-}
-
-/**
- * Lets msgpackr find its native addon without the package `msgpackr-extract`, whose install script makes pnpm refuse an
- * installation. Quorate depends on the packages with the prebuilt binaries instead, which have no script. Their loader
- * derives their names from the manifest in the folder that it is given.
- * @returns {import('rolldown').Plugin}
- */
-function prebuiltAddon() {
-  const name = 'msgpackr-extract'
-  const id = '\0addon.js'
-  const code = `module.exports = require('node-gyp-build-optional-packages')(import.meta.dirname + '/${name}')`
-  return {
-    name: 'prebuilt-addon',
-    resolveId: { filter: { id: /^msgpackr-extract$/ }, handler: () => id },
-    load: { filter: { id: /^\0addon/ }, handler: () => code },
-    generateBundle() {
-      this.emitFile({ type: 'asset', fileName: `bundle/${name}/package.json`, source: JSON.stringify({ name }) })
-    },
-  }
 }
 
 /**

@@ -101,9 +101,7 @@ function installDependencies(root: string, scope: 'runtime' | 'all'): string {
   const install = join(partial.path, 'install')
   for (const file of MANIFESTS) cpSync(join(root, file), join(install, file))
   const dev = scope === 'all' ? '--include=dev' : '--omit=dev'
-  // `npm run` exports this checkout's `include`, but the release's own `.npmrc` decides.
-  const env = { ...process.env, npm_config_include: undefined }
-  execFileSync('npm', ['ci', dev, '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: install, env })
+  execFileSync('npm', ['ci', dev, '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: install })
   try {
     renameSync(install, folder)
   } catch (error) {
@@ -121,7 +119,7 @@ interface LockedPackage {
 
 /**
  * Whether this working tree has every dependency of the release installed at the version that the release locked. The
- * development dependencies count too, because the bundled libraries are among them.
+ * development dependencies count too, because a release may list the libraries that it bundles among them.
  */
 function hasSameDependencies(root: string): boolean {
   const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {

@@ -2,7 +2,7 @@
 // and gives advice, the case follows that advice.
 
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
 import { join } from 'node:path'
 import { PROJECT } from '../../check/process.ts'
@@ -15,6 +15,7 @@ interface Case {
 }
 
 export const CASES: Readonly<Record<string, Case>> = {
+  'npm10-tarball': { manager: 'npm10', run: npmTarball },
   'npm11-tarball': { manager: 'npm11', run: npmTarball },
   'npm12-tarball': { manager: 'npm12', run: npmTarball },
   'pnpm-tarball': { manager: 'pnpm', run: pnpmTarball },
@@ -30,18 +31,21 @@ export const CASES: Readonly<Record<string, Case>> = {
   'yarn1-git': { manager: 'yarn1', run: yarn1Git },
   'yarn4-git': { manager: 'yarn4', run: yarn4Git },
   'bun-git': { manager: 'bun', run: bunGit },
+  'clone-omit-dev': { manager: 'npm11', run: cloneWithoutTools },
 }
 
 const USE_THE_TARBALL = /run "npm ci && npm pack" in a clone, and install the tarball/
 
 function npmTarball(project: Project, { tarball }: Sources): void {
-  const output = project.run(readmeCommand(/\/path\/to\/\S+\.tgz/, tarball))
+  const output = project.run(documentedCommand(/\/path\/to\/\S+\.tgz/, tarball))
   assert.doesNotMatch(output, /msgpackr/, 'npm warns about the install script of a dependency')
+  project.run('npm ci')
   runApplication(project, 'npm')
 }
 
 function npmGit(project: Project, { gitUrl }: Sources): void {
-  project.run(readmeCommand(/git\+file:\S+/, gitUrl))
+  project.run(documentedCommand(/URL/, gitUrl))
+  project.run('npm ci --allow-git=root --dry-run')
   runApplication(project, 'npm')
 }
 
@@ -100,11 +104,19 @@ function bunGit(project: Project, sources: Sources): void {
   bunTarball(project, sources)
 }
 
-/** The README's `npm install` line that has this placeholder, with the source in its place. */
-function readmeCommand(placeholder: RegExp, source: string): string {
-  const lines = readFileSync(join(PROJECT, 'README.md'), 'utf8').match(/^npm install [^#\n]+/gm) ?? []
+function cloneWithoutTools(project: Project, { gitUrl }: Sources): void {
+  project.run(`git clone "${gitUrl.replace('git+', '')}" clone && cd clone && npm ci --omit=dev`)
+  assert(!existsSync(join(project.folder, 'clone/node_modules/typescript')), 'the development tools are installed')
+  project.run('cd clone && npm start -- --help && npm run quorate -- start --help')
+  project.run('npm install --ignore-scripts ./clone')
+  runApplication(project, 'npm')
+}
+
+/** The page's first `npm install` that has this placeholder, with the source in its place. */
+function documentedCommand(placeholder: RegExp, source: string): string {
+  const lines = readFileSync(join(PROJECT, 'docs/guides/installing.md'), 'utf8').match(/(?<=`)npm install [^`]+/g) ?? []
   const line = lines.find((candidate) => placeholder.test(candidate))
-  assert(line !== undefined, `the README has no "npm install" with ${placeholder}`)
+  assert(line !== undefined, `installing.md has no "npm install" with ${placeholder}`)
   return line.replace(placeholder, `"${source}"`)
 }
 

@@ -6,6 +6,7 @@ import { delimiter, dirname, join } from 'node:path'
 import { PROJECT } from '../../check/process.ts'
 
 const MANAGERS = {
+  npm10: 'npm@10',
   npm11: 'npm@11',
   npm12: 'npm@12',
   pnpm: 'pnpm@12',
@@ -18,8 +19,7 @@ export type Manager = keyof typeof MANAGERS
 /** An install from git fetches every development dependency. */
 const COMMAND_TIMEOUT_MS = 900_000
 const OUTPUT_BYTES_MAX = 64 << 20
-const NOT_INHERITED =
-  /^(npm_(?!config_)|npm_config_(local_prefix|include|loglevel)|GIT_(?!SSL)|NODE_OPTIONS|QUORATE_|CI$)/
+const NOT_INHERITED = /^(npm_(?!config_)|npm_config_(local_prefix|loglevel)|GIT_(?!SSL)|NODE_OPTIONS|QUORATE_|CI$)/
 const REGISTRY = execFileSync('npm', ['config', 'get', 'registry'], { encoding: 'utf8' }).trim()
 
 /** Each one gets a folder of its own, because two versions of a package manager have the same command. */

@@ -22,6 +22,8 @@ import { promisify } from 'node:util'
 import { publint } from 'publint'
 import { build } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import manifest from '../../../package.json' with { type: 'json' }
+import { lendDependencies } from '../../../scripts/ci/installers/sources.ts'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
@@ -80,7 +82,7 @@ let project: string
 beforeAll(async () => {
   for (const name of readdirSync(ROOT))
     if (!NOT_COPIED.includes(name)) cpSync(join(ROOT, name), join(source, name), { recursive: true })
-  symlinkSync(join(ROOT, 'node_modules'), join(source, 'node_modules'))
+  lendDependencies(source)
   const output = await run(source, 'npm', 'pack', '--pack-destination', folder)
   tarball = join(folder, output.trim().split('\n').at(-1) ?? '')
   project = await newProject('tarball', tarball)
@@ -91,7 +93,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }), 
 async function newProject(name: string, ...packages: string[]): Promise<string> {
   const project = join(folder, name)
   mkdirSync(project)
-  writeFileSync(join(project, 'package.json'), '{ "private": true }')
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ name, version: '1.0.0', private: true }))
   await run(project, 'npm', 'install', ...packages)
   return project
 }
@@ -149,10 +151,52 @@ it('installs, and runs dev, put, get and bench', { timeout: TIMEOUT_MS }, async 
   expect(dev.exitCode, output).toBe(0)
 })
 
-it('brings no install script, which pnpm would refuse, and no library that it has bundled', () => {
-  const lock = readFileSync(join(project, 'package-lock.json'), 'utf8')
-  expect(lock).not.toContain('hasInstallScript')
-  expect(lock).not.toMatch(/node_modules\/(fastify|msgpackr|undici)"/)
+describe('the libraries of the installed package', { timeout: TIMEOUT_MS }, () => {
+  interface Component {
+    readonly name: string
+    readonly version: string
+    readonly purl: string
+    readonly components: readonly Component[]
+  }
+  const dist = (path: string): string => join(project, 'node_modules/quorate/dist', path)
+  const namesIn = ({ components }: Component): string[] => components.map(({ name }) => name)
+
+  it('need no install script from the registry, which pnpm would refuse', () => {
+    const { packages } = JSON.parse(readFileSync(join(project, 'package-lock.json'), 'utf8')) as {
+      packages: Record<string, { hasInstallScript?: true; inBundle?: true }>
+    }
+    expect(Object.entries(packages).filter(([, locked]) => locked.hasInstallScript && !locked.inBundle)).toEqual([])
+  })
+
+  it('leave a lock file that npm ci accepts', async () => {
+    await expect(run(project, 'npm', 'ci', '--dry-run')).resolves.toBeDefined()
+  })
+
+  it('are known to npm, and none is copied into the command', async () => {
+    const bill = await run(project, 'npm', 'sbom', '--sbom-format=cyclonedx')
+    const expected = ['fastify', 'undici', 'msgpackr', 'pino', ...Object.keys(manifest.dependencies)]
+    expect(namesIn(JSON.parse(bill) as Component)).toEqual(expect.arrayContaining(expected))
+    const maps = globSync(dist('bundle/*.map')).map((file) => readFileSync(file, 'utf8'))
+    const sources = maps.flatMap((map) => (JSON.parse(map) as { sources: string[] }).sources)
+    expect(sources.length).toBeGreaterThan(100)
+    expect(sources.filter((file) => file.includes('node_modules'))).toEqual([])
+  })
+
+  it('are in its own bill of materials, with their notices, if they are copied', () => {
+    const bill = JSON.parse(readFileSync(dist('sbom.cdx.json'), 'utf8')) as Component
+    const notices = readFileSync(dist('licences.txt'), 'utf8')
+    const original = (...path: string[]): string => readFileSync(join(ROOT, 'node_modules', ...path), 'utf8')
+    expect(namesIn(bill)).toEqual(['msgpackr', 'preact', 'swagger-ui-dist', 'uplot'])
+    for (const { name, purl } of bill.components) {
+      const { version } = JSON.parse(original(name, 'package.json')) as Component
+      expect(purl).toBe(`pkg:npm/${name}@${version}`)
+      expect(notices).toContain(original(name, 'LICENSE'))
+    }
+    expect(namesIn(bill.components[2] as Component)).toEqual(expect.arrayContaining(['react', 'dompurify']))
+    for (const file of ['NOTICE', 'swagger-ui-bundle.js.LICENSE.txt'])
+      expect(notices).toContain(original('swagger-ui-dist', file))
+    expect(notices).toContain('/*! normalize.css')
+  })
 })
 
 it('says what to do if it was installed without a build', async () => {
@@ -235,13 +279,6 @@ describe('the bundled server', { timeout: TIMEOUT_MS }, () => {
       await using cluster = await startCluster({ nodes: 1 })
       console.log(readFileSync('/proc/' + cluster.node(0).pid + '/maps', 'utf8'))`
     expect(await run(project, process.execPath, '--input-type=module', '-e', program)).toContain('/@msgpackr-extract/')
-  })
-
-  it('comes with the licences of its libraries', () => {
-    const notices = readFileSync(installed('dist/bundle/licences.txt'), 'utf8')
-    expect(readFileSync(installed('dist/shared/licences.txt'), 'utf8')).toMatch(/^msgpackr /)
-    expect(notices).toMatch(/^fastify \S+ \(MIT\)\n\nMIT License/m)
-    expect(notices).toMatch(/^@prometheus-io\/client \S+ \(Apache-2.0\)\s+Apache License/m)
   })
 })
 
@@ -361,7 +398,19 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
       'support/duration.ts',
       'support/message-pack.ts',
     ])
-    expect(files).not.toMatch(/node_modules\/(undici|fastify|pino|commander|@prometheus-io|typebox)\//)
+  })
+
+  it.for(['js', 'cjs'])('load no library of the server from their .%s files', async (extension) => {
+    writeFileSync(join(project, 'loaded.mjs'), LOADED_FILES)
+    const paths = ['client/index', 'adapters/session', 'adapters/keyv', 'adapters/unstorage', 'testing/index']
+    const files = await run(
+      project,
+      process.execPath,
+      'loaded.mjs',
+      ...paths.map((path) => `quorate/dist/${path}.${extension}`),
+    )
+    const packages = new Set(files.match(/(?<=node_modules\/)[^/]+/g))
+    expect([...packages].filter((name) => name !== 'xxhash-wasm')).toEqual(['quorate'])
   })
 
   it('run the client example in the README', async () => {

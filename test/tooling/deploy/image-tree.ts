@@ -132,7 +132,6 @@ export class ImageTree {
     }
     const homeDirectory = homedir()
     this.#inside(`mkdir -p ${root}${homeDirectory} && mount --bind ${homeDirectory} ${root}${homeDirectory}
-      unset npm_config_include
       HOME=${homeDirectory} PATH=${RUNTIME}:$PATH npm_config_prefer_offline=true chroot ${root} sh -ec 'cd ${directory} && ${line}'
       umount ${root}${homeDirectory}`)
   }

@@ -28,6 +28,7 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
       'LICENSE dist health-check.js node_modules package.json',
     )
     expect(image.run(['ls', 'node_modules/typescript']).status).not.toBe(0)
+    expect(image.run(['ls', 'node_modules/fastify', 'dist/sbom.cdx.json', 'dist/licences.txt']).status).toBe(0)
     expect(image.run(['grep', '-qF', './bundle/', 'dist/main.js']).status).toBe(0)
     expect(image.run(['id', '-u']).output).toBe('1000\n')
     for (const place of ['/', '/app', '/etc'])

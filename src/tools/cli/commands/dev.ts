@@ -3,7 +3,7 @@
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { extname, join, relative, resolve } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { InvalidArgumentError, type Command } from 'commander'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
@@ -14,6 +14,7 @@ import { parseBoolean, parseDuration } from '../../../support/config/units.ts'
 import { messageOf } from '../../../errors.ts'
 import { machineMemory } from '../../../server/io/machine-memory.ts'
 import { ChildNode, type ChildNodePlan, type Exit, HOST, loopbackFlags } from '../child-node.ts'
+import { IS_CLONE } from '../clone.ts'
 import { print, printStatus, styled, warn, type CommandIo } from '../command-io.ts'
 import { integer } from '../flag-values.ts'
 import { portsInUse } from '../free-ports.ts'
@@ -39,7 +40,7 @@ const PORT_STEP = 10
 const SENTINEL_OFFSET = 9
 const PORT_MAX = 65_535
 /** How the user invokes the CLI, which differs between a clone and an installed package. */
-const COMMAND = extname(import.meta.filename) === '.ts' ? 'npm run -s quorate --' : 'quorate'
+const COMMAND = IS_CLONE ? 'npm run -s quorate --' : 'quorate'
 /** Longer than a node's own drain deadline (10 s by default), so that a node can normally exit by itself. */
 const STOP_DEADLINE_MS = 15_000
 const READY_WITHIN_MS_MAX = 3_600_000
