@@ -29,6 +29,9 @@ export interface Commit {
 
 export type CommitDeps = Pick<Shared, 'service' | 'limits'>
 
+/** Each run that does not count makes all later ones on its keys stale, so without a limit the work could be quadratic. */
+const RUNS_MAX = 3
+
 export function requestOf(target: Target, endsAt: number): TransactRequest & { readonly timeoutMs: number } {
   const timeoutMs = Math.max(0, Math.ceil(endsAt - performance.now())) + COMMIT_MS
   return { ...target, timeoutMs, commitMs: COMMIT_MS, arrivedBeforeDrain: true }
@@ -97,18 +100,18 @@ export class CommitGroup {
     }, COMMIT_GROUP_MS.runs)
     using _timer = { [Symbol.dispose]: () => clearTimeout(timer) }
     let bytesLeft = this.#deps.limits.valueBytesMax
-    const runOne = async (member: Commit): Promise<void> => {
+    const runOne = async (member: Commit, runs: number): Promise<void> => {
       const run = cells.startRun(member.keys)
       const changes = await Promise.race([this.#run(member, run.source, nowMs), timeUp.promise])
       const before = run.end()
       if (changes === null) return this.#leaveOut(member)
-      if (before === 'stale') return runOne(member)
+      if (before === 'stale') return runs < RUNS_MAX ? runOne(member, runs + 1) : this.#leaveOut(member)
       const bytes = newBytesOf(changes, before)
       if (bytes > bytesLeft) return this.#leaveOut(member)
       bytesLeft -= bytes
       cells.accept(changes)
     }
-    await Promise.all([...this.#included].map(runOne))
+    await Promise.all([...this.#included].map((member) => runOne(member, 1)))
     return cells.accepted
   }
 

@@ -136,6 +136,7 @@ export class RedisPrograms implements Programs {
       // A step may be repeated, so it only records its changes, and the next one applies them.
       let last = { next: 0, changes: new Map() as Cells, weight: 0 }
       let type = 'done' as Run['type']
+      const lacksKey = (): boolean => !keys.isSubsetOf(before)
       const begin = (): void => {
         const given = source.read()
         if (given === null) type = 'skipped'
@@ -159,7 +160,7 @@ export class RedisPrograms implements Programs {
         replies[at] = isTooLarge ? TOO_LARGE : reply
         for (const key of drafts.keys) keys.add(key)
         last = { next: at + 1, changes: drafts.changes, weight: last.weight + weightOf(replies[at]) }
-        if (last.next < programs.length) return
+        if (last.next < programs.length || lacksKey()) return
         advance()
         source.passOn?.(cells)
       }
@@ -177,7 +178,7 @@ export class RedisPrograms implements Programs {
         if (draftBytes > DRAFT_BYTES_MAX) type = 'drafts-too-large'
         else if (holder?.isStopped && last.next < programs.length) type = 'stopped'
       }
-      if (![...keys].every((key) => before.has(key))) type = 'lacks-key'
+      if (lacksKey()) type = 'lacks-key'
       return { type, replies, changes: cells, keys: [...keys] }
     }
   }

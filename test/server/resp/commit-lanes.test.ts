@@ -263,6 +263,8 @@ it('keeps the anchor of a lane while that key is used at all', async () => {
 function sendChained(counts = true): number[] {
   const seen: number[] = []
   const program = async (source: CellSource): Promise<Cells> => {
+    // A slice begins after all runs of the one before it have ended.
+    await Promise.resolve()
     const cells = source.read()!
     seen.push(numberIn(cells.get('k')))
     const changes = incremented(cells)
@@ -287,6 +289,15 @@ it('runs a member again if it has built on a run that does not count', async () 
   await vacate()
   await answer()
   expect([seen, storedAt('k')]).toEqual([[[0], [1], [2, 1]], [2]])
+})
+
+it('leaves out a member whose runs keep being stale', async () => {
+  await occupy()
+  const seen = Array.from({ length: 6 }, () => sendChained(false))
+  await vacate()
+  await answer()
+  expect(seen.map((runs) => runs.length)).toEqual([1, 2, 3, 3, 3, 3])
+  expect(pending).toHaveLength(3)
 })
 
 it('skips the run of a member whose turn comes after the time of the group, and commits it alone', async () => {
