@@ -23,7 +23,7 @@ const RESPONSE_HEADERS = [
 ]
 const OUR_HEADERS = [...REQUEST_HEADERS, 'Quorate-Forwarded', ...RESPONSE_HEADERS]
 const KNOWN_HEADERS: ReadonlySet<string> = new Set(OUR_HEADERS.map((name) => name.toLowerCase()))
-/** Ignored beside the context that they explain. Without it, their sender has taken them for a context. */
+/** Ignored beside the context or the receipt of their response. Otherwise their sender has taken them for a context. */
 const CLOCK_HEADERS = ['quorate-clock', 'quorate-dot']
 /** Standard headers to which users may add our prefix. */
 const STANDARD_HEADERS = ['Idempotency-Key', 'If-Match', 'If-None-Match', 'Prefer']
@@ -51,14 +51,10 @@ export function unknownHeader(headers: IncomingHttpHeaders): string | null {
   for (const name in headers) {
     const first = name.charCodeAt(0)
     if ((first !== 0x71 && first !== 0x78) || KNOWN_HEADERS.has(name)) continue
-    if (CLOCK_HEADERS.includes(name) && headers['quorate-context'] !== undefined) continue
+    if (CLOCK_HEADERS.includes(name) && ('quorate-context' in headers || 'quorate-receipt' in headers)) continue
     if (OUR_PREFIX.test(name) && !name.startsWith('quorate-meta-')) return name
   }
   return null
-}
-
-export function meansN(name: string): boolean {
-  return N_NAMES.has(letters(name))
 }
 
 /** The example has the N that was asked for, if that is a valid one. */
@@ -69,7 +65,7 @@ export function adviceOnN(bucket: string = 'NAME', asked?: unknown): string {
 
 /** For a name that asks for N or for a consistency level, the nearest spelling would mislead. Null for other names. */
 export function adviceOnQuorums(name: string): string | null {
-  if (meansN(name)) return adviceOnN()
+  if (N_NAMES.has(letters(name))) return adviceOnN()
   return CONSISTENCY_NAME.test(letters(name)) ? CONSISTENCY_ADVICE : null
 }
 
@@ -103,7 +99,7 @@ export function refusalOfNearMiss(given: readonly string[], known: readonly stri
   }
   for (const name of given) {
     if (known.includes(name)) continue
-    if (known.includes('r') && CONSISTENCY_NAME.test(letters(name))) {
+    if (known.includes('r') && letters(name) === 'consistency') {
       const detail = `unknown query parameter ${quoted(name)}; ${CONSISTENCY_ADVICE}`
       return new Refusal('bad-query', detail, { fields: { parameter: name } })
     }

@@ -4,7 +4,7 @@
 import type { FastifyRequest } from 'fastify'
 import type { NodeApi } from '../node/api.ts'
 import { checkNames } from '../service/checks.ts'
-import { adviceOnN, meansN } from './misspellings.ts'
+import { adviceOnN, letters } from './misspellings.ts'
 import { Refusal } from './problems.ts'
 import { quoted } from './wording.ts'
 
@@ -16,7 +16,8 @@ export function refuseOtherN<Request extends Pick<FastifyRequest, 'query'>>(
 ): void {
   const query = request.query as Readonly<Record<string, unknown>>
   let asked: { readonly parameter: string; readonly given: unknown }[] | null = null
-  for (const parameter in query) if (meansN(parameter)) (asked ??= []).push({ parameter, given: query[parameter] })
+  for (const parameter in query)
+    if (letters(parameter) === 'n') (asked ??= []).push({ parameter, given: query[parameter] })
   // The service reports a node that is not ready, or a bad name.
   if (asked === null || !node.readiness().ready) return
   for (const bucket of new Set(bucketsOf(request))) {

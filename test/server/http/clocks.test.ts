@@ -136,6 +136,8 @@ test('a clock is refused in place of a context, and ignored beside one', async (
   expect((await put(app, 'b', words)).json()).toMatchObject({ code: 'bad-header', nearest: 'Quorate-Context' })
   expect((await put(app, 'b', { 'quorate-context': 'node-0:1' })).statusCode).toBe(400)
   expect(shown(await put(app, 'b', { ...words, ...after(first) }))).toEqual([204, 'node-0:2', 'node-0:2'])
+  const echoed = { ...words, 'quorate-receipt': String(first.headers['quorate-receipt']) }
+  expect((await put(app, 'c', echoed)).statusCode).toBeLessThan(300)
 })
 
 test('a long clock says how many entries were cut', async () => {

@@ -23,7 +23,6 @@ test.each([
   'PUT /v1/kv/b/k?n=3&N=5',
   'PUT /v1/kv/b/k?n=3&n=5',
   'PUT /v1/kv/b/k?n=all',
-  'PUT /v1/kv/b/k?n_val=5',
   'GET /v1/kv/b/k?n=5',
   'DELETE /v1/kv/b/k?n=5',
   'POST /v1/kv/b/k/increment?n=5',
@@ -61,10 +60,18 @@ test.each([
 
 test('a consistency level is refused wherever R is an option', async () => {
   const expected = refusal('bad-query', '?r=')
-  for (const request of ['GET /v1/kv/b/k?consistency=all', 'PUT /v1/kv/b/k?write_quorum=3', 'GET /v1/kv/b?quorum=true'])
+  for (const request of [
+    'GET /v1/kv/b/k?consistency=all',
+    'PUT /v1/kv/b/k?Consistency=3',
+    'GET /v1/kv/b?consistency=one',
+  ])
     expect(await ask(request)).toMatchObject(expected)
   expect(await ask('POST /v1/batch?consistency=all', { ops: [] })).toMatchObject(expected)
   expect(await ask('GET /v1/buckets?consistency=all')).toMatchObject({ status: 200 })
+})
+
+test('other unknown parameters are ignored', async () => {
+  expect(await ask('PUT /v1/kv/b/k?replicas=5&quorum=true')).toEqual({ status: 201 })
 })
 
 test.each(['PUT', 'POST', 'DELETE'])('%s with one name is told that a key needs a bucket', async (method) => {
