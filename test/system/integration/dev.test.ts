@@ -1,7 +1,7 @@
 // Tests `quorate dev` and `quorate start` with real processes, sockets and directories.
 
 import { spawn, type ChildProcess } from 'node:child_process'
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -120,11 +120,13 @@ describe('quorate dev', { timeout: 180_000 }, () => {
     expect(put.status).toBe(201)
     for (const { url } of first.nodes) expect(await (await fetch(`${url}${path}`)).text()).toBe('good day')
     for (const { name } of first.nodes) expect(existsSync(join(data, name))).toBe(true)
+    for (const { name, pid } of first.nodes) expect(readFileSync(join(data, `${name}.pid`), 'utf8')).toBe(`${pid}\n`)
     for (const path of readdirSync(data)) expect(statSync(join(data, path)).mode & 0o077).toBe(0)
 
     first.process.kill('SIGTERM')
     expect(await first.exited).toBe(0)
     expect(first.nodes.filter(({ pid }) => alive(pid))).toEqual([])
+    expect(readdirSync(data).filter((file) => file.endsWith('.pid'))).toEqual([])
 
     const second = await dev(5, basePort, '--data', data)
     expect(second.nodes).toHaveLength(5)

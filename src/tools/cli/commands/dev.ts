@@ -1,9 +1,9 @@
 // `quorate dev`: runs a local cluster of real processes until it is interrupted.
 // It reports no node as ready before all of them are, and it leaves no process behind.
 
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, relative, resolve } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { InvalidArgumentError, type Command } from 'commander'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
@@ -209,6 +209,7 @@ async function runCluster(nodePlans: readonly DevPlan[], io: CommandIo, flags: D
         `the cluster was not ready within ${flags.readyWithin} s; the logs:\n${tails(nodes)}\nOn a slow machine, allow more time: ${command} --ready-within ${longer}`,
       )
     }
+    for (const node of nodes) keepPidFile(node, io)
     for (const node of nodes) void node.exited.then((exit) => stopping || printExit(node, exit, io))
     await print(io, `${lines.join('\n')}\n`)
     await print(io, tryNext(nodes, lines, flags, io))
@@ -226,6 +227,19 @@ async function runCluster(nodePlans: readonly DevPlan[], io: CommandIo, flags: D
     const killed = alive.filter((_, index) => exits[index]?.signal === 'SIGKILL').map((node) => node.plan.name)
     if (killed.length > 0) printStatus(io, `${killed.join(', ')} did not exit in time and had to be killed`)
   }
+}
+
+/** Keeps `NAME.pid` beside the node's log while the node runs, so that a script can kill it. */
+function keepPidFile(node: ChildNode, io: CommandIo): void {
+  const file = join(dirname(node.plan.logFile), `${node.plan.name}.pid`)
+  // A full or failing disk must not end the cluster.
+  const complain = (error: unknown): void => warn(io, `cannot update ${shortPath(file)}: ${messageOf(error)}`)
+  try {
+    writeFileSync(file, `${node.pid}\n`, { mode: 0o600 })
+  } catch (error) {
+    complain(error)
+  }
+  node.exited.then(() => rmSync(file, { force: true })).catch(complain)
 }
 
 function tails(nodes: readonly ChildNode[]): string {
