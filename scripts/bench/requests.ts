@@ -130,7 +130,7 @@ function report(results: readonly Result[]): void {
   for (const [name = '', own] of Map.groupBy(results, ({ row }) => row.scenario.table)) {
     const table = rowsTable(own, release)
     process.stdout.write(`\n${table}\n`)
-    if (flags.write) publishTable(name, table, own, release)
+    if (flags.write) publishTable(name, table, own)
   }
   for (const { row, sides } of results)
     for (const failure of sides.flatMap(({ failures }) => failures)) fail(`${row.name}: ${failure}`)

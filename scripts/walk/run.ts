@@ -1,26 +1,23 @@
-// `node scripts/walk/run.ts [file] [--write]` runs the console blocks of a Markdown page (docs/guides/tutorial.md by default)
-// and compares their output with the page. With `--write` it updates the page instead, keeping the `…` of output that matches.
+// Runs the commands of a Markdown page, by default the tutorial, and compares their output with the page.
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { readArguments } from '../command-line.ts'
-import { rewritten } from './transcript.ts'
+import { setTimeout as pause } from 'node:timers/promises'
+import { readArguments, wholeNumber } from '../command-line.ts'
 import { play } from './walk.ts'
 
+const USAGE = 'scripts/walk/run.ts [PAGE] [--zsh] [--pause SECONDS]'
 const { values, positionals } = readArguments(
-  { options: { write: { type: 'boolean' } }, allowPositionals: true },
-  'scripts/walk/run.ts [file] [--write]',
+  { options: { zsh: { type: 'boolean' }, pause: { type: 'string', default: '0' } }, allowPositionals: true },
+  USAGE,
 )
-const file = resolve(positionals[0] ?? resolve(import.meta.dirname, '../../docs/guides/tutorial.md'))
-const markdown = readFileSync(file, 'utf8')
-const played = await play(markdown, { isRecording: values.write ?? false })
-if (values.write) {
-  const steps = played.map(({ command, recorded }) => ({ command, expected: recorded }))
-  writeFileSync(file, rewritten(markdown, steps))
-} else {
-  for (const { step, difference } of played) {
-    console.log(`${difference === null ? 'matches' : 'DIFFERS'}  ${step.line}: ${step.command}`)
-    if (difference !== null) console.log(difference)
-  }
-  process.exitCode = played.every(({ difference }) => difference === null) ? 0 : 1
-}
+const pauseMs = 1000 * wholeNumber('pause', values.pause, 0, USAGE)
+const page = positionals[0] ?? resolve(import.meta.dirname, '../../docs/guides/tutorial.md')
+const steps = await play(readFileSync(page, 'utf8'), {
+  shell: values.zsh ? 'zsh' : 'bash',
+  before: async ({ line, command }) => {
+    await pause(pauseMs)
+    console.log(`${line}: ${command.split('\n')[0]}`)
+  },
+})
+console.log(`All ${steps} steps match.`)

@@ -1,47 +1,37 @@
-// Runs a page's commands in a shell, in a temporary directory. The ports in the page are translated to free ones in
-// each command, and back in its output. Invariant: `clear` leaves no process and no file behind.
-//
-// A fallback stands in for a replica that stalls for a quarter of a second, which changes receipts and leaves hints. So
-// curl turns sloppy quorums off, except between a `kill` and the next start of a node.
+// A reader's two terminals, in a temporary directory: one for the cluster, and one for a page's commands. So that runs
+// can share a machine and a checkout, the page's ports are moved to free ones, and `npm` is a script that starts this
+// checkout's command. Nothing else in a command changes. Invariant: `clear` leaves no process and no file behind.
 
-import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { HOST } from '../../src/tools/cli/child-node.ts'
+import { HOST, withoutSettings } from '../../src/tools/cli/child-node.ts'
 import { MAIN } from '../harness/node-process.ts'
 import { freeBasePort } from '../harness/ports.ts'
+import { type Shell, Terminal } from './terminal.ts'
 
-/** The five nodes of `npm start` and the two that the tutorial adds. */
-const NODES = 7
-/** In the page, node i has the client port `READER_PORT + STEP * i`, and the next two for peers and Redis clients. */
-const READER_PORT = 7480
-const STEP = 10
-const SPAN = STEP * (NODES - 1) + 2
-
-const NODE = `exec '${process.execPath}' --disable-warning=ExperimentalWarning '${MAIN}'`
-export const START = 'npm ci && npm start'
-const COMMAND = 'npm run -s quorate --'
-const READY_WITHIN_MS = 60_000
-
-interface Running {
-  readonly child: ChildProcess
-  readonly ended: Promise<void>
-}
+/** The five nodes of `npm start` and the one that the tutorial adds. */
+const NODES = 6
+const PORTS_PER_NODE = 10
+const PAGE_BASE_PORT = 7480
+const PORT = /(?<=127\.0\.0\.1:|-port )\d+/g
 
 export class Stage {
-  readonly #folder: string
+  readonly #folder = mkdtempSync(join(tmpdir(), 'quorate-walk-'))
   readonly #basePort: number
-  readonly #running: Running[] = []
+  readonly #first: Terminal
+  readonly #second: Terminal
 
-  private constructor(folder: string, basePort: number) {
-    this.#folder = folder
+  private constructor(shell: Shell, basePort: number) {
     this.#basePort = basePort
+    writeFileSync(join(this.#folder, 'npm'), npmScript(basePort), { mode: 0o700 })
+    const env = { ...withoutSettings(), PATH: `${this.#folder}:${process.env['PATH']}`, QUORATE_URL: this.url }
+    this.#first = new Terminal(shell, this.#folder, env)
+    this.#second = new Terminal(shell, this.#folder, env)
   }
 
-  static async open(): Promise<Stage> {
-    const basePort = await freeBasePort(NODES)
-    return new Stage(mkdtempSync(join(tmpdir(), 'quorate-walk-')), basePort)
+  static async open(shell: Shell): Promise<Stage> {
+    return new Stage(shell, await freeBasePort(NODES))
   }
 
   /** The address of the cluster's first node. */
@@ -49,82 +39,36 @@ export class Stage {
     return `http://${HOST}:${this.#basePort}`
   }
 
-  /** Runs a command and returns its stdout with the page's ports. A server is left running once it is ready. */
-  async run(command: string): Promise<readonly string[]> {
-    if (command === START) {
-      // Dependencies are already installed, so only start the cluster, on the free ports.
-      return this.#serve(`${NODE} dev --base-port ${this.#basePort}`, /^Ctrl-C /)
-    }
-    if (command.startsWith('kill ')) writeFileSync(join(this.#folder, '.curlrc'), '')
-    const here = this.#toHere(command).replaceAll(COMMAND, NODE)
-    if (command.startsWith(`${COMMAND} start `)) return this.#serve(here, /^ready /)
-    const { child, ended } = this.#spawn(here)
-    const chunks: Buffer[] = []
-    child.stdout?.on('data', (chunk: Buffer) => chunks.push(chunk))
-    await ended
-    return this.#toReader(Buffer.concat(chunks).toString())
+  async startCluster(): Promise<void> {
+    await this.#first.type('npm start &', 'Ctrl-C stops the cluster.')
+  }
+
+  /** Runs a command, and returns its output with the page's ports. */
+  async run(command: string): Promise<string> {
+    const output = await this.#second.run(movePorts(command, PAGE_BASE_PORT, this.#basePort))
+    return movePorts(output, this.#basePort, PAGE_BASE_PORT)
   }
 
   async clear(): Promise<void> {
-    // Nodes that the page started separately are not children of the cluster, so stop each process, newest first.
-    for (const { child, ended } of this.#running.reverse()) {
-      if (child.exitCode === null && child.signalCode === null) child.kill('SIGTERM')
-      const timer = setTimeout(() => child.kill('SIGKILL'), 20_000)
-      await ended
-      clearTimeout(timer)
-    }
+    await Promise.all([this.#first.close(), this.#second.close()])
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 })
-  }
-
-  #serve(command: string, lastLine: RegExp): Promise<readonly string[]> {
-    writeFileSync(join(this.#folder, '.curlrc'), 'header = "Quorate-Sloppy: false"\n')
-    const { child, ended } = this.#spawn(command)
-    return new Promise((done, fail) => {
-      let printed = ''
-      let stderr = ''
-      const timer = setTimeout(
-        () => fail(new Error(`the server was not ready in time: ${command}\n${stderr}`)),
-        READY_WITHIN_MS,
-      )
-      child.stderr?.on('data', (chunk: Buffer) => (stderr += chunk.toString()))
-      child.stdout?.on('data', (chunk: Buffer) => {
-        printed += chunk.toString()
-        const lines = printed.split('\n')
-        // The last element is an incomplete line.
-        if (!lines.slice(0, -1).some((line) => lastLine.test(line))) return
-        clearTimeout(timer)
-        done(this.#toReader(printed))
-      })
-      void ended.then(() => {
-        clearTimeout(timer)
-        fail(new Error(`the server exited before it was ready: ${command}\n${stderr}`))
-      })
-    })
-  }
-
-  #spawn(command: string): Running {
-    const env = { ...process.env, CURL_HOME: this.#folder, QUORATE_URL: this.url }
-    const child = spawn('bash', ['-c', command], { cwd: this.#folder, env, stdio: ['ignore', 'pipe', 'pipe'] })
-    const running = { child, ended: new Promise<void>((done) => child.once('close', () => done())) }
-    this.#running.push(running)
-    return running
-  }
-
-  #toHere(command: string): string {
-    // A process id may look like a port.
-    if (command.startsWith('kill ')) return command
-    return command.replaceAll(/\b7\d{3}\b/g, (port) => translate(port, READER_PORT, this.#basePort))
-  }
-
-  #toReader(printed: string): readonly string[] {
-    return printed
-      .replaceAll('\r\n', '\n')
-      .replaceAll(/(?<=127\.0\.0\.1:|redis-cli -p )\d+/g, (port) => translate(port, this.#basePort, READER_PORT))
-      .split('\n')
   }
 }
 
-function translate(port: string, fromBase: number, toBase: number): string {
-  const offset = Number(port) - fromBase
-  return offset >= 0 && offset <= SPAN ? String(toBase + offset) : port
+function npmScript(basePort: number): string {
+  const quorate = `exec '${process.execPath}' --disable-warning=ExperimentalWarning '${MAIN}'`
+  return `#!/bin/sh
+case "$*" in
+  start) ${quorate} dev --base-port ${basePort} --ready-within 150 ;;
+  'run -s quorate -- '*) shift 4; ${quorate} "$@" ;;
+  *) echo "the walk cannot run: npm $*"; exit 1 ;;
+esac
+`
+}
+
+function movePorts(text: string, fromBase: number, toBase: number): string {
+  return text.replaceAll(PORT, (port) => {
+    const offset = Number(port) - fromBase
+    return offset >= 0 && offset < NODES * PORTS_PER_NODE ? String(toBase + offset) : port
+  })
 }

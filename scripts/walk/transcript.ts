@@ -1,60 +1,46 @@
-// Parses and rewrites the transcript in a Markdown page. The transcript consists of the fenced blocks marked `console`:
-// `$ ` begins a command, the following lines are its output, and a line with only `…` stands for omitted output.
+// Finds the commands of a Markdown page, and the output that the page shows for them. There are two forms:
+//
+// - A `bash` block is pasted whole. Its output is the `text` block that follows it directly, or else nothing.
+// - In a `console` block, `$ ` begins a command, and the following lines are its output.
+//
+// Other blocks, including those marked `sh`, are not run.
 
 export interface Step {
-  /** The shell command, including lines continued with a backslash. */
+  /** One or more lines for the shell. */
   readonly command: string
   readonly expected: readonly string[]
   /** The line number of the command, starting at 1. */
   readonly line: number
 }
 
-const FENCE_OPEN = /^```console\s*$/
-const FENCE_CLOSE = /^```\s*$/
-const PROMPT = '$ '
+const BLOCK = /^```(bash|console)\n([^]*?)\n```$(?:\n+```text\n([^]*?)\n```$)?/gm
+const PROMPTED = /^\$ ((?:.*\\\n)*.*)((?:\n(?!\$ ).*)*)/gm
 
-/** Stands for any number of lines. */
+/** A line of output that stands for any number of lines. */
 export const ELLIPSIS = '…'
 
 export function stepsOf(markdown: string): readonly Step[] {
-  const steps: Step[] = []
-  const lines = markdown.split('\n')
-  for (let i = 0; i < lines.length; i++) {
-    if (!FENCE_OPEN.test(lines[i] ?? '')) continue
-    for (i++; i < lines.length && !FENCE_CLOSE.test(lines[i] ?? '');) {
-      const line = i + 1
-      if (!lines[i]?.startsWith(PROMPT)) throw new Error(`line ${line}: a console block must begin with "${PROMPT}"`)
-      let command = (lines[i++] ?? '').slice(PROMPT.length)
-      while (command.endsWith('\\')) command += `\n${lines[i++] ?? ''}`
-      const expected: string[] = []
-      while (i < lines.length && !FENCE_CLOSE.test(lines[i] ?? '') && !lines[i]?.startsWith(PROMPT)) {
-        expected.push(lines[i++] ?? '')
-      }
-      steps.push({ command, expected: trimmed(expected), line })
-    }
-  }
-  return steps
+  return [...markdown.matchAll(BLOCK)].flatMap((block) => {
+    const [, language, body = '', output = ''] = block
+    const line = linesBefore(block) + 2
+    return language === 'bash' ? [{ command: body, expected: linesOf(output), line }] : promptedSteps(body, line)
+  })
 }
 
-/** Replaces the commands and their output. `steps` is in the order of `stepsOf`. */
-export function rewritten(markdown: string, steps: readonly Pick<Step, 'command' | 'expected'>[]): string {
-  const lines = markdown.split('\n')
-  const before = stepsOf(markdown)
-  // Work backwards, so that earlier line numbers stay valid.
-  for (const [index, { command, expected, line }] of [...before.entries()].reverse()) {
-    const next = steps[index]
-    if (next === undefined) continue
-    const first = line - 1
-    const answer = first + command.split('\n').length
-    const from = expected.length === 0 ? answer : lines.indexOf(expected[0] ?? '', answer)
-    lines.splice(from, expected.length, ...next.expected)
-    lines.splice(first, command.split('\n').length, ...`${PROMPT}${next.command}`.split('\n'))
-  }
-  return lines.join('\n')
+function promptedSteps(body: string, line: number): Step[] {
+  if (!body.startsWith('$ ')) throw new Error(`line ${line}: a console block must begin with "$ "`)
+  return [...body.matchAll(PROMPTED)].map((match) => {
+    const [, command = '', output = ''] = match
+    return { command, expected: linesOf(output), line: line + linesBefore(match) }
+  })
+}
+
+function linesBefore({ input, index }: RegExpExecArray): number {
+  return input.slice(0, index).split('\n').length - 1
 }
 
 /** Drops empty lines at both ends: a page may space out its commands, and a value may lack a final newline. */
-export function trimmed(lines: readonly string[]): readonly string[] {
-  const from = lines.findIndex((line) => line !== '')
-  return from < 0 ? [] : lines.slice(from, lines.findLastIndex((line) => line !== '') + 1)
+export function linesOf(output: string): readonly string[] {
+  const text = output.replaceAll('\r\n', '\n').replaceAll(/^\n+|\n+$/g, '')
+  return text === '' ? [] : text.split('\n')
 }

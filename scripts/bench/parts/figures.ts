@@ -33,10 +33,10 @@ export function isUnsteady(values: readonly number[]): boolean {
   return Math.round(100 * spreadOf(values)) > SPREAD_PERCENT_MAX
 }
 
-/** A cell of the README, which has two digits and no spread. */
+/** A cell of the README, which has two digits. An unsteady figure is the range of its rounds. */
 export function headlineFigure(values: readonly number[]): string {
-  if (isUnsteady(values)) return UNSTEADY
-  return Number(median(values).toPrecision(2)).toLocaleString('en')
+  const shown = isUnsteady(values) ? [Math.min(...values), Math.max(...values)] : [roundedMedian(values)]
+  return shown.map((value) => Number(value.toPrecision(2)).toLocaleString('en')).join('–')
 }
 
 export function withoutUnsteadyFigures(table: string): string {

@@ -18,10 +18,10 @@ const COSTS = 'src/tools/capacity/measured.ts'
 const EXAMPLES = 'docs/operations/capacity.md'
 
 /** Publishes a table of rows, and whatever else is derived from them. */
-export function publishTable(name: string, table: string, results: readonly Result[], release: string): void {
+export function publishTable(name: string, table: string, results: readonly Result[]): void {
   if (name === 'latency') writeFileSync(join(PROJECT_ROOT, CHART), latencyChart(results))
   else publishBlock(name, table)
-  if (name === 'atomic') publishBlock('headline', headlineTable(results, release))
+  if (name === 'five-siblings') publishBlock('headline', headlineTable(results))
   if (name === 'siblings') publishBlock('traffic', trafficTable(results))
   for (const { row, sides } of results) {
     const cost = (field: keyof Turn): number => roundedMedian(valuesOf(sides[0], field))

@@ -11,7 +11,11 @@ type Column = readonly [title: string, field: keyof Turn]
 
 const CPU: Column = ['CPU µs', 'cpuMicroseconds']
 const RATE: Column = ['Per second', 'perSecond']
-const COLUMNS: readonly Column[] = [CPU, RATE, ['p50 ms', 'p50Ms'], ['p99 ms', 'p99Ms']]
+const LATENCIES: readonly Column[] = [
+  ['p50 ms', 'p50Ms'],
+  ['p99 ms', 'p99Ms'],
+]
+const COLUMNS: readonly Column[] = [CPU, RATE, ...LATENCIES]
 /** Two runs of the same code differ by up to this ratio. */
 const NOISE = 1.1
 
@@ -59,16 +63,18 @@ export function rowsTable(results: readonly Result[], release: string): string {
   return `${markdown(['Row', ...COLUMNS.map(([title]) => title), ...gainTitles], lines)}\n\nRounds: ${rounds}.`
 }
 
-/** The README's summary of the rows that are compared with etcd. */
-export function headlineTable(results: readonly Result[], release: string): string {
-  const lines = results.map((result) => {
-    const { own, rival } = sidesOf(result, release)
-    const { operation, callers } = result.row
-    const pair = ([, field]: Column): string =>
-      [own, rival].map((side) => headlineFigure(valuesOf(side, field))).join(' / ')
-    return [`${operation === 'get' ? 'Reads' : 'Writes'}, ${callers} in flight`, ...COLUMNS.map(pair)]
-  })
-  return markdown(['Quorate / etcd', ...COLUMNS.map(([title]) => title)], lines)
+/** The README's summary of the HTTP rows: a lone caller for latency, and the most callers for throughput. */
+export function headlineTable(results: readonly Result[]): string {
+  const columns = [RATE, ...LATENCIES, CPU]
+  const lines = results
+    .filter(
+      ({ row: { scenario, callers } }) => scenario.via === 'http' && [1, scenario.callers.at(-1)].includes(callers),
+    )
+    .map(({ row, sides: [own] }) => [
+      `${row.operation === 'get' ? 'Reads' : 'Writes'}, ${row.callers} in flight`,
+      ...columns.map(([, field]) => headlineFigure(valuesOf(own, field))),
+    ])
+  return markdown(['HTTP quorums', ...columns.map(([title]) => title)], lines)
 }
 
 export function trafficTable(results: readonly Result[]): string {

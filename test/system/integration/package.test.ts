@@ -413,10 +413,11 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     expect([...packages].filter((name) => name !== 'xxhash-wasm')).toEqual(['quorate'])
   })
 
-  it('run the client example in the README', async () => {
-    const [, example = ''] = /```js\n(.*?)```/s.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? []
-    writeFileSync(join(project, 'readme.mjs'), example.replace('http://127.0.0.1:7480', cluster.urls[0]))
-    expect(await run(project, process.execPath, 'readme.mjs')).toContain('dark')
+  it('run the first program of the installation guide', async () => {
+    const [, example = ''] =
+      /```js\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs/guides/installing.md'), 'utf8')) ?? []
+    writeFileSync(join(project, 'first.mjs'), example.replace('http://127.0.0.1:7480', cluster.urls[0]))
+    expect(await run(project, process.execPath, 'first.mjs')).toContain('dark')
   })
 
   it('fit the types of their frameworks', async () => {

@@ -1,8 +1,8 @@
 // Runs the examples in the manual against real processes, so that their recorded output stays true.
 
-import { exec, execFile, spawn } from 'node:child_process'
+import { exec, execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -10,8 +10,8 @@ import { describe, expect, it } from 'vitest'
 import { WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { OutputMatcher } from '../../../scripts/walk/output-matcher.ts'
-import { rewritten, stepsOf } from '../../../scripts/walk/transcript.ts'
-import { play, type Played } from '../../../scripts/walk/walk.ts'
+import { stepsOf } from '../../../scripts/walk/transcript.ts'
+import { play } from '../../../scripts/walk/walk.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 
@@ -19,16 +19,9 @@ function page(path: string): string {
   return readFileSync(join(ROOT, path), 'utf8')
 }
 
-function differencesIn(played: readonly Played[]): string[] {
-  const differing = played.filter(({ difference }) => difference !== null)
-  return differing.map(({ step, difference }) => `${step.command}\n${difference}`)
-}
-
 /** A reader comes to the tutorial with the keys that the README has written. */
-function tutorialAfterReadme(): string {
-  const blocks = page('README.md').match(/^```console\n[^]*?^```\n/gm) ?? []
-  return page('docs/guides/tutorial.md').replace('## Write and read', (heading) => blocks.join('') + heading)
-}
+const README_AND_TUTORIAL = page('README.md') + page('docs/guides/tutorial.md')
+const hasZsh = spawnSync('zsh', ['--version']).status === 0
 
 /** Runs an example to its end. If it is a server, sends it the requests that it suggests, and then stops it. */
 async function runExample(name: string, url: string): Promise<void> {
@@ -57,8 +50,8 @@ async function runExample(name: string, url: string): Promise<void> {
   }
 }
 
-async function runReadmeProgram(url: string): Promise<string> {
-  const program = /^```js\n([^]*?)^```/m.exec(page('README.md'))?.[1] ?? ''
+async function runFirstProgram(url: string): Promise<string> {
+  const program = /^```js\n([^]*?)^```/m.exec(page('docs/guides/installing.md'))?.[1] ?? ''
   const flags = ['--conditions=quorate-source', '--input-type=module']
   const args = [...flags, '--eval', program.replace('http://127.0.0.1:7480', url)]
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env: WITHOUT_SETTINGS })
@@ -69,157 +62,97 @@ describe('the examples in the manual', () => {
   it('work on one cluster: the README, the tutorial and then the applications', { timeout: 600_000 }, async () => {
     const examples = readdirSync(join(ROOT, 'examples')).flatMap((file) => /^.+(?=\.ts$)/.exec(file) ?? [])
     expect(examples).toContain('cart')
-    const markdown = tutorialAfterReadme()
-    const played = await play(markdown, {
-      afterwards: async (url) => {
-        expect(await runReadmeProgram(url)).toContain('dark')
+    let printed = ''
+    await play(README_AND_TUTORIAL, {
+      before: async ({ command }, url) => {
+        if (!command.includes('rm -r .quorate')) return
+        printed = await runFirstProgram(url)
         for (const example of examples) await runExample(example, url)
       },
     })
-    expect(differencesIn(played)).toEqual([])
-    expect(played).toHaveLength(stepsOf(page('README.md')).length + stepsOf(page('docs/guides/tutorial.md')).length)
+    expect(printed).toContain('dark')
+  })
+
+  it.skipIf(!hasZsh)('work in zsh too', { timeout: 600_000 }, async () => {
+    expect(await play(README_AND_TUTORIAL, { shell: 'zsh' })).toBeGreaterThan(20)
   })
 
   it.for([
     ['the capacity guide', page('docs/operations/capacity.md'), 1],
     ['the example of leases', page('examples/leases.md'), 10],
   ] as const)('print what is shown in %s', { timeout: 240_000 }, async ([, markdown, stepsMin]) => {
-    const steps = stepsOf(markdown)
-    expect(steps.length).toBeGreaterThanOrEqual(stepsMin)
-    const played = await play(markdown)
-    expect(differencesIn(played)).toEqual([])
-    expect(played).toHaveLength(steps.length)
+    expect(await play(markdown)).toBeGreaterThanOrEqual(stepsMin)
+  })
+})
+
+describe('the front pages', () => {
+  // An interactive zsh has no comments, and both shells expand "!" from their history.
+  it('have no command that a terminal reads differently from a script', () => {
+    expect(stepsOf(README_AND_TUTORIAL).filter(({ command }) => /[#!\t]/.test(command))).toEqual([])
   })
 
-  // `--write` would record wrong output too, so pin the results that the surrounding prose relies on.
-  it('show the results that the tutorial describes', () => {
-    const steps = stepsOf(page('docs/guides/tutorial.md'))
-    const statusOf = (command: RegExp): string[] =>
-      steps.filter((step) => command.test(step.command)).map(({ expected: [line = ''] }) => line.split(' ')[1] ?? line)
-    expect(statusOf(/-i.* -X PUT .*carts\/alice.*'(?:milk|bread)'/)).toEqual(['201', '204'])
-    expect(statusOf(/-i http.*carts\/alice$/)).toEqual(['300', '200', '404'])
-    expect(statusOf(/Quorate-Context: (?!latest)/)).toEqual(['204'])
-    const outputOf = (command: RegExp): string[] =>
-      steps.filter((step) => command.test(step.command)).flatMap((step) => step.expected)
-    expect(outputOf(/drafts\/letter/)).toEqual(['50', 'Dear Carol'])
-    expect(outputOf(/settings\/theme/)).toEqual(['dark'])
-    expect(statusOf(/-X DELETE .*carts/)).toEqual(['204'])
-    const afterSleep = steps[steps.findIndex(({ command }) => command.startsWith('sleep ')) + 1]
-    expect(afterSleep?.expected.join('\n')).toContain('"status":404')
-    expect(statusOf(/bob.*Quorate-W: all/)).toEqual(['201'])
-    expect(statusOf(/Quorate-Sloppy: false/)).toEqual(['503'])
-    expect(statusOf(/carol.*Quorate-Context: latest/)).toEqual(['503'])
-  })
-
-  it('show each repair mending a replica on its own', () => {
-    const steps = stepsOf(page('docs/guides/tutorial.md'))
-    const countersRead = steps
-      .filter(({ command }) => command.includes('explain=true'))
-      .map(({ expected }) => expected.map((line) => /versions="\w+-(\d+)"/.exec(line)?.[1]).join(' '))
-    expect(countersRead).toEqual(['2 2 2', '3 3 2', '3 3 3'])
-    const logLines = steps
-      .filter(({ command }) => command.startsWith('grep '))
-      .map(({ expected: [line = ''] }): unknown => JSON.parse(line))
-    expect(logLines).toMatchObject([
-      { node: 'node-0', hints: 1, to: ['node-2'] },
-      { node: 'node-2', keys: 1 },
-    ])
-  })
-
-  it('show a loss that only a walk of the Merkle trees can find', () => {
-    const outputs = stepsOf(page('docs/guides/tutorial.md'))
-      .filter(({ command }) => command.includes('/v1/dev/replica/repairs/fig'))
-      .map(({ expected }) => expected.join('\n'))
-    const [, damaged = '', walk, repaired = ''] = outputs
-    const distinctIn = (copies: string): number[] =>
-      [/"clock":"\w+"/g, /"root":"\w+"/g].map((digest) => new Set(copies.match(digest)).size)
-    expect(distinctIn(damaged)).toEqual([1, 2])
-    expect(walk).toContain('"digests":33,"records":1,"repaired":1')
-    expect(distinctIn(repaired)).toEqual([1, 1])
+  it('name only sources that exist', () => {
+    const paths = README_AND_TUTORIAL.match(/\b(?:src|scripts)\/[\w./-]+/g) ?? []
+    expect(paths.length).toBeGreaterThan(6)
+    expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([])
   })
 })
 
 describe('a transcript', () => {
-  const text = [
-    '# x',
-    '```console',
-    '$ one \\',
-    '  more',
-    'a',
-    '',
-    'b',
-    '',
-    '$ two',
-    '```',
-    '```sh',
-    '$ no',
-    '```',
-  ].join('\n')
+  const block = (language: string, ...lines: string[]): string => ['```' + language, ...lines, '```\n\n'].join('\n')
 
-  it('consists of the commands and output in console blocks only', () => {
-    expect(stepsOf(text)).toEqual([
-      { command: 'one \\\n  more', expected: ['a', '', 'b'], line: 3 },
-      { command: 'two', expected: [], line: 9 },
+  it('has a step for each command of a console block', () => {
+    expect(stepsOf(block('console', '$ one \\', '  more', 'a', '', 'b', '', '$ two') + block('sh', 'no'))).toEqual([
+      { command: 'one \\\n  more', expected: ['a', '', 'b'], line: 2 },
+      { command: 'two', expected: [], line: 8 },
     ])
   })
 
-  it('is rewritten in place', () => {
-    const steps = [
-      { command: 'uno', expected: ['c'] },
-      { command: 'two', expected: ['d', 'e'] },
+  it('has a step for each bash block, whose output follows it directly', () => {
+    const text = [
+      block('bash', 'one', 'two'),
+      block('text', 'a'),
+      block('bash', 'three'),
+      'Prose\n',
+      block('text', 'b'),
     ]
-    const after = rewritten(text, steps)
-    expect(after.split('\n')).toEqual([
-      '# x',
-      '```console',
-      '$ uno',
-      'c',
-      '',
-      '$ two',
-      'd',
-      'e',
-      '```',
-      '```sh',
-      '$ no',
-      '```',
+    expect(stepsOf(text.join(''))).toEqual([
+      { command: 'one\ntwo', expected: ['a'], line: 2 },
+      { command: 'three', expected: [], line: 11 },
     ])
-    expect(rewritten(text, stepsOf(text))).toBe(text)
+  })
+
+  it('is played in one shell, and fails on an error that the page does not show', async () => {
+    expect(await play(block('console', '$ a=1', '$ echo $a', '1'))).toBe(2)
+    await expect(play(block('bash', 'echo oops >&2'))).rejects.toThrow('not in the page:\n  oops')
+    await expect(play(block('bash', 'exit'))).rejects.toThrow('the shell exited')
   })
 })
 
 describe('output comparison', () => {
   const [one, two, other] = ['76ccc7c0d29eee70', '24b42a52ec4e82e7', '00000000000000aa']
 
-  it('lets names, dates and contexts vary, and nothing else', () => {
-    const likeness = new OutputMatcher()
-    const expected = [`quorate-version: ${one}-1`, 'Date: Sat, 21 Nov 2026 23:35:15 GMT', 'quorate-siblings: 1']
-    const actual = [`quorate-version: ${two}-1`, 'Date: Sun, 22 Nov 2026 03:05:00 GMT', 'quorate-siblings: 1']
-    expect(likeness.difference(expected, actual)).toBeNull()
-    expect(likeness.difference(expected, actual.with(2, 'quorate-siblings: 2'))).toContain('siblings: 2')
-    expect(likeness.difference(expected, actual.with(0, `quorate-version: ${two}-2`))).toContain(`${two}-2`)
-    expect(likeness.difference(expected, actual.slice(0, 2))).toContain('missing')
-    expect(likeness.difference(expected, [...actual, 'more'])).toContain('not in the transcript')
+  it('lets ids vary, and nothing else', () => {
+    const matcher = new OutputMatcher()
+    const expected = [`${one}-1`, 'hinted=1']
+    const actual = [`${two}-1`, 'hinted=1']
+    expect(matcher.difference(expected, actual)).toBeNull()
+    expect(matcher.difference(expected, actual.with(1, 'hinted=2'))).toContain('hinted=2')
+    expect(matcher.difference(expected, actual.with(0, `${two}-2`))).toContain(`${two}-2`)
+    expect(matcher.difference(expected, actual.slice(0, 1))).toContain('missing')
+    expect(matcher.difference(expected, [...actual, 'more'])).toContain('not in the page')
   })
 
-  it('maps identifiers one-to-one and substitutes them into later commands', () => {
-    const likeness = new OutputMatcher()
-    expect(likeness.difference([`v ${one}-1`, 'pid=27320'], [`v ${two}-1`, 'pid=11'])).toBeNull()
-    expect(likeness.difference([`v ${one}-2`], [`v ${two}-2`])).toBeNull()
-    expect(likeness.difference([`v ${one}-2`], [`v ${other}-2`])).not.toBeNull()
-    expect(likeness.difference([`v ${other}-2`], [`v ${two}-2`])).not.toBeNull()
-    expect(likeness.inThisRun(`kill -9 27320; get ?sibling=${one}-1`)).toBe(`kill -9 11; get ?sibling=${two}-1`)
+  it('maps ids one-to-one', () => {
+    const matcher = new OutputMatcher()
+    expect(matcher.difference([one, one], [two, two])).toBeNull()
+    expect(matcher.difference([one], [other])).not.toBeNull()
+    expect(matcher.difference([other], [two])).not.toBeNull()
   })
 
-  it('distinguishes some fallbacks from none, but ignores their number', () => {
-    const likeness = new OutputMatcher()
-    expect(likeness.difference(['hinted=1, durable=2'], ['hinted=2, durable=2'])).toBeNull()
-    expect(likeness.difference(['hinted=1, durable=2'], ['hinted=0, durable=2'])).not.toBeNull()
-    expect(likeness.difference(['hinted=0, durable=2'], ['hinted=1, durable=2'])).not.toBeNull()
-  })
-
-  it('accepts siblings in any order', () => {
-    const list = (...texts: string[]): string => JSON.stringify({ siblings: texts.map((text) => ({ text })) })
-    expect(new OutputMatcher().difference([list('bread', 'milk')], [list('milk', 'bread')])).toBeNull()
-    expect(new OutputMatcher().difference([list('bread', 'milk')], [list('milk', 'milk')])).not.toBeNull()
+  it('skips lines at an ellipsis, but keeps their order', () => {
+    const expected = ['…', 'b', '…', 'd', '…']
+    expect(new OutputMatcher().difference(expected, ['a', 'b', 'c', 'd', 'e'])).toBeNull()
+    expect(new OutputMatcher().difference(expected, ['d', 'b'])).toContain('missing')
   })
 })

@@ -36,7 +36,6 @@ test.each([
   ['docs/operations/swarm.md', /(?:-t |`)quorate:(\d[\w.-]*\w)(?: \.|` \|)/g],
   ['scripts/deploy/helm/quorate/Chart.yaml', /^(?:version|appVersion): (.+)/gm],
   ['docs/operations/production.md', /quorate-(\S+)\.tgz/g],
-  ['README.md', /quorate-(\S+)\.tgz/g],
   ['docs/guides/installing.md', /quorate-(\S+)\.tgz/g],
 ])('%s has the version', (file, pattern) => {
   expect(new Set(found(file, pattern))).toEqual(new Set([version]))

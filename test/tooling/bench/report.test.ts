@@ -41,7 +41,15 @@ test('the manual gets no figure whose spread is over a third of it', () => {
   const results = [{ row: rowsNamed('resp-put-1')[0]!, sides: [own, sideOf('etcd', {}, {}, {})] }]
   expect(rowsTable(results, 'none')).toContain('| **50.0 ±40%** |')
   expect(withoutUnsteadyFigures(rowsTable(results, 'none'))).toContain('| `resp-put-1` | varies | 1,000 ±0% |')
-  expect(headlineTable(results, 'none')).toContain('| varies / 100 | 1,000 / 1,000 |')
+})
+
+test('the headline has the HTTP rows, with a range in place of an unsteady figure', () => {
+  const sides = [sideOf('Quorate', { p99Ms: 10 }, { p99Ms: 50 }, { p99Ms: 123 })]
+  const results = ['five-http-put', 'five-client'].flatMap(rowsNamed).map((row) => ({ row, sides }))
+  expect(headlineTable(results).split('\n').slice(2)).toEqual([
+    '| Writes, 1 in flight | 1,000 | 1 | 10–120 | 100 |',
+    '| Writes, 64 in flight | 1,000 | 1 | 10–120 | 100 |',
+  ])
 })
 
 test('a row in which an operation failed is marked', () => {
