@@ -36,17 +36,21 @@ export function updateCombiner(session: Session): Lead {
     const jobs = partsOf(waiting, () => true).map(({ job }) => job)
     if (jobs.length < 2) return
     const { call } = jobs[0] as Waiting
-    for (let retries = 0; ; retries++) {
-      const startedAt = clock.now()
-      const found = await read(session, call, { op: 'get', bucket, key, r, sloppy })
-      // The revisions of a key without a value cannot be predicted.
-      if (!isLinearizable(found) || found.values.length === 0) return
-      const ended = deferred<void>()
-      const { parts, leaver } = await runFunctions(jobs, found, ended.promise, valueBytesMax)
-      const verdict = await commit(session, parts, found).finally(ended.resolve)
-      if (leaver !== undefined) goAlone(leaver.job, leaver.run, verdict === 'committed')
-      if (verdict !== 'conflict') return
-      await afterConflict(call, `update of ${shownKey(bucket, key)}`, retries, clock.now() - startedAt)
+    const ended = deferred<void>()
+    try {
+      for (let retries = 0; ; retries++) {
+        const startedAt = clock.now()
+        const found = await read(session, call, { op: 'get', bucket, key, r, sloppy })
+        // The revisions of a key without a value cannot be predicted.
+        if (!isLinearizable(found) || found.values.length === 0) return
+        const { parts, leaver } = await runFunctions(jobs, found, ended.promise, valueBytesMax)
+        const verdict = await commit(session, parts, found)
+        if (leaver !== undefined) goAlone(leaver.job, leaver.run, verdict === 'committed')
+        if (verdict !== 'conflict') return
+        await afterConflict(call, `update of ${shownKey(bucket, key)}`, retries, clock.now() - startedAt)
+      }
+    } finally {
+      ended.resolve()
     }
   }
 }

@@ -20,6 +20,8 @@ export const COMBINED_WRITES_MAX = 256
 export const COMBINED_UPDATE_BYTES_MAX: number = 32 << 10
 /** A value that expires sooner may be gone before the next call, which must then not see it. */
 const LIFE_MS_MIN = 1000
+/** A combined write is retried until its last call's deadline, so the deadlines may differ only by this share of a timeout. */
+const DEADLINE_GAP_SHARE = 1 / 10
 
 /** A call in a group, with the write that it would send alone. */
 export interface Part {
@@ -108,8 +110,7 @@ async function combineChanges(session: Session, jobs: Iterable<Waiting>, mode: '
     sendChanges(session, call, { ...combined(parts, mode), content }),
   )
   if (result === null) return
-  // A context must not cover what later calls have added.
-  for (const part of parts) part.job.resolve(part === parts.at(-1) ? result : { ...result, context: null })
+  for (const { job } of parts) job.resolve(result)
 }
 
 /** Returns null after a refusal that may be due to one of the calls. */
@@ -120,17 +121,18 @@ async function sendChanges(session: Session, call: Call, operation: Operation): 
     return await change(session, call, update)
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
-    if (error.code === 'collection-too-large')
-      return (await cancel(session, call, update)) === 'cancelled' ? null : await change(session, call, update)
-    const refusesEveryCopy = (error.status === 400 || error.status === 413) && !refusesExpiry(error)
-    if (refusesEveryCopy) return null
-    throw error
+    const isFull = error.code === 'collection-too-large'
+    const isInvalid = (error.status === 400 || error.status === 413) && !refusesExpiry(error)
+    if (!isFull && !isInvalid) throw error
+    const mayApplyAnotherCopy = isFull || call.isInDoubt
+    if (!mayApplyAnotherCopy || (await cancel(session, call, update)) === 'cancelled') return null
+    return await change(session, call, update)
   } finally {
     end()
   }
 }
 
-/** Another copy of a refused update may find room. So an update that changes nothing uses up its idempotency key. */
+/** Keeps all copies of an update from applying, with one that changes nothing and uses up their idempotency key. */
 async function cancel(session: Session, call: Call, update: Operation): Promise<'cancelled' | 'too-late'> {
   const content = updateContent({ remove: [] })
   try {
@@ -143,19 +145,24 @@ async function cancel(session: Session, call: Call, update: Operation): Promise<
   }
 }
 
-/** Takes jobs from the head for as long as they have the same options and a similar timeout, and `take` agrees. */
+/** Takes jobs from the head for as long as they have the same options and a similar deadline, and `take` agrees. */
 export function partsOf(jobs: Iterable<Waiting>, take: (operation: Operation) => boolean): Part[] {
   const parts: Part[] = []
-  let firstKind: string | undefined
+  let firstOptions: string | undefined
   for (const job of jobs) {
     const operation = job.combinable?.operation
     if (operation === undefined || expiresSoon(operation)) break
-    const kind = `${Math.clz32(job.call.timeoutMs)} ${optionsOf(operation)}`
-    firstKind ??= kind
-    if (kind !== firstKind || parts.length === COMBINED_WRITES_MAX || !take(operation)) break
+    const options = optionsOf(operation)
+    firstOptions ??= options
+    if (options !== firstOptions || areDeadlinesApart(parts[0]?.job.call ?? job.call, job.call)) break
+    if (parts.length === COMBINED_WRITES_MAX || !take(operation)) break
     parts.push({ job, operation })
   }
   return parts
+}
+
+function areDeadlinesApart(one: Call, other: Call): boolean {
+  return Math.abs(one.deadline - other.deadline) > DEADLINE_GAP_SHARE * Math.min(one.timeoutMs, other.timeoutMs)
 }
 
 function expiresSoon({ ttlMs, expiresAtMs = Infinity }: Operation): boolean {

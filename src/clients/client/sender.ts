@@ -179,7 +179,8 @@ class NodeQueue {
       if (result === 'alone') {
         pending.isAlone = true
         // A batch of several may have been refused for its size.
-        pending.needsBatch = members.length > 1 && pending.operation.isExpiryKept === true
+        const { isExpiryKept, combines } = pending.operation
+        pending.needsBatch = members.length > 1 && (isExpiryKept === true || combines !== undefined)
       } else if (sendsModes && isModeUnknown(result)) this.#endpoint.modelessUntil = clock.now() + UNSUPPORTED_MS
       else return this.#answer(pending, result)
       pending.call.isWriting = false

@@ -429,6 +429,20 @@ describe('calls on a busy key', () => {
     expect(await Promise.all(values)).toEqual([1, 102, 103, 104, 105])
   })
 
+  test('are not overtaken by a read while they run again', async () => {
+    const { proxy, together, alone } = await startBusy('atomic')
+    const read = Promise.withResolvers<unknown>()
+    proxy.deliver = async (forward) => {
+      if (proxy.sent.length !== 2) return forward()
+      await alone.increment('k', 100)
+      read.resolve(together.get('k'))
+      return forward()
+    }
+    const add = (value: unknown): number => Number(value ?? 0) + 1
+    await Promise.all([add, add, () => read.promise].map((change) => together.update('k', change)))
+    expect(await read.promise).toBe(102)
+  })
+
   test.for(['before', 'after'])('apply once if a refused copy finds room %s its cancellation', async (when) => {
     const { proxy, together, alone } = await startBusy('sets')
     let late = async (): Promise<unknown> => null
@@ -443,10 +457,30 @@ describe('calls on a busy key', () => {
     expect(await alone.get('k')).toEqual(['a', 'c'])
   })
 
-  test('get no context that covers a later call', async () => {
+  test('each get a context with which to undo their change', async () => {
     const { together } = await startBusy('sets')
-    const results = await Promise.all(times(3, () => together.add('k', ['a'])))
-    expect(results.map(({ context }) => context !== null)).toEqual([true, false, true])
+    const results = await Promise.all(['a', 'b', 'c'].map((name) => together.add('k', [name])))
+    await together.remove('k', ['b'], { context: results[1]!.context! })
+    expect(await together.get('k')).toEqual(['a', 'c'])
+  })
+
+  test('apply once if their answer is lost and the retry is refused', async () => {
+    const { proxy, together, alone } = await startBusy('sets')
+    proxy.deliver = async (forward) => {
+      if (proxy.sent.length === 3) return refusal(400, 'bad-body')
+      if (proxy.sent.length !== 2) return forward()
+      await forward()
+      await alone.remove('k', ['b'])
+      throw new Error('lost')
+    }
+    await Promise.all(['a', 'b', 'c'].map((name) => together.add('k', [name])))
+    expect(await alone.get('k')).toEqual(['a', 'c'])
+  })
+
+  test('are not combined if their deadlines are far apart', async () => {
+    const { proxy, together } = await startBusy('atomic')
+    await Promise.all((['20s', '20s', '30s'] as const).map((timeout) => together.increment('k', 1, { timeout })))
+    expect(proxy.sent).toHaveLength(3)
   })
 
   test.for([
