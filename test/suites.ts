@@ -17,6 +17,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/system/release/**/*.test.ts',
   'test/clients/adapters/{bucket-creation,keyv,session,unstorage}.test.ts',
   'test/tooling/bench/requests.test.ts',
+  'test/partitions/processes.test.ts',
   'test/system/examples.test.ts',
   'test/server/resp/{clients,cluster,collections,differential,first-use,flush,flush-cache,large-values,libraries,scripts,security,several-keys,small-heap,together.property}.test.ts',
   'test/tooling/deploy/{image,monitoring,nginx}.test.ts',
@@ -31,6 +32,7 @@ export const LONG_SUITES: readonly string[] = [
   // Fuzzing, and runs of many seeds.
   'test/system/fuzz/{engine,http}.test.ts',
   'test/simulator/{command-line,crash-points,seeds}.test.ts',
+  'test/partitions/command-line.test.ts',
   'test/simulator/merge/command-line.test.ts',
   'test/tooling/mutants/run.test.ts',
   'test/tooling/explore/command-line.test.ts',
@@ -48,7 +50,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/system/scenarios/cluster/{full-replica,handover,hints,one-write,pending-replacements,raised-w,reachability,reread,reads-while-primaries-move}.test.ts',
   'test/system/scenarios/cluster/{reserved-mode,settings,slow-members,tombstones,touch,watched-repairs}.test.ts',
   'test/system/scenarios/cluster/{snapshot-callers,transaction-contention,transaction-reads,transactions}.test.ts',
-  'test/simulator/{faults,followers,partitions,shrink,values-on-disk}.test.ts',
+  'test/simulator/{faults,followers,shrink,values-on-disk}.test.ts',
   'test/simulator/merge/merge-client.test.ts',
   'test/core/causality/naive-model.test.ts',
   'test/dynamo/coordinator/fast-path.property.test.ts',
@@ -80,6 +82,7 @@ export const SHARING_SUITES: readonly string[] = [
 
 /** Folders in which only the quick files share a process. The long ones start real nodes. */
 export const QUICK_SHARING_SUITES: readonly string[] = [
+  'test/partitions/*.test.ts',
   'test/server/resp/**/*.test.ts',
   'test/tooling/{bench,mutants,torture}/**/*.test.ts',
   'test/tools/{cli,transfer}/**/*.test.ts',

@@ -469,6 +469,13 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'hinted-handoff-off',
+    guarantee: 'G5',
+    edits: [
+      edit('server/node/repair-scheduler.ts', 'if (switches.current.handoff) background', 'if (false) background'),
+    ],
+  },
+  {
     name: 'anti-entropy-off',
     guarantee: 'G5',
     edits: [edit('server/node/repair-scheduler.ts', 'if (mayRun) await this.#roundWithAll()', '')],

@@ -9,7 +9,7 @@ import { planOf } from '../../src/simulator/full-plan.ts'
 import { operatorPlanOf } from '../../src/simulator/operator/plan.ts'
 import { transactionPlanOf } from '../../src/simulator/transactions/plan.ts'
 import type { Workload } from '../../src/simulator/workloads.ts'
-import { seedPool, type SeedTask } from '../seed-worker.ts'
+import { type Attempt, attemptPool } from './attempt.ts'
 import { type Mutant, mutantEnvironment } from './mutant.ts'
 
 const SEED_MS_MAX = 300_000
@@ -34,7 +34,9 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 export interface SearchOptions {
   /** The seeds to try, in this order. */
   readonly seeds: readonly number[]
-  readonly passesUnmutated: (task: SeedTask) => Promise<boolean>
+  /** Searches the schedules of this partition property instead of the seeds of a workload. */
+  readonly property?: string | undefined
+  readonly passesUnmutated: (task: Attempt) => Promise<boolean>
   readonly onVerdict: (verdict: Verdict) => void
 }
 
@@ -62,12 +64,13 @@ export class Search {
   constructor(mutant: Mutant, options: SearchOptions) {
     this.#mutant = mutant
     this.#options = options
+    const { seeds, property } = options
     this.#broken = mutant.guarantee.split(', ')
     this.#workload = mutant.workload ?? this.#broken.map((one) => WORKLOADS[one]).find(Boolean) ?? 'ordinary'
     const { needs = () => true } = mutant
-    this.#seeds = options.seeds
-      .values()
-      .filter((seed) => this.#broken.some((one) => isChecked(one, seed)) && needs(PLANS[this.#workload](seed)))
+    const mayCatch = (seed: number): boolean =>
+      this.#broken.some((one) => isChecked(one, seed)) && needs(PLANS[this.#workload](seed))
+    this.#seeds = property === undefined ? seeds.values().filter(mayCatch) : seeds.values()
   }
 
   /** Tries seeds in a new worker until there is a verdict or no seed is left. Concurrent calls share the seeds. */
@@ -83,13 +86,13 @@ export class Search {
   }
 
   async #trySeeds(): Promise<void> {
-    await using pool = seedPool({ jobs: 1, env: mutantEnvironment(this.#mutant) })
+    await using pool = attemptPool({ jobs: 1, env: mutantEnvironment(this.#mutant) })
     const [stopAt = ''] = this.#broken
     for (const seed of this.#seeds) {
-      const task = { seed, workload: this.#workload }
+      const task = { seed, workload: this.#workload, property: this.#options.property }
       const hang = setTimeout(() => this.#decide(null, `NOT RUN: seed ${seed} hangs`), SEED_MS_MAX)
-      const { result } = await pool.run({ ...task, stopAt }, this.#decided.signal).finally(() => clearTimeout(hang))
-      const violation = result.violations.find(({ guarantee }) => this.#broken.includes(guarantee))
+      const result = await pool.run({ ...task, stopAt }, this.#decided.signal).finally(() => clearTimeout(hang))
+      const violation = result.violations.find(({ guarantee }) => this.#catches(guarantee))
       this.#tried++
       this.#simulatedMs += violation?.at ?? result.simulatedMs
       if (violation === undefined) {
@@ -102,6 +105,11 @@ export class Search {
     }
   }
 
+  /** A partition property fails on any violation. An unexpected crash may only show that the mutant is malformed. */
+  #catches(guarantee: string): boolean {
+    return this.#broken.includes(guarantee) || (this.#options.property !== undefined && guarantee !== 'crash')
+  }
+
   /** A search can take minutes, so each remark is also printed at once. */
   #remark(text: string): void {
     if (!this.#remarks.has(text)) console.error(`${this.#mutant.name}: ${text}`)
@@ -112,7 +120,7 @@ export class Search {
     if (this.#decided.signal.aborted) return
     this.#decided.abort()
     const simulatedMinutes = this.#simulatedMs / 60_000
-    const effort = `${this.#workload} seeds tried: ${this.#tried}, simulated minutes: ${simulatedMinutes.toFixed(1)}`
+    const effort = `${this.#options.property ?? this.#workload} seeds tried: ${this.#tried}, simulated minutes: ${simulatedMinutes.toFixed(1)}`
     this.#options.onVerdict({ seed, simulatedMinutes, text: [outcome, effort, ...this.#remarks].join('; ') })
   }
 }

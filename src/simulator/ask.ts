@@ -14,7 +14,7 @@ export type Request<T> = (front: FrontEnd, node: QuorateNode) => Promise<T>
  * `limitMs`, which may be `Infinity`.
  */
 export function ask<T>(
-  { cluster }: World,
+  { cluster }: Pick<World, 'cluster'>,
   host: Host | undefined,
   limitMs: number,
   request: Request<T>,

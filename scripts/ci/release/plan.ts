@@ -35,6 +35,7 @@ interface SuiteGroup {
 const SUITE_GROUPS: readonly SuiteGroup[] = [
   { name: 'seeds', minutes: 10, pattern: 'test/simulator/seeds.test.ts' },
   { name: 'simulator', minutes: 11, pattern: 'test/simulator/**/*.test.ts' },
+  { name: 'partitions', minutes: 8, pattern: 'test/partitions/*.test.ts' },
   { name: 'disk-faults', minutes: 11, pattern: 'test/dynamo/storage/{every-disk-fault,crash-in-corruption}.test.ts' },
   { name: 'engine', minutes: 8, pattern: 'test/{core,dynamo,extensions,support}/**/*.test.ts' },
   { name: 'scenarios-a-l', minutes: 8, pattern: 'test/system/scenarios/**/[a-l]*.test.ts' },
@@ -111,7 +112,14 @@ export function releaseSteps(seed: number): Step[] {
     phase: 'suites',
     load: 1,
   }
-  const suitesAndMutants = [...suiteSteps(), ...mutantSteps(), ...explorerSteps()].sort(
+  const partitionMutants: Step = {
+    name: 'partition-mutants',
+    command: [...NODE, 'scripts/mutants/run.ts', '--partitions', '--jobs', '1'],
+    deadlineMs: deadlineMsFor(10),
+    phase: 'suites',
+    load: 1,
+  }
+  const suitesAndMutants = [...suiteSteps(), ...mutantSteps(), partitionMutants, ...explorerSteps()].sort(
     (a, b) => b.deadlineMs - a.deadlineMs,
   )
   return [checks, installers, runtimes, ...suitesAndMutants, ...tortureSteps(seed)]

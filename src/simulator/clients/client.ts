@@ -63,19 +63,24 @@ export class Client {
     }
   }
 
-  /** Performs one operation for a scripted scenario. */
-  async perform(kind: 'put' | 'get' | 'delete' | 'burst' | 'retry', bucket: PlannedBucket, key: string): Promise<void> {
+  /** Performs one operation for a scripted scenario. Without a `coordinator`, the client chooses one. */
+  async perform(
+    kind: 'put' | 'get' | 'delete' | 'burst' | 'retry',
+    bucket: PlannedBucket,
+    key: string,
+    coordinator?: Host,
+  ): Promise<void> {
     switch (kind) {
       case 'put':
-        return this.#put(bucket, key)
+        return this.#put(bucket, key, coordinator)
       case 'get':
-        return this.#get(bucket, key)
+        return this.#get(bucket, key, coordinator)
       case 'delete':
-        return this.#delete(bucket, key)
+        return this.#delete(bucket, key, coordinator)
       case 'burst':
-        return this.#burst(bucket, key)
+        return this.#burst(bucket, key, coordinator)
       case 'retry':
-        return this.#retry()
+        return this.#retry(coordinator)
     }
   }
 
@@ -129,7 +134,7 @@ export class Client {
 
   // ── operations ───────────────────────────────────────────────────────────────────────────────────────────────────
 
-  async #put(bucket: PlannedBucket, name: string): Promise<void> {
+  async #put(bucket: PlannedBucket, name: string, coordinator?: Host): Promise<void> {
     const key = this.#world.history.of(bucket.name, name)
     const context = this.#memory.contextToWriteOn(key, this.#random)
     const ttlMs = this.#lifetimeMs(0.12)
@@ -140,7 +145,7 @@ export class Client {
       ...(representation && { returnRepresentation: true }),
     })
     const isWatched = this.#random.chance(WATCHED_RATE)
-    await Promise.all([this.#send(request), isWatched && this.#watch(key)])
+    await Promise.all([this.#send(request, coordinator), isWatched && this.#watch(key)])
   }
 
   /** Reads while a write is in progress. Whatever this read shows, later strict reads must show too. */
@@ -214,13 +219,13 @@ export class Client {
     if (through && !request.key.quiet) await this.#requests.put(request, through)
   }
 
-  async #get(bucket: PlannedBucket, name: string): Promise<void> {
+  async #get(bucket: PlannedBucket, name: string, coordinator?: Host): Promise<void> {
     // Favor keys with retryable writes, because reads before and after a retry are the most revealing.
     const repeated = this.#repeatable.length > 0 && this.#random.chance(0.12)
     const key = repeated ? this.#random.pick(this.#repeatable).key : this.#world.history.of(bucket.name, name)
     const carries = this.#strategy === 'session' || this.#random.chance(0.25)
     const context = carries ? this.#memory.contextOf(key) : null
-    const through = this.#coordinator()
+    const through = coordinator ?? this.#coordinator()
     if (!through || key.quiet) return
     await this.#requests.get(key, { ...this.#options(key), ...(context && { context }) }, through)
     if (this.#random.chance(WITNESS_RATE) && !key.quiet) await this.#witness(key, through)
@@ -299,9 +304,9 @@ export class Client {
     await wait(cluster.time, random.exponential(plan.meanThinkMs))
   }
 
-  async #delete(bucket: PlannedBucket, name: string): Promise<void> {
+  async #delete(bucket: PlannedBucket, name: string, coordinator?: Host): Promise<void> {
     const key = this.#world.history.of(bucket.name, name)
-    const through = this.#coordinator()
+    const through = coordinator ?? this.#coordinator()
     if (!through || key.quiet) return
     const context = this.#memory.contextToWriteOn(key, this.#random)
     await this.#requests.delete(key, { ...this.#options(key), ...(context && { context }) }, through)
@@ -380,7 +385,7 @@ export class Client {
   }
 
   /** Sends one idempotent put through several coordinators at once. */
-  async #burst(bucket: PlannedBucket, name: string): Promise<void> {
+  async #burst(bucket: PlannedBucket, name: string, coordinator?: Host): Promise<void> {
     const { cluster } = this.#world
     // On a private key, no other write supersedes the value. It stays live or expires, and must not reappear after
     // expiry.
@@ -394,6 +399,7 @@ export class Client {
       ...(ttlMs !== undefined && { ttlMs }),
     })
     const through = this.#random.shuffle(cluster.serving).slice(0, this.#random.integer(1, 6))
+    if (coordinator && !through.includes(coordinator)) through[0] = coordinator
     tally(this.#world.operations, 'burst with one idempotency key')
     if (this.#repeatable.length < 20) this.#repeatable.push(request)
     await Promise.all(through.map((host) => this.#send(request, host)))
@@ -403,11 +409,11 @@ export class Client {
    * Retries an idempotent put, even if its value has since been superseded or has expired. Often reads before and
    * after.
    */
-  async #retry(): Promise<void> {
+  async #retry(coordinator?: Host): Promise<void> {
     if (this.#repeatable.length === 0) return
     const expired = this.#expired
     const request = this.#random.pick(expired.length > 0 && this.#random.chance(0.5) ? expired : this.#repeatable)
-    await this.#resend(request, this.#random.chance(0.5))
+    await this.#resend(request, this.#random.chance(0.5), coordinator)
   }
 
   /** A value that expired a while ago has been purged, and a retry must not bring it back. */
@@ -416,7 +422,7 @@ export class Client {
     return this.#repeatable.filter(({ write }) => write.ttlMs !== null && write.startedAt + write.ttlMs < now)
   }
 
-  async #resend(request: PutRequest, polls: boolean): Promise<void> {
+  async #resend(request: PutRequest, polls: boolean, coordinator?: Host): Promise<void> {
     const poll = async (): Promise<void> => {
       const through = this.#coordinator()
       if (polls && through && !request.key.quiet)
@@ -424,7 +430,7 @@ export class Client {
     }
     await poll()
     tally(this.#world.operations, 'retry with its idempotency key')
-    await this.#send(request)
+    await this.#send(request, coordinator)
     await poll()
   }
 

@@ -4,11 +4,16 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { MUTANTS } from '../../../scripts/mutants/list.ts'
 import { MEMBERSHIP_MUTANTS } from '../../../scripts/mutants/membership.ts'
+import { PARTITION_MUTANTS } from '../../../scripts/mutants/partitions.ts'
 import { shareOf } from '../../../scripts/mutants/selection.ts'
 
 test.each([...MUTANTS, ...MEMBERSHIP_MUTANTS])('$name still fits the sources', ({ edits }) => {
   for (const { file, find } of edits)
     expect(readFileSync(file, 'utf8').split(find).length - 1, `${file}: ${find}`).toBe(1)
+})
+
+test('the mutants that the partition properties must catch exist', () => {
+  expect(MUTANTS.map(({ name }) => name)).toEqual(expect.arrayContaining([...PARTITION_MUTANTS]))
 })
 
 test('twenty seeds cover every mutant once, and none has an empty share', () => {

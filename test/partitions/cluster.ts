@@ -1,0 +1,35 @@
+// What a schedule needs of a cluster. `simulated.ts` and `real.ts` implement it.
+
+import type { Model } from './model.ts'
+
+export interface Machines {
+  /** Cuts exactly the links that are cut in the model. */
+  setLinks(model: Model): Promise<void>
+  crash(node: string, how: 'kill' | 'power-cut'): Promise<void>
+  /** Resolves once the node serves. */
+  restart(node: string): Promise<void>
+  /** The members to which the node has a working link, and the node itself. */
+  reachedBy(node: string): Promise<readonly string[]>
+  sleep(milliseconds: number): Promise<void>
+}
+
+export interface Found {
+  /** The siblings. There are none if the key was not found. */
+  readonly values: readonly string[]
+  readonly context: string | undefined
+}
+
+/** One key of a bucket that has the schedule's settings. A request that fails resolves with null or false. */
+export interface Cluster extends Machines {
+  readonly primaries: readonly string[]
+  get(through: string, r?: 'all'): Promise<Found | null>
+  /** Resolves with the id of the new version. */
+  put(through: string, value: string, context?: string): Promise<string | null>
+  delete(through: string, context?: string): Promise<boolean>
+  /** Adds 1, and resolves with the sum. */
+  increment(through: string): Promise<number | null>
+  /** The ids of the versions in the node's own copy. Unlike a read, this repairs nothing. */
+  versionsOn(node: string): Promise<readonly string[]>
+  hintsOn(node: string): Promise<number>
+  loseCopy(node: string): Promise<boolean>
+}

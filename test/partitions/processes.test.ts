@@ -1,0 +1,49 @@
+// Plays one schedule of each property against five real processes, and judges it with the same check as in the simulator.
+
+import fc from 'fast-check'
+import { afterAll, expect, test } from 'vitest'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
+import { writesOnBothSides } from './model.ts'
+import { PROPERTIES, type Property } from './properties.ts'
+import { RealCluster } from './real.ts'
+import { formatSchedule, type Schedule } from './schedule.ts'
+import { simulate } from './simulated.ts'
+import { Trial } from './trial.ts'
+
+/** A stall of a busy machine must not look like a fault that the schedule does not have. */
+const ARGS = '--heartbeat-ms 1000 --failure-timeout-ms 4000 --anti-entropy-interval-ms 2000'.split(' ')
+
+let processes: TestCluster | undefined
+afterAll(() => processes?.stop())
+
+/** The first of the property's schedules that real processes can play, and that gives its check several cases. */
+async function scheduleFor(property: Property, cluster: TestCluster): Promise<Schedule> {
+  for (const schedule of fc.sample(property.schedules, 500)) {
+    if (!RealCluster.canPlay(schedule, cluster) || !writesOnBothSides(schedule)) continue
+    if ((await simulate(property, schedule)).judged >= 4) return schedule
+  }
+  throw new Error(`no schedule of ${property.name} suits real processes`)
+}
+
+for (const property of PROPERTIES) {
+  const { name, statement, check, expectsCounterexample } = property
+  if (!check || expectsCounterexample) continue
+
+  test(`${name}: ${statement}`, { timeout: 300_000 }, async () => {
+    processes ??= await startCluster({ nodes: 5, args: ARGS })
+    const schedule = await scheduleFor(property, processes)
+    const log: string[] = []
+    try {
+      const trial = new Trial(schedule, await RealCluster.prepare(processes, name, schedule), (line) => log.push(line))
+      await trial.play()
+      await check(trial)
+      expect(trial.judged).toBeGreaterThan(0)
+      await trial.heal()
+    } catch (cause) {
+      // The next test must not inherit the faults.
+      await processes.stop()
+      processes = undefined
+      throw new Error(`this schedule failed:\n${formatSchedule(schedule)}\n\n${log.join('\n')}`, { cause })
+    }
+  })
+}

@@ -1,0 +1,232 @@
+// What a Dynamo-style store promises under network partitions. Each property has a statement, the schedules for which
+// it holds, and a check that runs once a schedule has been played. In the schedules, a list has the values that a
+// setting may take, and `steps` has the weight of each kind of step.
+
+import { Schedules } from './generator.ts'
+import { REPAIRS, type Settings } from './schedule.ts'
+import type { Trial } from './trial.ts'
+
+export interface Property {
+  readonly name: string
+  readonly statement: string
+  readonly schedules: Schedules
+  /** Without a check of its own, a property uses the simulator's clients and all its checkers, which see into nodes. */
+  readonly check?: (trial: Trial) => void | Promise<void>
+  /** The property passes if some schedule fails the check. */
+  readonly expectsCounterexample?: boolean
+}
+
+const SPLITS = { split: 1, heal: 1 }
+const OUTAGES = { ...SPLITS, isolate: 1, kill: 1, 'power-cut': 1, restart: 4 }
+const ALL_FAULTS = { ...OUTAGES, heal: 6, restart: 6, cut: 2, wait: 2 }
+/** Each side of a split has two nodes, so it accepts every write. */
+const ALWAYS_WRITABLE = { sloppy: [true], w: [2, 1] }
+
+const quorumsOverlap = ({ n, r, w }: Settings): boolean => Number(r) + Number(w) > n
+
+function readsSeeAcknowledgedWrites(trial: Trial): void {
+  for (const read of trial.reads)
+    for (const put of read.after) trial.expect(read.items.includes(put.item), `read ${read.name} sees put ${put.name}`)
+}
+
+async function replicasConverge(trial: Trial): Promise<void> {
+  await trial.heal()
+  await trial.expectOnAllReplicas(trial.acknowledged)
+}
+
+export const PROPERTIES: readonly Property[] = [
+  {
+    name: 'quorums',
+    statement: 'With R + W > N and no fallbacks, a read sees every acknowledged write',
+    schedules: new Schedules({
+      where: quorumsOverlap,
+      n: [3, 3, 3, 3, 2, 4],
+      r: [2, 2, 2, 1, 3],
+      w: [2, 2, 2, 1, 3],
+      // Repairs would soon hide a read that asks too few replicas.
+      repairs: [[], [], REPAIRS],
+      sloppy: [false],
+      steps: { put: 8, get: 16, ...ALL_FAULTS },
+      length: 20,
+      overlaps: 0.4,
+    }),
+    check: readsSeeAcknowledgedWrites,
+  },
+  {
+    name: 'stale-reads',
+    statement: 'With R + W ≤ N, some read misses an acknowledged write',
+    schedules: new Schedules({
+      where: (settings) => !quorumsOverlap(settings),
+      sloppy: [false],
+      steps: { put: 2, get: 6, ...SPLITS },
+      length: 6,
+    }),
+    check: readsSeeAcknowledgedWrites,
+    expectsCounterexample: true,
+  },
+  {
+    name: 'sloppy-quorums',
+    statement: 'Each side that has W nodes accepts sloppy writes, and no smaller side does',
+    schedules: new Schedules({ sloppy: [true], steps: { put: 10, ...OUTAGES } }),
+    check(trial) {
+      for (const { name, side, version } of trial.puts) {
+        if (side.length >= Number(trial.schedule.w)) trial.expect(version !== null, `put ${name} succeeds`)
+        else trial.expect(version === null, `put ${name} fails`)
+      }
+    },
+  },
+  {
+    name: 'siblings',
+    statement: 'Writes on the two sides become siblings, and a write with their context replaces them all',
+    schedules: new Schedules({ ...ALWAYS_WRITABLE, steps: { put: 5, get: 5, ...SPLITS } }),
+    async check(trial) {
+      await trial.healAndRepair()
+      const { values, context } = await trial.readAll()
+      const replaced = trial.puts.flatMap((put) => put.replaces)
+      for (const { value } of trial.puts) {
+        if (replaced.includes(value)) trial.expect(!values.includes(value), `[${value}] is replaced`)
+        else trial.expect(values.includes(value), `[${value}] is a sibling`)
+      }
+      await trial.cluster.put('node-1', 'merged', context)
+      trial.expect((await trial.readAll()).values.join() === 'merged', 'only the merged value is left')
+    },
+  },
+  {
+    name: 'read-repair',
+    statement: 'After healing, read repair alone brings together the replicas that a read asks',
+    schedules: new Schedules({ repairs: [['readRepair']], w: [1, 2], steps: { put: 8, ...OUTAGES }, length: 6 }),
+    async check(trial) {
+      await trial.heal()
+      await trial.readAll()
+      await trial.expectOnAllReplicas(trial.acknowledged)
+    },
+  },
+  {
+    name: 'hinted-handoff',
+    statement: 'After healing, hinted handoff alone brings every sloppy write to all its replicas',
+    schedules: new Schedules({
+      ...ALWAYS_WRITABLE,
+      repairs: [['handoff']],
+      steps: { put: 4, wait: 2, heal: 1 },
+      length: 6,
+      overlaps: 0.4,
+    }),
+    check: replicasConverge,
+  },
+  {
+    name: 'anti-entropy',
+    statement: 'After healing, anti-entropy alone brings the replicas together',
+    schedules: new Schedules({ repairs: [['antiEntropy']], w: [1, 2], steps: { put: 8, ...OUTAGES }, length: 6 }),
+    check: replicasConverge,
+  },
+  {
+    name: 'merkle-trees',
+    statement: 'Merkle trees restore a key that a replica has silently lost',
+    schedules: new Schedules({ ...ALWAYS_WRITABLE, steps: { put: 4, ...SPLITS }, length: 4 }),
+    async check(trial) {
+      if (trial.puts.length === 0) return
+      await trial.healAndRepair()
+      const [replica = ''] = trial.cluster.primaries
+      trial.expect(await trial.cluster.loseCopy(replica), `${replica} has a copy to lose`)
+      await trial.expectOnAllReplicas(trial.acknowledged)
+    },
+  },
+  {
+    name: 'deletes',
+    statement: 'What was deleted stays deleted, even if a replica missed the delete',
+    schedules: new Schedules({ r: [1, 2], w: [1, 2], steps: { put: 8, delete: 10, ...ALL_FAULTS }, overlaps: 0.4 }),
+    async check(trial) {
+      // This gives the nodes time to purge a tombstone too early.
+      await trial.cluster.sleep(3000)
+      await trial.healAndRepair()
+      const { values } = await trial.readAll()
+      for (const value of trial.deleted) trial.expect(!values.includes(value), `[${value}] stays deleted`)
+    },
+  },
+  {
+    name: 'durability',
+    statement: 'A power cut of all nodes loses no acknowledged write',
+    schedules: new Schedules({ w: [1, 2], steps: { put: 20, get: 4, ...ALL_FAULTS }, overlaps: 0.4 }),
+    async check(trial) {
+      await trial.cutAllPower()
+      await trial.healAndRepair()
+      const { items } = await trial.readAll()
+      for (const put of trial.acknowledged) trial.expect(items.includes(put.item), `put ${put.name} survives`)
+    },
+  },
+  {
+    name: 'atomic',
+    statement: 'In an atomic bucket, only the side with a majority of the replicas makes progress',
+    schedules: new Schedules({
+      conflict: ['atomic'],
+      r: ['quorum'],
+      w: ['quorum'],
+      sloppy: [false],
+      steps: { increment: 6, isolate: 1, ...SPLITS },
+      length: 8,
+    }),
+    check(trial) {
+      let latest = 0
+      for (const { name, side, sum } of trial.increments) {
+        const hasMajority = trial.primariesIn(side) > trial.schedule.n / 2
+        if (hasMajority) trial.expect(sum !== null && sum > latest, `increment ${name} counts beyond ${latest}`)
+        else trial.expect(sum === null, `increment ${name} fails`)
+        latest = sum ?? latest
+      }
+    },
+  },
+  {
+    name: 'counters',
+    statement: 'Each side that has a replica of a counter keeps counting, and the sides add up',
+    schedules: new Schedules({ conflict: ['counter'], sloppy: [true], steps: { increment: 6, ...SPLITS }, length: 8 }),
+    async check(trial) {
+      const counted = trial.increments.filter(({ side }) => trial.primariesIn(side) > 0)
+      for (const { name, sum } of counted) trial.expect(sum !== null, `increment ${name} succeeds`)
+      await trial.healAndRepair()
+      const [total = '{"value":0}'] = (await trial.readAll()).values
+      trial.expect(total.trim() === `{"value":${counted.length}}`, `the sum is ${counted.length}`)
+    },
+  },
+  {
+    name: 'monotonic-reads',
+    statement: 'A strict read leaves what it returns on a quorum, so no later strict read goes back',
+    schedules: new Schedules({
+      nodes: [4],
+      n: [3],
+      r: [2],
+      w: [2],
+      repairs: [['readRepair']],
+      steps: { put: 3, get: 6, split: 1, heal: 3 },
+      length: 40,
+      overlaps: 0.5,
+    }),
+  },
+  {
+    name: 'failed-writes',
+    statement: 'A write that is reported as not applied never appears',
+    schedules: new Schedules({
+      nodes: [4],
+      n: [1, 2],
+      sloppy: [false],
+      steps: { put: 8, get: 2, cut: 6, split: 1, heal: 3 },
+      length: 40,
+      overlaps: 0.8,
+    }),
+  },
+  {
+    name: 'guarantees',
+    statement: 'With any settings, no schedule breaks a guarantee that the simulator checks',
+    schedules: new Schedules({
+      nodes: [3, 4, 4, 4, 5, 5, 5, 7],
+      n: [3, 3, 3, 1, 2, 4, 5],
+      r: ['quorum', 'quorum', 1, 2, 'one', 'all'],
+      w: ['quorum', 'quorum', 1, 2, 'one', 'all'],
+      conflict: ['siblings', 'lww'],
+      repairs: [REPAIRS, REPAIRS, ...REPAIRS.map((off) => REPAIRS.filter((repair) => repair !== off))],
+      steps: { put: 12, get: 18, delete: 5, burst: 5, retry: 5, ...ALL_FAULTS, split: 2 },
+      length: 60,
+      keys: ['k0', 'k1'],
+      overlaps: 0.4,
+    }),
+  },
+]
