@@ -48,7 +48,7 @@ export const LONG_SUITES: readonly string[] = [
   // Other files that take more than about six seconds on two slow cores. The core's property tests stay quick.
   'test/system/scenarios/cluster/{actors,atomic,commands,event-ids,event-log,expired-removals,first-writes,formation}.test.ts',
   'test/system/scenarios/cluster/{full-replica,handover,hints,one-write,pending-replacements,raised-w,reachability,reread,reads-while-primaries-move}.test.ts',
-  'test/system/scenarios/cluster/{reserved-mode,settings,slow-members,tombstones,touch,watched-repairs}.test.ts',
+  'test/system/scenarios/cluster/{reserved-mode,settings,silent-members,slow-members,tombstones,touch,watched-repairs}.test.ts',
   'test/system/scenarios/cluster/{snapshot-callers,transaction-contention,transaction-reads,transactions}.test.ts',
   'test/simulator/{faults,followers,shrink,values-on-disk}.test.ts',
   'test/simulator/merge/merge-client.test.ts',

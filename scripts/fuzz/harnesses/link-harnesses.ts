@@ -104,6 +104,7 @@ function meet(bytes: Buffer, greets: boolean): Met {
   const link = new PeerLink(environment, connection, 'acceptor', null, hello('me', 1), 'open', {
     onOpen: () => {},
     onRefused: () => {},
+    onSilenceChanged: () => {},
     onClosed: (_link, reason) => (closed = reason),
   })
   if (greets) connection.onData(greeting)

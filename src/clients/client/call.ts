@@ -191,7 +191,7 @@ export class Call {
   }
 }
 
-const NO_RESPONSE: Failure = {
+export const NO_RESPONSE: Failure = {
   ok: false,
   code: 'timeout',
   message: 'no response yet',

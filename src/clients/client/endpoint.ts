@@ -12,6 +12,7 @@ import type { HttpRequest, HttpResponse } from './http.ts'
 import { NodeClock } from './node-clock.ts'
 import type { Failure } from './operations.ts'
 import { Pace } from './pace.ts'
+import { Silence } from './silence.ts'
 import { clock } from './time.ts'
 import type { Transport } from './transport.ts'
 import type { ClientOptions } from './types.ts'
@@ -45,6 +46,7 @@ export class Endpoint {
   unanswered = 0
   readonly clock: NodeClock = new NodeClock()
   readonly pace: Pace = new Pace()
+  readonly silence: Silence
   readonly #transport: Transport
   readonly #authorization: string | null
   readonly #needsProbe: boolean
@@ -53,13 +55,18 @@ export class Endpoint {
   #failures = 0
   #openUntil = 0
 
-  /** A certificate for one of `otherHosts` is accepted here too, unless a dispatcher decides that. */
+  /**
+   * A certificate for one of `otherHosts` is accepted here too, unless a dispatcher decides that. `probe` is that of
+   * `Silence`.
+   */
   constructor(
     url: string,
     isSeed: boolean,
     { token, ca, tlsName, dispatcher, discover = true }: ClientOptions,
     otherHosts: readonly string[] = [],
+    probe: (endpoint: Endpoint) => Promise<number> | null = () => null,
   ) {
+    this.silence = new Silence(() => probe(this))
     this.url = url
     this.isSeed = isSeed
     this.#authorization = token === undefined ? null : `Bearer ${token}`
@@ -94,9 +101,16 @@ export class Endpoint {
     const authorization = request.isAnonymous === true ? null : this.#authorization
     const sent = authorization === null ? request : { ...request, headers: { authorization, ...request.headers } }
     const sentAt = clock.now()
+    // A request with a signal, such as a long poll, is meant to take long. Nor does one probe call for another.
+    const isWatched = signal === undefined && request.path !== '/healthz'
+    if (isWatched) this.silence.expect(sentAt)
     const response = await this.#transport.exchange(sent, timeoutMs, signal)
+    const now = clock.now()
+    if (isWatched) this.silence.settle()
     if (!response.ok) return response
-    this.#answeredAt = clock.now()
+    if (signal === undefined) this.silence.sample(now - sentAt)
+    this.silence.hear(now)
+    this.#answeredAt = now
     this.clock.noteDate(response.headers['date'], sentAt)
     return response
   }

@@ -1,7 +1,7 @@
 // Runs the attempts of one request: each usable address once, then a backoff, then all of them again, until the call's
 // deadline leaves no room for more.
 
-import type { Call } from './call.ts'
+import { type Call, NO_RESPONSE } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import type { Failure } from './operations.ts'
 import { clock } from './time.ts'
@@ -24,6 +24,8 @@ const MARGIN_MS = 10
 export interface Attempts<T> {
   readonly route: Route | null
   readonly isWrite: boolean
+  /** Whether a second attempt may start while the first waits for a silent address (`hedges.ts`). */
+  readonly isHedged?: boolean
   send(endpoint: Endpoint, timeoutMs: number): Promise<T | Failure>
   /**
    * Overrides what follows a failure. `again` repeats at once, after the request was changed; `later` repeats after a
@@ -41,6 +43,7 @@ export async function withRetries<T extends { readonly ok: true }>(
   let waits = 0
   let retryAfterMs = 0
   let attemptMsMax = ATTEMPT_MS_MAX
+  let overtaken: Promise<T> | null = null
   for (;;) {
     call.throwIfStopped()
     const now = clock.now()
@@ -56,7 +59,16 @@ export async function withRetries<T extends { readonly ok: true }>(
     const isOnlyAddress = topology.endpoints.length === 1
     const shareMs = isOnlyAddress ? leftMs : Math.min(attemptMsMax, Math.max(ATTEMPT_MS_MIN, call.timeoutMs / 3))
     call.waitingFor = endpoint
-    const result = await attempts.send(endpoint, Math.max(1, Math.ceil(Math.min(leftMs, shareMs))))
+    const sent = attempts.send(endpoint, Math.max(1, Math.ceil(Math.min(leftMs, shareMs))))
+    const answer: Promise<T | Failure> = overtaken === null ? sent : Promise.race([overtaken, sent])
+    const result = await (attempts.isHedged === true && !isOnlyAddress
+      ? topology.hedges.unlessSilent(endpoint, answer, () => topology.hasOther(endpoint, tried))
+      : answer)
+    if (result === null) {
+      call.record(endpoint, NO_RESPONSE)
+      overtaken = successOf(endpoint, answer)
+      continue
+    }
     call.isWriting = false
     if (!result.ok && result.code === 'timeout' && leftMs <= shareMs) {
       if (leftMs >= SILENCE_MS_MIN && !isOnlyAddress) endpoint.failed(result)
@@ -85,6 +97,18 @@ export async function withRetries<T extends { readonly ok: true }>(
       retryAfterMs = Math.max(retryAfterMs, result.retryAfterMs ?? 0)
     }
   }
+}
+
+/** Resolves only if an attempt that was hedged succeeds after all. Its failure still opens the breaker. */
+function successOf<T extends { readonly ok: true }>(endpoint: Endpoint, attempt: Promise<T | Failure>): Promise<T> {
+  return new Promise((resolve) => {
+    const take = (result: T | Failure): void => {
+      if (result.ok) resolve(result)
+      else if (result.fault === 'node' || result.fault === 'busy') endpoint.failed(result)
+    }
+    // The later attempt reports whatever is wrong with the request itself.
+    attempt.then(take, () => {})
+  })
 }
 
 /** The result of an attempt that was withdrawn from a node's queue. */

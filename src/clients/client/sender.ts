@@ -87,6 +87,9 @@ class NodeQueue {
   constructor(endpoint: Endpoint, onLate: (endpoint: Endpoint) => void) {
     this.#onLate = onLate
     this.#endpoint = endpoint
+    endpoint.silence.listeners.add(() => {
+      for (const pending of this.#waiting.splice(0)) this.#answer(pending, NOT_SENT)
+    })
   }
 
   add(pending: Pending): void {
@@ -158,7 +161,8 @@ class NodeQueue {
   }
 
   async #send(members: readonly Pending[], canBatch: boolean): Promise<void> {
-    for (const { call, operation } of members) call.isWriting = operation.op !== 'get'
+    // The call of a hedged read may have gone on to its write.
+    for (const { call, operation } of members) if (operation.op !== 'get') call.isWriting = true
     const sentAt = clock.now()
     const sendsModes = sentAt >= this.#endpoint.modelessUntil
     const isBusy = members.length >= BUSY_BATCH
@@ -183,7 +187,7 @@ class NodeQueue {
         pending.needsBatch = members.length > 1 && (isExpiryKept === true || combines !== undefined)
       } else if (sendsModes && isModeUnknown(result)) this.#endpoint.modelessUntil = clock.now() + UNSUPPORTED_MS
       else return this.#answer(pending, result)
-      pending.call.isWriting = false
+      if (pending.operation.op !== 'get') pending.call.isWriting = false
       this.#waiting.push(pending)
     })
     this.#schedule()

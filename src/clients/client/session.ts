@@ -142,6 +142,7 @@ export class Session {
     const attempts: Attempts<Success> = {
       route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings) },
       isWrite: op !== 'get',
+      isHedged: op === 'get' && operation.leaseMs === undefined,
       send: (endpoint, timeoutMs) =>
         write?.needsSettings === true
           ? write.loadSettings(endpoint, timeoutMs).then((failure) => failure ?? send(endpoint, timeoutMs))
@@ -185,6 +186,7 @@ export class Session {
     return withRetries<JsonReply>(this.topology, call, {
       route: null,
       isWrite,
+      isHedged: !isWrite,
       async send(endpoint, timeoutMs) {
         call.isWriting = isWrite
         return jsonReplyOf(await endpoint.send(request(timeoutMs), timeoutMs))

@@ -7,9 +7,11 @@
 //
 // A slow address is used only when no other is left. The client's own measurements (`pace.ts`) find a stalled node or a
 // bad route to it, and the cluster's report finds a node that answers probes promptly but is slow to reach its peers.
+// A silent address (`silence.ts`) comes after the slow ones.
 
 import { Affinity } from './affinity.ts'
 import { Endpoint } from './endpoint.ts'
+import { Hedges } from './hedges.ts'
 import { jsonReplyOf } from './http.ts'
 import {
   type ClusterReport,
@@ -42,6 +44,7 @@ export interface Route {
 
 export class Topology {
   readonly seeds: readonly Endpoint[]
+  readonly hedges: Hedges = new Hedges()
   readonly #options: ClientOptions
   readonly discovers: boolean
   readonly #onNewCluster: () => void
@@ -68,7 +71,7 @@ export class Topology {
     this.#options = options
     this.discovers = options.discover ?? true
     this.#onNewCluster = onNewCluster
-    this.seeds = urls.map((url) => new Endpoint(url, true, options))
+    this.seeds = urls.map((url) => new Endpoint(url, true, options, [], this.#probeQuiet))
     this.#endpoints = this.seeds
   }
 
@@ -114,13 +117,23 @@ export class Topology {
   #any(tried: readonly Endpoint[], now: number): Endpoint | null {
     const usable = this.#endpoints.filter((endpoint) => this.#offers(endpoint, tried, now))
     const quick = usable.filter((endpoint) => !this.#passesOver(endpoint, now))
-    const best = quick.length > 0 ? quick : usable
+    const heard = quick.length > 0 ? quick : usable.filter(({ silence }) => !silence.isSilent)
+    const best = heard.length > 0 ? heard : usable
     return best[this.#turn++ % best.length] ?? null
   }
 
-  /** Whether the address is slow. Asking keeps its trial going. */
+  /** Whether a call could go to another address that is not silent. */
+  hasOther(endpoint: Endpoint, tried: readonly Endpoint[]): boolean {
+    const now = clock.now()
+    return this.#endpoints.some((one) => one !== endpoint && !one.silence.isSilent && this.#offers(one, tried, now))
+  }
+
+  readonly #probeQuiet = (endpoint: Endpoint): Promise<number> | null =>
+    endpoint.isUsable(clock.now()) && this.hasOther(endpoint, []) ? probeMs(endpoint) : null
+
+  /** Whether the address is slow or silent. Asking keeps its trial going. */
   #passesOver(endpoint: Endpoint, now: number): boolean {
-    if (!endpoint.pace.isSlow) return this.#reportedSlow.has(endpoint.name)
+    if (!endpoint.pace.isSlow && !endpoint.silence.isSilent) return this.#reportedSlow.has(endpoint.name)
     endpoint.pace.wantedAt = now
     this.suspect(endpoint)
     return true
@@ -134,7 +147,7 @@ export class Topology {
       const isElsewhere = (one: Endpoint): boolean =>
         one !== endpoint && (one.name === null || one.name !== endpoint.name)
       const others = this.#endpoints.filter((one) => isElsewhere(one) && this.#offers(one, [], clock.now()))
-      const quick = others.filter(({ pace }) => !pace.isSlow)
+      const quick = others.filter(({ pace, silence }) => !pace.isSlow && !silence.isSilent)
       const other = quick[Math.floor(Math.random() * quick.length)] ?? others[0]
       return this.#isClosed || other === undefined ? null : [probeMs(endpoint), probeMs(other)]
     })
@@ -266,7 +279,7 @@ export class Topology {
     for (const { name, url } of this.#members) {
       const addresses = this.seeds.filter((seed) => seed.name === name && seed.url !== url)
       if (url !== null) {
-        const advertised = before.get(url) ?? new Endpoint(url, false, this.#options, seedHosts)
+        const advertised = before.get(url) ?? new Endpoint(url, false, this.#options, seedHosts, this.#probeQuiet)
         advertised.name ??= name
         if (!before.has(url)) this.#probe(advertised, now)
         before.set(url, advertised)

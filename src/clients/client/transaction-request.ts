@@ -140,6 +140,7 @@ export async function sendTransaction(
     {
       route: { bucket, key, n: session.settings.known(bucket)?.n, joins: false },
       isWrite,
+      isHedged: !isWrite,
       async send(endpoint, timeoutMs) {
         const ops = all.map((operation, at) => {
           const { bucket: _bucket, ...fields } = fieldsOf(operation, endpoint)

@@ -8,6 +8,7 @@
 
 import { invariant } from '../../errors.ts'
 import type { Clock, Timer } from '../../support/ports/clock.ts'
+import { type EarlyHedges, NOT_WAITING, type Waiter } from './early-hedges.ts'
 
 /** A round, as its fan-out sees it. */
 export interface Timed {
@@ -15,9 +16,14 @@ export interface Timed {
   begin(fanOut: FanOut): void
   /** Called when the hedge delay or the deadline has passed. */
   onTime(isHedge: boolean): void
+  /** Called when a member falls silent, and after `begin` if one is silent already. */
+  onSilence?(hedges: EarlyHedges): void
 }
 
-export class FanOut {
+export class FanOut implements Waiter {
+  place: number = NOT_WAITING
+  /** Without it, rounds wait for a silent member as for any other. */
+  readonly hedges: EarlyHedges | undefined
   readonly clock: Clock
   /** In monotonic time. */
   readonly deadlineAt: number
@@ -28,7 +34,14 @@ export class FanOut {
   #timer: Timer | null = null
 
   /** Either time may be `Infinity`. Without a deadline, every request must be answered within a budget of its own. */
-  constructor(clock: Clock, deadlineAt: number, hedgeMs: number, now: number = clock.monotonic()) {
+  constructor(
+    clock: Clock,
+    deadlineAt: number,
+    hedgeMs: number,
+    hedges?: EarlyHedges,
+    now: number = clock.monotonic(),
+  ) {
+    this.hedges = hedges
     this.clock = clock
     this.deadlineAt = deadlineAt
     this.#hedgeMs = hedgeMs
@@ -49,7 +62,17 @@ export class FanOut {
     this.#rounds.push(round)
     this.#running++
     round.begin(this)
-    if (this.#running > 0 && this.#timer === null) this.#arm()
+    if (this.#running === 0) return
+    if (this.#timer === null) this.#arm()
+    const { hedges } = this
+    if (hedges === undefined) return
+    hedges.countRequest()
+    if (this.place === NOT_WAITING) hedges.add(this)
+    if (hedges.silent.size > 0) round.onSilence?.(hedges)
+  }
+
+  onSilence(): void {
+    if (this.hedges !== undefined) for (const round of this.#rounds) round.onSilence?.(this.hedges)
   }
 
   /** Called by a round when it ends. */
@@ -60,6 +83,7 @@ export class FanOut {
     this.#timer?.cancel()
     this.#timer = null
     this.#rounds = []
+    this.hedges?.remove(this)
   }
 
   #arm(): void {
@@ -81,17 +105,19 @@ const SHARED_MS_MAX = 1
 export class SharedFanOuts {
   readonly #clock: Clock
   readonly #hedgeMs: number
+  readonly #hedges: EarlyHedges | undefined
   #latest: FanOut | null = null
   #sharedUntil = -Infinity
 
-  constructor(clock: Clock, hedgeMs: number) {
+  constructor(clock: Clock, hedgeMs: number, hedges?: EarlyHedges) {
+    this.#hedges = hedges
     this.#clock = clock
     this.#hedgeMs = hedgeMs
   }
 
   get(deadlineAt: number, now: number): FanOut {
     if (this.#latest?.deadlineAt === deadlineAt && now < this.#sharedUntil) return this.#latest
-    this.#latest = new FanOut(this.#clock, deadlineAt, this.#hedgeMs, now)
+    this.#latest = new FanOut(this.#clock, deadlineAt, this.#hedgeMs, this.#hedges, now)
     this.#sharedUntil = now + Math.min(SHARED_MS_MAX, this.#latest.hedgeDelayMs(now))
     return this.#latest
   }
@@ -162,6 +188,12 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
     this.#depth++
     if (isHedge) this.hedge()
     else this.expire()
+    this.#leave()
+  }
+
+  /** `judge` decides what a silent member means for the round. */
+  onSilence(): void {
+    this.#depth++
     this.#leave()
   }
 

@@ -17,6 +17,7 @@ import { AdoptableRequests } from './adoptable-requests.ts'
 import type { RequestBatch } from './request-batch.ts'
 import { type Call, sizeOf } from './calls.ts'
 import type { Item } from '../../core/receiver.ts'
+import type { EarlyHedges } from './early-hedges.ts'
 import type { FanOut, Timed } from './fan-out.ts'
 import { type KeyPlan, nameOfOtherKey } from './plan.ts'
 import { asksAll, slowLast } from './read-targets.ts'
@@ -214,6 +215,16 @@ class FastRead
 
   onTime(): void {
     this.#handOver()
+  }
+
+  onSilence(hedges: EarlyHedges): void {
+    if (this.#fanOut === null) return
+    const { primaries } = this
+    const isStuck = primaries.some((member) => this.hasAsked(member) && hedges.silent.has(member))
+    const hasOther = primaries.some((member) => !this.hasAsked(member) && hedges.isHeard(member))
+    if (!isStuck || !hasOther) return
+    // A read of votes starts again, which is a hedge. Any other round adopts the requests, and counts its own hedge.
+    if (!this.#fastPath.rules.ofVotes || hedges.tryHedge()) this.#handOver()
   }
 
   #handOver(): void {

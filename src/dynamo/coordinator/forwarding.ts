@@ -1,5 +1,5 @@
 // Forwards an atomic command, an increment or a lease request to one of its key's primary replicas. The primaries are
-// asked one at a time and without hedging, because two of them could otherwise execute the request.
+// asked one at a time, because two of them could otherwise execute the request.
 //
 // A plain GET, PUT or DELETE is never forwarded: the node that receives it coordinates it.
 //
@@ -7,7 +7,8 @@
 
 import { invariant } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
-import { type Loss, NOT_SENT } from './replica-answers.ts'
+import { type EarlyHedges, NOT_WAITING, type Waiter } from './early-hedges.ts'
+import { FAILED, type Loss, NOT_SENT } from './replica-answers.ts'
 
 /** A request and its retry rules. It is tried in passes, each of which asks every primary at most once. */
 export interface Forwardable<Reply> {
@@ -16,6 +17,8 @@ export interface Forwardable<Reply> {
   readonly deadlineAt: number
   /** `none`: the request stores nothing. `idempotent`: a second primary can tell whether the first applied it. */
   readonly effect: 'none' | 'idempotent' | 'not-idempotent'
+  /** With it, the request leaves a primary that falls silent for the next one. Its effect must be `none`. */
+  readonly hedges?: EarlyHedges | undefined
   /** Starts a pass, and returns the primaries in the order in which to ask them. */
   startPass(): readonly string[]
   /** Tries to answer without a primary, at the start of each pass. A reply that is not null is final. */
@@ -87,7 +90,7 @@ export class Forwarder {
         const maySend = !isForwarded || this.#takeSlot() || (await this.#waitForSlot(deadlineAt))
         if (maySend) {
           const leftMs = deadlineAt - clock.monotonic()
-          if (leftMs > 0) answer = await request.ask(member, leftMs, mayApply)
+          if (leftMs > 0) answer = await unlessSilent(request, member, primaries, request.ask(member, leftMs, mayApply))
           if (isForwarded) this.#freeSlot()
         }
         if (isLoss(answer)) losses.set(member, answer)
@@ -136,6 +139,27 @@ export class Forwarder {
       this.#waiting.add(wake)
     })
   }
+}
+
+/** Returns the member's answer, or a loss as soon as the request should go on to a later one of `primaries`. */
+function unlessSilent<Reply>(
+  request: Forwardable<Reply>,
+  member: string,
+  primaries: readonly string[],
+  answer: Promise<Reply | Loss> | Reply | Loss,
+): Promise<Reply | Loss> | Reply | Loss {
+  const { hedges, effect } = request
+  if (hedges === undefined) return answer
+  invariant(effect === 'none', 'only a request that stores nothing leaves a silent primary')
+  const { promise: lost, resolve } = Promise.withResolvers<Loss>()
+  const onSilence = (): void => {
+    const later = primaries.slice(primaries.indexOf(member) + 1)
+    const hasOther = later.some((other) => request.canAsk(other) && !hedges.silent.has(other))
+    if (hedges.silent.has(member) && hasOther && hedges.tryHedge()) resolve(FAILED)
+  }
+  const waiter: Waiter = { place: NOT_WAITING, onSilence }
+  hedges.add(waiter)
+  return Promise.race([answer, lost]).finally(() => hedges.remove(waiter))
 }
 
 function isLoss(answer: { readonly type: string }): answer is Loss {

@@ -251,13 +251,15 @@ class Listing {
   }
 
   async #scan(scope: ScanScope): Promise<Scanned> {
-    const { clock, hedgeMs } = this.#deps
+    const { clock, hedgeMs, replicas } = this.#deps
     if (this.#plan.required === 1 && clock.monotonic() - this.#turnBeganAt > TURN_MS) {
       await sleep(clock, 0)
       this.#turnBeganAt = clock.monotonic()
     }
     const scanned = await new Promise<Scanned>((resolve) => {
-      new FanOut(clock, this.#deadlineAt, hedgeMs).run(new ScanRound(this.#deps, this.#plan, scope, resolve))
+      new FanOut(clock, this.#deadlineAt, hedgeMs, replicas.hedges).run(
+        new ScanRound(this.#deps, this.#plan, scope, resolve),
+      )
     })
     this.mayMissWrites ||= scanned.mayMissWrites
     this.isPartial ||= scanned.isPartial

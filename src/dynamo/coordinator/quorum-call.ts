@@ -6,6 +6,7 @@
 // Invariant: the call ends exactly once, and later answers are dropped.
 
 import type { Clock } from '../../support/ports/clock.ts'
+import type { EarlyHedges } from './early-hedges.ts'
 import { FanOut, QuorumRound } from './fan-out.ts'
 
 export interface QuorumCall<Answer> {
@@ -14,6 +15,8 @@ export interface QuorumCall<Answer> {
   /** These members are asked if the answers of `first` do not suffice, or take longer than `hedgeMs`. */
   readonly reserve?: readonly string[]
   readonly hedgeMs: number
+  /** With it, the reserve is also asked as soon as a member of `first` is silent. */
+  readonly hedges?: EarlyHedges
   /** In monotonic time. Without it, every `ask` must be answered within its own budget. */
   readonly deadlineAt?: number
   /** `done` runs once, possibly synchronously. */
@@ -31,8 +34,8 @@ export interface QuorumCall<Answer> {
 
 /** Resolves with the answers by member, whether or not they suffice. */
 export function quorumCall<Answer>(call: QuorumCall<Answer>): Promise<ReadonlyMap<string, Answer>> {
-  const { clock, deadlineAt = Infinity, hedgeMs, reserve } = call
-  const fanOut = new FanOut(clock, deadlineAt, reserve?.length ? hedgeMs : Infinity)
+  const { clock, deadlineAt = Infinity, hedgeMs, hedges, reserve } = call
+  const fanOut = new FanOut(clock, deadlineAt, reserve?.length ? hedgeMs : Infinity, hedges)
   return new Promise((resolve) => fanOut.run(new QuorumCallRound(call, resolve)))
 }
 
@@ -93,10 +96,17 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
       this.#isDoubtful = true
       this.after(this.#call.hedgeMs, () => this.expire())
     }
-    if (this.open > 0) return
+    if (this.open > 0 && !this.#tryEarlyHedge()) return
     // The answers so far do not suffice, so the reserve is asked without waiting for the hedge delay.
     this.hedge()
     this.judge()
+  }
+
+  #tryEarlyHedge(): boolean {
+    const { first, hedges } = this.#call
+    if (hedges === undefined || hedges.silent.size === 0) return false
+    const isStuck = first.some((member) => hedges.silent.has(member) && !this.#answers.has(member))
+    return isStuck && this.#reserve.some((member) => hedges.isHeard(member)) && hedges.tryHedge()
   }
 
   #awaitsOnlySlow(): boolean {

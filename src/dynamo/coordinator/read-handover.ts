@@ -24,7 +24,7 @@ export function handedOver(sent: SentReads, { startedAt, view }: RequestBatch): 
       startedAt,
       membersDigest: view?.membersDigest,
       // The round needs a timer of its own, because the batch's hedge delay may have passed.
-      fanOut: new FanOut(clock, deadlineAt, hedgeMs, startedAt),
+      fanOut: new FanOut(clock, deadlineAt, hedgeMs, replicas.hedges, startedAt),
       replicas: adopting(sent, replicas),
       primaries: slowLast(primaries, replicas.slow).toSorted(askedFirst),
       askAll: asked.length > r,

@@ -65,7 +65,7 @@ export function readEach(
   const question = { name, fallback: false, expect: null, mustInclude: null, trace: options.trace ?? null }
   const ask: QuorumCall<ReadAnswer>['ask'] = (member, done) =>
     replicas.reachable(member) ? replicas.read(member, question, deadlineAt, done) : done({ type: 'unreachable' })
-  return quorumCall({ clock, hedgeMs, deadlineAt, first: members, ask, judge })
+  return quorumCall({ clock, hedgeMs, hedges: replicas.hedges, deadlineAt, first: members, ask, judge })
 }
 
 export function knownTo(answers: readonly Answered[]): Known {

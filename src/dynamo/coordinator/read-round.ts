@@ -164,6 +164,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     if (!this.#tally.closed) {
       if (this.#params.askAll) this.#askEveryPrimary()
       this.#askMore()
+      this.#passOverSilent()
     }
     this.#endIfDecided()
   }
@@ -181,6 +182,18 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
       if (fallback === undefined) return
       this.#offer(fallback, 'fallback')
     }
+  }
+
+  /** Asks the remaining primaries if the round could not end without a silent member. */
+  #passOverSilent(): void {
+    const { hedges } = this.fanOut
+    if (hedges === undefined || hedges.silent.size === 0) return
+    const stuck = this.#tally.replicas.filter(
+      ({ replica, state }) => state === 'in-flight' && hedges.silent.has(replica),
+    )
+    if (this.open - stuck.length >= this.#requestsNeeded()) return
+    const unasked = this.#params.primaries.slice(this.#primariesAsked)
+    if (unasked.some((primary) => hedges.isHeard(primary)) && hedges.tryHedge()) this.#askEveryPrimary()
   }
 
   #requestsNeeded(): number {

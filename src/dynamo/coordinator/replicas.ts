@@ -15,6 +15,7 @@ import type { ConfigVersion, Reader, ReaderOptions } from '../replica/replica-se
 import type { Refused } from '../replica/replica.ts'
 import { atomicKind, readKind, voteKind, writeKind } from './batch-kinds.ts'
 import { roughBytesOf } from './batch-requests.ts'
+import { EarlyHedges } from './early-hedges.ts'
 import { FullReplicas } from './full-replicas.ts'
 import {
   failWith,
@@ -55,6 +56,7 @@ export class Replicas implements Caller {
   )
   /** Whether this turn's reads ask all primaries; see `read-targets.ts`. */
   readsAskAll = false
+  readonly hedges: EarlyHedges
   readonly #deps: ReplicasDeps
   readonly #singles: SingleRequests
   readonly #reads: ReplicaBatches<ReplicaRead, ReadAnswer>
@@ -65,6 +67,7 @@ export class Replicas implements Caller {
 
   constructor(deps: ReplicasDeps) {
     this.#deps = deps
+    this.hedges = new EarlyHedges(deps.peers)
     this.#singles = new SingleRequests(deps, this)
     this.#reads = new ReplicaBatches(deps, readKind(deps, this, this.#singles))
     this.#votes = new ReplicaBatches(deps, voteKind(deps, this))

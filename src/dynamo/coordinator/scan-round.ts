@@ -285,6 +285,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
 
   protected judge(): void {
     const { required, isSalvage } = this.#plan
+    this.#passOverSilent()
     // A request may fail synchronously, and another replica is then needed at once.
     let mayNeedMore = true
     while (mayNeedMore && !this.#isExpired) mayNeedMore = this.#askMore()
@@ -292,6 +293,20 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     const withoutQuorum = this.#tallies[at]
     if (withoutQuorum === undefined) this.#judgeWithAllQuorums()
     else this.#judgeUpTo(withoutQuorum, at)
+  }
+
+  /** A request to a silent member is overdue before the hedge delay. */
+  #passOverSilent(): void {
+    const { hedges } = this.fanOut
+    if (hedges === undefined || hedges.silent.size === 0) return
+    for (const [ask, member] of this.#openAsks) {
+      if (ask.isOverdue || !hedges.silent.has(member) || !hedges.tryHedge()) continue
+      ask.isOverdue = true
+      for (const id of ask.request.partitions) {
+        const tally = this.#tallies[partitionOf(id) - this.#firstPartition]
+        if (tally !== undefined) tally.overdue++
+      }
+    }
   }
 
   #judgeWithAllQuorums(): void {

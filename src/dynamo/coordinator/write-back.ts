@@ -178,6 +178,7 @@ function repairUntil(
   return quorumCall<WriteAnswer>({
     clock: deps.clock,
     hedgeMs: deps.hedgeMs,
+    hedges: deps.replicas.hedges,
     deadlineAt: plan.writeBackUntil,
     first,
     reserve,

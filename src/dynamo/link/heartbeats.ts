@@ -7,12 +7,15 @@ import type { Timer } from '../../support/ports/clock.ts'
 import type { HeartbeatFrame } from '../../support/protocol/messages.ts'
 import type { AdaptiveTimeout } from './adaptive-timeout.ts'
 import type { LinkEnvironment } from './settings.ts'
+import { Silence } from './silence.ts'
 
 export interface HeartbeatEvents {
   readonly send: (frame: HeartbeatFrame) => void
   /** A reply is unusually late. Called repeatedly until the peer answers or times out. */
   readonly suspect: () => void
-  readonly silent: () => void
+  readonly timedOut: () => void
+  /** The peer has fallen silent, or is heard again. */
+  readonly silenceChanged: () => void
   /** Whether this side has stopped reading. */
   readonly paused: () => boolean
   /** Whether this node has requests waiting for replies. */
@@ -28,6 +31,7 @@ export class Heartbeats {
   echoedAt: number = -Infinity
   rttMs: number | null = null
   offsetMs: number | null = null
+  readonly silence: Silence
   readonly #environment: LinkEnvironment
   readonly #events: HeartbeatEvents
   #peer = ''
@@ -38,11 +42,21 @@ export class Heartbeats {
   #timer: Timer | null = null
   /** When the timer should run. */
   #dueAt = 0
+  /** When `silence` last sent a probe. */
+  #silenceProbedAt = -Infinity
 
   constructor(environment: LinkEnvironment, events: HeartbeatEvents) {
     this.#environment = environment
     this.#events = events
     this.heardAt = environment.clock.monotonic()
+    this.silence = new Silence(environment.clock, {
+      isOwed: () => (this.#askedAt !== null || events.waiting()) && !events.paused(),
+      probe: () => {
+        this.#silenceProbedAt = environment.clock.monotonic()
+        this.beat(null, this.#silenceProbedAt)
+      },
+      onChange: events.silenceChanged,
+    })
   }
 
   start(peer: string, adaptiveTimeout: AdaptiveTimeout): void {
@@ -52,6 +66,7 @@ export class Heartbeats {
 
   stop(): void {
     this.#timer?.cancel()
+    this.silence.stop()
     this.#adaptiveTimeout = null
   }
 
@@ -59,12 +74,15 @@ export class Heartbeats {
   noteActivity(): void {
     this.heardAt = this.#environment.clock.monotonic()
     this.#askedAt = null
+    this.silence.hear(this.heardAt)
   }
 
   /** Probes the peer, and repeats that until it sends something or times out. */
   ask(): void {
     if (this.#adaptiveTimeout === null) return
-    this.#askedAt ??= this.#environment.clock.monotonic()
+    const now = this.#environment.clock.monotonic()
+    this.silence.expect(now)
+    this.#askedAt ??= now
     this.beat(null)
     this.watch()
   }
@@ -86,14 +104,14 @@ export class Heartbeats {
   }
 
   /** Sends a heartbeat. `echo` is the `sentAt` of the heartbeat that it answers, or null for a probe. */
-  beat(echo: number | null): void {
+  beat(echo: number | null, sentAt: number = this.#environment.clock.monotonic()): void {
     const { clock, hooks } = this.#environment
     const digests = hooks.digests()
     const gossip = this.#adaptiveTimeout === null ? null : hooks.gossipFor(this.#peer, echo !== null)
     const slowness = this.#events.slowness()
     this.#events.send({
       type: 'heartbeat',
-      sentAt: clock.monotonic(),
+      sentAt,
       echo,
       wall: clock.now(),
       time: hooks.hybridTime(),
@@ -119,6 +137,9 @@ export class Heartbeats {
     const isPlausible = rttMs >= 0 && rttMs <= settings.failureTimeoutMs * 4
     if (!isPlausible) return
     this.echoedAt = frame.echo
+    this.silence.sample(rttMs, frame.echo + rttMs)
+    // Such a probe is sent just when the peer is late, so it would skew the other estimates.
+    if (frame.echo === this.#silenceProbedAt) return
     this.rttMs = rttMs
     this.offsetMs = frame.wall - (clock.now() - rttMs / 2)
     this.#adaptiveTimeout.answered(rttMs)
@@ -142,7 +163,7 @@ export class Heartbeats {
     // This process was paused and the peer's reply may still be unread, so allow one more heartbeat interval.
     if (now - this.#dueAt > settings.heartbeatMs)
       this.#askedAt = Math.max(this.#askedAt, now - maxMs + settings.heartbeatMs)
-    if (now - this.#askedAt >= maxMs) return this.#events.silent()
+    if (now - this.#askedAt >= maxMs) return this.#events.timedOut()
     this.ask()
     if (now - this.#askedAt >= usualMs) this.#events.suspect()
   }

@@ -103,6 +103,7 @@ export class PeerLinks implements Peers {
   /** What each member reported of itself when it was last linked. */
   readonly #reported = new Map<string, { readonly software: string | null; readonly clientTls: boolean }>()
   readonly #listeners = new Set<(member: string, reachable: boolean) => void>()
+  readonly #silenceListeners: (() => void)[] = []
   #listener: Listener | null = null
   /** The accepted connections whose handshake is in progress. */
   #greetings = 0
@@ -244,7 +245,21 @@ export class PeerLinks implements Peers {
   }
 
   get slow(): ReadonlySet<string> {
-    return this.#unattached.slowMembers.peers
+    return this.#unattached.slowMembers.avoided
+  }
+
+  get silent(): ReadonlySet<string> {
+    return this.#unattached.slowMembers.silent
+  }
+
+  /** Whether operators and clients are told that the peer is slow. A moment of silence is not enough for that. */
+  isReportedSlow(member: string): boolean {
+    return this.#unattached.slowMembers.peers.has(member)
+  }
+
+  /** Calls back whenever a peer falls silent. */
+  onSilence(listener: () => void): void {
+    this.#silenceListeners.push(listener)
   }
 
   get declaredSlow(): ReadonlySet<string> {
@@ -308,7 +323,7 @@ export class PeerLinks implements Peers {
       remote: link.remote,
       initiatedHere: link.role === 'initiator',
       encrypted: link.isEncrypted,
-      slow: this.slow.has(member),
+      slow: this.isReportedSlow(member),
       heardAt: link.heardAt,
       rttMs: link.rttMs,
       offsetMs: link.offsetMs,
@@ -446,6 +461,7 @@ export class PeerLinks implements Peers {
         this.#opened(opened)
       },
       onRefused: (refused, reason, detail) => this.#refused(refused, reason, detail),
+      onSilenceChanged: (changed) => this.#noteSilence(changed),
       onClosed: (closed, reason) => {
         this.#all.delete(closed)
         complete(closed, reason)
@@ -491,6 +507,7 @@ export class PeerLinks implements Peers {
     }
     if (duplicate.isOpen && !isPreferred(link, duplicate, hooks.localHello().name)) return this.#retire(link, 0)
     this.#links.set(peer.name, link)
+    this.#noteSilence(link)
     // Drain the old link only after a renewal. After a simultaneous dial the two ends may disagree on the winner, and
     // each would keep the other's duplicate busy.
     const isRenewal = duplicate.role === link.role
@@ -551,6 +568,7 @@ export class PeerLinks implements Peers {
     const peer = link.peer
     if (peer === null || this.#links.get(peer.name) !== link) return
     this.#links.delete(peer.name)
+    this.#noteSilence(link)
     this.#heardAt.set(peer.name, link.heardAt)
     if (reason === 'silent') this.#givenUp.set(peer.name, incarnationOf(peer))
     const { logger } = this.#environment
@@ -558,6 +576,14 @@ export class PeerLinks implements Peers {
     else logger.warn({ peer: peer.name, reason }, 'peer link lost')
     this.#announce(peer.name, false)
     if (!this.#closed) this.#dialing.dialMissing()
+  }
+
+  /** Of the links to one peer, only the one that carries new requests counts. */
+  #noteSilence({ peer }: PeerLink): void {
+    if (peer === null) return
+    const isSilent = this.#links.get(peer.name)?.isSilent ?? false
+    this.#environment.slowMembers.noteSilence(peer.name, isSilent)
+    if (isSilent) for (const listener of this.#silenceListeners) listener()
   }
 
   #announce(member: string, reachable: boolean): void {

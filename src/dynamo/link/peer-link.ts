@@ -27,6 +27,7 @@ export interface LinkEvents {
   readonly onOpen: (link: PeerLink) => void
   /** This side refuses the peer; the link is closed right afterwards. */
   readonly onRefused: (link: PeerLink, reason: GoodbyeFrame['reason'], detail: string) => void
+  readonly onSilenceChanged: (link: PeerLink) => void
   /** Runs once, whichever side closed the link.  */
   readonly onClosed: (link: PeerLink, reason: CloseReason) => void
 }
@@ -110,7 +111,8 @@ export class PeerLink {
         this.#send(heartbeat)
       },
       suspect: () => environment.hooks.onSuspect(this.#from.name),
-      silent: () => this.#end('silent'),
+      timedOut: () => this.#end('silent'),
+      silenceChanged: () => events.onSilenceChanged(this),
       paused: () => this.#paused && this.inbound > settings.inboundMax * RESUMED_AT,
       waiting: () => this.requests.count > 0,
       slowness: () => (this.supports('slowness') ? environment.slowMembers.slownessFor(this.#from.name) : 0),
@@ -191,6 +193,11 @@ export class PeerLink {
     return this.#freshAt(this.#environment.clock.monotonic())
   }
 
+  /** See `silence.ts`. */
+  get isSilent(): boolean {
+    return this.#heartbeats.silence.isSilent
+  }
+
   get heardAt(): number {
     return this.#heartbeats.heardAt
   }
@@ -238,6 +245,7 @@ export class PeerLink {
       throw error
     }
     if (!sent) return done(this.#overloaded(`${pending} bytes are waiting to be sent`))
+    this.#heartbeats.silence.expect(now)
     this.requests.add(id, { request, budgetMs, done }, now)
     this.#heartbeats.watch()
   }

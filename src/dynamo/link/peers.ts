@@ -42,8 +42,10 @@ export interface Peers {
   ): void
   /** Whether the member's link is open and responsive, so that a request could be sent now. */
   reachable(member: string): boolean
-  /** The peers that answer much later than the others (`slow-members.ts`). Other nodes may disagree. */
+  /** The peers that answer much later than the others (`slow-members.ts`), or are silent. Other nodes may disagree. */
   readonly slow: ReadonlySet<string>
+  /** The peers that have just stopped answering, although their links are still open (`silence.ts`). */
+  readonly silent: ReadonlySet<string>
   /** The members that most of their peers find slow, which may include this node. All nodes soon have the same set. */
   readonly declaredSlow: ReadonlySet<string>
   /** The monotonic time at which anything was last received from the member, or null. */

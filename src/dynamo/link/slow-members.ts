@@ -54,6 +54,10 @@ interface Peer {
 export class SlowMembers {
   /** The linked peers that this node has found slow, or that declare themselves slow. */
   peers: ReadonlySet<string> = new Set()
+  /** The linked peers that are silent at the moment (`silence.ts`). */
+  readonly silent: Set<string> = new Set()
+  /** `peers` and `silent` together. */
+  avoided: ReadonlySet<string> = new Set()
   /** The members that declare themselves slow, which may include this node. */
   declared: ReadonlySet<string> = new Set()
   /** The peers that are slow or may be, so that they need more samples than their turns provide. */
@@ -89,6 +93,12 @@ export class SlowMembers {
     if (peer !== undefined) peer.says = slowness
   }
 
+  noteSilence(member: string, isSilent: boolean): void {
+    if (isSilent) this.silent.add(member)
+    else this.silent.delete(member)
+    this.avoided = this.peers.union(this.silent)
+  }
+
   slownessFor(member: string): number {
     return (this.#known.get(member)?.isFoundSlow ? RECEIVER_IS_SLOW : 0) | (this.#isSelfSlow ? SENDER_IS_SLOW : 0)
   }
@@ -122,6 +132,7 @@ export class SlowMembers {
     this.#isSelfSlow = 2 * accusers > linked.size
     if (this.#isSelfSlow) declared.add(self)
     this.peers = peers
+    this.avoided = peers.union(this.silent)
     this.declared = declared
     this.watched = watched
   }

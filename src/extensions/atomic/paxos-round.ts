@@ -309,14 +309,14 @@ export class PaxosRound implements AcceptingRound {
 
   /** `asked` is filled while the phase runs, or null if the phase asks every acceptor. */
   #phase(asked: readonly string[] | null, phase: Phase): Promise<ReadonlyMap<string, Answer>> {
-    const { clock, hedgeMs } = this.#deps
+    const { clock, hedgeMs, replicas } = this.#deps
     this.#asked = asked
     this.#answers = NO_ANSWERS
     const judge: Phase['judge'] = (answers) => {
       this.#answers = answers
       return phase.judge(answers)
     }
-    return quorumCall<Answer>({ ...phase, clock, hedgeMs, judge })
+    return quorumCall<Answer>({ ...phase, clock, hedgeMs, hedges: replicas.hedges, judge })
   }
 
   /** Whether the last proposal cannot reach a quorum because too many acceptors are full. */

@@ -1,6 +1,7 @@
 // Routes a command to the node that executes it. A read first asks the acceptors directly. A primary replica proposes a
 // write of an uncontended key itself. Everything else goes to the first reachable primary replica in the key's preference
 // list, so that a contended key has one proposer. Members that have declared themselves slow come last, on every node.
+// A silent member comes after those: a second proposer costs a few rounds, but a command that is sent to it is in doubt.
 // Commands on caches are forwarded in the same way, and share these forwarding slots, but never ask the acceptors.
 //
 // Invariant: a write goes to a second proposer only if the first certainly applied nothing, or if it has an idempotency
@@ -163,8 +164,10 @@ export class Router {
         view = clusterView()
         round = new PaxosRound(this.#deps, view, name, deadlineAt, trace)
         // In a cache, only the proposer's queue keeps a key's commands apart, so a slow proposer keeps its keys.
-        return this.#inOrder(isCache ? round.acceptors : slowLast(round.acceptors, replicas.declaredSlow))
+        if (isCache) return this.#inOrder(round.acceptors)
+        return slowLast(this.#inOrder(slowLast(round.acceptors, replicas.declaredSlow)), replicas.hedges.silent)
       },
+      hedges: isRead && !isCache ? replicas.hedges : undefined,
       withoutPrimary: () => (isRead && !isCache && round.isQuorumInReach ? this.#read(round, command, asksAll) : null),
       canAsk,
       ask: (member, budgetMs, mayHaveApplied) => {

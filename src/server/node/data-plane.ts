@@ -98,6 +98,7 @@ export function buildDataPlane(
   const actorNames = new ActorNames({ self: options.name, clock, storage, peers: links, linked, featureLevels })
   below.requests.register('actor-names', (_from, asked) => ({ type: 'actor-names', names: actorNames.answer(asked) }))
   const epochNow = (): number => clusterView().epochBounds.epoch
+  links.onSilence(() => replicas.hedges.wake())
   const hintWrites = { ...below, clock, replicas }
   let readRepairs = 0
   const coarseClock = new CoarseClock(clock)
@@ -108,7 +109,7 @@ export function buildDataPlane(
     featureLevels,
     replicas,
     clock: coarseClock,
-    fanOuts: new SharedFanOuts(coarseClock, timings.hedgeMs),
+    fanOuts: new SharedFanOuts(coarseClock, timings.hedgeMs, replicas.hedges),
     hybrid,
     pauses: lifecycle.pauses,
     random,

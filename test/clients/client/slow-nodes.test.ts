@@ -1,8 +1,11 @@
-// The client avoids a slow node, and returns to it once it has recovered.
+// The client avoids a slow or silent node, and returns to it once it has recovered.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type ClientOptions, connect } from '../../../src/clients/client/index.ts'
+import { Endpoint } from '../../../src/clients/client/endpoint.ts'
+import { Hedges } from '../../../src/clients/client/hedges.ts'
+import { type Client, type ClientOptions, connect } from '../../../src/clients/client/index.ts'
 import { Pace } from '../../../src/clients/client/pace.ts'
+import { Silence } from '../../../src/clients/client/silence.ts'
 import { type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
 
@@ -56,6 +59,88 @@ test('calls avoid a member that the cluster reports as slow, unless no other ser
   await expect.poll(used, patiently).toEqual([false, true])
   report(undefined)
   await expect.poll(used, patiently).toEqual([true, true])
+})
+
+/** A client that has used all the nodes, and takes them in turns. */
+async function warmClient(nodes: readonly StubNode[]): Promise<Client> {
+  const db = await connect(
+    nodes.map(({ url }) => url),
+    { timeout: '60s', discover: false, ...transport() },
+  )
+  onTestFinished(() => db.close())
+  while (nodes.some(({ received }) => received.length < 2)) await db.bucket('b').get('k')
+  for (const { received } of nodes) received.length = 0
+  return db
+}
+
+test('reads and new writes pass over a frozen node, but a write that it has is not sent again', async () => {
+  const nodes = await threeNodes()
+  const frozen = nodes[0]!
+  const bucket = (await warmClient(nodes)).bucket('b')
+  const thaw = frozen.freeze()
+  const keys = ['a', 'b', 'c']
+  const writes = keys.map((key) => bucket.set(`sent-${key}`, 1))
+  await new Promise(setImmediate)
+  await new Promise(setImmediate)
+  expect(await bucket.get('a')).toBe(1)
+  expect(await bucket.get('b')).toBe(1)
+  expect(await bucket.get('c')).toBe(1)
+  for (const key of keys) await bucket.set(key, 1)
+  thaw()
+  await Promise.all(writes)
+  const puts = nodes.map(({ received }) => received.filter(({ method }) => method === 'PUT'))
+  expect(puts[0]).toHaveLength(1)
+  expect(puts.flat()).toHaveLength(6)
+  frozen.received.length = 0
+  await expect.poll(() => bucket.get('k').then(() => frozen.received.length), patiently).toBeGreaterThan(0)
+})
+
+test('a hedged read takes the answer of its first node if that comes first', async () => {
+  const nodes = await Promise.all([0, 1].map((at) => stubNode(success(200, 'c', at))))
+  const bucket = (await warmClient(nodes)).bucket('b')
+  const thaws = nodes.map((node) => node.freeze())
+  const reading = bucket.get('k')
+  const counts = (): number[] => nodes.map(({ received }) => received.length)
+  await expect.poll(counts, patiently).toEqual([1, 1])
+  const first = nodes[0]!.received[0]!.at < nodes[1]!.received[0]!.at ? 0 : 1
+  thaws[first]!()
+  expect(await reading).toBe(first)
+  expect(counts()).toEqual([1, 1])
+})
+
+test.for([
+  ['answers its probes while a request takes long', 0],
+  ['cannot be heard because the client itself stalls', 200],
+] as const)('an address is not silent if it %s', async ([, stallMs]) => {
+  let probes = 0
+  const silence: Silence = new Silence(async () => {
+    await new Promise(setImmediate)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, stallMs)
+    // The timers that fell due during the stall run before the response is read.
+    await new Promise(setImmediate)
+    silence.hear(performance.now())
+    probes++
+    return 1
+  })
+  const onSilence = vi.fn<() => void>()
+  silence.listeners.add(onSilence)
+  silence.expect(performance.now())
+  await expect.poll(() => probes, patiently).toBeGreaterThan(2)
+  silence.settle()
+  expect(onSilence).not.toHaveBeenCalled()
+})
+
+test('after a burst, one read in twenty is hedged at most', async () => {
+  const hedges = new Hedges()
+  const endpoint = new Endpoint('http://127.0.0.1:1', true, {})
+  const hedgedOf = async (length: number): Promise<number> => {
+    const reads = Array.from({ length }, () => hedges.unlessSilent(endpoint, Promise.resolve(1), () => true))
+    for (const listener of endpoint.silence.listeners) listener()
+    return (await Promise.all(reads)).filter((result) => result === null).length
+  }
+  expect(await hedgedOf(1500)).toBe(1000)
+  expect(await hedgedOf(210)).toBe(10)
+  expect(endpoint.silence.listeners.size).toBe(0)
 })
 
 test('occasional late calls start no trial, however many of them overlap', () => {

@@ -27,6 +27,8 @@ export interface StubNode {
   members: object[]
   /** How long every response is held back. */
   delayMs: number
+  /** Holds back all responses, until the returned function is called. */
+  freeze(): () => void
 }
 
 export const RECEIPT = 'n=1, required=1, replied=1, hinted=0, durable=0, guarantee="strict", node="stub", ring=1'
@@ -52,6 +54,12 @@ function bodyOf({ body }: { readonly body?: unknown }): Buffer | string {
 /** The requests for keys get `answers` in order, and the last one from then on. */
 export async function stubNode(...answers: readonly (Answer | ((request: Received) => Answer))[]): Promise<StubNode> {
   const received: Received[] = []
+  let thawed = Promise.resolve()
+  const freeze = (): (() => void) => {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    thawed = promise
+    return resolve
+  }
   const answerTo = (request: Received): Answer => {
     if (request.path.startsWith('/v1/buckets/')) return { status: 200, body: node.settings }
     if (!/^\/v1\/(?:kv|batch|changes|transactions)/.test(request.path))
@@ -64,7 +72,8 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
     const respond = (body: Buffer): void => {
       const answer = answerTo({ method, path, headers, body, at: performance.now() })
       if (answer === 'reset') request.socket.destroy()
-      else if (answer !== 'hang') response.writeHead(answer.status, answer.headers).end(bodyOf(answer))
+      else if (answer !== 'hang')
+        void thawed.then(() => response.writeHead(answer.status, answer.headers).end(bodyOf(answer)))
     }
     buffer(request).then(
       (body) => (node.delayMs > 0 ? setTimeout(respond, node.delayMs, body) : respond(body)),
@@ -74,6 +83,6 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => server.close().closeAllConnections())
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  const node: StubNode = { url, received, settings: { n: 1, conflict: 'siblings' }, members: [], delayMs: 0 }
+  const node: StubNode = { url, received, settings: { n: 1, conflict: 'siblings' }, members: [], delayMs: 0, freeze }
   return node
 }

@@ -63,6 +63,7 @@ function replicasOver(
     },
     reachable: () => true,
     slow: new Set(),
+    silent: new Set(),
     declaredSlow: new Set(),
     lastHeardAt: () => 0,
     onChange: () => () => {},

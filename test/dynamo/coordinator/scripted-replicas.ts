@@ -107,7 +107,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
   const clock = { now: () => NOW_MS, monotonic: () => time.now, after: time.after.bind(time) }
   const replicas = new Replicas({
     clusterView: () => clusterView,
-    peers: { ask, reachable, slow: new Set(), onChange: () => () => {} } as Partial<Peers> as Peers,
+    peers: { ask, reachable, slow: new Set(), silent: new Set(), onChange: () => () => {} } as Partial<Peers> as Peers,
     service: members.get(self)!.service,
     corrections: { sync: () => Promise.resolve() },
     hybridNow: () => HYBRID_NOW,

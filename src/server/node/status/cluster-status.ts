@@ -48,7 +48,9 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
       weight,
       status: statusOf(member.name),
       reachableFrom: reachability.from(member.name),
-      slow: isSelf ? links.declaredSlow.has(self.name) : links.slow.has(member.name) && links.reachable(member.name),
+      slow: isSelf
+        ? links.declaredSlow.has(self.name)
+        : links.isReportedSlow(member.name) && links.reachable(member.name),
       lastHeartbeatMs: isSelf ? 0 : silentMs,
       ownedPartitions: ring.ownedPartitions(member.name, n).length,
       version: isSelf ? self.version : links.softwareOf(member.name),

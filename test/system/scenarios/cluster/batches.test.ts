@@ -230,8 +230,8 @@ describe('reads of one call', () => {
   test.each(['lww', 'atomic'] as const)(
     'in %s, wait for a silent replica once, and only if they need it',
     async (conflict) => {
-      const hedgeMs = 200
-      const s = await begin({ nodes: 6, bucket: { conflict }, timings: { hedgeMs } })
+      const silenceMs = 60
+      const s = await begin({ nodes: 6, bucket: { conflict }, timings: { hedgeMs: 200 } })
       await putMany(s)
       await pass(s, 500)
       s.cluster.network.cut(s.r1.name, s.r0.name)
@@ -250,9 +250,9 @@ describe('reads of one call', () => {
         nodeOf(s.r0).status.place(COMMON.bucket, key).preferenceList.includes(s.r1.name) ? [] : times[at]!,
       )
       expect(needless.length).toBeGreaterThan(0)
-      expect(Math.max(...needless) - startedAt).toBeLessThan(hedgeMs)
-      expect(Math.max(...times) - startedAt).toBeGreaterThanOrEqual(hedgeMs)
-      expect(Math.max(...times) - startedAt).toBeLessThan(2 * hedgeMs)
+      expect(Math.max(...needless) - startedAt).toBeLessThan(silenceMs)
+      expect(Math.max(...times) - startedAt).toBeGreaterThanOrEqual(silenceMs)
+      expect(Math.max(...times) - startedAt).toBeLessThan(2 * silenceMs)
     },
   )
 })

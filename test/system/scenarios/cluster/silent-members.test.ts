@@ -1,28 +1,165 @@
-// Members that have just been cut off still count as reachable. A write with several steps must still reach fallbacks.
+// Requests pass over a member that has fallen silent, long before its links close, and healthy members are left alone.
 
 import { expect, test } from 'vitest'
-import { Scenario } from './scenario.ts'
+import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
+import { beginIncrement, increment } from './atomic-helpers.ts'
+import { BUCKET, hears, KEY, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 
-test.each(['siblings', 'lww'] as const)(
-  'an idempotent write in %s reaches fallbacks within a timeout of a few round trips',
-  async (conflict) => {
-    const scenario = await Scenario.begin({ nodes: 6, bucket: { conflict } })
-    const { cluster, r0, r1, r2, f, last } = scenario
-    await scenario.write(last, 'old', { w: 'all' })
-    await cluster.time.runFor(3000)
-    for (const { name } of cluster.hosts) cluster.network.setDelay(last.name, name, 10)
-    for (const { name } of [r0, r1, r2, f]) cluster.network.cut(last.name, name)
-    const outcome = await scenario.put(last, 'new', { idempotencyKey: 'once', timeoutMs: 80 })
-    expect(outcome).toMatchObject({ type: 'stored', receipt: { guarantee: 'sloppy', hinted: 2 } })
+const timings = { heartbeatMs: 500, failureTimeoutMs: 2000, hedgeMs: 250 }
+const OPTIONS = { bucket: BUCKET, key: KEY, timeoutMs: 4000 }
+const MODES = ['siblings', 'lww', 'atomic', 'counter'] as const
+type Mode = (typeof MODES)[number]
+
+async function begin(conflict: Mode, options: ScenarioOptions = {}): Promise<Scenario> {
+  const s = await Scenario.begin({ nodes: 4, timings, bucket: { conflict }, ...options })
+  await s.cluster.time.runToCompletion(write(s, s.r0, conflict))
+  await s.cluster.time.runFor(3000)
+  return s
+}
+
+function write(s: Scenario, host: Host, mode: Mode): Promise<object> {
+  return mode === 'atomic' || mode === 'counter' ? beginIncrement(host) : s.beginPut(host, 'tea')
+}
+
+function reads(host: Host): Promise<object>[] {
+  const { coordinator } = nodeOf(host)
+  return [
+    coordinator.get(OPTIONS),
+    coordinator.get({ ...OPTIONS, explain: true }),
+    coordinator.list({ ...OPTIONS, prefix: '', limit: 10, cursor: null }),
+  ]
+}
+
+/** Runs requests that must succeed with their full guarantee, and returns the simulated time that they took. */
+async function msOf({ cluster: { time } }: Scenario, requests: Promise<object>[]): Promise<number> {
+  const startedAt = time.now
+  for (const outcome of await time.runToCompletion(Promise.all(requests))) {
+    expect(outcome).not.toHaveProperty('outcome')
+    expect(outcome).not.toHaveProperty('receipt.guarantee', 'sloppy')
+  }
+  return time.now - startedAt
+}
+
+/** The returned list grows by the silent members whenever a node finds one. */
+function alarmsOf(hosts: readonly Host[]): string[] {
+  const alarms: string[] = []
+  for (const { node } of hosts) node!.components!.links.onSilence(() => alarms.push(...node!.components!.links.silent))
+  return alarms
+}
+
+async function load(s: Scenario, mode: Mode, rounds: number): Promise<void> {
+  for (let round = 0; round < rounds; round++) {
+    const host = s.cluster.hosts[round % s.cluster.hosts.length]!
+    await msOf(s, [write(s, host, mode)])
+    await msOf(s, reads(host))
+  }
+}
+
+test.for(MODES)('requests in a bucket of mode %s pass over a frozen first primary, until it thaws', async (mode) => {
+  const s = await begin(mode)
+  const others = [s.r1, s.r2, s.f]
+  s.r0.process!.pause(1200)
+  expect(await msOf(s, others.flatMap(reads))).toBeLessThan(120)
+  for (const host of others) {
+    expect(await msOf(s, [write(s, host, mode)])).toBeLessThan(60)
+    expect(await msOf(s, reads(host))).toBeLessThan(60)
+    expect(hears(host, s.r0)).toBe(true)
+  }
+  await s.cluster.time.runFor(1200)
+  for (const { node } of others) expect([...node!.components!.links.slow]).toEqual([])
+})
+
+test('an idle node finds a frozen member by its heartbeats', async () => {
+  const s = await begin('counter')
+  s.r0.process!.pause(1400)
+  await s.cluster.time.runFor(620)
+  expect(await msOf(s, [beginIncrement(s.f)])).toBeLessThan(60)
+})
+
+test.for(['atomic', 'counter'] as const)(
+  'an increment in mode %s that a frozen primary has counts once',
+  async (mode) => {
+    const s = await begin(mode)
+    s.r0.process!.pause(600)
+    const sent = beginIncrement(s.f)
+    await s.cluster.time.runFor(120)
+    expect(await msOf(s, [beginIncrement(s.f)])).toBeLessThan(60)
+    expect(await msOf(s, [sent])).toBeGreaterThan(400)
+    expect(await increment(s, s.r1)).toMatchObject({ value: 4n })
   },
 )
 
-test('members that were silent during one write make no later write sloppy', async () => {
-  const scenario = await Scenario.begin()
-  const { cluster, r0, r1, r2, last } = scenario
-  await scenario.write(last, 'old', { w: 'all' })
-  for (const { name } of [r0, r1, r2]) cluster.network.setDelay(last.name, name, 30)
-  const within = async (timeoutMs: number): Promise<string> =>
-    (await scenario.put(last, 'new', { idempotencyKey: `${timeoutMs}`, timeoutMs })).receipt.guarantee
-  expect([await within(40), await within(4000)]).toEqual(['sloppy', 'strict'])
+test('a write asks no fallback for a silent primary before the hedge delay', async () => {
+  const s = await begin('lww')
+  const alarms = alarmsOf([s.r1])
+  s.r0.process!.pause(200)
+  expect(await s.put(s.r1, 'tea', { w: 'all' })).toMatchObject({ receipt: { hinted: 0, guarantee: 'strict' } })
+  expect(alarms).toEqual([s.r0.name])
+})
+
+test('reads beyond the limit on early hedges wait for the hedge delay', async () => {
+  const s = await begin('lww', { repairOptions: { readAllRate: 0 } })
+  s.r0.process!.pause(1000)
+  let answered = 0
+  const gets = Array.from({ length: 400 }, (_, at) => `key-${at}`)
+    .flatMap((key) => ['a', 'b', 'c', 'd', 'e'].map((suffix) => key + suffix))
+    .filter((key) => nodeOf(s.r1).status.place(BUCKET, key).preferenceList[0] === s.r0.name)
+    .map((key) =>
+      nodeOf(s.r1)
+        .coordinator.get({ ...OPTIONS, key })
+        .finally(() => answered++),
+    )
+  await s.cluster.time.runFor(200)
+  expect(gets.length).toBeGreaterThan(300)
+  expect(answered).toBeGreaterThanOrEqual(256)
+  expect(answered).toBeLessThanOrEqual(256 + gets.length / 20)
+  expect(await msOf(s, gets)).toBeLessThan(100)
+})
+
+test.for(['lww', 'atomic'] as const)('no member is silent in mode %s on account of 150 ms links', async (mode) => {
+  const s = await begin(mode)
+  const { hosts, network } = s.cluster
+  for (const from of hosts) for (const to of hosts) network.setDelay(from.name, to.name, 150)
+  await s.cluster.time.runFor(3000)
+  const alarms = alarmsOf(hosts)
+  for (const host of [...hosts, ...hosts]) {
+    await msOf(s, [s.beginPut(host, '1', { sloppy: false })])
+    await msOf(s, [nodeOf(host).coordinator.get({ ...OPTIONS, sloppy: false })])
+  }
+  expect(alarms).toEqual([])
+})
+
+test.for(['lww', 'atomic'] as const)('no member is silent in mode %s on account of slow disks', async (mode) => {
+  const s = await begin(mode, { nodes: 3 })
+  for (const { disk } of s.cluster.hosts) disk.faults = { ...disk.faults, meanMs: 30 }
+  const alarms = alarmsOf(s.cluster.hosts)
+  await load(s, mode, 12)
+  expect(alarms).toEqual([])
+})
+
+test('a node does not take its own pause for the silence of its peers, wherever the pause begins', async () => {
+  const s = await begin('lww', { nodes: 3 })
+  for (const { disk } of s.cluster.hosts) disk.faults = { ...disk.faults, meanMs: 40 }
+  const alarms = alarmsOf([s.r0])
+  for (let afterMs = 0; afterMs < 40; afterMs++) {
+    s.r0.process!.after(afterMs, () => s.r0.process!.pause(300))
+    await s.write(s.r0, 'tea')
+    await s.cluster.time.runFor(1000)
+  }
+  expect(alarms).toEqual([])
+})
+
+test.for(MODES)('on a busy machine, requests in mode %s keep their guarantee, and alarms are rare', async (mode) => {
+  const s = await begin(mode)
+  for (const [at, { process }] of s.cluster.hosts.entries()) {
+    const stall = (): void => {
+      process!.after(170 + 30 * at, stall)
+      process!.pause(90)
+    }
+    stall()
+  }
+  await load(s, mode, 12)
+  const alarms = alarmsOf(s.cluster.hosts)
+  await load(s, mode, 24)
+  expect(alarms.length).toBeLessThan(6)
 })
