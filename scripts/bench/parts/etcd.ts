@@ -12,6 +12,7 @@ import type { Session } from './session.ts'
 const READY_MS = 60_000
 /** A busy machine must not cause elections. */
 const ELECTION_MS = 5000
+export const DEFAULT_ELECTION_MS = 1000
 
 /** The version line, or null if etcd is not on the PATH. */
 export function etcdVersion(): string | null {
@@ -23,9 +24,15 @@ export interface EtcdCluster {
   readonly pids: readonly number[]
   /** Opens a new connection to the member at that position. */
   readonly connectTo: (member: number) => ClientHttp2Session
+  /** Waits until all members agree on their leader, and returns its position. */
+  readonly leader: () => Promise<number>
 }
 
-export async function startEtcdCluster(session: Session, size: number): Promise<EtcdCluster> {
+export async function startEtcdCluster(
+  session: Session,
+  size: number,
+  electionMs: number = ELECTION_MS,
+): Promise<EtcdCluster> {
   const folder = session.folder()
   const members = (await freePorts(size)).map(({ client, peer }, at) => ({
     name: `etcd-${at}`,
@@ -34,7 +41,7 @@ export async function startEtcdCluster(session: Session, size: number): Promise<
   }))
   const pids = members.map(({ name, clientUrl, peerUrl }) => {
     const args = [
-      ...['--name', name, '--data-dir', join(folder, name), '--election-timeout', String(ELECTION_MS)],
+      ...['--name', name, '--data-dir', join(folder, name), '--election-timeout', String(electionMs)],
       ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
       ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
       ...['--initial-cluster', members.map((member) => `${member.name}=${member.peerUrl}`).join()],
@@ -54,7 +61,27 @@ export async function startEtcdCluster(session: Session, size: number): Promise<
     session.onEnd(() => connection.destroy())
     return connection
   }
-  return { pids, connectTo }
+  return { pids, connectTo, leader: () => leaderOf(members.map(({ clientUrl }) => clientUrl)) }
+}
+
+interface MemberStatus {
+  readonly header?: { readonly member_id: string }
+  readonly leader?: string
+}
+
+async function leaderOf(urls: readonly string[]): Promise<number> {
+  const statusAt = async (url: string): Promise<MemberStatus> => {
+    const request = { method: 'POST', body: '{}', signal: AbortSignal.timeout(READY_MS) }
+    return (await (await fetch(`${url}/v3/maintenance/status`, request)).json()) as MemberStatus
+  }
+  let position = -1
+  const isAgreed = async (): Promise<boolean> => {
+    const all = await Promise.all(urls.map(statusAt))
+    position = all.findIndex(({ header }) => header && all.every(({ leader }) => leader === header.member_id))
+    return position >= 0
+  }
+  await until('the members of etcd agree on a leader', isAgreed, READY_MS, 200)
+  return position
 }
 
 /** Returns the response's message. */

@@ -1,0 +1,54 @@
+// etcd with its default timings, while its leader or a follower fails. Calls go only to the two other members, as those
+// of a client that knew of the failure at once would.
+
+import type { ClientHttp2Session } from 'node:http2'
+import { repeat } from '../../harness/load/loop.ts'
+import { callEtcd, DEFAULT_ELECTION_MS, type EtcdCluster, startEtcdCluster } from '../parts/etcd.ts'
+import { bytesIn, field } from '../parts/protobuf.ts'
+import type { Session } from '../parts/session.ts'
+import { KEYS, type Load, measure, type Recorder, type Store, VALUE } from './load.ts'
+
+const MEMBERS = [0, 1, 2]
+const ROWS = { follower: 'etcd, a follower fails', leader: 'etcd, the leader fails' }
+
+/** Runs one round. Each role gets a new cluster. */
+export async function measureEtcd(session: Session, load: Load, record: Recorder): Promise<void> {
+  for (const role of ['follower', 'leader'] as const) {
+    await session.scoped(async (scope) => {
+      const cluster = await startEtcdCluster(scope, MEMBERS.length, DEFAULT_ELECTION_MS)
+      const all = await storeAt(cluster, MEMBERS)
+      await repeat(KEYS.length, 16, (at) => all.set(KEYS[at] ?? '', VALUE))
+      if (role === 'follower') {
+        const atRest = await measure(all, load)
+        for (const row of Object.values(ROWS)) record(row, 'At rest', atRest)
+      }
+      for (const state of ['Frozen', 'Killed'] as const) {
+        const leader = await cluster.leader()
+        const victim = role === 'leader' ? leader : (leader + 1) % MEMBERS.length
+        const others = await storeAt(cluster, MEMBERS.toSpliced(victim, 1))
+        const pid = cluster.pids[victim] as number
+        process.kill(pid, state === 'Frozen' ? 'SIGSTOP' : 'SIGKILL')
+        record(ROWS[role], state, await measure(others, load))
+        if (state === 'Frozen') process.kill(pid, 'SIGCONT')
+      }
+    })
+  }
+}
+
+/** Resolves once each of the members has served a read. */
+async function storeAt(cluster: EtcdCluster, members: readonly number[]): Promise<Store> {
+  const connections = members.map((member) => cluster.connectTo(member))
+  let turn = 0
+  const call = (method: string, ...texts: string[]): Promise<Buffer> => {
+    const fields = texts.map((text, at) => field(at + 1, Buffer.from(text)))
+    return callEtcd(connections[turn++ % connections.length] as ClientHttp2Session, method, fields)
+  }
+  await Promise.all(members.map(() => call('Range', 'absent')))
+  return {
+    set: (key, value) => call('Put', key, value),
+    async get(key) {
+      const [pair] = bytesIn(await call('Range', key), 2)
+      return pair && bytesIn(pair, 5)[0]?.toString()
+    },
+  }
+}

@@ -1,0 +1,38 @@
+// The tables of the failures benchmark. A tail rests on a few calls, so an unsteady figure is shown as its range.
+
+import { headlineFigure, isUnsteady } from '../parts/figures.ts'
+import { markdown, whole } from '../parts/report.ts'
+import type { State, Tail } from './load.ts'
+
+export interface Measured extends Tail {
+  readonly row: string
+  readonly state: State
+}
+
+const HEADLINE_STATES: readonly State[] = ['At rest', 'Killed', 'Frozen']
+
+export function fullTable(all: readonly Measured[]): string {
+  const rows = [...Map.groupBy(all, ({ row }) => row)].flatMap(([row, ofRow]) =>
+    [...Map.groupBy(ofRow, ({ state }) => state)].map(([state, rounds]) => [
+      row,
+      state,
+      cellOf(rounds.map(({ p99Ms }) => p99Ms)),
+      headlineFigure([Math.max(...rounds.map(({ maxMs }) => maxMs))]),
+      whole(rounds.reduce((sum, { failed }) => sum + failed, 0)),
+    ]),
+  )
+  return markdown(['Store', 'One member', 'p99 ms', 'Slowest call, ms', 'Failed calls'], rows)
+}
+
+export function headlineTable(all: readonly Measured[]): string {
+  const rows = [...Map.groupBy(all, ({ row }) => row)].map(([row, ofRow]) => [
+    row,
+    ...HEADLINE_STATES.map((wanted) => cellOf(ofRow.filter(({ state }) => state === wanted).map(({ p99Ms }) => p99Ms))),
+  ])
+  return markdown(['p99 in ms', 'At rest', 'One of three killed', 'One of three frozen'], rows)
+}
+
+function cellOf(values: readonly number[]): string {
+  if (!isUnsteady(values)) return headlineFigure(values)
+  return `${headlineFigure([Math.min(...values)])} to ${headlineFigure([Math.max(...values)])}`
+}

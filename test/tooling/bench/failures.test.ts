@@ -1,0 +1,21 @@
+// What the failures benchmark counts, and how it shows that.
+
+import { expect, test } from 'vitest'
+import { measure } from '../../../scripts/bench/failures/load.ts'
+import { fullTable, headlineTable } from '../../../scripts/bench/failures/tables.ts'
+
+test('failed calls are counted, and a wrong value ends the benchmark', async () => {
+  const load = { rate: 6400, seconds: 1 / 128 }
+  const fail = (): Promise<never> => Promise.reject(new Error('no leader'))
+  expect(await measure({ get: fail, set: fail }, load)).toMatchObject({ failed: 50 })
+  await expect(measure({ get: () => Promise.resolve('other'), set: fail }, load)).rejects.toThrow('a wrong value')
+})
+
+test('the tables have the median of steady rounds, and the range of others', () => {
+  const p99s = { 'At rest': [10, 11, 12], Frozen: [10, 20, 90], Killed: [7000, 7001, 7002] }
+  const all = (['At rest', 'Frozen', 'Killed'] as const).flatMap((state) =>
+    p99s[state].map((p99Ms) => ({ row: 'a', state, p99Ms, maxMs: 2 * p99Ms, failed: 1 })),
+  )
+  expect(headlineTable(all)).toContain('| a | 11 | 7,000 | 10 to 90 |')
+  expect(fullTable(all)).toContain('| a | Frozen | 10 to 90 | 180 | 3 |')
+})
