@@ -16,19 +16,15 @@ test('every property holds, and at least half of its schedules write on both sid
   expect(Math.min(...onBothSides)).toBeGreaterThanOrEqual(5)
 })
 
-test(
-  'a failure prints its shrunk schedule and its replay',
-  SLOW,
-  async () => {
-    const found = await partitions('--mutant last-write-wins --property siblings')
-    const report = found.stdout.slice(found.stdout.indexOf('FAILED'))
-    expect(report).toMatch(/^\d nodes, N=\d.*siblings.*\n {2}\S[^]*^violation of siblings: /m)
-    expect(report.match(/^ {2}[a-z]/gm)?.length).toBeLessThan(Number(/of (\d+) steps/.exec(found.stdout)?.[1]) / 2)
-    const again = await partitions(/^replay: npm run test:partitions -- (.+)$/m.exec(report)?.[1] ?? '')
-    expect(again.stdout).toContain(report)
-    expect([found.status, again.status]).toEqual([1, 1])
-  },
-)
+test('a failure prints its shrunk schedule and its replay', SLOW, async () => {
+  const found = await partitions('--mutant last-write-wins --property siblings')
+  const report = found.stdout.slice(found.stdout.indexOf('FAILED'))
+  expect(report).toMatch(/^\d nodes, N=\d.*siblings.*\n {2}\S[^]*^violation of siblings: /m)
+  expect(report.match(/^ {2}[a-z]/gm)?.length).toBeLessThan(Number(/of (\d+) steps/.exec(found.stdout)?.[1]) / 2)
+  const again = await partitions(/^replay: npm run test:partitions -- (.+)$/m.exec(report)?.[1] ?? '')
+  expect(again.stdout).toContain(report)
+  expect([found.status, again.status]).toEqual([1, 1])
+})
 
 test('the property of each repair catches a mutant of that repair', SLOW, async () => {
   const mutants = ['read-repair-off', 'hinted-handoff-off', 'anti-entropy-off']

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert'
 import { setTimeout } from 'node:timers/promises'
-import { expect, vi } from 'vitest'
+import { vi } from 'vitest'
 import type { TestCluster } from '../../src/tools/testing/index.ts'
 import type { Cluster, Found } from './cluster.ts'
 import { KEY } from './generator.ts'
@@ -33,7 +33,7 @@ export class RealCluster implements Cluster {
     // A member that has just started, or is slow to answer, holds up the creation of a bucket.
     const create = (): Promise<unknown> => cluster.#json('node-0', `buckets/${bucket}`, { n, r, w, conflict, sloppy })
     await vi.waitFor(create, { timeout: 60_000, interval: 200 })
-    await expect.poll(() => cluster.#json('node-0', 'dev/repair', switches)).toMatchObject({ unreached: [] })
+    for (const { name } of processes.nodes) await cluster.#json(name, 'dev/repair', switches)
     const placement = await cluster.#json<{ preferenceList: string[] }>('node-0', `ring/${cluster.#key}`)
     cluster.primaries = placement.preferenceList
     return cluster

@@ -1,7 +1,7 @@
 // `npm run test:partitions`: checks the properties in the simulator, and stops at the first that fails.
 
 import { readArguments, refuse, wholeNumber } from '../../scripts/command-line.ts'
-import { applyMutant, MUTANT_FLAGS } from '../../scripts/mutants/mutant.ts'
+import { applyMutant } from '../../scripts/mutants/mutant.ts'
 import { mutantNamed } from '../../scripts/mutants/selection.ts'
 import { useCompileCache } from '../../src/tools/cli/runtime.ts'
 import { PROPERTIES, type Property } from './properties.ts'
