@@ -22,6 +22,12 @@ else if (!isInstalled('msgpackr')) {
   process.exitCode = 1
 } else if (!isBuildCurrent()) buildWithTemporaryTools()
 
+// For a git URL, Yarn 1 next packs its temporary clone, and crashes on any of the `bundleDependencies` that it finds there.
+// It installs them from the registry anyway.
+const isCloneOfYarn1 =
+  process.env['npm_config_user_agent']?.startsWith('yarn/1.') && basename(ROOT).endsWith('.prepare')
+if (isCloneOfYarn1) rmSync(join(ROOT, 'node_modules/msgpackr'), { recursive: true, force: true })
+
 /** @param {string} name */
 function isInstalled(name) {
   return existsSync(join(ROOT, 'node_modules', name))
