@@ -108,7 +108,7 @@ export class Endpoint {
     const now = clock.now()
     if (isWatched) this.silence.settle()
     if (!response.ok) return response
-    if (signal === undefined) this.silence.sample(now - sentAt)
+    if (isWatched) this.silence.sample(now - sentAt)
     this.silence.hear(now)
     this.#answeredAt = now
     this.clock.noteDate(response.headers['date'], sentAt)

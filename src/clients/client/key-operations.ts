@@ -83,7 +83,7 @@ export async function read(session: Session, call: Call, operation: Operation, i
 function expectsStrict(session: Session, { bucket, r }: Operation, id: string): boolean {
   const settings = session.settings.known(bucket)
   if (settings === undefined || session.contexts.get(id)?.isStrict !== true) return false
-  return r === undefined ? settings.readsMajority : isMajority(r, settings.n)
+  return isMajority(r ?? settings.r, settings.n)
 }
 
 /** Replaces whatever is stored. */

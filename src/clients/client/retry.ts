@@ -66,6 +66,7 @@ export async function withRetries<T extends { readonly ok: true }>(
       : answer)
     if (result === null) {
       call.record(endpoint, NO_RESPONSE)
+      tried.push(endpoint)
       overtaken = successOf(endpoint, answer)
       continue
     }

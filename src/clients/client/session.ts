@@ -13,7 +13,7 @@ import { KeyQueues } from './key-queues.ts'
 import type { Operation, Success } from './operations.ts'
 import { type Attempts, withRetries } from './retry.ts'
 import { Sender } from './sender.ts'
-import { isMajority, type KnownSettings, SettingsCache } from './settings-cache.ts'
+import { isMajority, type KnownSettings, needsAllReplicas, SettingsCache } from './settings-cache.ts'
 import { parseReceipt } from './single-request.ts'
 import { Topology } from './topology.ts'
 import type { ClientOptions, Receipt, WaitOptions } from './types.ts'
@@ -139,10 +139,11 @@ export class Session {
       return this.#sender.send(endpoint, call, expectConflict ? { ...operation, expectConflict } : operation, timeoutMs)
     }
     const settings = this.settings.known(bucket)
+    const stays = this.topology.discovers && staysWithSilentPrimary(operation, settings)
     const attempts: Attempts<Success> = {
-      route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings) },
+      route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings), stays },
       isWrite: op !== 'get',
-      isHedged: op === 'get' && operation.leaseMs === undefined,
+      isHedged: op === 'get' && operation.leaseMs === undefined && !stays,
       send: (endpoint, timeoutMs) =>
         write?.needsSettings === true
           ? write.loadSettings(endpoint, timeoutMs).then((failure) => failure ?? send(endpoint, timeoutMs))
@@ -210,13 +211,26 @@ export class Session {
  * Atomic writes, changes of data types and lease requests are cheapest if one node, the first primary replica, gets all
  * of a key's. Only buckets with eviction have leases, and their other calls do not join either: a replica keeps the keys
  * that are read through it, so a cache holds most if each key is read through one.
- *
- * Without majorities, a call sees the client's previous write only because both go through the same node.
  */
-function mayJoin({ op, content, r, w }: Operation, settings: KnownSettings | undefined): boolean {
+function mayJoin(operation: Operation, settings: KnownSettings | undefined): boolean {
+  const { op, content } = operation
   if (settings === undefined || settings.evicts || (content?.bytes.length ?? 0) > JOINED_BYTES_MAX) return false
   if (settings.isAtomic) return op === 'get'
-  const readsMajority = r === undefined ? settings.readsMajority : isMajority(r, settings.n)
-  const writesMajority = w === undefined ? settings.writesMajority : isMajority(w, settings.n)
-  return readsMajority && writesMajority && op !== 'increment' && op !== 'update'
+  return usesMajorities(operation, settings) && op !== 'increment' && op !== 'update'
+}
+
+/**
+ * Silence may be a brief pause. If the quorum needs that replica anyway, another node could only make the result sloppy.
+ * Without majorities, only a cache prefers a quick answer to one that follows the client's previous write.
+ */
+function staysWithSilentPrimary(operation: Operation, settings: KnownSettings | undefined): boolean {
+  if (settings === undefined || settings.isAtomic) return false
+  const level = operation.op === 'get' ? (operation.r ?? settings.r) : (operation.w ?? settings.w)
+  if (needsAllReplicas(level, settings.n)) return true
+  return !settings.evicts && !usesMajorities(operation, settings)
+}
+
+/** Without majorities, a call sees the client's previous write only because both go through the same node. */
+function usesMajorities({ r, w }: Operation, settings: KnownSettings): boolean {
+  return isMajority(r ?? settings.r, settings.n) && isMajority(w ?? settings.w, settings.n)
 }

@@ -20,10 +20,9 @@ const WAIT_SHARE = 0.1
 
 export interface KnownSettings {
   readonly n: number
-  /** Whether a read asks a majority by default. */
-  readonly readsMajority: boolean
-  /** Whether a write waits for a majority by default. */
-  readonly writesMajority: boolean
+  /** The default R and W, as the node reports them. */
+  readonly r: unknown
+  readonly w: unknown
   readonly isLww: boolean
   readonly isAtomic: boolean
   readonly evicts: boolean
@@ -140,8 +139,8 @@ export class SettingsCache {
     if (typeof n !== 'number') return
     cached.settings = {
       n,
-      readsMajority: isMajority(r, n),
-      writesMajority: isMajority(w, n),
+      r,
+      w,
       isLww: conflict === 'lww',
       isAtomic: conflict === 'atomic',
       evicts: eviction === true,
@@ -163,4 +162,8 @@ async function ask(endpoint: Endpoint, bucket: string, timeoutMs: number): Promi
 
 export function isMajority(level: unknown, n: number): boolean {
   return level === 'quorum' || level === 'all' || (typeof level === 'number' && 2 * level > n)
+}
+
+export function needsAllReplicas(level: unknown, n: number): boolean {
+  return n === 1 || level === 'all' || level === n || (level === 'quorum' && n === 2)
 }

@@ -40,6 +40,8 @@ export interface Route {
   readonly n: number | undefined
   /** Whether any primary replica serves the operation equally well, so that it may join other calls (`affinity.ts`). */
   readonly joins?: boolean
+  /** Whether the operation stays with a primary replica that is silent, until that is found slow or dead. */
+  readonly stays?: boolean
 }
 
 export class Topology {
@@ -105,7 +107,7 @@ export class Topology {
     const candidates: Endpoint[] = []
     for (const name of known?.ring?.primariesOf(route.bucket, route.key) ?? []) {
       const endpoint = this.addressesOf(name).find(
-        (one) => this.#offers(one, tried, now) && !this.#passesOver(one, now),
+        (one) => this.#offers(one, tried, now) && !this.#passesOver(one, now, route.stays),
       )
       if (endpoint === undefined) continue
       if (route.joins !== true) return endpoint
@@ -132,8 +134,9 @@ export class Topology {
     endpoint.isUsable(clock.now()) && this.hasOther(endpoint, []) ? probeMs(endpoint) : null
 
   /** Whether the address is slow or silent. Asking keeps its trial going. */
-  #passesOver(endpoint: Endpoint, now: number): boolean {
-    if (!endpoint.pace.isSlow && !endpoint.silence.isSilent) return this.#reportedSlow.has(endpoint.name)
+  #passesOver(endpoint: Endpoint, now: number, ignoresSilence = false): boolean {
+    const isSilent = endpoint.silence.isSilent && !ignoresSilence
+    if (!endpoint.pace.isSlow && !isSilent) return this.#reportedSlow.has(endpoint.name)
     endpoint.pace.wantedAt = now
     this.suspect(endpoint)
     return true

@@ -95,6 +95,36 @@ test('reads and new writes pass over a frozen node, but a write that it has is n
   await expect.poll(() => bucket.get('k').then(() => frozen.received.length), patiently).toBeGreaterThan(0)
 })
 
+test.for([
+  { r: 'one', w: 'one' },
+  { r: 'all', w: 'one', eviction: true },
+])('with r=$r and w=$w, a read waits for its silent primary replica', async (levels) => {
+  const page = { keys: [], items: [], cursor: null, more: false }
+  const nodes = await Promise.all(
+    [0, 1, 2].map((at) => stubNode(({ path }) => success(200, 'c', path.startsWith('/v1/kv/b/') ? at : page))),
+  )
+  for (const self of nodes) {
+    self.members = nodes.map((one) => ({ name: one.url, status: one === self ? 'self' : 'alive' }))
+    self.preferenceLists = [[0, 1, 2]]
+    self.settings = { n: 3, conflict: 'lww', ...levels }
+  }
+  const db = await connect(
+    nodes.map(({ url }) => url),
+    { timeout: '60s', ...transport() },
+  )
+  onTestFinished(() => db.close())
+  const bucket = db.bucket('b')
+  await expect.poll(async () => [await bucket.get('k'), await bucket.get('k')], patiently).toEqual([0, 0])
+  const thaw = nodes[0]!.freeze()
+  const early = bucket.get('early')
+  // One of these meets the frozen node, and returns once that counts as silent.
+  for (const _node of nodes) await bucket.page()
+  const late = bucket.get('late')
+  await new Promise(setImmediate)
+  thaw()
+  expect([await early, await late]).toEqual([0, 0])
+})
+
 test('a hedged read takes the answer of its first node if that comes first', async () => {
   const nodes = await Promise.all([0, 1].map((at) => stubNode(success(200, 'c', at))))
   const bucket = (await warmClient(nodes)).bucket('b')

@@ -25,6 +25,7 @@ export interface StubNode {
   readonly received: Received[]
   settings: object
   members: object[]
+  preferenceLists?: number[][]
   /** How long every response is held back. */
   delayMs: number
   /** Holds back all responses, until the returned function is called. */
@@ -63,7 +64,7 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
   const answerTo = (request: Received): Answer => {
     if (request.path.startsWith('/v1/buckets/')) return { status: 200, body: node.settings }
     if (!/^\/v1\/(?:kv|batch|changes|transactions)/.test(request.path))
-      return { status: 200, body: { id: 'stub', members: node.members } }
+      return { status: 200, body: { id: 'stub', members: node.members, preferenceLists: node.preferenceLists } }
     const answer = answers[Math.min(received.push(request), answers.length) - 1]!
     return typeof answer === 'function' ? answer(request) : answer
   }
