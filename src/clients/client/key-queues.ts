@@ -23,7 +23,7 @@ export interface Job<R> {
 export interface Combinable {
   readonly operation: Operation
   readonly lead: Lead
-  /** Of an `update`, whose operation has no value yet. */
+  /** Set for an `update`, whose operation has no value yet. */
   readonly compute?: Compute
 }
 

@@ -246,7 +246,9 @@ class ChunkBuilder {
       const name = a && (!b || a[0] <= b[0]) ? a[0] : (b as Element)[0]
       const isMine = a?.[0] === name
       const isTheirs = b?.[0] === name
-      this.add([name, combine(isMine ? a[1] : NO_ENTRIES, isTheirs ? b[1] : NO_ENTRIES, name)])
+      const myEntries = isMine ? a[1] : NO_ENTRIES
+      const theirEntries = isTheirs ? b[1] : NO_ENTRIES
+      this.add([name, combine(myEntries, theirEntries, name)])
       if (isMine) i++
       if (isTheirs) j++
     }

@@ -578,7 +578,7 @@ export class PeerLinks implements Peers {
     if (!this.#closed) this.#dialing.dialMissing()
   }
 
-  /** Of the links to one peer, only the one that carries new requests counts. */
+  /** Only the link that carries new requests to the peer counts. */
   #noteSilence({ peer }: PeerLink): void {
     if (peer === null) return
     const isSilent = this.#links.get(peer.name)?.isSilent ?? false
