@@ -8,7 +8,7 @@ import type { Session } from '../parts/session.ts'
 import { KEYS, type Load, measure, type Recorder, type State, VALUE } from './load.ts'
 
 const MODES = ['lww', 'atomic'] as const
-const WARM_UP_SECONDS = 3
+const WARM_UP_SECONDS = 15
 const STALLED_SHARE = 0.8
 const RETURN_MS_MAX = 60_000
 

@@ -89,7 +89,7 @@ export const MEASURED: CostModel = {
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
   restart: { each: 4e-6, perByte: 5e-9 },
   rebuild: { each: 12e-6, perByte: 20e-9 },
-  processBytes: 189e6,
+  processBytes: 197e6,
 }
 
 export function costFor(cost: Cost, bytes: number): number {
