@@ -40,9 +40,9 @@ x-node: &node
 x-settings: &settings # tasks.quorate resolves to all nodes, and is looked up repeatedly.
   QUORATE_JOIN: tasks.quorate
   QUORATE_RESP_PORT: 7482
-  # Not published, because the Sentinel names addresses inside the network. Remove it for an image before 0.4.0.
+  # Not published, because the Sentinel names addresses inside the network.
   QUORATE_SENTINEL_PORT: 26379
-  # It is passed on only if it is exported, because an image before 0.4.0 refuses it.
+  # A name without a value is passed on only if it is exported.
   QUORATE_NEW_BUCKETS:
   QUORATE_SECRET: ${QUORATE_SECRET:-}
   QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-1GiB}

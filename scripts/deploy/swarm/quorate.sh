@@ -78,7 +78,6 @@ settled() {
 }
 
 # ready: waits until no data is moving and every member passes its readiness checks, so that the next node may be stopped.
-# Releases before 0.4.0 ignore the checks, and report a rebuild only to `cluster --wait`.
 ready() {
   local cluster code
   while :; do

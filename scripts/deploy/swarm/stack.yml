@@ -32,7 +32,7 @@ services:
       QUORATE_RESP_LOOSE_MULTI: ${QUORATE_RESP_LOOSE_MULTI:-}
       # If this is empty, the node takes 75% of the limit below or of a smaller host's RAM, up to 4 GiB.
       QUORATE_MEMORY_BYTES_MAX: ${QUORATE_MEMORY_BYTES_MAX:-}
-      # A name without a value is passed on only if it is exported. Earlier releases do not know these, and refuse them even when empty.
+      # A name without a value is passed on only if it is exported. An image refuses a setting that it does not know, even an empty one.
       QUORATE_RESP_CACHE:
       QUORATE_FEED_EPOCH:
       QUORATE_ACCEPT_LOSS:
