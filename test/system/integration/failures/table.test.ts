@@ -1,4 +1,4 @@
-// Reads the tables of docs/operations/failures.md and checks every cell, with one cluster for each column.
+// Reads the tables of docs/operations/failures.md and checks every row, with one cluster for each state.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,15 +10,36 @@ import { STATES } from './states.ts'
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 200_000 })
 
-const page = readFileSync(new URL('../../../../docs/operations/failures.md', import.meta.url), 'utf8')
-const tables = (page.match(/^\|.*\| Dead \|.*\n(?:\|.*\n)+/gm) ?? []).map((table) =>
-  table
-    .trim()
-    .replaceAll('`', '')
-    .split('\n')
-    .map((line) => line.slice(2, -2).split(' | ')),
-)
-const rows = tables.flatMap((table) => table.slice(2))
+const OTHER_STATES = 'Other failures'
+
+interface Row {
+  readonly name: string
+  /** The answers by state. The operation works in every state that is not listed. */
+  readonly exceptions: ReadonlyMap<string, string>
+}
+
+const page = (name: string): string =>
+  readFileSync(new URL(`../../../../docs/operations/${name}.md`, import.meta.url), 'utf8')
+
+function cellsOf(line: string): string[] {
+  const cells = line.replaceAll('`', '').split('|').slice(1, -1)
+  return cells.map((cell) => cell.trim())
+}
+
+/** The states without a column of their own share a cell, as in "Dead: 503; Rebuilding: 503". */
+function rowsOf(table: string): Row[] {
+  const [head = [], , ...body] = table.trim().split('\n').map(cellsOf)
+  return body.map(([name = '', ...cells]) => {
+    const pairs = cells.flatMap((cell, at) => {
+      const column = head[at + 1] ?? ''
+      if (cell === '') return []
+      return column === OTHER_STATES ? cell.split('; ').map((pair) => pair.split(': ')) : [[column, cell]]
+    })
+    return { name, exceptions: new Map(pairs.map(([state = '', answer = '']) => [state, answer])) }
+  })
+}
+
+const tables = (page('failures').match(/^\|.*\| Cut off \|.*\n(?:\|.*\n)+/gm) ?? []).map(rowsOf)
 
 let standby: Cluster
 beforeAll(async () => {
@@ -27,9 +48,10 @@ beforeAll(async () => {
 })
 afterAll(() => standby?.stop())
 
-test('the page has a column for each state and a row for each probe', () => {
-  for (const [head] of tables) expect(head?.slice(1)).toEqual(Object.keys(STATES))
-  expect(rows.map(([name]) => name)).toEqual(Object.keys(PROBES))
+test('the page names each state and has a row for each probe', () => {
+  const rows = tables.flat()
+  expect(new Set(rows.flatMap(({ exceptions }) => [...exceptions.keys()]))).toEqual(new Set(Object.keys(STATES)))
+  expect(rows.map(({ name }) => name)).toEqual(Object.keys(PROBES))
 })
 
 async function check(probe: Probe, site: Site, row: string): Promise<void> {
@@ -43,7 +65,8 @@ async function check(probe: Probe, site: Site, row: string): Promise<void> {
 /** Runs the commands of "A lost majority". The row "Add a node" has started the first of the two new nodes. */
 async function followRunbook(cluster: Cluster): Promise<void> {
   const survivor = { node: cluster.node(0) }
-  const commands = page.slice(page.indexOf('\n## A lost majority')).match(/(?<=^ +quorate ).*/gm) ?? []
+  const [, runbook = ''] = page('recover').split('\n## A lost majority')
+  const commands = runbook.match(/(?<=^ +quorate ).*/gm) ?? []
   expect(commands).toHaveLength(4)
   for (const command of commands) {
     if (command.startsWith('start')) await cluster.join()
@@ -64,9 +87,8 @@ test.for(Object.entries(STATES))('every cell of the column "%s" is true', async 
   await using cluster = await Cluster.start({ nodes: 3, args, servesRedis: true })
   await seed(cluster)
   await enter(cluster)
-  const column = Object.keys(STATES).indexOf(state)
-  const checkRow = ([row = '', ...cells]: string[], node: NodeProcess): Promise<unknown> => {
-    const expected = cells[column]?.split(' / ').at(node === healthy ? 0 : -1) ?? ''
+  const checkRow = ({ name, exceptions }: Row, node: NodeProcess): Promise<unknown> => {
+    const expected = (exceptions.get(state) ?? 'yes').split(' / ').at(node === healthy ? 0 : -1) ?? ''
     const site = {
       cluster,
       node,
@@ -74,12 +96,12 @@ test.for(Object.entries(STATES))('every cell of the column "%s" is true', async 
       expected,
       patience: /gives up|not stored|exit/.test(expected) ? '5s' : '60s',
     }
-    return Promise.all((PROBES[row] ?? []).map((probe) => check(probe, site, row)))
+    return Promise.all((PROBES[name] ?? []).map((probe) => check(probe, site, name)))
   }
   const [healthy, affected] = [cluster.node(0), cluster.node(2)]
   for (const node of affected.running ? [healthy, affected] : [healthy])
-    for (const table of tables.slice(0, -1)) await Promise.all(table.slice(2).map((row) => checkRow(row, node)))
+    for (const table of tables.slice(0, -1)) await Promise.all(table.map((row) => checkRow(row, node)))
   // The last table changes the members, so its rows take turns.
-  for (const row of tables.at(-1)?.slice(2) ?? []) await checkRow(row, healthy)
+  for (const row of tables.at(-1) ?? []) await checkRow(row, healthy)
   if (state === 'Majority lost') await followRunbook(cluster)
 })
