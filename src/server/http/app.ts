@@ -18,6 +18,7 @@ import { AllowTable } from './allow-table.ts'
 import { AllowedOrigins, PREFLIGHT_ROUTE } from './allowed-origins.ts'
 import { documentPermission, refusalAfterBody, refusalOfAccess } from './authorization.ts'
 import { OPERATIONS } from './batch/operations.ts'
+import { LowPriorityBatches } from './batch/low-priority.ts'
 import { BatchScheduler } from './batch/scheduler.ts'
 import { BodyBudget } from './body-budget.ts'
 import { refuseBodyFieldsInQuery } from './body-fields.ts'
@@ -145,6 +146,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     dropped: streams.dropped,
   }))
   const scheduler = new BatchScheduler(limits.valueBytesMax)
+  const lowPriority = new LowPriorityBatches(NODE_EVENT_LOOP, () => admission.usualOperations)
   const origins = options.allowedOrigins?.length ? new AllowedOrigins(options.allowedOrigins) : null
   const guard = new BrowserGuard(options.allowedHosts ?? null, origins)
   const refusalOf = (request: IncomingMessage): Refusal | null =>
@@ -335,7 +337,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
       countOperation(operation, status)
       traffic.countBatchResult(status)
     }
-    const shared = { node, service, limits, bodies, decoder, responses, scheduler }
+    const shared = { node, service, limits, bodies, decoder, responses, scheduler, lowPriority }
     batchRoute(scope, { ...shared, problemOf, onResult, onSent: record })
     done()
   })

@@ -35,6 +35,12 @@ export class IncomingRequest extends IncomingMessage implements Caller {
     return socket.destroyed ? 'gone' : socket.readableEnded ? 'half-closed' : 'connected'
   }
 
+  /** Whether it has the lowest urgency of RFC 9218. */
+  get hasLowPriority(): boolean {
+    const { priority } = this.headers
+    return typeof priority === 'string' && priority.split(',').some((member) => member.trim() === 'u=7')
+  }
+
   /** Node's parser calls this with each chunk of the body, and with null at the end. */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
     if (++this.#chunks % CHUNKS_PER_TURN === 0) this.#yieldTurn()

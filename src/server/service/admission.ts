@@ -111,6 +111,7 @@ export class Admission {
   #callers = 0
   #operations = 0
   #running = 0
+  #usualOperations = 0
   readonly #times = { monotonicMs: 0, runningMs: 0 }
   readonly #shed: Record<ShedReason, number> = { cpu: 0, replicas: 0, limit: 0, gone: 0 }
 
@@ -158,6 +159,11 @@ export class Admission {
     if (hasTurn) return this.#toReplicas(waiter)
     this.#turnQueue.push(waiter)
     this.#scheduleTurn()
+  }
+
+  /** The number of operations so far, without those of low priority. */
+  get usualOperations(): number {
+    return this.#usualOperations
   }
 
   stats(): AdmissionStats {
@@ -316,6 +322,7 @@ export class Admission {
 
   #enter({ caller, size }: Work): void {
     this.#operations += size
+    if (caller?.hasLowPriority !== true) this.#usualOperations += size
     if (caller === undefined) this.#callers += size
     else if ((caller.operations += size) === size) this.#callers++
   }

@@ -46,6 +46,8 @@ export interface Caller {
   readonly presence: 'connected' | 'half-closed' | 'gone'
   /** When the caller's request began to arrive, in monotonic time. Absent if the caller sends several requests. */
   readonly arrivedAt?: number
+  /** Whether it has asked that other callers go first. */
+  readonly hasLowPriority?: boolean
   /** The number of the caller's running and waiting operations. Only admission control changes it, starting from 0. */
   operations: number
 }

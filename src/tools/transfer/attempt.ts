@@ -15,6 +15,8 @@ export interface Cluster {
   readonly proxy: string | null
   readonly timeoutMs: number
   readonly signal: AbortSignal
+  /** Whether the nodes should serve other requests first. */
+  readonly hasLowPriority: boolean
   /** False once a node has turned out to lack `POST /v1/batch`. */
   hasBatches: boolean
   /** Aborts `signal`. */
@@ -37,10 +39,10 @@ export class Attempt {
 
   /** Throws if the connection was aborted or its cluster replaced. */
   async send(request: HttpRequest): Promise<HttpResponse | Failure> {
-    const { clusterId, timeoutMs, signal } = this.cluster
+    const { clusterId, timeoutMs, signal, hasLowPriority } = this.cluster
     signal.throwIfAborted()
     if (this.#noAnswer !== null) return { ...this.#noAnswer, outcome: 'not-applied' }
-    const headers = { ...request.headers, 'expect-cluster': clusterId }
+    const headers = { ...request.headers, 'expect-cluster': clusterId, ...(hasLowPriority && { priority: 'u=7' }) }
     // Node refuses to send such a header, which would look like a failed connection and be retried.
     const invalid = Object.values(headers).find((value) => !isHeaderText(value))
     if (invalid !== undefined) throw new CommandError(`no HTTP header can carry ${quote(invalid)}`)

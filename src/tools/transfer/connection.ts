@@ -41,6 +41,7 @@ export class ReplacedError extends CommandError {}
 export class Connection implements Cluster, AsyncDisposable {
   clusterId = ''
   hasBatches = true
+  hasLowPriority = false
   /** Whether a node has reported a loss of keys that the operator had not accepted. */
   hasSeenLoss = false
   /** The number of requests and records that were sent again. */

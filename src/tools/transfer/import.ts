@@ -54,6 +54,7 @@ export async function runImport(file: string, options: ImportOptions, env: Impor
     if (options.dryRun) return await dryRunOfFile(fileInput(source, input), options, env)
     if (options.bucket === undefined) throw new UsageError("error: required option '--bucket <bucket>' not specified")
     await using connection = await env.connect()
+    connection.hasLowPriority = true
     const bucket = await lookUpTarget(connection, options.bucket)
     await new Import(connection, bucket, fileInput(source, input), options, env).run()
   } finally {

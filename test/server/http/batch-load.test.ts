@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import { connect } from 'node:net'
 import { afterEach, expect, test, vi } from 'vitest'
 import { BATCH_VALUE_BYTES_MAX } from '../../../src/server/http/batch/limits.ts'
+import { SLICE_KEYS_MIN } from '../../../src/server/http/batch/low-priority.ts'
 import type { HttpLimits } from '../../../src/server/http/limits.ts'
 import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { exchange, isWhole, statusOf } from './exchange.ts'
@@ -41,8 +42,8 @@ afterEach(async () => {
 
 const get = (key: string): object => ({ op: 'get', bucket: 'b', key })
 const gets = (prefix: string, length: number): object[] => Array.from({ length }, (_, index) => get(prefix + index))
-const post = (ops: readonly object[]): Promise<Response> =>
-  fetch(`${server.address}/v1/batch`, { method: 'POST', body: Buffer.from(JSON.stringify({ ops })) })
+const post = (ops: readonly object[], headers = {}): Promise<Response> =>
+  fetch(`${server.address}/v1/batch`, { method: 'POST', headers, body: Buffer.from(JSON.stringify({ ops })) })
 
 async function batch(ops: readonly object[]): Promise<{ status: number; code?: string }[]> {
   return ((await (await post(ops)).json()) as { results: { status: number }[] }).results
@@ -144,3 +145,21 @@ test('a body counts against the budget, and Expect: 100-continue knows the limit
     statusOf(await exchange(server.port, head(length, 'Expect: 100-continue\r\n'), isWhole))
   expect([await statusFor(9 * MIB), await statusFor(5 * MIB), await statusFor(2 * MIB)]).toEqual([413, 429, 100])
 })
+
+test.each([
+  { earlier: 'u=3', priority: 'i, u=7', started: SLICE_KEYS_MIN },
+  { earlier: 'u=7', priority: 'u=7', started: 40 },
+  { earlier: 'u=3', priority: 'u=1, i', started: 40 },
+])(
+  'after a request with $earlier, a batch with $priority starts $started operations',
+  async ({ earlier, priority, started }) => {
+    await start()
+    await post([get('small')], { priority: earlier })
+    const response = post(gets('slow', 40), { priority })
+    await vi.waitFor(() => expect(node.coordinator.get).toHaveBeenCalledTimes(1 + started), SOON)
+    gate.resolve()
+    expect(await (await response).json()).toMatchObject({
+      results: Array.from({ length: 40 }, () => ({ status: 404 })),
+    })
+  },
+)

@@ -39,7 +39,7 @@ export class BatchScheduler {
     let next = 0
     let running = 0
     let window = windowInitial
-    let bytesBefore = 0
+    let bytesBefore = bytesRead()
     let hasLarge = false
     const runChain = async (chain: readonly Item[]): Promise<void> => {
       try {

@@ -5,6 +5,7 @@ import { type TSchema, Type } from 'typebox'
 import { optional, text, flag, integer, listOf, oneOf, only, rows, texts } from '../../../support/schemas/parts.ts'
 import { TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX } from '../../service/limits.ts'
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUE_BYTES_MAX } from '../batch/limits.ts'
+import { GIVE_WAY_MS_MAX } from '../batch/low-priority.ts'
 import { OPERATIONS } from '../batch/operations.ts'
 import { BATCH_ONLY_FIELDS, TRANSACTION_OPERATIONS } from '../batch/transaction.ts'
 import { COMMON_PROBLEMS, headerDocs, problemDocs, withReceipts } from '../docs.ts'
@@ -77,7 +78,7 @@ export const BATCH_SCHEMA: FastifySchema = {
   tags: ['keys'],
   summary: 'Runs many operations on keys',
   operationId: 'batch',
-  description: `At most ${BATCH_OPERATIONS_MAX} operations and ${BATCH_BYTES_MAX} bytes. Operations on one key run in order, others concurrently; nothing is atomic across them. The request’s headers and query parameters are the defaults of its operations. The response has the format that Accept prefers, or else that of the request. Its values take at most ${BATCH_VALUE_BYTES_MAX} bytes; a read that does not fit has the code \`result-too-large\`, which only appears in results.`,
+  description: `At most ${BATCH_OPERATIONS_MAX} operations and ${BATCH_BYTES_MAX} bytes. Operations on one key run in order, others concurrently; nothing is atomic across them. The request’s headers and query parameters are the defaults of its operations. The response has the format that Accept prefers, or else that of the request. Its values take at most ${BATCH_VALUE_BYTES_MAX} bytes; a read that does not fit has the code \`result-too-large\`, which only appears in results. With the header \`Priority: u=7\`, a batch lets the node’s other requests go first, for up to ${GIVE_WAY_MS_MAX / 1000} seconds.`,
   ...requestSchemas('batch'),
   body: {
     content: inBothFormats(only({ ops: Type.Array(OperationJson, { maxItems: BATCH_OPERATIONS_MAX }) })),

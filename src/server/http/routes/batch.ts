@@ -12,6 +12,7 @@ import { PlainCalls } from '../batch/plain-calls.ts'
 import { ResponseSpace } from '../batch/response-space.ts'
 import { problemResult, type Result, RESULT_TOO_LARGE, withClock } from '../batch/results.ts'
 import { type Attempt, retriableWrites } from '../batch/retries.ts'
+import type { LowPriorityBatches } from '../batch/low-priority.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import { sharedReads } from '../batch/shared-reads.ts'
 import type { BodyBudget } from '../body-budget.ts'
@@ -39,6 +40,7 @@ export interface BatchRouteDeps {
   /** The budget for the values in responses that are not sent yet. */
   readonly responses: BodyBudget
   readonly scheduler: BatchScheduler
+  readonly lowPriority: LowPriorityBatches
   /** Maps an error that an operation threw to its problem, and logs a bug. */
   readonly problemOf: (error: unknown, request: FastifyRequest) => Problem
   readonly onResult: (operation: string, status: number) => void
@@ -57,7 +59,8 @@ const NOT_STARTED: Problem = {
 }
 
 export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
-  const { node, service, limits, bodies, decoder, responses, scheduler, problemOf, onResult, onSent } = deps
+  const { node, service, limits, bodies, decoder, responses, scheduler, lowPriority, problemOf, onResult, onSent } =
+    deps
   takeBatchBody(app, bodies, BATCH_BYTES_MAX, batchTooLarge)
 
   const execute = async (
@@ -129,7 +132,10 @@ export function batchRoute(app: FastifyInstance, deps: BatchRouteDeps): void {
       for (const write of writes) retriable.set(write, inOrder)
     }
     const shared = sharedReads(service, entries, chains.values())
-    await scheduler.run({ chains: [...chains.values()], run, bytesRead: () => space.bytesRead })
+    const runChains = (some: readonly number[][]): Promise<void> =>
+      scheduler.run({ chains: some, run, bytesRead: () => space.bytesRead })
+    if (callerOf(request.raw)?.hasLowPriority) await lowPriority.run([...chains.values()], runChains)
+    else await runChains([...chains.values()])
     return format.encodeResponse(results)
   }
 

@@ -1,0 +1,71 @@
+// Lets other requests go before the batches that ask for it with `Priority: u=7` (RFC 9218), as an import's do.
+//
+// A request waits behind all the operations in progress, on its coordinator and on each replica, and a few batches keep
+// hundreds in progress. So while this node serves other callers, such batches take turns, one slice of keys at a time,
+// and each slice is followed by a pause of the same length. Otherwise they run at full speed.
+//
+// A slice has at least as many keys as the other callers had operations during the turn before it, so that a heavy load
+// does not starve an import.
+
+import type { EventLoop } from '../../service/admission.ts'
+
+export const SLICE_KEYS_MIN = 16
+/** The node counts as serving others for this long after it has noticed one of their operations. */
+export const SERVING_MS = 100
+/** A batch takes turns for at most this long, so that it ends in time even with slow replicas. */
+export const GIVE_WAY_MS_MAX = 3000
+/** A slice that takes longer is waiting for a replica or a lock, so the next one may start. */
+export const TURN_MS_MAX = 250
+
+export class LowPriorityBatches {
+  readonly #loop: EventLoop
+  readonly #countOthers: () => number
+  /** The result of `countOthers` when the last turn began, and the time. */
+  #before = { others: 0, at: -Infinity }
+  #servingUntil = -Infinity
+  /** Resolves when the last batch in the queue has had its turn. */
+  #lastTurn: Promise<void> = Promise.resolve()
+
+  /** `countOthers` returns the number of operations so far that had the usual priority. */
+  constructor(loop: EventLoop, countOthers: () => number) {
+    this.#loop = loop
+    this.#countOthers = countOthers
+  }
+
+  /** Passes all keys to `run`, in order, and in slices for as long as the batch must give way. */
+  async run<Key>(keys: readonly Key[], run: (slice: readonly Key[]) => Promise<void>): Promise<void> {
+    const loop = this.#loop
+    const giveWayUntil = loop.monotonic() + GIVE_WAY_MS_MAX
+    for (let next = 0; next < keys.length;) {
+      const endTurn = await this.#takeTurn()
+      const beganAt = loop.monotonic()
+      const others = this.#takeOthers(beganAt)
+      if (beganAt >= this.#servingUntil || beganAt >= giveWayUntil) {
+        endTurn()
+        return run(keys.slice(next))
+      }
+      const slice = keys.slice(next, next + Math.max(SLICE_KEYS_MIN, others))
+      next += slice.length
+      loop.after(TURN_MS_MAX, endTurn)
+      await run(slice)
+      loop.after(loop.monotonic() - beganAt, endTurn)
+    }
+  }
+
+  async #takeTurn(): Promise<() => void> {
+    const earlier = this.#lastTurn
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#lastTurn = promise
+    await earlier
+    return resolve
+  }
+
+  /** Returns the number of other callers' operations since the last turn began, scaled down to at most one turn. */
+  #takeOthers(now: number): number {
+    const before = this.#before
+    this.#before = { others: this.#countOthers(), at: now }
+    const others = this.#before.others - before.others
+    if (others > 0) this.#servingUntil = now + SERVING_MS
+    return Math.ceil(others * Math.min(1, TURN_MS_MAX / (now - before.at)))
+  }
+}
