@@ -13,7 +13,7 @@ import type { Footprint } from './footprint.ts'
 import type { Result, Turn } from './measure.ts'
 import { footprintTable, headlineTable, trafficTable, valuesOf } from './tables.ts'
 
-const CHART = 'docs/reference/latency.svg'
+const CHART = 'scripts/bench/latency.svg'
 const COSTS = 'src/tools/capacity/measured.ts'
 const EXAMPLES = 'docs/operations/capacity.md'
 

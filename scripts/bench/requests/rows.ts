@@ -8,7 +8,7 @@ export type Rival = 'etcd' | 'redis'
 
 export interface Scenario {
   readonly name: string
-  /** The table that has its rows, in the output and in docs/reference/performance.md. */
+  /** The table that has its rows, in the output and in the published pages. */
   readonly table?: string
   readonly operations: readonly Operation[]
   readonly via: 'resp' | 'http' | 'client'

@@ -1,9 +1,10 @@
 // The requests benchmark turns its measurements into the right tables and chart, and replaces only its own parts of the manual.
 
-import { readFileSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { figuresOf, withoutUnsteadyFigures } from '../../../scripts/bench/parts/figures.ts'
-import { withBlock } from '../../../scripts/bench/parts/manual.ts'
+import { PAGES, withBlock } from '../../../scripts/bench/parts/manual.ts'
 import { warmUntilSteady } from '../../../scripts/bench/parts/rounds.ts'
 import { latencyChart } from '../../../scripts/bench/requests/chart.ts'
 import type { Result, Side, Turn } from '../../../scripts/bench/requests/measure.ts'
@@ -11,6 +12,7 @@ import { excerptsOf } from '../../../scripts/bench/requests/publish.ts'
 import { type Row, selected, STAGES } from '../../../scripts/bench/requests/rows.ts'
 import { loadedStore } from '../../../scripts/bench/requests/store.ts'
 import { headlineTable, rowsTable } from '../../../scripts/bench/requests/tables.ts'
+import { PROJECT_ROOT } from '../../../scripts/release/checkout.ts'
 import { MEASURED_ROWS } from '../../../src/tools/capacity/measured.ts'
 
 const rowsNamed = (name: string): Row[] => STAGES.flatMap((stage) => selected(stage, [name]))
@@ -112,15 +114,26 @@ test('a run at a fixed rate sends what is due, and does not count the wait of it
   expect(from + seconds * 1000).toBeLessThan(calledAt + 128)
 })
 
+const read = (file: string): string => readFileSync(join(PROJECT_ROOT, file), 'utf8')
+
+test('each block that a benchmark publishes by name is on exactly one page', () => {
+  const names = globSync('scripts/bench/**/*.ts', { cwd: PROJECT_ROOT }).flatMap(
+    (file) => read(file).match(/(?<=\bpublish(?:Block|WithCaption)\(\s*')[^']+/g) ?? [],
+  )
+  const pagesWith = (name: string): string[] => PAGES.map(read).filter((page) => withBlock(page, name, 'new') !== page)
+  expect(names.length).toBeGreaterThan(15)
+  expect(names.filter((name) => pagesWith(name).length !== 1)).toEqual([])
+})
+
 test('the manual has a block for each table, and the benchmark a row for each cost of the planner', () => {
-  const page = readFileSync(new URL('../../../docs/reference/performance.md', import.meta.url), 'utf8')
+  const page = PAGES.map(read).join('')
   const tables = new Set(STAGES.flatMap(({ scenarios }) => scenarios.map(({ table = '' }) => table)))
   expect([...tables].filter((table) => withBlock(page, table, 'new') === page)).toEqual(['latency'])
   expect(rowsNamed('all').map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(MEASURED_ROWS)))
 })
 
 test('the manual has no figure whose spread is over a third of it', () => {
-  const page = readFileSync(new URL('../../../docs/reference/performance.md', import.meta.url), 'utf8')
+  const page = PAGES.map(read).join('')
   expect(withoutUnsteadyFigures(page)).toBe(page)
 })
 

@@ -13,7 +13,7 @@ import {
 import { runCli } from '../cli/fake-node.ts'
 
 const page = (name: string): string => readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url), 'utf8')
-const performance = page('reference/performance')
+const performance = page('reference/performance') + page('../scripts/bench/results')
 const numbersIn = (text = ''): number[] =>
   (text.match(/\d[\d,]*(?:\.\d+)?/g) ?? []).map((digits) => Number(digits.replaceAll(',', '')))
 /** The figures of a table's row, without their spreads. */
