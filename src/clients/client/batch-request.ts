@@ -52,7 +52,9 @@ export async function sendBatch(
   if (response.status !== 200) {
     const failure = failureOfResponse(response)
     // A batch that is refused whole, for example by a proxy's size limit, must not fail operations that are valid.
-    return forAll(failure.fault === 'request' && failure.outcome === 'not-applied' ? 'alone' : failure)
+    const mayPassAlone =
+      failure.fault === 'request' && failure.outcome === 'not-applied' && failure.code !== 'unauthenticated'
+    return forAll(mayPassAlone ? 'alone' : failure)
   }
   const results = resultsIn(response, operations)
   return 'ok' in results ? forAll(results) : results
@@ -134,6 +136,8 @@ function resultOf(fields: Fields, operation: Operation | undefined): Result | Al
   const { code, context, version, retryAfter } = fields
   const status = Number(fields['status'])
   if (code === 'result-too-large') return 'alone'
+  // The token was revoked while the batch ran. Only the 401 of a whole request renews it.
+  if (code === 'unauthenticated') return 'alone'
   const text = typeof fields['receipt'] === 'string' ? fields['receipt'] : undefined
   if (!(status <= 300) && code !== 'not-found')
     return {

@@ -3,11 +3,12 @@
 // The caller's promise is rejected the moment that the deadline passes or the signal fires. The work behind it stops at
 // its next step; a write that is in flight is awaited, so that later calls for the key do not overtake it.
 
-import { addAbortListener } from 'node:events'
+import { onAbort } from './abort.ts'
 import type { Endpoint } from './endpoint.ts'
 import {
   AbortError,
   type Attempt,
+  AuthError,
   type ErrorDetails,
   errorClassOf,
   type QuorateError,
@@ -17,6 +18,7 @@ import {
 import { noClusterAdvice } from './no-cluster.ts'
 import type { Failure } from './operations.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
+import { lacksToken, TOKEN_IS_LATE } from './token-source.ts'
 import type { Topology } from './topology.ts'
 
 export interface CallSpec {
@@ -27,17 +29,6 @@ export interface CallSpec {
   readonly signal: AbortSignal | undefined
   /** Words a failure for the caller. Default: the node's own message. */
   readonly explain?: (failure: Failure) => string
-}
-
-/** One listener per signal, because many calls may share a signal and Node warns about more than ten listeners. */
-const listenersBySignal = new WeakMap<AbortSignal, Set<() => void>>()
-
-/** Returns a function that stops listening. */
-export function onAbort(signal: AbortSignal, listener: () => void): () => void {
-  const listeners = listenersBySignal.get(signal) ?? new Set()
-  if (!listenersBySignal.has(signal)) addAbortListener(signal, () => listeners.forEach((each) => each()))
-  listenersBySignal.set(signal, listeners.add(listener))
-  return () => void listeners.delete(listener)
 }
 
 export class Call {
@@ -138,7 +129,8 @@ export class Call {
   /** The error for a failure that no retry can cure. */
   refused(failure: Failure): QuorateError {
     const { code, status, problem, cause } = failure
-    const ErrorClass = status === undefined ? UnavailableError : errorClassOf(status)
+    const withoutAnswer = lacksToken(failure) && failure.fault === 'request' ? AuthError : UnavailableError
+    const ErrorClass = status === undefined ? withoutAnswer : errorClassOf(status)
     const text = `${this.#spec.describe()} failed: ${this.#explain(failure)}${this.isInDoubt ? this.#fate() : ''}`
     return new ErrorClass(code, text, { ...this.#details(), status, problem, cause })
   }
@@ -158,6 +150,7 @@ export class Call {
   }
 
   #listed(attempts: readonly Attempt[]): string {
+    if (this.#topology.tokens?.isAwaited === true) return `; ${TOKEN_IS_LATE}`
     if (attempts.length === 0) return ''
     const lines = attempts.map(({ url, node, message }) => `\n  ${url}${node === null ? '' : ` (${node})`}: ${message}`)
     const advice = noClusterAdvice(this.#topology.endpoints)

@@ -33,6 +33,7 @@ import { type AnyOpenOptions, BucketOpening, type Opener } from './opening.ts'
 import { withRetries } from './retry.ts'
 import { Session } from './session.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
+import { lacksToken, TOKEN_RULE, trimmedToken } from './token-source.ts'
 import type {
   BucketChanges,
   BucketInfo,
@@ -105,12 +106,10 @@ export function createUncheckedClient(urls: Urls, options: ClientOptions): Clien
 
 function openSession(urls: Urls, options: ClientOptions): Session {
   checkOptions(options, CLIENT_OPTIONS)
-  const { tlsName, contextBytesMax } = options
-  // A token that was read from a file ends in a line break.
-  const token = typeof options.token === 'string' ? options.token.trim() : options.token
+  const { token: given, tlsName, contextBytesMax } = options
+  const token = given === undefined || typeof given === 'function' ? given : trimmedToken(given)
   // The message must not show the token.
-  if (token !== undefined && (typeof token !== 'string' || !/^[\x21-\x7e]+$/.test(token)))
-    throw invalid("token must be a string with one word of printable ASCII characters; read a token file as 'utf8'")
+  if (token === null) throw invalid(`token must be ${TOKEN_RULE}, or pass a function that returns the token`)
   if (tlsName !== undefined && (typeof tlsName !== 'string' || tlsName === ''))
     throw invalid(`tlsName must be a host name (got ${shown(tlsName)})`)
   if (contextBytesMax !== undefined && !(contextBytesMax >= 0))
@@ -220,9 +219,10 @@ class ClusterClient implements Client {
         const response = await endpoint.send(request, call.timeoutMs, cancel.signal)
         if (response.ok) return responseOf(endpoint.url, response, options)
         call.throwIfStopped()
-        endpoint.failed(response)
         call.waitingFor = null
         call.isWriting = false
+        if (lacksToken(response)) throw call.refused(response)
+        endpoint.failed(response)
         call.isInDoubt = isWrite && response.outcome === 'unknown'
         throw call.refused({ ...response, code: 'unavailable', message: `${endpoint.url}: ${response.message}` })
       },

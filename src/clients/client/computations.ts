@@ -5,7 +5,8 @@
 // whose lease write is then refused, it starts over, because the write that voided the lease may have preceded the call.
 
 import { shownKey } from './arguments.ts'
-import { type Call, onAbort } from './call.ts'
+import { onAbort } from './abort.ts'
+import type { Call } from './call.ts'
 import { keyId } from './context-memory.ts'
 import { deferred } from './deferred.ts'
 import { AbortError, ClosedError, InvalidRequestError } from './errors.ts'

@@ -14,6 +14,7 @@ import type { Failure } from './operations.ts'
 import { Pace } from './pace.ts'
 import { Silence } from './silence.ts'
 import { clock } from './time.ts'
+import type { TokenSource } from './token-source.ts'
 import type { Transport } from './transport.ts'
 import type { ClientOptions } from './types.ts'
 
@@ -27,6 +28,10 @@ const PROBE_GRACE_MS = 100
 /** The part of an endpoint that carries an operation to a node. */
 export type Channel = Pick<Endpoint, 'send' | 'clock'>
 
+export interface EndpointOptions extends Omit<ClientOptions, 'token'> {
+  readonly token?: string | TokenSource | undefined
+}
+
 export class Endpoint {
   readonly url: string
   /** Whether the user gave this address. Otherwise a member advertised it. */
@@ -36,6 +41,8 @@ export class Endpoint {
   /** Whether a node of the client's cluster has ever answered here. */
   wasReached = false
   lastFailure: Failure | null = null
+  /** When that was, on the `performance.now()` clock. */
+  failedAt = 0
   /** False if a probe found a release without `/v1/batch`. */
   hasBatches = true
   /** Until then, operations are sent as single requests because a batch was answered with 404. */
@@ -48,7 +55,7 @@ export class Endpoint {
   readonly pace: Pace = new Pace()
   readonly silence: Silence
   readonly #transport: Transport
-  readonly #authorization: string | null
+  readonly #authorization: string | TokenSource | null
   readonly #needsProbe: boolean
   #isProbed = false
   #answeredAt = 0
@@ -62,14 +69,14 @@ export class Endpoint {
   constructor(
     url: string,
     isSeed: boolean,
-    { token, ca, tlsName, dispatcher, discover = true }: ClientOptions,
+    { token, ca, tlsName, dispatcher, discover = true }: EndpointOptions,
     otherHosts: readonly string[] = [],
     probe: (endpoint: Endpoint) => Promise<number> | null = () => null,
   ) {
     this.silence = new Silence(() => probe(this))
     this.url = url
     this.isSeed = isSeed
-    this.#authorization = token === undefined ? null : `Bearer ${token}`
+    this.#authorization = typeof token === 'string' ? `Bearer ${token}` : (token ?? null)
     this.#needsProbe = discover
     const onConnect = (): void => {
       if (this.#hasLapsed(clock.now())) this.#isProbed = false
@@ -97,8 +104,19 @@ export class Endpoint {
     return !this.#transport.isConnected && now - this.#answeredAt > PROBE_GRACE_MS
   }
 
-  async send(request: HttpRequest, timeoutMs: number, signal?: AbortSignal): Promise<HttpResponse | Failure> {
-    const authorization = request.isAnonymous === true ? null : this.#authorization
+  send(request: HttpRequest, timeoutMs: number, signal?: AbortSignal): Promise<HttpResponse | Failure> {
+    const usesToken = request.isAnonymous !== true && request.headers?.['authorization'] === undefined
+    const source = usesToken ? this.#authorization : null
+    if (source === null || typeof source === 'string') return this.#exchange(request, source, timeoutMs, signal)
+    return source.send(this.url, (...sent) => this.#exchange(...sent, signal), request, timeoutMs, signal)
+  }
+
+  async #exchange(
+    request: HttpRequest,
+    authorization: string | null,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<HttpResponse | Failure> {
     const sent = authorization === null ? request : { ...request, headers: { authorization, ...request.headers } }
     const sentAt = clock.now()
     // A request with a signal, such as a long poll, is meant to take long. Nor does one probe call for another.
@@ -132,6 +150,7 @@ export class Endpoint {
   failed(failure: Failure): void {
     const now = clock.now()
     this.lastFailure = failure
+    this.failedAt = now
     if (failure.fault !== 'busy') this.#isProbed = false
     if (now >= this.#openUntil) {
       const openMsMax = this.isSeed || this.wasReached ? OPEN_MS_MAX : OPEN_MS_MAX_UNREACHED

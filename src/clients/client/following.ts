@@ -1,12 +1,11 @@
 // Follows a key or a bucket's feed by long polls. An ETag or a cursor means the same on every node, so each poll fails over
 // on its own. A poll has its own connection and bypasses the sender, so it takes no room from other calls.
 
+import { onAbort } from './abort.ts'
 import { checkName, invalid, millisecondsOf, shown, shownKey, timeoutMsOf } from './arguments.ts'
-import { onAbort } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
-import { UnavailableError } from './errors.ts'
 import { HiddenRecords } from './hidden-records.ts'
-import { jsonReplyOf } from './http.ts'
+import { feedRequest, jsonReplyOf } from './http.ts'
 import { itemsOf, type ListedPage } from './listing.ts'
 import { type Failure, isRecord, malformed, type Success } from './operations.ts'
 import { type Attempts, withRetries } from './retry.ts'
@@ -113,7 +112,7 @@ async function* follow<T>(
     while (!hasEnded()) {
       const result = await next({ waitMs, timeout, signal }).catch(async (error: unknown) => {
         if (hasEnded()) return 'unchanged' as const
-        if (!(error instanceof UnavailableError)) throw error
+        if (!session.isOutage(error)) throw error
         onError?.(error)
         await pause(RETRY_MS * Math.random(), [session.closing.signal, signal])
         return 'unchanged' as const
@@ -176,9 +175,9 @@ export function followFeed(
   // The first request does not wait, so that a consumer learns at once that it has caught up.
   let isCaughtUp = false
   const send: Poll<FeedPage & { ok: true }>['send'] = async (endpoint, waitMs, timeoutMs, signal) => {
-    const headers = { 'content-type': 'application/json', 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)) }
-    const body = JSON.stringify({ cursor, prefix, shard, limit, wait: waitMs / 1000 })
-    const reply = jsonReplyOf(await endpoint.send({ method: 'POST', path, headers, body }, waitMs + timeoutMs, signal))
+    const headers = { 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)) }
+    const request = feedRequest(path, { cursor, prefix, shard, limit }, waitMs, headers)
+    const reply = jsonReplyOf(await endpoint.send(request, waitMs + timeoutMs, signal))
     if (!reply.ok) return reply
     const { changes, cursor: next, more } = reply.json
     if (!Array.isArray(changes) || !changes.every(isRecord) || typeof next !== 'string')

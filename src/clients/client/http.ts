@@ -17,6 +17,8 @@ export interface HttpRequest {
   readonly body?: Uint8Array | string | undefined
   /** The client's token is not sent. */
   readonly isAnonymous?: boolean
+  /** For a long poll: what is sent instead after a wait for a token, which leaves too little time for the whole poll. */
+  readonly withoutWait?: (() => HttpRequest) | undefined
 }
 
 export interface HttpResponse {
@@ -105,4 +107,20 @@ export function queryText(query: Readonly<Record<string, string | number | boole
     value === undefined ? [] : [`${encodeURIComponent(name)}=${encodeURIComponent(value)}`],
   )
   return pairs.length === 0 ? '' : `?${pairs.join('&')}`
+}
+
+/** Asks a change feed for a page. `query` is the body without its wait. */
+export function feedRequest(
+  path: string,
+  query: Fields,
+  waitMs: number,
+  headers: Record<string, string> = {},
+): HttpRequest {
+  return {
+    method: 'POST',
+    path,
+    headers: { 'content-type': 'application/json', ...headers },
+    body: JSON.stringify({ ...query, wait: waitMs / 1000 }),
+    withoutWait: () => feedRequest(path, query, 0, headers),
+  }
 }

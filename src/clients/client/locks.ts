@@ -9,7 +9,7 @@ import { hostname } from 'node:os'
 import type { Lock } from './bucket-api.ts'
 import { shown, shownKey } from './arguments.ts'
 import type { Call } from './call.ts'
-import { QuorateError, TimeoutError, UnavailableError } from './errors.ts'
+import { QuorateError, TimeoutError } from './errors.ts'
 import { pollKey } from './following.ts'
 import { type Grant, HeldLock } from './held-lock.ts'
 import { create } from './key-operations.ts'
@@ -97,7 +97,7 @@ export class Locks {
         const lock = grant && (await this.#hold(call, waiter, grant))
         if (lock !== null) return lock
       } catch (error) {
-        if (!(error instanceof UnavailableError)) throw error
+        if (!this.#session.isOutage(error)) throw error
         waiter.holder = null
         waiter.pollsUntil = clock.now() + WATCH_RETRY_MS
         call.isInDoubt ||= error.outcome === 'unknown'

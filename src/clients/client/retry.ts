@@ -132,7 +132,10 @@ export async function backOff(call: Call, waits: number, retryAfterMs: number): 
 /** Waits until a probe ends or a breaker lets one through. */
 async function untilUsable(topology: Topology, call: Call, now: number): Promise<void> {
   const { endpoints, probes, seeds } = topology
-  const refusal = seeds.map(({ lastFailure }) => lastFailure).find((failure) => failure?.fault === 'request')
+  // A token function may have a better answer than before this call, so the call waits for one more probe if it can.
+  const awaitsProbe = ({ failedAt, openUntil }: Endpoint): boolean =>
+    topology.tokens !== null && failedAt < call.deadline - call.timeoutMs && openUntil < call.deadline - MARGIN_MS
+  const refusal = seeds.find((seed) => seed.lastFailure?.fault === 'request' && !awaitsProbe(seed))?.lastFailure
   if (refusal && probes.length === 0) throw call.refused(refusal)
   const first = seeds[0]
   // While a cluster moves to TLS, some addresses are refused. If all are, the URLs are wrong.

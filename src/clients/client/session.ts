@@ -6,7 +6,7 @@ import { invalid, timeoutMsOf } from './arguments.ts'
 import { isLinearizable, WriteAttempts } from './atomic.ts'
 import { Call } from './call.ts'
 import { ContextMemory } from './context-memory.ts'
-import { ClosedError } from './errors.ts'
+import { AuthError, ClosedError, type QuorateError, UnavailableError } from './errors.ts'
 import { HotReads } from './hot-reads.ts'
 import { type HttpRequest, type JsonReply, jsonReplyOf } from './http.ts'
 import { KeyQueues } from './key-queues.ts'
@@ -15,6 +15,7 @@ import { type Attempts, withRetries } from './retry.ts'
 import { Sender } from './sender.ts'
 import { isMajority, type KnownSettings, needsAllReplicas, SettingsCache } from './settings-cache.ts'
 import { parseReceipt } from './single-request.ts'
+import { lacksToken } from './token-source.ts'
 import { Topology } from './topology.ts'
 import type { ClientOptions, Receipt, WaitOptions } from './types.ts'
 import { Warnings } from './warnings.ts'
@@ -64,6 +65,12 @@ export class Session {
   /** The nodes' limit on a value, or null unless a write may say that it `combines` several. */
   combinedValueBytesMax(bucket: string): number | null {
     return this.#batches ? this.settings.combinedValueBytesMax(bucket) : null
+  }
+
+  /** Whether work that waits should keep trying: the cluster has failed, or a token function that has worked before. */
+  isOutage(error: unknown): error is QuorateError {
+    const isOfToken = error instanceof AuthError && lacksToken(error)
+    return isOfToken ? this.topology.tokens?.hasGivenToken === true : error instanceof UnavailableError
   }
 
   checkCall(describe: () => string, isWrite: boolean, signal: AbortSignal | undefined): void {

@@ -91,11 +91,11 @@ export class SettingsCache {
     await this.#store(this.#add(bucket), json)
   }
 
-  /** Asks one node now. Returns a failure only if another attempt may cure it. */
+  /** Asks one node now. Returns a failure only if another attempt or another token may cure it. */
   async load(bucket: string, endpoint: Endpoint, timeoutMs: number): Promise<Failure | null> {
     const reply = await ask(endpoint, bucket, timeoutMs)
     if (reply.ok) void this.learn(bucket, reply.json)
-    return reply.ok || reply.fault === 'request' ? null : reply
+    return reply.ok || (reply.fault === 'request' && reply.code !== 'unauthenticated') ? null : reply
   }
 
   /** Records whether a receipt shows an atomic bucket, because the bucket may have been created or deleted since the lookup. */

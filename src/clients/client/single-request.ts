@@ -8,6 +8,7 @@ import {
   encodeHeader,
   failureOfResponse,
   headerOf,
+  type HttpRequest,
   type HttpResponse,
   jsonOf,
   kvPath,
@@ -67,6 +68,16 @@ export function nodeTimeoutMs(timeoutMs: number): number {
   return Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(timeoutMs * 0.85))
 }
 
+function watchRequest(
+  keyPath: string,
+  headers: Record<string, string>,
+  after: string | undefined,
+  waitMs: number,
+): HttpRequest {
+  const path = `${keyPath}/watch${queryText({ after, wait: waitMs / 1000 })}`
+  return { method: 'GET', path, headers, withoutWait: () => watchRequest(keyPath, headers, after, 0) }
+}
+
 export async function sendSingle(
   endpoint: Channel,
   operation: Operation,
@@ -82,8 +93,8 @@ export async function sendSingle(
   const headers = headersOf(operation, endpoint, timeoutMs)
   if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
   const body = op === 'increment' ? Buffer.from(JSON.stringify({ by: operation.by })) : content?.bytes
-  const target = watch ? `${path}/watch${queryText({ after: watch.after, wait: watch.waitMs / 1000 })}` : path
-  const response = await endpoint.send({ method, path: target, headers, body }, limitMs, signal)
+  const request = watch ? watchRequest(path, headers, watch.after, watch.waitMs) : { method, path, headers, body }
+  const response = await endpoint.send(request, limitMs, signal)
   if (!response.ok) return response
   const { status } = response
   if (watch && status === 304) return UNCHANGED

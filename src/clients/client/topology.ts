@@ -10,7 +10,8 @@
 // A silent address (`silence.ts`) comes after the slow ones.
 
 import { Affinity } from './affinity.ts'
-import { Endpoint } from './endpoint.ts'
+import { timeoutMsOf } from './arguments.ts'
+import { Endpoint, type EndpointOptions } from './endpoint.ts'
 import { Hedges } from './hedges.ts'
 import { jsonReplyOf } from './http.ts'
 import {
@@ -24,6 +25,7 @@ import {
 } from './probes.ts'
 import { type Ring, ringOf } from './ring.ts'
 import { clock } from './time.ts'
+import { TokenSource } from './token-source.ts'
 import type { ClientOptions } from './types.ts'
 
 const REFRESH_MS = 10_000
@@ -47,7 +49,9 @@ export interface Route {
 export class Topology {
   readonly seeds: readonly Endpoint[]
   readonly hedges: Hedges = new Hedges()
-  readonly #options: ClientOptions
+  /** Null unless the token is a function. */
+  readonly tokens: TokenSource | null
+  readonly #options: EndpointOptions
   readonly discovers: boolean
   readonly #onNewCluster: () => void
   /** The seeds, then the advertised addresses. */
@@ -70,10 +74,13 @@ export class Topology {
   #hasWarned = false
 
   constructor(urls: readonly string[], options: ClientOptions, onNewCluster: () => void) {
-    this.#options = options
+    const { token: given, timeout } = options
+    const token = typeof given === 'function' ? new TokenSource(given, timeoutMsOf(timeout ?? Infinity)) : given
+    this.tokens = token instanceof TokenSource ? token : null
+    this.#options = { ...options, token }
     this.discovers = options.discover ?? true
     this.#onNewCluster = onNewCluster
-    this.seeds = urls.map((url) => new Endpoint(url, true, options, [], this.#probeQuiet))
+    this.seeds = urls.map((url) => new Endpoint(url, true, this.#options, [], this.#probeQuiet))
     this.#endpoints = this.seeds
   }
 
@@ -297,6 +304,7 @@ export class Topology {
 
   async close(): Promise<void> {
     this.#isClosed = true
+    this.tokens?.close()
     await Promise.all(this.#endpoints.map((endpoint) => endpoint.close(true)))
   }
 }

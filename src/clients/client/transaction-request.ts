@@ -15,6 +15,7 @@ import type { Failure, Operation, Success } from './operations.ts'
 import { withRetries } from './retry.ts'
 import type { Session } from './session.ts'
 import { clock } from './time.ts'
+import { lacksToken } from './token-source.ts'
 import { conditionOn } from './update.ts'
 
 export type Reads = ReadonlyMap<string, Success>
@@ -165,7 +166,9 @@ export async function sendTransaction(
         )
         return { ok: true, found: new Map(pairs) }
       },
-      onFailure({ code, problem, fault, outcome }) {
+      onFailure(failure) {
+        if (lacksToken(failure)) return undefined
+        const { code, problem, fault, outcome } = failure
         // What refuses even a cancellation, such as a missing scope, refuses every copy of its commit.
         const refusesAll =
           isCancellation && fault === 'request' && code !== 'idempotency-mismatch' && outcome === 'not-applied'

@@ -7,8 +7,11 @@ export type Level = number | 'one' | 'quorum' | 'all'
 export type Duration = number | string
 
 export interface ClientOptions {
-  /** Sent as `Authorization: Bearer`, without the white space around it. */
-  readonly token?: string | undefined
+  /**
+   * Sent as `Authorization: Bearer`, without the white space around it. A function is called before the first request,
+   * and again after a 401, once for all waiting calls. They go on if it returns another token.
+   */
+  readonly token?: string | (() => string | PromiseLike<string>) | undefined
   /** PEM certificates to trust for `https` URLs, instead of Node's own. */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
   /** A host name to accept in a node's certificate, besides the hosts of the given URLs. */

@@ -6,7 +6,8 @@
 // release 0.4.0 ignore that; the client's probes and `confirm` find those.
 
 import { setMaxListeners } from 'node:events'
-import { Call, onAbort } from '../../clients/client/call.ts'
+import { onAbort } from '../../clients/client/abort.ts'
+import { Call } from '../../clients/client/call.ts'
 import type { Endpoint } from '../../clients/client/endpoint.ts'
 import { QuorateError, UnavailableError } from '../../clients/client/errors.ts'
 import { failureOfResponse, type HttpRequest } from '../../clients/client/http.ts'
@@ -219,6 +220,18 @@ export class Connection implements Cluster, AsyncDisposable {
       if (response.ok && response.status === 200) return answerOf(other.url, response, this.proxy)
     }
     return answer
+  }
+
+  /** Asks every node that is in use once, and returns the successful answers. */
+  async askEach(path: string): Promise<Answer[]> {
+    const ask = async (endpoint: Endpoint): Promise<Answer[]> => {
+      const attempt = new Attempt(this, endpoint, 0)
+      const response = await attempt.send({ method: 'GET', path })
+      if (!response.ok) endpoint.failed(response)
+      return response.ok && response.status === 200 ? [attempt.answerOf(response)] : []
+    }
+    const usable = this.#topology.endpoints.filter((endpoint) => endpoint.isUsable(clock.now()))
+    return (await Promise.all(usable.map(ask))).flat()
   }
 
   /** Throws a ReplacedError unless the cluster is still the same. Returns its description. */

@@ -15,6 +15,8 @@ import { recordingProxy } from '../../helpers/recording-proxy.ts'
 export interface Served {
   /** The node's own HTTP port. */
   readonly port: number
+  /** Replaces the tokens that the node accepts. They have `scopes`, by default `admin`. */
+  accept(tokens: readonly string[], scopes?: readonly string[]): void
   /** Has the scope `admin`. */
   readonly admin: Client
   /** Has the scope `write:*`. */
@@ -27,6 +29,8 @@ export interface Served {
   listings(): number
   /** How many transactions were sent so far. */
   transactions(): number
+  /** How many long polls of watches and feeds were sent so far. */
+  polls(): number
 }
 
 /** Serves `node`, or else a new cluster of one node. Each token is the name of its scope. */
@@ -51,11 +55,14 @@ export async function serve(newBuckets: NewBucketPolicy = 'siblings', node?: Tes
   const transactions = (): number => proxy.recording().match(/POST \/v1\/transactions\//g)?.length ?? 0
   return {
     port: server.port,
+    accept: (tokens, scopes = ['admin']) =>
+      access.setTokens(tokens.map((token, at) => ({ name: `token-${at}`, hash: hashToken(token), scopes }))),
     admin: client(),
     app: client({ token: 'write:*' }),
     client,
     bucketPuts,
     listings,
     transactions,
+    polls: () => proxy.recording().match(/(?:wait=|"wait":)[1-9]/g)?.length ?? 0,
   }
 }
