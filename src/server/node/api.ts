@@ -147,6 +147,8 @@ export interface StatusApi {
   cluster(): ClusterStatus
   /** Like `cluster`, but also asks each member whether it is bootstrapping. */
   pollCluster(): Promise<ClusterStatus>
+  /** The warnings that name buckets. They are apart from those of `cluster`, because not every token may see a name. */
+  bucketWarnings(mayName: (bucket: string) => boolean): readonly string[]
   /** The other known members, and whether each is reachable. */
   peers(): readonly PeerStatus[]
   /** The work on this node that waits for an unreachable member, with advice. */

@@ -31,6 +31,7 @@ import { pollStalls, progressOf, withBootstrapping, withBootstrappingReplicas } 
 import { overviewOf } from './overview.ts'
 import { publicStats } from './public-stats.ts'
 import { FirstQuorum, whyIncomplete, whyNoQuorum } from './readiness.ts'
+import { singleCopyWarnings } from './single-copies.ts'
 import { waitsOf } from './waits.ts'
 
 const REMOVED_LISTED_MAX = 100
@@ -88,6 +89,11 @@ export class NodeStatus implements StatusApi {
       pollStalls(components, heartbeatMs),
     ])
     return { ...status, warnings: [...status.warnings, ...stalls] }
+  }
+
+  bucketWarnings(mayName: (bucket: string) => boolean): readonly string[] {
+    const { membership, buckets } = this.#joined()
+    return singleCopyWarnings(membership.table?.members ?? [], buckets.configured, mayName)
   }
 
   peers(): readonly PeerStatus[] {
