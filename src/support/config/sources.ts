@@ -59,7 +59,15 @@ export interface Collected {
 const ENV_PREFIX = 'QUORATE_'
 const FILE_SUFFIX = '_FILE'
 /** Variables that client commands and tests read. They are not settings of a node. */
-const OTHER_ENV = ['QUORATE_URL', 'QUORATE_TOKEN', 'QUORATE_TLS_CA', 'QUORATE_PROXY', 'QUORATE_CONFIG', 'QUORATE_SEED']
+const OTHER_ENV = [
+  'QUORATE_URL',
+  'QUORATE_TOKEN',
+  'QUORATE_TOKEN_FILE',
+  'QUORATE_TLS_CA',
+  'QUORATE_PROXY',
+  'QUORATE_CONFIG',
+  'QUORATE_SEED',
+]
 const OTHER_ENV_PREFIX = 'QUORATE_TEST_'
 
 const NOTHING: Collected = { candidates: [], violations: [] }

@@ -5,8 +5,9 @@ import { UsageError } from '../command/exit-status.ts'
 import { readNamedFile } from '../command/file-errors.ts'
 import { quote } from '../command/text.ts'
 import { decodeText } from '../../support/config/text-file.ts'
-import type { CommandIo } from './command-io.ts'
+import { type CommandIo, warn } from './command-io.ts'
 import { proxyOf } from './proxy-address.ts'
+import { tokenFromFile } from './token-file.ts'
 
 export interface CredentialFlags {
   readonly token?: string | undefined
@@ -21,11 +22,7 @@ export function caOf(flags: CredentialFlags, io: CommandIo): string | null {
 }
 
 export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credentials {
-  const token = (flags.token ?? io.env['QUORATE_TOKEN'] ?? '').trim()
-  if (!/^[\x21-\x7e]*$/.test(token)) {
-    const source = flags.token === undefined ? 'QUORATE_TOKEN' : '--token'
-    throw new UsageError(`${source} is not a token: it has a space, or a character outside printable ASCII`)
-  }
+  const token = tokenOf(flags, io)
   const ca = caOf(flags, io)
   const { tlsName } = flags
   const proxy = (flags.proxy ?? io.env['QUORATE_PROXY'] ?? '').trim()
@@ -35,6 +32,18 @@ export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credential
     ...(tlsName && { tlsName }),
     ...(proxy !== '' && { proxy: proxyOf(proxy, flags.proxy === undefined ? 'QUORATE_PROXY' : '--proxy') }),
   }
+}
+
+/** Empty if there is none. An empty `--token` overrides the variables too. */
+function tokenOf(flags: CredentialFlags, io: CommandIo): NonNullable<Credentials['token']> {
+  const token = (flags.token ?? io.env['QUORATE_TOKEN'] ?? '').trim()
+  if (!/^[\x21-\x7e]*$/.test(token)) {
+    const source = flags.token === undefined ? 'QUORATE_TOKEN' : '--token'
+    throw new UsageError(`${source} is not a token: it has a space, or a character outside printable ASCII`)
+  }
+  const path = io.env['QUORATE_TOKEN_FILE']
+  const isGiven = flags.token !== undefined || token !== ''
+  return isGiven || !path ? token : tokenFromFile(path, (line) => warn(io, line))
 }
 
 function readCa(path: string): string {

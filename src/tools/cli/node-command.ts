@@ -25,7 +25,10 @@ export function addNodeFlags(command: Command): Command {
       '--url <address>',
       `the node to ask: host, host:port or a URL (default: QUORATE_URL, else http://${ADDRESS_DEFAULT})`,
     )
-    .option('--token <token>', 'the access token (default: QUORATE_TOKEN, which other users of the machine cannot see)')
+    .option(
+      '--token <token>',
+      'the access token (default: QUORATE_TOKEN, which other users of the machine cannot see, or the file QUORATE_TOKEN_FILE, which is read again after a 401)',
+    )
     .option(
       '--tls-ca <path>',
       'certificates to trust, in PEM form; makes https the default scheme (default: QUORATE_TLS_CA)',

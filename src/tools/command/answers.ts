@@ -78,7 +78,8 @@ function describe(answer: Answer, problem: JsonObject, code: string): string {
   for (const replica of objectsAt(problem, 'replicas')) {
     lines.push(`  ${textAt(replica, 'node') ?? '?'}: ${textAt(replica, 'answer') ?? '?'}`)
   }
-  if (code === 'unauthenticated') lines.push('  the command line takes the token from --token or QUORATE_TOKEN')
+  if (code === 'unauthenticated')
+    lines.push('  the command line takes the token from --token or QUORATE_TOKEN, or else QUORATE_TOKEN_FILE')
   if (code === 'tls-required') lines.push(`  use --url ${answer.origin.replace('http:', 'https:')}`)
   const outcome = textAt(problem, 'outcome')
   if (outcome === 'unknown' && code !== 'members-unreachable')

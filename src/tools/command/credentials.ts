@@ -1,7 +1,8 @@
 // What a command needs to reach a cluster besides its addresses.
 
 export interface Credentials {
-  readonly token?: string
+  /** A function is called again after a 401. It never rejects. */
+  readonly token?: string | (() => Promise<string>)
   /** Certificates in PEM form, trusted instead of the system's. */
   readonly ca?: string
   /** A certificate for this host name is accepted too, whatever the address. */
