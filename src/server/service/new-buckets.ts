@@ -17,7 +17,7 @@ type Write = Pick<DeleteOptions, 'bucket' | 'timeoutMs' | 'expectConflict' | 'pr
   Partial<Pick<TransactOptions, 'ops' | 'program'> & Pick<UpdateOptions, 'set'>>
 
 /** A mirror keeps its cursor here, with a token that may not create buckets. */
-const MIRROR_BUCKET = 'quorate-mirror'
+export const MIRROR_BUCKET = 'quorate-mirror'
 /** The console's playground, which only development mode has, demonstrates siblings here. */
 const PLAYGROUND_BUCKET = 'playground'
 

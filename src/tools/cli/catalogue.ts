@@ -48,7 +48,7 @@ export const COMMANDS: readonly CatalogueEntry[] = [
   { name: 'restore', summary: 'check a backup and load it', load: () => import('./commands/restore.ts') },
   {
     name: 'mirror',
-    summary: 'keep a bucket of another cluster equal to this one',
+    summary: 'copy a live bucket to another cluster or bucket',
     load: () => import('./commands/mirror.ts'),
   },
   { name: 'token', summary: 'create, list or revoke access tokens', load: () => import('./commands/token.ts') },

@@ -5,42 +5,34 @@ import { createServer } from 'node:http'
 import { CommandError, UsageError } from '../command/exit-status.ts'
 import { counted, quote } from '../command/text.ts'
 import { explainingListen, joinAddress } from '../../server/io/listen-address.ts'
+import { MIRROR_BUCKET } from '../../server/service/new-buckets.ts'
 import { MetricSet } from '../../support/telemetry/metric-set.ts'
-import type { MirrorLoop, MirrorOptions, Side } from '../transfer/mirror-loop.ts'
+import type { MirrorLoop } from '../transfer/mirror-loop.ts'
 import type { MirrorTarget } from '../transfer/mirror-target.ts'
 import { prepareMirror } from '../transfer/mirror.ts'
 import { Stopwatch } from '../transfer/summary.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from './command-io.ts'
 import { formatAge } from './display.ts'
 import { onSignals } from './guarded-command.ts'
+import { checkSides, openSide, type SideFlags } from './mirror-sides.ts'
 import { statusOfSignal } from './signals.ts'
-import { every, startProgress } from './progress.ts'
-import { openConnection } from './transfer-command.ts'
+import { startProgress } from './progress.ts'
 
-type SideName = 'from' | 'to'
-
-type CredentialFlag = `${SideName}${'Token' | 'TlsCa' | 'TlsName'}` | 'token' | 'tlsCa'
-
-interface MirrorFlags extends MirrorOptions, Record<SideName, string>, Partial<Record<CredentialFlag, string>> {
-  readonly proxy?: string
+interface MirrorFlags extends SideFlags {
   readonly quiet?: boolean
-  readonly json?: boolean
   readonly metricsHost: string
   readonly metricsPort?: number
-  readonly retryFor?: number
 }
 
+const HOW_TO_SWITCH =
+  'when the mirror is no longer behind: stop the writers, stop the mirror, run it again with --once, and then switch the applications to the new bucket'
 const REPORT_MS = 500
-const WARNING_MS = 10_000
 /** After a signal, the page in progress has this long to reach the target. */
 const STOP_MS = 5000
 
 export async function runMirror(flags: MirrorFlags, io: CommandIo): Promise<void> {
-  if ((flags.token ?? flags.tlsCa) !== undefined)
-    throw new UsageError(
-      'each cluster has its own credentials; use --from-token, --to-token, --from-tls-ca and --to-tls-ca',
-    )
-  if (flags.bucket === flags.cursorBucket) throw new UsageError('--cursor-bucket must differ from --bucket')
+  checkSides(flags, io)
+  checkBuckets(flags)
   const from = await openSide('from', flags, io)
   await using _from = from.connection
   const to = await openSide('to', flags, io)
@@ -49,39 +41,14 @@ export async function runMirror(flags: MirrorFlags, io: CommandIo): Promise<void
   await supervise(loop, flags, io)
 }
 
-/** Shared error messages name `--url`, `--token` and their variables, but the mirror has its own for each side. */
-async function openSide(side: SideName, flags: MirrorFlags, io: CommandIo): Promise<Side> {
-  const variable = `QUORATE_${side.toUpperCase()}`
-  const name = side === 'from' ? 'source' : 'target'
-  const reworded = (message: string): string =>
-    `${name}: ${message}`
-      .replaceAll(' or QUORATE_URL', '')
-      .replaceAll('--url', `--${side}`)
-      .replace(/--(?=token|tls-ca|tls-name)/g, `--${side}-`)
-      .replace(/QUORATE(?=_TOKEN|_TLS_CA)/g, variable)
-  const ask: Side['ask'] = (work) =>
-    work.catch((error: unknown) => {
-      throw error instanceof CommandError ? new CommandError(reworded(error.message), error.status) : error
-    })
-  const options = {
-    url: flags[side],
-    token: flags[`${side}Token`],
-    tlsCa: flags[`${side}TlsCa`],
-    tlsName: flags[`${side}TlsName`],
-    proxy: flags.proxy,
-    retryFor: flags.retryFor ?? (flags.once ? 30 : Infinity),
-  }
-  const env = {
-    QUORATE_TOKEN: io.env[`${variable}_TOKEN`],
-    QUORATE_TLS_CA: io.env[`${variable}_TLS_CA`],
-    QUORATE_PROXY: io.env['QUORATE_PROXY'],
-  }
-  const connection = await ask(openConnection(options, { ...io, env }, (message) => warn(io, reworded(message))))
-  const isDue = every(WARNING_MS)
-  connection.onRetry = (reason) => {
-    if (isDue()) warn(io, `${name}: retrying after: ${reason.replace(/\n */g, ' ')}`)
-  }
-  return { connection, ask }
+function checkBuckets({ bucket, into, cursorBucket, newSource }: MirrorFlags): void {
+  for (const [flag, name] of Object.entries({ '--bucket': bucket, '--into': into, '--cursor-bucket': cursorBucket }))
+    if (name === '') throw new UsageError(`${flag} is empty; give it the name of a bucket`)
+  if (bucket === cursorBucket) throw new UsageError('--cursor-bucket must differ from --bucket')
+  if (into === cursorBucket || into === MIRROR_BUCKET)
+    throw new UsageError(`${quote(into)} holds the cursors of mirrors; give --into another bucket`)
+  if (into !== undefined && newSource !== undefined)
+    throw new UsageError('--new-source does not go with --into, where a new source needs an empty bucket')
 }
 
 async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): Promise<void> {
@@ -119,9 +86,11 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
       `${counted(inDoubt, 'key')} may still get a late write; run the mirror again while all nodes of the target are up`,
     )
   const retries = from.connection.retries + to.connection.retries
+  const into = flags.into === undefined ? '' : ` into ${quote(flags.into)}`
   if (flags.json)
     await printJson(io, {
       bucket: flags.bucket,
+      into: flags.into,
       ...target.counts,
       inDoubt,
       skipped,
@@ -129,7 +98,7 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
       lagSeconds: loop.lagSeconds,
       ...stopwatch.json(keys),
     })
-  else await print(io, `${quote(flags.bucket)} mirrored ${stopwatch.describe(keys)}: ${describe(target)}\n`)
+  else await print(io, `${quote(flags.bucket)} mirrored${into} ${stopwatch.describe(keys)}: ${describe(target)}\n`)
   if (flags.once && stop.signal.aborted)
     throw new CommandError(
       'stopped before the target had caught up',
@@ -147,6 +116,7 @@ function describe({ counts: { written, deleted, unchanged }, skipped }: MirrorTa
 
 /** Shows the progress. Returns a function that stops. */
 async function report(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): Promise<() => void> {
+  if (flags.into !== undefined && !flags.once && !flags.quiet) printStatus(io, HOW_TO_SWITCH)
   const progress = await startProgress(io, flags.quiet === true, false)
   const timer = setInterval(() => {
     const lag = loop.isCaughtUp && loop.lagSeconds < 1 ? 'caught up' : `${formatAge(loop.lagSeconds * 1000)} behind`
@@ -161,7 +131,11 @@ async function report(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): Prom
 function metricsOf(loop: MirrorLoop): Promise<string> {
   const { from, to, source, target, options } = loop.parts
   const set = new MetricSet()
-  const labels = { bucket: source.name, shard: options.shard ?? '0/1' }
+  const labels = {
+    bucket: source.name,
+    shard: options.shard ?? '0/1',
+    ...(options.into !== undefined && { into: options.into }),
+  }
   const by = (label: string, counts: Record<string, number>): [Record<string, string>, number][] =>
     Object.entries(counts).map(([name, count]) => [{ ...labels, [label]: name }, count])
   const retries = { source: from.connection.retries, target: to.connection.retries }

@@ -11,6 +11,7 @@
 // Invariant: every step reads the source after the previous step has ended, so no key goes backwards.
 
 import { setTimeout as delay } from 'node:timers/promises'
+import { feedRequest } from '../../clients/client/http.ts'
 import { expectJson, jsonBody } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { flagAt, type JsonObject, jsonObject, numberAt, objectsAt, textAt, textsAt } from '../command/json-object.ts'
@@ -33,6 +34,8 @@ export interface Side {
 
 export interface MirrorOptions {
   readonly bucket: string
+  /** The target bucket, under the rules of `mirror-into.ts`. Without it, the target has the source's name. */
+  readonly into?: string
   readonly cursorBucket: string
   readonly shard?: string
   readonly newSource?: string
@@ -72,6 +75,19 @@ export function refuseDamagedSource({ connection }: Side): void {
     )
 }
 
+/** `copied` is the generation to which `--into` has bound the mirror. A node that lags may report a lower one. */
+export function refuseClearedSource(
+  { source, target }: Pick<MirrorParts, 'source' | 'target'>,
+  copied: number | undefined,
+  current: number | null,
+): void {
+  if (copied === undefined || current === null || current <= copied) return
+  const into = quote(target.bucket.name)
+  throw new CommandError(
+    `the source ${quote(source.name)} was cleared or deleted, so the mirror stops and leaves ${into} as it is. To copy the source anew, give --into an empty bucket, or clear ${into} if you no longer need its keys`,
+  )
+}
+
 export class MirrorLoop {
   fullCopies = 0
   isCaughtUp = false
@@ -91,11 +107,13 @@ export class MirrorLoop {
   #retrySkippedAt = 0
   #generation: number | null
   #generationCheckAt = 0
+  readonly #sourceGeneration: number | undefined
 
-  constructor(parts: MirrorParts, { cursor, doubts, skipped, syncedAtMs, generation }: MirrorState) {
+  constructor(parts: MirrorParts, { cursor, doubts, skipped, syncedAtMs, generation, sourceGeneration }: MirrorState) {
     this.parts = parts
     this.#cursor = cursor
     this.#generation = generation
+    this.#sourceGeneration = sourceGeneration
     this.#syncedAtMs = syncedAtMs ?? Date.now()
     for (const key of doubts) parts.target.doubts.add(key)
     for (const key of skipped) parts.target.skipped.set(key, '')
@@ -152,15 +170,16 @@ export class MirrorLoop {
         generation: this.#generation,
         skipped: [...target.skipped.keys()],
         targetId: to.connection.clusterId,
+        sourceGeneration: this.#sourceGeneration,
       }),
     )
   }
 
   /** Starts over and returns true if the target has lost its keys. */
   async #checkGeneration(): Promise<boolean> {
-    const { to, source } = this.parts
+    const { to, target } = this.parts
     const known = this.#generation
-    const current = (await to.ask(generationOf(to.connection, source.name))) ?? known
+    const current = (await to.ask(generationOf(to.connection, target.bucket.name))) ?? known
     const isDropped = known !== null && current !== known
     if (isDropped) await this.#startOver('the target was cleared or deleted, so all keys are copied again')
     this.#generation = current
@@ -168,12 +187,23 @@ export class MirrorLoop {
     return isDropped
   }
 
-  /** Call between a read and its write: a loss is recorded only just before its partitions can be read again. */
-  async #confirmSource(): Promise<JsonObject> {
+  /**
+   * Call between a read and its write: a loss is recorded only just before its partitions can be read again, and a cleared
+   * source reads as if its keys were deleted. The feed itself refuses a cursor after a clear.
+   */
+  async #confirmSource({ isPage = false } = {}): Promise<JsonObject> {
     const { from } = this.parts
     const cluster = await from.ask(from.connection.confirm())
     refuseDamagedSource(from)
+    if (!isPage) await this.#checkSourceGeneration()
     return cluster
+  }
+
+  async #checkSourceGeneration(): Promise<void> {
+    if (this.#sourceGeneration === undefined) return
+    const { from, source } = this.parts
+    const current = await from.ask(generationOf(from.connection, source.name, 'all'))
+    refuseClearedSource(this.parts, this.#sourceGeneration, current)
   }
 
   async #startOver(warning: string): Promise<void> {
@@ -204,10 +234,10 @@ export class MirrorLoop {
   async #copyPage(): Promise<void> {
     const { from, to, source, target, options } = this.parts
     const waitMs = this.#waitMs()
-    const body = { cursor: this.#cursor ?? undefined, shard: options.shard, limit: PAGE_KEYS, wait: waitMs / 1000 }
+    const query = { cursor: this.#cursor ?? undefined, shard: options.shard, limit: PAGE_KEYS }
     const path = `/v1/changes/${encodeURIComponent(source.name)}?skipLost=true`
     if (waitMs > 0) this.#idleUntilMs = Date.now() + waitMs
-    const answer = await from.ask(from.connection.ask({ method: 'POST', path, json: body }))
+    const answer = await from.ask(from.connection.ask(feedRequest(path, query, waitMs)))
     this.#syncedAtMs = Math.max(this.#syncedAtMs, Math.min(this.#idleUntilMs, Date.now()))
     this.#idleUntilMs = 0
     const code = answer.status === 200 ? null : textAt(jsonObject(jsonBody(answer)), 'code')
@@ -217,6 +247,8 @@ export class MirrorLoop {
         `the source cannot continue from the cursor (${code}), so all keys are compared again${rest}`,
       )
     }
+    // A first page sets the generation of all later cursors, and a deleted bucket has no feed.
+    if (this.#cursor === null || code === 'no-feed') await this.#checkSourceGeneration()
     const page = await from.ask(Promise.try(() => expectJson(answer, 'cursor')))
     this.#passBeganAtMs ??= Date.now()
     this.isCaughtUp &&= !flagAt(page, 'more')
@@ -228,7 +260,7 @@ export class MirrorLoop {
     )
     for (const key of textsAt(page, 'lost')) values.set(key, null)
     if (values.size > 0) {
-      await this.#confirmSource()
+      await this.#confirmSource({ isPage: true })
       // A write to a deleted bucket would create it with default settings, some of which cannot change later.
       if (await this.#checkGeneration()) return
       await this.save([...values.keys()])
@@ -301,10 +333,10 @@ export class MirrorLoop {
     this.#recheckAt = target.doubts.size === 0 ? 0 : now + Math.max(RECHECK_MS, now - beganAt)
   }
 
-  /** Each key has one writer, so a shard prunes only its own keys. */
+  /** Each key has one writer, so a shard prunes only its own keys. Their place in the source decides which those are. */
   async #prunePage(cursor: string | null): Promise<void> {
-    const { to, source, options } = this.parts
-    const listing = { bucket: source.name, prefix: '', levels: ['quorum'], cursor } as const
+    const { to, source, target, options } = this.parts
+    const listing = { bucket: target.bucket.name, prefix: '', levels: ['quorum'], cursor } as const
     const page = await to.ask(listPage(to.connection, listing, PAGE_KEYS))
     const [index, count = 1] = (options.shard ?? '0/1').split('/').map(Number)
     const partitions = numberAt(await this.#confirmSource(), 'partitions') ?? 1

@@ -23,6 +23,8 @@ export interface MirrorState {
   readonly skipped: readonly string[]
   /** The cluster that got the changes, since a restore can take this record to another. Null from release 0.3.0. */
   readonly targetId: string | null
+  /** With `--into`: the generation of the source bucket that the target is a copy of. */
+  readonly sourceGeneration?: number | undefined
 }
 
 export const NO_STATE: MirrorState = {
@@ -50,7 +52,13 @@ const HEADERS = {
   'quorate-sloppy': '?0',
 }
 
+/** With `--into`, the source is a cluster and a bucket. The result has no slash, which separates the parts of a key. */
+export function namedSourceId(clusterId: string, bucket: string): string {
+  return `${clusterId}:${bucket.replace(/[%/]/g, encodeURIComponent)}`
+}
+
 export class StateStore {
+  readonly sourceId: string
   readonly #connection: Connection
   readonly #bucket: string
   readonly #prefix: string
@@ -58,24 +66,26 @@ export class StateStore {
   #slot = 0
   #partBytes = PART_BYTES.max
 
-  /** `name` is the mirrored bucket. */
+  /** `name` is the target bucket. `sourceId` is the source's cluster, or the result of `namedSourceId`. */
   constructor(connection: Connection, bucket: string, name: string, sourceId: string, shard: string) {
+    this.sourceId = sourceId
     this.#connection = connection
     this.#bucket = bucket
     this.#prefix = `${name}/`
     this.#key = `${name}/${sourceId}/${shard.replace('/', '-of-')}`
   }
 
-  /** Returns `damaged` if the key holds something else, or its parts do not match it. */
-  async load(): Promise<MirrorState | 'damaged' | null> {
-    const stored = await this.#get(this.#key)
+  /** Returns `damaged` if the key holds something else, or its parts do not match it. Default: this shard's own. */
+  async load(key: string = this.#key): Promise<MirrorState | 'damaged' | null> {
+    const stored = await this.#get(key)
     if (stored === null) return null
     let state = objectOf(stored)
     if (state.has('parts')) {
-      this.#slot = numberAt(state, 'slot') ?? 0
+      const slot = numberAt(state, 'slot') ?? 0
+      if (key === this.#key) this.#slot = slot
       const parts: Buffer[] = []
       while (parts.length < (numberAt(state, 'parts') ?? 0)) {
-        const part = await this.#get(`${this.#key}/${this.#slot}/${parts.length}`)
+        const part = await this.#get(`${key}/${slot}/${parts.length}`)
         if (part === null) return 'damaged'
         parts.push(part)
       }
@@ -90,6 +100,7 @@ export class StateStore {
       generation: numberAt(state, 'generation'),
       skipped: textsAt(state, 'skipped'),
       targetId: textAt(state, 'targetId'),
+      sourceGeneration: numberAt(state, 'sourceGeneration') ?? undefined,
     }
   }
 

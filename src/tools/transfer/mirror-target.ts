@@ -43,12 +43,20 @@ export async function prepareTarget(connection: Connection, { name, settings }: 
   return bucket
 }
 
-/** A generation rises with every clear or deletion of the bucket. Null from nodes before release 0.3.0. */
-export async function generationOf(connection: Connection, bucket: string): Promise<number | null> {
+/**
+ * A generation rises with every clear or deletion of the bucket. Null from nodes before release 0.3.0. Nodes learn of a
+ * new one at slightly different times, so `all` returns the highest that any of them reports.
+ */
+export async function generationOf(
+  connection: Connection,
+  bucket: string,
+  nodes: 'one' | 'all' = 'one',
+): Promise<number | null> {
   const answer = await connection.askWithQuorum(bucketPath(bucket))
   expectJson(answer, 'n')
-  const generation = answer.headers.get('quorate-generation')
-  return generation === undefined ? null : Number(generation)
+  const others = nodes === 'all' ? await connection.askEach(bucketPath(bucket)) : []
+  const generations = [answer, ...others].flatMap(({ headers }) => headers.get('quorate-generation') ?? [])
+  return generations.length === 0 ? null : Math.max(...generations.map(Number))
 }
 
 /** The skipped keys are stored with every cursor. So many suggest a cause that concerns the whole bucket. */
@@ -62,8 +70,8 @@ export class MirrorTarget {
   /** When the latest of them was added, by `performance.now()`. */
   doubtedAt: number = performance.now()
   readonly counts = { written: 0, deleted: 0, unchanged: 0 }
+  readonly bucket: Bucket
   readonly #connection: Connection
-  readonly #bucket: Bucket
   readonly #warn: Warn
   readonly #headers: Readonly<Record<string, string>>
   readonly #writers: Readonly<Record<'quorum' | 'all', BucketWriter>>
@@ -72,7 +80,7 @@ export class MirrorTarget {
 
   constructor(connection: Connection, bucket: Bucket, warn: Warn) {
     this.#connection = connection
-    this.#bucket = bucket
+    this.bucket = bucket
     this.#warn = warn
     const mode = String(bucket.settings['conflict'])
     this.#headers = { 'quorate-w': 'quorum', 'quorate-sloppy': '?0', 'quorate-expect-conflict': mode }
@@ -107,7 +115,7 @@ export class MirrorTarget {
 
   /** Sets a key aside until the loop retries it, so that the others can go on. */
   skip(key: string, reason: string): void {
-    const name = quote(this.#bucket.name)
+    const name = quote(this.bucket.name)
     if (this.skipped.get(key) !== reason) this.#warn(`${quote(key)} in ${name} is skipped: ${escapeText(reason)}`)
     this.skipped.set(key, reason)
     if (this.skipped.size > SKIPPED_MAX)
@@ -142,7 +150,7 @@ export class MirrorTarget {
   #fail(key: string, reason: string, isOfKey = false): void {
     if (isOfKey) return this.skip(key, `target: ${reason}`)
     this.#failure ??= new CommandError(
-      `cannot write ${quote(key)} in ${quote(this.#bucket.name)}: ${escapeText(reason)}`,
+      `cannot write ${quote(key)} in ${quote(this.bucket.name)}: ${escapeText(reason)}`,
     )
   }
 
@@ -151,7 +159,7 @@ export class MirrorTarget {
     let open = keys
     const last = await this.#connection.retry(async (attempt) => {
       const headers = { ...this.#headers, 'quorate-r': String(attempt.index === 0 ? level : 'quorum') }
-      const store = new KeyStore(attempt, this.#bucket.name, { headers })
+      const store = new KeyStore(attempt, this.bucket.name, { headers })
       const failed = new Map<string, Failure>()
       const fail = (key: string, failure: Failure): void => {
         // A key that has changed since it was read is read again.

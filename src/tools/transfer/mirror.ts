@@ -5,26 +5,31 @@ import { escapeText, quote } from '../command/text.ts'
 import { holdsKeys } from './bucket-reader.ts'
 import { type Bucket, lookUpBucket } from './buckets.ts'
 import type { Warn } from './environment.ts'
+import { claimTarget, lookUpNamedTarget } from './mirror-into.ts'
 import { MirrorLoop, type MirrorOptions, type MirrorParts, refuseDamagedSource, type Side } from './mirror-loop.ts'
-import { type MirrorState, NO_STATE, StateStore } from './mirror-state.ts'
+import { type MirrorState, namedSourceId, NO_STATE, StateStore } from './mirror-state.ts'
 import { MirrorTarget, prepareTarget } from './mirror-target.ts'
 
 export async function prepareMirror(from: Side, to: Side, options: MirrorOptions, warn: Warn): Promise<MirrorLoop> {
-  if (from.connection.clusterId === to.connection.clusterId)
-    throw new UsageError('--from and --to lead to the same cluster')
+  const { into, cursorBucket, shard = '0/1' } = options
+  const { clusterId } = from.connection
+  if (clusterId === to.connection.clusterId) {
+    if (into === undefined)
+      throw new UsageError(
+        '--from and --to lead to the same cluster; to copy within it, name another bucket with --into',
+      )
+    if (into === options.bucket) throw new UsageError('within one cluster, --into must differ from the source --bucket')
+  }
   refuseDamagedSource(from)
   const prepare = async (): Promise<readonly [Bucket, Bucket]> => {
     const bucket = await lookUpSource(from, options.bucket)
-    return [bucket, await to.ask(prepareTarget(to.connection, bucket, warn))]
+    const target =
+      into === undefined ? prepareTarget(to.connection, bucket, warn) : lookUpNamedTarget(to.connection, bucket, into)
+    return [bucket, await to.ask(target)]
   }
   const [source, bucket] = await prepare()
-  const store = new StateStore(
-    to.connection,
-    options.cursorBucket,
-    source.name,
-    from.connection.clusterId,
-    options.shard ?? '0/1',
-  )
+  const sourceId = into === undefined ? clusterId : namedSourceId(clusterId, source.name)
+  const store = new StateStore(to.connection, cursorBucket, bucket.name, sourceId, shard)
   const parts = {
     from,
     to,
@@ -35,7 +40,7 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
     warn,
     prepare,
   }
-  return new MirrorLoop(parts, await startingState(parts))
+  return new MirrorLoop(parts, await (into === undefined ? startingState(parts) : claimTarget(parts)))
 }
 
 /** Refuses to apply one cluster's bucket to the copy of another's, which may be the last one, unless that is confirmed. */
@@ -73,7 +78,11 @@ async function lookUpSource({ connection, ask }: Side, bucket: string): Promise<
   const name = quote(bucket)
   if (source.dataType !== null)
     throw new CommandError(
-      `${name} has conflict=${source.dataType}; only siblings, lww and atomic buckets can be mirrored`,
+      `${name} has conflict=${source.dataType}; only siblings, lww and atomic buckets can be mirrored. To move it, stop its writers, and use quorate backup and quorate restore --into`,
+    )
+  if (source.settings['eviction'] === true)
+    throw new CommandError(
+      `${name} is a cache, which has no change feed to mirror; let its applications fill another one`,
     )
   if (!source.settings['changesSeconds'])
     throw new CommandError(

@@ -1,15 +1,25 @@
-// `quorate mirror`: keeps a bucket of another cluster equal to one of this cluster.
+// `quorate mirror`: keeps a copy of a bucket up to date, in another cluster or under another name.
 
 import type { Command } from 'commander'
 import type { CommandIo } from '../command-io.ts'
 import { integer, secondsUpTo, shard, SHARD_HELP } from '../flag-values.ts'
-import { PROXY_HELP } from '../node-command.ts'
+import { addNodeFlags } from '../node-command.ts'
+
+const HELP_AFTER = `
+--url, --token, --tls-ca, --tls-name and their variables apply only to a copy within one cluster.
+
+  quorate mirror --from main --to standby --bucket carts   keep a standby cluster
+  quorate mirror --bucket carts --into carts-3             move to a bucket with other settings
+
+To finish a move, stop the writers and the mirror, run it again with --once, and switch the
+applications. For a Redis database, restart the nodes with --resp-databases 0=NEW.`
 
 export function register(command: Command, io: CommandIo): void {
   command
-    .requiredOption('--from <addresses>', 'nodes of the source cluster, separated by commas')
-    .requiredOption('--to <addresses>', 'nodes of the target cluster')
+    .option('--from <addresses>', 'nodes of the source cluster, separated by commas')
+    .option('--to <addresses>', 'nodes of the target cluster (default with --into: the source cluster)')
     .requiredOption('--bucket <bucket>', 'a siblings, lww or atomic bucket with the setting changesSeconds')
+    .option('--into <bucket>', 'the target bucket, which must be configured, and empty on the first run')
     .option('--shard <index/count>', SHARD_HELP, shard)
     .option('--once', 'exit when the target has caught up')
     .option('--prune', 'also delete the keys that only the target has')
@@ -26,14 +36,16 @@ export function register(command: Command, io: CommandIo): void {
   for (const side of ['from', 'to']) {
     const variable = `QUORATE_${side.toUpperCase()}`
     command
-      .option(`--${side}-token <token>`, `the access token for --${side} (default: ${variable}_TOKEN)`)
+      .option(
+        `--${side}-token <token>`,
+        `the access token for --${side} (default: ${variable}_TOKEN, or the file ${variable}_TOKEN_FILE)`,
+      )
       .option(`--${side}-tls-ca <path>`, `certificates to trust for --${side} (default: ${variable}_TLS_CA)`)
       .option(`--${side}-tls-name <host>`, `a further name to accept in the certificates of --${side}`)
   }
-  command
-    .option('--proxy <url>', PROXY_HELP)
+  addNodeFlags(command)
     .option('-q, --quiet', 'show no progress')
-    .option('--json', 'print the summary as JSON')
+    .addHelpText('after', HELP_AFTER)
     .action(async () => {
       const { runMirror } = await import('../mirror-command.ts')
       await runMirror(command.optsWithGlobals(), io)

@@ -1,0 +1,87 @@
+// The rules of `mirror --into`, which moves a bucket to another name. A mistyped name could be a bucket in use, and after
+// the move the source is deleted while the target holds the only copy. So this mirror creates no bucket, takes over only
+// an empty one, and is bound to one generation of its source.
+//
+// Invariant: a state that names both generations is stored before the first key is written. A target that holds keys
+// without such a state was filled by something else.
+
+import { CommandError } from '../command/exit-status.ts'
+import { escapeText, quote } from '../command/text.ts'
+import { holdsKeys } from './bucket-reader.ts'
+import { type Bucket, configuredBuckets, lookUpBucket } from './buckets.ts'
+import type { Connection } from './connection.ts'
+import { type MirrorParts, refuseClearedSource } from './mirror-loop.ts'
+import { type MirrorState, NO_STATE } from './mirror-state.ts'
+import { generationOf } from './mirror-target.ts'
+
+/** The settings that applications would miss after they have switched to the target. */
+const KEPT_SETTINGS = ['ttlSeconds', 'ordered', 'maxBytes']
+
+/** Refuses a target that is not configured in the source's mode. */
+export async function lookUpNamedTarget(connection: Connection, source: Bucket, name: string): Promise<Bucket> {
+  const isConfigured = (await configuredBuckets(connection)).has(name)
+  // This comes before the refusal, because the list above also lacks a bucket that the token may not read.
+  const target = await lookUpBucket(connection, name)
+  if (!isConfigured)
+    throw new CommandError(
+      `the bucket ${quote(name)} is not configured; create it with the settings that it should have, such as: quorate bucket ${quote(name)} n=3 ${pairsOf(source, ['conflict', ...KEPT_SETTINGS])}`,
+    )
+  if (target.settings['conflict'] !== source.settings['conflict'])
+    throw new CommandError(
+      `the bucket ${quote(name)} has ${pairsOf(target, ['conflict'])}, but the source has ${pairsOf(source, ['conflict'])}; give --into a bucket in that mode`,
+    )
+  return target
+}
+
+/** Returns the state to continue from, which is stored by then. A refusal changes nothing. */
+export async function claimTarget({
+  from,
+  to,
+  source,
+  target,
+  store,
+  options,
+  warn,
+}: MirrorParts): Promise<MirrorState> {
+  const { bucket } = target
+  const targetId = to.connection.clusterId
+  const sourceGeneration = await from.ask(generationOf(from.connection, source.name, 'all'))
+  const generation = await to.ask(generationOf(to.connection, bucket.name, 'all'))
+  if (sourceGeneration === null || generation === null)
+    throw new CommandError(
+      '--into needs the header Quorate-Generation; upgrade the nodes, or let your proxy pass it on',
+    )
+  // The keys are listed before the states, because another shard may be starting too.
+  const isEmpty = !(await to.ask(holdsKeys(to.connection, bucket)))
+  const heads = await to.ask(store.heads())
+  const ifCurrent = (state: MirrorState | 'damaged' | null): MirrorState | null =>
+    state !== 'damaged' && state?.targetId === targetId && state.generation === generation ? state : null
+  const own = ifCurrent(await to.ask(store.load()))
+  let claim = own
+  for (const { key, sourceId } of heads)
+    if (sourceId === store.sourceId) claim ??= ifCurrent(await to.ask(store.load(key)))
+  if (claim !== null) refuseClearedSource({ source, target }, claim.sourceGeneration, sourceGeneration)
+  else if (!isEmpty)
+    throw new CommandError(
+      `the bucket ${quote(bucket.name)} is not empty, and no cursor shows that its keys were mirrored from ${quote(source.name)}, so nothing was changed; give --into an empty bucket`,
+    )
+  const missed = pairsOf(
+    source,
+    KEPT_SETTINGS.filter((name) => !bucket.settings[name]),
+  )
+  if (claim === null && missed !== '')
+    warn(
+      `${quote(bucket.name)} lacks settings of the source; to keep them, run: quorate bucket ${quote(bucket.name)} ${missed}`,
+    )
+  const cursor = isEmpty || options.fromStart ? null : (own?.cursor ?? null)
+  const state = { ...(own ?? NO_STATE), cursor, targetId, generation, sourceGeneration }
+  await to.ask(store.save(state))
+  if (isEmpty) await to.ask(store.forget(heads.filter(({ sourceId }) => sourceId !== store.sourceId)))
+  return state
+}
+
+/** Those of the settings that the bucket has, as arguments of `quorate bucket`. */
+function pairsOf({ settings }: Bucket, names: readonly string[]): string {
+  const pairs = names.filter((name) => settings[name]).map((name) => `${name}=${String(settings[name])}`)
+  return escapeText(pairs.join(' '))
+}
