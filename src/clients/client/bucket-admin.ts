@@ -122,7 +122,7 @@ function splitQuery(given: DeleteBucketOptions): { readonly query: string; reado
   checkOptions(given, ['withoutAbsent', ...WAIT])
   // A pattern, a set of keys or a listing has no enumerable properties, so it would pass for empty options.
   if (given instanceof RegExp || Symbol.iterator in given || Symbol.asyncIterator in given)
-    throw invalid('clear and deleteBucket drop all keys, and take no keys or pattern; use deleteMany for some keys')
+    throw invalid('clear and deleteBucket drop all keys, and take no keys or pattern; use deleteMany or deletePrefix')
   const { withoutAbsent = false, ...options } = given
   checkFlag('withoutAbsent', withoutAbsent)
   return { query: withoutAbsent ? '?withoutAbsent=true' : '', options }

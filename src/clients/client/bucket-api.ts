@@ -11,6 +11,7 @@ import type {
   ComputeOptions,
   DeleteBucketOptions,
   DeleteOptions,
+  DeletePrefixOptions,
   Duration,
   Entry,
   GetOptions,
@@ -116,6 +117,11 @@ export interface Bucket<T> {
   delete(key: string, options?: DeleteOptions): Promise<boolean>
   /** Deletes each key, not atomically. Returns whether each had a value, in the order of the keys. */
   deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<boolean[]>
+  /**
+   * Deletes the keys that begin with `prefix`, which cannot be empty, and returns their number. It is not atomic: after a
+   * failure the error's `deleted` says how far it got, and another call deletes the rest.
+   */
+  deletePrefix(prefix: string, options?: DeletePrefixOptions): Promise<number>
   /** Drops all keys and keeps the settings. It needs the `admin` scope, and every member or `withoutAbsent`. */
   clear(options?: DeleteBucketOptions): Promise<void>
   /** Changes only the expiry, in an `lww` or atomic bucket. Returns whether there was a value. */

@@ -34,6 +34,7 @@ import type { Combinable, Compute, Lead, UpdateRun } from './key-queues.ts'
 import { pages, untilAborted } from './listing.ts'
 import type { Locks } from './locks.ts'
 import { isRecord, type Operation, type Success } from './operations.ts'
+import { PrefixDeletion } from './prefix-deletion.ts'
 import type { Session } from './session.ts'
 import { unquoted } from './single-request.ts'
 import { recordKeyOf } from './transaction-record.ts'
@@ -50,6 +51,7 @@ import type {
   ComputeOptions,
   DeleteBucketOptions,
   DeleteOptions,
+  DeletePrefixOptions,
   Duration,
   Entry,
   GetOptions,
@@ -83,6 +85,7 @@ const COMPUTE = [...VALUE, 'lease', 'onError']
 const GET = ['context', ...CALL]
 const SET = [...VALUE, 'context', 'idempotencyKey', 'ifMatch', 'ifNoneMatch']
 const DELETE = ['context', 'ifMatch', ...CALL]
+const DELETE_PREFIX = ['dryRun', 'onProgress', 'r', 'w', ...WAIT]
 const TRANSACTION = ['idempotencyKey', ...WAIT]
 const TRANSACTION_SET = ['keepTtl', ...STORED]
 const LOCK = ['ttl', ...CALL]
@@ -360,6 +363,30 @@ export class BucketHandle<T> implements Bucket<T> {
       })
     })
     return this.#writeAll(writes)
+  }
+
+  async deletePrefix(prefix: string, options: DeletePrefixOptions = {}): Promise<number> {
+    beforeWrite(() => {
+      checkName('prefix', prefix)
+      if (prefix === '') throw invalid('the prefix cannot be empty; use clear to drop all keys')
+      checkOptions(options, DELETE_PREFIX)
+      checkQuorum(options)
+      checkFlag('dryRun', options.dryRun)
+      if (options.onProgress !== undefined && typeof options.onProgress !== 'function')
+        throw invalid(`onProgress must be a function (got ${shown(options.onProgress)})`)
+    })
+    const defaults = this.#defaults
+    const { r = defaults.r, w = defaults.w, timeout = defaults.timeout, signal, dryRun, onProgress } = options
+    const target = { bucket: this.name, prefix, expectConflict: defaults.expectConflict }
+    const job = { ...target, r, w, timeout, signal, dryRun, onProgress, deleteKey: this.delete.bind(this) }
+    try {
+      return await new PrefixDeletion(this.#session, job).run()
+    } finally {
+      if (!dryRun) {
+        this.#session.contexts.clear(this.name, prefix)
+        this.#computations.detachBucket(this.name, prefix)
+      }
+    }
   }
 
   clear(options: DeleteBucketOptions = {}): Promise<void> {

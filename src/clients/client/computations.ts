@@ -85,8 +85,8 @@ export class Computations {
     this.#flights.delete(id)
   }
 
-  detachBucket(bucket: string): void {
-    const prefix = keyId(bucket, '')
+  detachBucket(bucket: string, keyPrefix = ''): void {
+    const prefix = keyId(bucket, keyPrefix)
     for (const id of this.#flights.keys()) if (id.startsWith(prefix)) this.#flights.delete(id)
   }
 

@@ -49,9 +49,9 @@ export class ContextMemory {
     this.#old.delete(id)
   }
 
-  /** Forgets the keys of one bucket, or all keys. */
-  clear(bucket?: string): void {
-    const prefix = bucket === undefined ? '' : keyId(bucket, '')
+  /** Forgets the keys of one bucket that begin with `keyPrefix`, or all keys. */
+  clear(bucket?: string, keyPrefix = ''): void {
+    const prefix = bucket === undefined ? '' : keyId(bucket, keyPrefix)
     for (const id of [...this.#young.keys(), ...this.#old.keys()]) if (id.startsWith(prefix)) this.forget(id)
   }
 }

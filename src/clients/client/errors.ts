@@ -34,6 +34,8 @@ export class QuorateError extends Error {
   /** The node's problem details (RFC 9457), if it sent any. */
   readonly problem: Readonly<Record<string, unknown>> | undefined
   readonly attempts: readonly Attempt[]
+  /** Only from `deletePrefix`: how many keys it is known to have deleted before it failed. */
+  declare readonly deleted?: number
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })

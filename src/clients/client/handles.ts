@@ -8,6 +8,7 @@ import type {
   CallOptions,
   ChangeOptions,
   DeleteOptions,
+  DeletePrefixOptions,
   Duration,
   Entry,
   ListedEntry,
@@ -34,6 +35,7 @@ export interface AnyBucket<T> extends Pick<
   | 'getMany'
   | 'delete'
   | 'deleteMany'
+  | 'deletePrefix'
   | 'clear'
   | 'keys'
   | 'entries'
@@ -113,6 +115,11 @@ export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'wat
   delete(key: string, options?: AtomicOptions<DeleteOptions>): Promise<boolean>
   /** Deletes each key on its own. Returns whether each had a value, in the order of the keys. */
   deleteMany(keys: Iterable<string>, options?: WaitOptions): Promise<boolean[]>
+  /**
+   * Deletes the keys that begin with `prefix`, which cannot be empty, and returns their number. It is not atomic: after a
+   * failure the error's `deleted` says how far it got, and another call deletes the rest.
+   */
+  deletePrefix(prefix: string, options?: AtomicOptions<DeletePrefixOptions>): Promise<number>
   /** Changes only the expiry. Returns whether there was a value. */
   touch(key: string, ttl: Duration | null, options?: WaitOptions): Promise<boolean>
   /**

@@ -5,12 +5,12 @@
 // sends another request. A node refuses that without telling whether the first one committed, and keeps no result.
 
 import { deserialize, serialize } from 'node:v8'
+import { RECORD_PREFIX } from '../../support/prefix-scope.ts'
 import { invalid, shown, shownKey, tokenOf } from './arguments.ts'
 import { DecodeError, messageOf } from './errors.ts'
 import { isRecord, type Operation, type StoredSibling } from './operations.ts'
 
-/** It sorts after most keys, so that a record seldom becomes the key at which its transaction is decided. */
-export const RECORD_PREFIX = '~quorate/transactions/'
+export { RECORD_PREFIX }
 /** The least key that sorts after all records. */
 export const AFTER_RECORDS = '~quorate/transactions0'
 const RECORD_TTL_MS = 24 * 3_600_000

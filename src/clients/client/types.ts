@@ -154,6 +154,14 @@ export interface ListOptions extends CallOptions {
   readonly end?: string | undefined
 }
 
+/** `timeout` applies to each page of keys. `r` and `w` can only raise the quorums. */
+export interface DeletePrefixOptions extends Omit<CallOptions, 'sloppy'> {
+  /** Only counts the keys. */
+  readonly dryRun?: boolean | undefined
+  /** Gets the number of keys so far, after each page. */
+  readonly onProgress?: ((deleted: number) => void) | undefined
+}
+
 export interface KeysOptions extends ListOptions {
   /** Lists what any reachable replica holds, which may be stale. It fails if some keys have no replica in reach. */
   readonly salvage?: boolean | undefined

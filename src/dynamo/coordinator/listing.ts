@@ -11,13 +11,13 @@
 // position in that order, so membership changes do not move it.
 
 import { bucketNameOf } from '../../core/bucket-generation.ts'
-import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
-import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
+import { type ClusterView, NOT_FINALIZED, type SettingsInForce } from '../../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../../core/quorum/level.ts'
-import { partitionOf } from '../../core/ring/partition.ts'
+import { type PartitionId, partitionId, partitionOf, REPLICAS_MAX } from '../../core/ring/partition.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { ListPosition } from '../../support/protocol/listing-messages.ts'
 import { shown } from './answers.ts'
+import { deletionQuorums, repliesForDeletion } from './deletion-quorums.ts'
 import { FanOut } from './fan-out.ts'
 import type { KeyCoordinatorDeps } from './key-coordinator.ts'
 import { ListingCursors, offsetOf, positionAt } from './listing-cursor.ts'
@@ -33,6 +33,8 @@ export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHer
   /** The number of records that this node has of a bucket. */
   readonly recordsHere: (bucket: string) => number
   readonly getAtomic: (options: GetOptions) => Promise<GetOutcome>
+  /** Whether the partition has an open loss (`cluster/loss-table.ts`). */
+  readonly isLost: (partition: PartitionId) => boolean
 }
 
 /** Tombstones take up room in replies, so each round asks for twice the entries seen so far, up to this limit. */
@@ -74,18 +76,23 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   const cursors = new ListingCursors(bucketNameOf(options.bucket), options.prefix, options.order)
   const after = startingPosition(options, cursors, partitions)
   if (after === 'bad-cursor') return { type: 'bad-cursor' }
-  const { settings, version } = view.settingsOf(options.bucket)
+  const inForce = view.settingsOf(options.bucket)
+  const { settings, version } = inForce
   if (options.order !== undefined && !settings.ordered) return { type: 'not-ordered' }
   const n = view.ring.effectiveN(settings.n)
-  const required = repliesRequired(options, settings, n)
+  const required = repliesRequired(options, inForce, n)
   if (required === 'bad-quorum')
     return { type: 'bad-quorum', detail: `R=${options.r} cannot be met: the effective N is ${n}` }
+  const { forDeletion } = options
+  if (forDeletion?.w !== undefined && resolveQuorum(forDeletion.w, n) === 'bad-quorum')
+    return { type: 'bad-quorum', detail: `W=${forDeletion.w} cannot be met: the effective N is ${n}` }
 
   const plan: ScanPlan = {
     view,
     question: questionOf(options, view.membersDigest, version),
     required,
     isSalvage: options.salvage === true,
+    isForDeletion: forDeletion !== undefined,
     halfTimeAt: deps.clock.monotonic() + options.timeoutMs / 2,
     slow: new Set(),
   }
@@ -99,7 +106,17 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
     const cursor = cursors.encode(listing.position)
     return { type: 'quorum-not-met', partition, required, acknowledged: stop.acknowledged, cursor }
   }
-  return pageOf(listing, stop, options, cursors)
+  const page = pageOf(listing, stop, options, cursors)
+  if (forDeletion === undefined) return page
+  if (mayHaveLostKeys(deps, inForce, partitions)) return { ...page, deletion: 'keys-lost' }
+  return { ...page, deletion: deletionQuorums(inForce, n, { required, answered: listing.answeredMin }, forDeletion.w) }
+}
+
+/** A cache may lose any key, so no loss applies to it. */
+function mayHaveLostKeys({ isLost }: ListingDeps, { settings }: SettingsInForce, partitions: number): boolean {
+  if (settings.eviction) return false
+  for (let at = 0; at < partitions; at++) if (isLost(partitionId(at, settings.n))) return true
+  return false
 }
 
 /** The position after which the page begins. */
@@ -113,9 +130,11 @@ function startingPosition(
 }
 
 /** How many replicas must answer for each partition. An impossible R is an error even where it would not be used. */
-function repliesRequired(options: ListOptions, settings: BucketSettings, n: number): number | 'bad-quorum' {
+function repliesRequired(options: ListOptions, inForce: SettingsInForce, n: number): number | 'bad-quorum' {
+  const { settings } = inForce
   const asked = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
   if (asked === 'bad-quorum') return asked
+  if (options.forDeletion && settings.conflict !== 'atomic') return Math.max(asked, repliesForDeletion(inForce, n))
   if (options.salvage === true) return 1
   return settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : asked
 }
@@ -139,7 +158,7 @@ function pageOf(listing: Listing, stop: ListingStop, options: ListOptions, curso
   }
   if (listing.counted > 0) page = { ...page, counted: listing.counted }
   if (listing.mayMissWrites) page = { ...page, resyncing: true }
-  if (options.salvage === true) page = { ...page, partial: listing.isPartial }
+  if (options.salvage === true) page = { ...page, partial: listing.answeredMin === 0 }
   if (more && options.fromOffset !== undefined) {
     const offset = offsetOf(position)
     const keysBefore = keys.findLastIndex((key) => offsetOf(key) < offset) + 1
@@ -168,7 +187,7 @@ class Listing {
   position: ListPosition
   /** See `Scanned` for these two. */
   mayMissWrites = false
-  isPartial = false
+  answeredMin: number = REPLICAS_MAX
   readonly #deps: ListingDeps
   readonly #plan: ScanPlan
   readonly #limit: number
@@ -262,7 +281,7 @@ class Listing {
       )
     })
     this.mayMissWrites ||= scanned.mayMissWrites
-    this.isPartial ||= scanned.isPartial
+    this.answeredMin = Math.min(this.answeredMin, scanned.answeredMin)
     return scanned
   }
 
@@ -330,6 +349,8 @@ class Listing {
     const result = await read(this.#deps, plan, null, null)
     if (result.type !== 'read') return 'unknown'
     if (result.mayMissWrites) this.mayMissWrites = true
-    return shown(result).length > 0 ? 'live' : 'absent'
+    if (shown(result).length > 0) return 'live'
+    // The tombstone may be on too few replicas, so that the value could show again.
+    return this.#plan.isForDeletion && result.guarantee !== 'strict' ? 'unknown' : 'absent'
   }
 }

@@ -10,6 +10,7 @@ import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { EndCause } from '../../support/protocol/snapshot-messages.ts'
+import type { DeletionQuorums } from './deletion-quorums.ts'
 
 /** Front ends pass these operations to the coordinator as calls (`calls.ts`). */
 export interface Operations {
@@ -459,6 +460,11 @@ export interface ListOptions extends Pick<GetOptions, 'expectConflict' | 'salvag
   readonly end?: string | undefined
   /** Lists an atomic bucket as of this snapshot, in hash order, and gives the page `found`. */
   readonly snapshot?: SnapshotId
+  /**
+   * The caller will delete the keys, with at least this `w`. The listing, which must be in hash order, then fails instead
+   * of missing a strict write, and gives the page `deletion`.
+   */
+  readonly forDeletion?: { readonly w?: Level | undefined }
 }
 
 /** What a snapshot has for a key. */
@@ -488,6 +494,8 @@ export interface Page {
   readonly counted?: number
   /** With `snapshot`: the value of each key. */
   readonly found?: readonly SnapshotValue[]
+  /** With `forDeletion`: the quorums for the deletes, or that the bucket may have further keys in damaged files. */
+  readonly deletion?: DeletionQuorums | 'keys-lost'
   /** With `cursorPerKey`: for each key, the cursor that continues after it. */
   readonly cursors?: readonly string[]
   /** With `fromOffset`, unless the listing has ended: the next offset, and how many of `keys` lie before it. */

@@ -19,6 +19,7 @@ import {
   type ScanReply,
   type ScanRequest,
 } from '../../support/protocol/listing-messages.ts'
+import { overlapOfWrites } from './deletion-quorums.ts'
 import { QuorumRound } from './fan-out.ts'
 import { failWith, isStale, type Loss } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
@@ -37,6 +38,8 @@ export interface ScanPlan {
   readonly required: number
   /** All reachable replicas are asked, including bootstrapping ones, and a partition without any is skipped. */
   readonly isSalvage: boolean
+  /** A partition whose answers may miss a write counts as one without a quorum, even with `isSalvage`. */
+  readonly isForDeletion: boolean
   /** From this monotonic time on, a round returns the keys that it has instead of waiting for more. */
   readonly halfTimeAt: number
   /** The members that missed a hedge delay. Later rounds ask them last. */
@@ -73,8 +76,8 @@ export interface Scanned {
   readonly acknowledged: number | null
   /** Some partition was read from a resyncing replica and from too few up-to-date ones. */
   readonly mayMissWrites: boolean
-  /** No complete replica answered for some partition. */
-  readonly isPartial: boolean
+  /** The fewest complete replicas that answered for any partition. */
+  readonly answeredMin: number
 }
 
 /** The requests and answers for one partition. */
@@ -157,9 +160,12 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     this.#done = done
     this.#olderMembers = deps.featureLevels.membersWithout('scan')
     const { ring, settingsOf } = plan.view
-    const { n, w } = settingsOf(plan.question.bucket).settings
+    const inForce = settingsOf(plan.question.bucket)
+    const { n, w } = inForce.settings
     const effectiveN = ring.effectiveN(n)
-    this.#overlap = readOverlapNeeded(effectiveN, plan.required, effectiveQuorum(w, effectiveN))
+    this.#overlap = plan.isForDeletion
+      ? overlapOfWrites(inForce, effectiveN)
+      : readOverlapNeeded(effectiveN, plan.required, effectiveQuorum(w, effectiveN))
     const { range } = plan.question
     this.#isInKeyOrder = range !== undefined
     this.#compare = range ? keyOrder(range.isDescending) : comparePositions
@@ -450,15 +456,27 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     return counts
   }
 
+  /** Ends the result before the first partition whose answers may miss a write, and returns how many of them count. */
+  #stopAtDoubt(): number | null {
+    const { required } = this.#plan
+    const at = this.#tallies.findIndex(({ answered, complete }) => answered < required || complete < this.#overlap)
+    const doubtful = this.#tallies[at]
+    if (doubtful === undefined) return null
+    this.#tallies.length = at
+    this.#end = null
+    return doubtful.complete
+  }
+
   #finish(acknowledged: number | null): void {
+    if (this.#plan.isForDeletion) acknowledged = this.#stopAtDoubt() ?? acknowledged
     const end = this.#endOfResult()
     const candidates = [...this.#found.values()].filter((found) => end === null || this.#compare(found, end) <= 0)
     for (const found of candidates) if (found.votes < found.tally.answered) found.isLive = null
     const mayMissWrites = this.#tallies.some(({ complete }) => complete < this.#overlap)
-    const isPartial = this.#tallies.some(({ answered }) => answered === 0)
+    const answeredMin = this.#tallies.reduce((fewest, { answered }) => Math.min(fewest, answered), REPLICAS_MAX)
     const counts = this.#agreedCounts()
     this.end()
-    this.#done({ candidates: candidates.sort(this.#compare), counts, end, acknowledged, mayMissWrites, isPartial })
+    this.#done({ candidates: candidates.sort(this.#compare), counts, end, acknowledged, mayMissWrites, answeredMin })
   }
 }
 

@@ -60,6 +60,7 @@ import { devReplicaRoutes } from './routes/dev-replica.ts'
 import { memberRoutes } from './routes/members.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { listingRoute } from './routes/listing.ts'
+import { prefixDeletionRoute } from './routes/prefix-deletion.ts'
 import { processRoutes } from './routes/process.ts'
 import { snapshotRoutes } from './routes/snapshots.ts'
 import { TRANSACTION_ROUTE, transactionRoute, TRANSACTIONS_PATH } from './routes/transactions.ts'
@@ -365,6 +366,8 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
         next(refusalAfterBody(access, request) ?? undefined)
       })
     listingRoute(scope, { service, responses, scheduler })
+    const redisBuckets = new Set(options.redis?.databases.map(({ bucket }) => bucket))
+    prefixDeletionRoute(scope, { service, node, redisBuckets, monotonic: () => performance.now() })
     bucketRoutes(scope, node, service, limits.valueBytesMax)
     revisionFloorRoutes(scope, node)
     clusterRoutes(scope, node, access, watch.metrics)

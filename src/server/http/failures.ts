@@ -329,12 +329,17 @@ export function problemOfBucket(
   outcome: Exclude<BucketOutcome, { readonly type: 'ok' | 'precondition-failed' }>,
 ): Problem {
   switch (outcome.type) {
-    case 'bucket-fixed':
+    case 'bucket-fixed': {
+      const move =
+        outcome.property === 'n'
+          ? ' and move the keys there with "quorate mirror --bucket NAME --into NEW" (counters, sets and maps with "quorate restore --into")'
+          : ''
       return {
         code: 'bucket-fixed',
-        detail: `${outcome.property} cannot change once a bucket is configured or holds keys; use a new bucket, or first delete this one with all its keys (DELETE /v1/buckets/{bucket}, or "quorate bucket NAME --delete")`,
+        detail: `${outcome.property} cannot change once a bucket is configured or holds keys; use a new bucket${move}, or first delete this one with all its keys (DELETE /v1/buckets/{bucket}, or "quorate bucket NAME --delete")`,
         fields: { property: outcome.property },
       }
+    }
     case 'contradictory':
       return { code: 'bad-body', detail: outcome.detail }
     case 'members-unreachable':

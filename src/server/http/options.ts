@@ -34,7 +34,7 @@ const WRITE = [...EXPIRING, 'delete'] as const
 const KEY = [...WRITE, 'get'] as const
 const LEASE = ['renew', 'release'] as const
 
-export type OperationName = (typeof KEY | typeof LEASE)[number] | 'list' | 'watch' | 'changes'
+export type OperationName = (typeof KEY | typeof LEASE)[number] | 'list' | 'delete-prefix' | 'watch' | 'changes'
 
 /** An option's name as a header, as a query parameter, and as a field of an operation in a batch. */
 type Names = Readonly<Partial<Record<'header' | 'parameter' | 'field', string | undefined>>>
@@ -62,13 +62,13 @@ export const OPTIONS = {
   r: option(
     { header: 'quorate-r', parameter: 'r', field: 'r' },
     LEVEL,
-    [...KEY, ...LEASE, 'list'],
+    [...KEY, ...LEASE, 'list', 'delete-prefix'],
     'Replicas that must answer a read. Default: the bucket’s.',
   ),
   w: option(
     { header: 'quorate-w', parameter: 'w', field: 'w' },
     LEVEL,
-    [...KEY, ...LEASE],
+    [...KEY, ...LEASE, 'delete-prefix'],
     'Replicas that must acknowledge a write. Default: the bucket’s.',
   ),
   sloppy: option(
@@ -80,7 +80,7 @@ export const OPTIONS = {
   timeout: option(
     { header: 'quorate-timeout', parameter: 'timeout', field: 'timeout' },
     duration(1, OPERATION_TIMEOUT_MS_MAX, 'milliseconds', '500ms or 2s'),
-    [...KEY, ...LEASE, 'list', 'changes'],
+    [...KEY, ...LEASE, 'list', 'delete-prefix', 'changes'],
     `Time for the whole operation, which in a batch counts from its own start. Default: ${OPERATION_TIMEOUT_MS}.`,
   ),
   explain: option(
@@ -92,7 +92,7 @@ export const OPTIONS = {
   deadline: option(
     { header: 'quorate-deadline' },
     TIME,
-    KEY,
+    [...KEY, 'delete-prefix'],
     'When the client stops waiting, in milliseconds since 1970 on the node’s clock. It shortens the timeout. An operation that would start later is refused with `deadline-passed`, whose `nowMs` is the node’s time.',
   ),
   ttl: option(
@@ -110,13 +110,13 @@ export const OPTIONS = {
   expectConflict: option(
     { header: 'quorate-expect-conflict', field: 'expectConflict' },
     word(CONFLICT_MODES),
-    [...KEY, ...LEASE, 'list', 'watch', 'changes'],
+    [...KEY, ...LEASE, 'list', 'delete-prefix', 'watch', 'changes'],
     'The request is refused with `wrong-bucket-mode`, and changes nothing, unless the bucket has this mode. A bucket that is not configured has the default mode.',
   ),
   expectCluster: option(
     { header: 'expect-cluster' },
     TEXT,
-    [...KEY, ...LEASE, 'list', 'watch', 'changes'],
+    [...KEY, ...LEASE, 'list', 'delete-prefix', 'watch', 'changes'],
     'On any route: the request is refused with `wrong-cluster` unless this is the `id` in `/v1/cluster`.',
   ),
   sibling: option({ parameter: 'sibling' }, TEXT, ['get'], 'Selects one sibling by its version.'),
@@ -213,13 +213,13 @@ export const OPTIONS = {
   traceparent: option(
     { header: 'traceparent' },
     TEXT,
-    [...KEY, 'list'],
+    [...KEY, 'list', 'delete-prefix'],
     'W3C Trace Context. It is propagated to logs and to requests to peers.',
   ),
   tracestate: option(
     { header: 'tracestate' },
     TEXT,
-    [...KEY, 'list'],
+    [...KEY, 'list', 'delete-prefix'],
     'W3C Trace Context. Up to 512 characters are propagated with a valid traceparent.',
   ),
 }

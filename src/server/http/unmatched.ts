@@ -18,7 +18,7 @@ export function problemOfUnmatched(method: string, url: string, allowed: readonl
   const allow = allowed.join(', ')
   const note = isKeyTarget(url) && allowed.includes('POST') ? ` ${SLASH}` : ''
   const detail = BUCKET_PATH.test(path)
-    ? `the path ${quoted(path)} lacks a bucket or a key; ${KEYS}. A bucket itself is configured or deleted at /v1/buckets/{bucket}, and this route only lists its keys, with one of: ${allow}`
+    ? `the path ${quoted(path)} lacks a bucket or a key; ${KEYS}. A bucket itself is configured or deleted at /v1/buckets/{bucket}, and this route only lists its keys or deletes them by prefix, with one of: ${allow}`
     : `${method} is not allowed on this route; use one of: ${allow}${note}`
   return { code: 'method-not-allowed', detail, headers: { allow } }
 }

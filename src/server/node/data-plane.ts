@@ -195,6 +195,7 @@ export function buildDataPlane(
     listHere,
     recordsHere: (bucket) => storage.memtable.usageOf(bucket).keys,
     getAtomic: (options) => atomic.coordinator.get(options),
+    isLost: (partition) => below.losses.isLost(partition),
   }
   const finalizing: FinalizingDeps = {
     clock,

@@ -7,7 +7,7 @@
 import { STAT } from '../../core/atomic/steps.ts'
 import { answer } from '../../core/receiver.ts'
 import { STEPS_MAX, TRANSACTION_KEYS_MAX } from '../service/limits.ts'
-import { nameOfKey } from './binary-keys.ts'
+import { nameOfKey } from '../../support/binary-keys.ts'
 import { keyOf, wordOf } from './commands/arguments.ts'
 import type {
   ClientState,

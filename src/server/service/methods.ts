@@ -384,6 +384,7 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
   if (request.mayCount === true) options.mayCount = true
   if (request.cursorPerKey === true) options.cursorPerKey = true
   if (request.salvage === true) options.salvage = true
+  if (request.forDeletion !== undefined) options.forDeletion = request.forDeletion
   if (request.snapshot === undefined) return options
   if (order !== undefined || request.salvage === true) return NOT_WITH_SNAPSHOT
   const snapshot = openSnapshotId(request.snapshot, node.sealer)

@@ -13,6 +13,7 @@ import type {
   Found,
   IncrementOutcome,
   LeaseState,
+  ListOptions,
   ListOutcome,
   NotFound,
   Page,
@@ -186,7 +187,7 @@ export interface TransactRequest
   readonly commitMs?: number
 }
 
-export interface ListRequest extends BucketRequest {
+export interface ListRequest extends BucketRequest, Pick<ListOptions, 'forDeletion'> {
   /** See `ListOptions`. Below `LIST_OFFSETS`. */
   readonly fromOffset?: number | undefined
   /** See `ListOptions`. */

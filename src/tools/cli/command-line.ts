@@ -78,11 +78,16 @@ function subcommand(parent: Command, word: string): Command | undefined {
   throw new UsageError(`error: unknown command ${quote(prefix + word)}; ${advice}`)
 }
 
-/** A boolean after a switch is taken as the switch's value only if it cannot be one of the command's arguments. */
+/**
+ * A boolean after a switch is taken as the switch's value only if it cannot be one of the command's arguments. `delete`
+ * counts as taking one key, so that `--sloppy false` never deletes the key `false`.
+ */
 function withSwitchValues(argv: readonly string[], { command, uses, operands }: Scan): string[] {
   const words: (string | null)[] = [...argv]
   const declared = command.registeredArguments
-  let excess = declared.at(-1)?.variadic ? 0 : operands - declared.length
+  const isDelete = command.name() === 'delete'
+  let taken: string | null = null
+  let excess = declared.at(-1)?.variadic && !isDelete ? 0 : operands - declared.length
   for (const { command: owner, option, at, value } of uses) {
     if (option.required || option.optional || option.long === undefined) continue
     const isOn = parseBoolean(value ?? (excess > 0 ? (argv[at + 1] ?? '') : ''))
@@ -90,11 +95,14 @@ function withSwitchValues(argv: readonly string[], { command, uses, operands }: 
     if (isOn === null) throw new UsageError(`error: ${option.long} takes true or false (got ${quote(value ?? '')})`)
     if (value === undefined) {
       words[at + 1] = null
+      taken = `${quote(argv[at + 1] ?? '')} after ${option.long}`
       excess--
     }
     const opposite = option.negate ? option.long.replace('--no-', '--') : option.long.replace('--', '--no-')
     words[at] = isOn ? option.long : (findOption(owner, opposite)?.long ?? null)
   }
+  if (isDelete && taken !== null && excess > 0)
+    throw new UsageError(`error: ${taken} could be its value or a key; join a value with =, or put -- before the keys`)
   return words.filter((word) => word !== null)
 }
 

@@ -28,10 +28,10 @@ interface KeyRequest extends AskOptions {
   readonly action?: string
 }
 
-export function addKeyFlags(command: Command): Command {
+export function addKeyFlags(command: Command, keyArgument = '<key>'): Command {
   return addNodeFlags(command)
     .argument('<bucket>')
-    .argument('<key>')
+    .argument(keyArgument)
     .option('-r, --r <count>', R_HELP, level)
     .option('-w, --w <count>', W_HELP, level)
     .option('--sloppy', 'let fallbacks answer for unreachable replicas')

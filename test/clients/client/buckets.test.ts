@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { checkOut, featureLevelOf, whyUnavailable } from '../../../scripts/release/checkout.ts'
-import { releases } from '../../../scripts/release/releases.ts'
+import { releaseOf, releases } from '../../../scripts/release/releases.ts'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { type BucketChanges, type Client, connect } from '../../../src/clients/client/index.ts'
@@ -151,6 +151,14 @@ test.for(releases())('the client and an adapter work with a node of release $ver
     const bucket = client.bucket('b')
     await bucket.setMany(keys.map((key) => [key, 1]))
     expect(await bucket.deleteMany(keys)).toEqual(keys.map(() => true))
+    await bucket.setMany({ 't:1': 1, 't:2': 2, t: 3 })
+    const expecting = client.bucket('b', { expectConflict: 'lww' })
+    expect([await bucket.deletePrefix('t:', { dryRun: true }), await expecting.deletePrefix('t:')]).toEqual([2, 2])
+    expect(await Array.fromAsync(bucket.keys())).toEqual(['t'])
+    const cache = client.bucket('cache')
+    if (commit !== releaseOf('0.1.0').commit) await client.createBucket('cache', { preset: 'cache' })
+    await cache.set('t:1', 1)
+    expect(await cache.deletePrefix('t:')).toBe(1)
     const keyv = new KeyvQuorate(client)
     expect([await keyv.set('k', 'v'), await keyv.get('k')]).toEqual([true, 'v'])
     expect(await client.bucketSettings('keyv')).toMatchObject({ conflict: 'lww' })

@@ -65,6 +65,7 @@ describe('the calls of a handle', () => {
       [true, false],
     ],
     deleteMany: async (b) => [await b.deleteMany(['k', 'none']), [true, false]],
+    deletePrefix: async (b) => [await b.deletePrefix('k'), 1],
     clear: async (b) => [await after(b, 'k', b.clear()), undefined],
     set: async (b) => [await after(b, 'k', b.set('k', 2)), 2],
     setMany: async (b) => [await after(b, 'k', b.setMany({ k: 2, other: 3 })), 2],

@@ -84,6 +84,19 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
     rmSync(folder, { recursive: true, force: true })
   }, TEST_MS)
 
+  test('the keys with a prefix are counted, and deleted once that is confirmed', async () => {
+    for (const key of ['t+1', 't+2', 't 3']) await api('PUT', pathOf('tenants', key), 'v')
+    await open('tenants', 't+1')
+    await page.getByLabel('Key prefix').fill('t+')
+    await press(page, 'Delete by prefix…')
+    await shows(page, 'This deletes 2 keys')
+    expect(await page.getByRole('button', { name: 'Delete keys' }).isDisabled()).toBe(true)
+    await page.getByLabel('Type t+ to confirm').fill('t+')
+    await press(page, 'Delete keys')
+    await shows(page, 'No key has this prefix')
+    expect(await (await api('GET', 'kv/tenants')).json()).toMatchObject({ keys: ['t 3'] })
+  })
+
   test('the list of buckets estimates their keys and size, and a key that is read once is not hot', async () => {
     for (const key of ['a', 'b']) await api('PUT', pathOf('a-sized', key), 'x'.repeat(100 * 1024))
     await open('a-sized', 'a')

@@ -2,7 +2,7 @@
 // that a node carries out exactly these calls.
 
 const READS = ['get', 'getEntry', 'has', 'getMany', 'keys', 'entries', 'page', 'watch'] as const
-const EVERY_MODE = [...READS, 'delete', 'deleteMany', 'clear'] as const
+const EVERY_MODE = [...READS, 'delete', 'deleteMany', 'deletePrefix', 'clear'] as const
 const VALUES = [...EVERY_MODE, 'set', 'setMany', 'update'] as const
 
 export const OFFERED = {

@@ -92,7 +92,7 @@ test('every route and request header is documented', async () => {
     '/v1/dev/replica/{bucket}/{key} delete,get',
     '/v1/hints get',
     '/v1/hot-keys get',
-    '/v1/kv/{bucket} get',
+    '/v1/kv/{bucket} delete,get',
     '/v1/kv/{bucket}/{key} delete,get,head,put',
     '/v1/kv/{bucket}/{key}/increment post',
     '/v1/kv/{bucket}/{key}/lease delete,post',

@@ -407,7 +407,7 @@ test('unknown routes are 404, known ones without the method 405 with Allow', asy
     ['POST', '/v1/kv/b/k', 'DELETE, GET, HEAD, PUT'],
     ['OPTIONS', '/v1/kv/b/k', 'DELETE, GET, HEAD, PUT'],
     ['PATCH', '/v1/kv/b/k', 'DELETE, GET, HEAD, PUT'],
-    ['DELETE', '/v1/kv/b', 'GET, HEAD'],
+    ['PUT', '/v1/kv/b', 'DELETE, GET, HEAD'],
     ['POST', '/v1/buckets/b', 'DELETE, GET, HEAD, PUT'],
     ['PUT', '/v1/repair', 'GET, HEAD, POST'],
     ['POST', '/v1/dev/links', 'GET, HEAD, PUT'],

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { BINARY_KEY_BYTES_MAX, keyOfName, nameOfKey, prefixesOfNames } from '../../../src/server/resp/binary-keys.ts'
+import { BINARY_KEY_BYTES_MAX, keyOfName, nameOfKey, prefixesOfNames } from '../../../src/support/binary-keys.ts'
 import { checkKey } from '../../../src/server/service/checks.ts'
 
 const ESCAPE = '\uFDD0quorate:redis-binary:'

@@ -10,6 +10,7 @@ import { Icon } from '../ui/icon.tsx'
 import { LinkList } from '../ui/link-list.tsx'
 import { Button, Card, Empty, Failure, IconButton, Loading } from '../ui/parts.tsx'
 import { Visible } from '../ui/text.tsx'
+import { DeletePrefixDialog } from './delete-prefix.tsx'
 import { TurnOn } from './turn-on.tsx'
 
 const PAGE_KEYS = 100
@@ -31,9 +32,10 @@ interface Props {
   readonly onConfigured: (() => void) | undefined
   /** The list is loaded again when this changes. */
   readonly writes: number
+  readonly onPrefixDeleted: (prefix: string) => void
 }
 
-export function KeyList({ bucket, current, isWritable, isOrdered, onConfigured, writes }: Props) {
+export function KeyList({ bucket, current, isWritable, isOrdered, onConfigured, writes, onPrefixDeleted }: Props) {
   const [typed, setTyped] = useState('')
   const prefix = useDebounced(typed)
   const [direction, setDirection] = useState<'Ascending' | 'Descending'>('Ascending')
@@ -43,6 +45,7 @@ export function KeyList({ bucket, current, isWritable, isOrdered, onConfigured, 
   const [paging, setPaging] = useState({ listing, cursors: [] as string[] })
   const [isLenient, setLenient] = useState(false)
   const [newKey, setNewKey] = useState<string | null>(null)
+  const [prefixToDelete, setPrefixToDelete] = useState<string | null>(null)
   const cursors = paging.listing === listing ? paging.cursors : []
   const {
     value: page,
@@ -84,6 +87,11 @@ export function KeyList({ bucket, current, isWritable, isOrdered, onConfigured, 
           onInput={(event) => setTyped(event.currentTarget.value)}
         />
       </Form>
+      {isWritable && typed !== '' && (
+        <Button class="danger" onClick={() => setPrefixToDelete(typed)}>
+          Delete by prefix…
+        </Button>
+      )}
       {isOrdered && (
         <Segments label="Order" options={['Ascending', 'Descending']} value={direction} onChange={setDirection} />
       )}
@@ -130,6 +138,17 @@ export function KeyList({ bucket, current, isWritable, isOrdered, onConfigured, 
         </small>
       )}
       {isLenient && <small>Listed from one replica, so recent writes may be missing.</small>}
+      {prefixToDelete !== null && (
+        <DeletePrefixDialog
+          bucket={bucket}
+          prefix={prefixToDelete}
+          onClose={() => setPrefixToDelete(null)}
+          onDeleted={() => {
+            setPaging({ listing, cursors: [] })
+            onPrefixDeleted(prefixToDelete)
+          }}
+        />
+      )}
       {newKey !== null && (
         <Dialog title="New key" onClose={() => setNewKey(null)}>
           <Form onSubmit={() => open(newKey)}>

@@ -96,6 +96,10 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
     state.reload()
     onChanged()
   }
+  const onKeysChanged = (): void => {
+    setWrites((count) => count + 1)
+    onChanged()
+  }
   const offered = isAdmin(identity) ? onConfigured : undefined
   return (
     <div class="stack">
@@ -143,6 +147,10 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
           isOrdered={settings.ordered === true}
           onConfigured={offered}
           writes={writes}
+          onPrefixDeleted={(prefix) => {
+            onKeysChanged()
+            if (keyName?.startsWith(prefix)) go({ screen: 'data', bucket })
+          }}
         />
         {keyName === undefined ? (
           <div class="card placeholder">
@@ -155,10 +163,7 @@ function BucketView(props: { bucket: string; keyName: string | undefined; identi
             name={keyName}
             settings={settings}
             isWritable={isWritable}
-            onKeysChanged={() => {
-              setWrites((count) => count + 1)
-              onChanged()
-            }}
+            onKeysChanged={onKeysChanged}
           />
         )}
       </div>

@@ -46,8 +46,7 @@ const CONDITIONS = Type.Object({
 /** What deleting and clearing a bucket have in common. */
 const DROPPING = {
   permission: 'admin',
-  ifNarrowed:
-    'it always drops all keys of the bucket. To drop only some, list them with GET /v1/kv/{bucket}?prefix=P and delete each',
+  ifNarrowed: 'it always drops all keys of the bucket. To drop only some, use DELETE /v1/kv/{bucket}?prefix=P',
   params: BucketPath,
   querystring: Type.Object({
     withoutAbsent: flagParameter(

@@ -1,4 +1,4 @@
-// FLUSHDB and FLUSHALL. They delete the keys in batches, each of which shares its messages and its waits for the disk.
+// FLUSHDB and FLUSHALL. They delete the keys page by page, as a delete by prefix does (`service/key-pages.ts`).
 //
 // Clearing the bucket would be cheaper, but it needs more members, expires the cursors of feeds, drops the results that
 // retries depend on, ends snapshots, and aborts a WATCH of an absent key.
@@ -6,25 +6,16 @@
 // Any replica of a cache may answer a read alone, and hold keys that the others have evicted. So the flush of a cache
 // lists all reachable replicas. It does so twice, because a delete waits only for W of them.
 
+import { DeleteBatches } from '../../service/key-pages.ts'
 import { runOperations } from '../execution.ts'
 import { errorOfRejected, PartlyApplied } from '../failures.ts'
-import { GROUP_KEYS_MAX, WINDOW_OPERATIONS } from '../limits.ts'
+import { WINDOW_OPERATIONS } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply } from '../reply.ts'
 import { SYNTAX, wordOf } from './arguments.ts'
 import type { Execution, ScanCommand } from './command.ts'
 import { DELETE } from './plans.ts'
 import { EVERY_KEY, forEachPage } from './scans.ts'
-
-const BATCH_MS_MAX = 200
-
-/**
- * A flush has the connection to itself, so a batch may grow to the whole window. But its deletes share one timeout,
- * which would fail the flush, so a batch shrinks while the cluster is slow.
- */
-function nextBatchKeys(keys: number, elapsedMs: number): number {
-  return elapsedMs > BATCH_MS_MAX ? Math.max(keys / 2, GROUP_KEYS_MAX) : Math.min(keys * 2, WINDOW_OPERATIONS)
-}
 
 /** Given several buckets, a flush skips those that are not in use as databases. */
 async function flush(words: Words, execution: Execution, buckets: readonly string[]): Promise<Reply> {
@@ -38,17 +29,16 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
     rejection ??= service.access.authorize(target.principal, 'write', { operation: 'flush', bucket })
   if (rejection !== null) throw errorOfRejected(rejection)
   let hasDeleted = false
-  let batchKeys = GROUP_KEYS_MAX
+  const batches = new DeleteBatches(shared.node, () => performance.now())
   try {
     for (const bucket of used) {
       const there = { ...execution, target: { ...target, bucket } }
       const deleteAll = async (page: readonly string[]): Promise<void> => {
-        const deletes = page.map((key) => ({ key, steps: [DELETE] }))
-        while (deletes.length > 0) {
-          const startedAt = performance.now()
-          await runOperations(deletes.splice(0, batchKeys), there, undefined, batchKeys)
+        for (const batch of batches.of(page)) {
+          const deletes = batch.map((key) => ({ key, steps: [DELETE] }))
+          // A flush has the connection to itself, so a batch may take the whole window.
+          await runOperations(deletes, there, undefined, WINDOW_OPERATIONS)
           hasDeleted = true
-          batchKeys = nextBatchKeys(batchKeys, performance.now() - startedAt)
         }
       }
       const isCache = databases.isCache(bucket)

@@ -7,9 +7,10 @@
 import type { Page } from '../../../dynamo/coordinator/operations.ts'
 import { COLLECTION_TYPES } from '../../../core/atomic/collections.ts'
 import { checkPrefix } from '../../service/checks.ts'
+import { FIRST_PAGE, nextPage, type PagePosition } from '../../service/key-pages.ts'
 import { LIST_LIMIT_MAX, LIST_OFFSETS } from '../../service/limits.ts'
 import type { ListRequest } from '../../service/requests.ts'
-import { keyOfName, prefixesOfNames } from '../binary-keys.ts'
+import { keyOfName, prefixesOfNames } from '../../../support/binary-keys.ts'
 import { holdsOtherKeys } from '../databases.ts'
 import { runOperations } from '../execution.ts'
 import { errorOf, REPLY_TOO_LARGE, tryAgain } from '../failures.ts'
@@ -67,15 +68,16 @@ export async function forEachPage(
   use: (names: readonly string[]) => Promise<void> | void,
   options: Pick<ListRequest, 'salvage'> = {},
 ): Promise<void> {
-  // A function that waits keeps its variables, so each page has a call of its own, which returns the next cursor.
-  const usePage = async (prefix: string, cursor: string): Promise<string | null> => {
+  const prefixes = prefixesOf(glob)
+  // A function that waits keeps its variables, so each page has a call of its own, which returns the next position.
+  const usePage = async (at: PagePosition): Promise<PagePosition | null> => {
     using _room = await pagePool.reserve(LIST_LIMIT_MAX)
-    const page = await pageOf(execution, { ...options, prefix, cursor, limit: LIST_LIMIT_MAX })
+    const prefix = prefixes[at.listing]
+    const page = await pageOf(execution, { ...options, prefix, cursor: at.cursor, limit: LIST_LIMIT_MAX })
     await use(await matching(page.keys, glob))
-    return page.cursor
+    return nextPage(at, page.cursor, prefixes.length)
   }
-  for (const prefix of prefixesOf(glob))
-    for (let cursor: string | null = ''; cursor !== null;) cursor = await usePage(prefix, cursor)
+  for (let at: PagePosition | null = FIRST_PAGE; at !== null;) at = await usePage(at)
 }
 
 export function scanOptionsOf(words: readonly Buffer[]): { glob: Glob; count: number; type: string | null } {

@@ -8,7 +8,7 @@
 import { encodeHash, encodeSet, encodeSortedSet } from '../../../core/atomic/collections.ts'
 import type { Content } from '../../../core/causality/version.ts'
 import type { ExportRecord } from '../../../support/export-record.ts'
-import { nameOfKey } from '../../../server/resp/binary-keys.ts'
+import { nameOfKey } from '../../../support/binary-keys.ts'
 import { checkKey } from '../../../server/service/checks.ts'
 import { TTL_SECONDS_MAX } from '../../../server/service/limits.ts'
 import type { RedisServer } from './server.ts'

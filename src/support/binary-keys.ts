@@ -4,13 +4,12 @@
 // exactly such a name stands for the same key. `ESCAPE` starts with a noncharacter, so no real text does that by chance.
 
 import { isUtf8 } from 'node:buffer'
-import { KEY_BYTES_MAX } from '../service/limits.ts'
 
 const NONCHARACTER = '\uFDD0'
 const ESCAPE = `${NONCHARACTER}quorate:redis-binary:`
 
 /** The longest key that is not UTF-8 and whose name is within the limit. */
-export const BINARY_KEY_BYTES_MAX: number = Math.floor(((KEY_BYTES_MAX - Buffer.byteLength(ESCAPE)) * 3) / 4)
+export const BINARY_KEY_BYTES_MAX = 750
 
 export function nameOfKey(key: Buffer): string {
   return isUtf8(key) ? key.toString() : ESCAPE + key.toString('base64url')
@@ -29,4 +28,10 @@ export function prefixesOfNames(text: string): readonly string[] {
   const bytes = Buffer.from(text).subarray(0, BINARY_KEY_BYTES_MAX)
   // The base64 of an incomplete group of three bytes depends on the bytes that follow.
   return [text, ESCAPE + bytes.toString('base64url', 0, bytes.length - (bytes.length % 3))]
+}
+
+/** Whether the key with this name starts with `text`. Text that spells out `ESCAPE` is compared with the name instead. */
+export function keyStartsWith(name: string, text: string): boolean {
+  const key = text.startsWith(ESCAPE) ? name : keyOfName(name)
+  return typeof key === 'string' ? key.startsWith(text) : key.indexOf(text) === 0
 }

@@ -1,0 +1,71 @@
+// Counts the keys with a prefix, and deletes them after the user has confirmed it in writing. Closing the dialog stops it.
+
+import { useEffect, useState } from 'preact/hooks'
+import { request, segment } from '../api/http.ts'
+import { useAction, useLoad } from '../state/hooks.ts'
+import { Dialog, Form, Submit, TextField } from '../ui/form.tsx'
+import { counted } from '../ui/format.ts'
+import { Failure } from '../ui/parts.tsx'
+
+interface Props {
+  readonly bucket: string
+  readonly prefix: string
+  readonly onClose: () => void
+  /** Also called after a failure, because some keys may be gone. */
+  readonly onDeleted: () => void
+}
+
+export function DeletePrefixDialog({ bucket, prefix, onClose, onDeleted }: Props) {
+  const [typed, setTyped] = useState('')
+  const [found, setFound] = useState(0)
+  const [deleted, setDeleted] = useState<number | null>(null)
+  const [closed] = useState(() => new AbortController())
+  useEffect(() => () => closed.abort(), [closed])
+  const action = useAction()
+  const total = useLoad((signal) => runPages(bucket, { prefix, dryRun: 'true' }, signal, setFound), [bucket, prefix])
+  // Not every prefix can be typed.
+  const word = /^[!-~]{1,40}$/.test(prefix) ? prefix : 'delete'
+  const isReady = typed === word && (total.value ?? 0) > 0
+  const remove = async (): Promise<void> => {
+    const before = deleted ?? 0
+    setDeleted(before)
+    await runPages(bucket, { prefix }, closed.signal, (count) => setDeleted(before + count)).finally(onDeleted)
+    if (!closed.signal.aborted) onClose()
+  }
+  return (
+    <Dialog title="Delete the keys that begin with" name={prefix} onClose={onClose}>
+      <Form onSubmit={() => isReady && action.run(remove)}>
+        {total.isLoading && <p role="status">Counting: {counted(found, 'key')} so far.</p>}
+        {total.value !== undefined && <p>This deletes {counted(total.value, 'key')}. It cannot be undone.</p>}
+        <Failure error={total.error} retry={total.reload} />
+        <TextField label={`Type ${word} to confirm`} value={typed} onChange={setTyped} autofocus />
+        {deleted !== null && (
+          <p role="status">
+            Deleted {counted(deleted, 'key')} so far. {action.error && 'Delete again to remove the rest.'}
+          </p>
+        )}
+        <Submit action={action} onCancel={onClose} isDanger isReady={isReady}>
+          Delete keys
+        </Submit>
+      </Form>
+    </Dialog>
+  )
+}
+
+/** A page that has begun is awaited, so that the list of keys is right when it is loaded again. */
+async function runPages(
+  bucket: string,
+  query: Readonly<Record<string, string>>,
+  signal: AbortSignal,
+  onProgress: (count: number) => void,
+): Promise<number> {
+  let count = 0
+  for (let cursor: string | null = ''; cursor !== null && !signal.aborted;) {
+    const path: string = `v1/kv/${segment(bucket)}?${new URLSearchParams({ ...query, cursor }).toString()}`
+    const page = await request<{ deleted: number; cursor: string | null }>(path, { method: 'DELETE' })
+    count += page.deleted
+    cursor = page.cursor
+    onProgress(count)
+  }
+  return count
+}

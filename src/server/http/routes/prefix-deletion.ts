@@ -1,0 +1,140 @@
+// DELETE /v1/kv/{bucket}?prefix=: deletes or counts one page of the keys with a prefix.
+
+import type { FastifyInstance, preValidationHookHandler } from 'fastify'
+import { Type } from 'typebox'
+import { count, optional, orNull, type Shape, text } from '../../../support/schemas/parts.ts'
+import { CURSOR_CHARS_MAX, LIST_LIMIT_MAX } from '../../service/limits.ts'
+import { deletePrefixPage, type PrefixDeletionDeps, type PrefixFailure } from '../../service/prefix-deletion.ts'
+import { jsonDoc } from '../docs.ts'
+import { problemOfFailure, problemOfListing, refusalOfRejected } from '../failures.ts'
+import { callerOf } from '../incoming-request.ts'
+import { jsonRoutes } from '../json-routes.ts'
+import { OPTIONS, schemasOf } from '../options.ts'
+import { flagParameter } from '../parameters.ts'
+import { type Problem, Refusal } from '../problems.ts'
+import { readFlag, readLevel, readOption, readTrace } from '../request-headers.ts'
+import { BucketPath } from '../schemas.ts'
+
+const PrefixQuery = Type.Object({
+  prefix: Type.String({ minLength: 1, description: 'The keys that begin with this text. It has no wildcards.' }),
+  dryRun: flagParameter('`true` only counts the keys.'),
+  cursor: optional(
+    Type.String({
+      maxLength: CURSOR_CHARS_MAX,
+      description: 'The cursor from the previous page. The bucket, `prefix` and `dryRun` must be the same.',
+    }),
+  ),
+  limit: optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: LIST_LIMIT_MAX,
+      default: LIST_LIMIT_MAX,
+      description: 'The maximum number of keys in a page.',
+    }),
+  ),
+  ...schemasOf('delete-prefix', 'parameter'),
+})
+
+const DeletedJson = Type.Object({
+  deleted: count('The keys that this page has deleted, or with `dryRun` would delete.'),
+  cursor: orNull(text('Null at the end. Until then a page may be short, even empty.')),
+})
+
+/** Each restricts the delete of one key, so ignoring it would delete what its sender meant to keep. */
+const KEY_HEADERS = ['if-match', 'if-none-match', 'if-unmodified-since', 'quorate-context', 'quorate-lease-token']
+
+const NO_PREFIX =
+  'the prefix is missing or empty, so nothing was deleted; give it as ?prefix=. One key is deleted at /v1/kv/{bucket}/{key}, and all keys with POST /v1/buckets/{bucket}/clear'
+
+export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDeps): void {
+  const route = jsonRoutes(app, 'keys')
+  route<{ Params: { readonly bucket: string }; Querystring: Shape<typeof PrefixQuery> }>('DELETE', '/v1/kv/:bucket', {
+    permission: 'write',
+    summary: 'Deletes the keys with a prefix',
+    operationId: 'deletePrefix',
+    description:
+      'Repeat the request with each `cursor` until that is null. Every strict write from before the first page is then gone. It is not atomic: each key gets an ordinary delete. Fallbacks never count, and `r` and `w` can only raise the quorums that this takes. An error has the `cursor` from which to go on. The client’s transaction records are skipped, unless the prefix begins with `~quorate/`. In a Redis database, a binary key is matched by its bytes.',
+    ifNarrowed: 'it deletes all keys that begin with ?prefix=, and ?dryRun=true only counts them',
+    params: BucketPath,
+    querystring: PrefixQuery,
+    headers: Type.Object(schemasOf('delete-prefix', 'header')),
+    preValidation: checkSelection,
+    answer: jsonDoc('One page is deleted.', DeletedJson),
+    problems: [
+      'bad-key',
+      'bad-quorum',
+      'bad-cursor',
+      'no-such-bucket',
+      'context-too-large',
+      'wrong-bucket-mode',
+      'key-too-long',
+      'value-lost',
+      'quorum-not-met',
+      'clock-ahead',
+      'deadline-passed',
+      'members-unreachable',
+      'storage-full',
+    ],
+    handler: async ({ principal, raw, headers, params: { bucket }, query }) => {
+      const { prefix, limit, cursor = '' } = query
+      const result = await deletePrefixPage(deps, {
+        principal,
+        caller: callerOf(raw),
+        bucket,
+        prefix,
+        limit,
+        cursor,
+        isDryRun: readFlag('dryRun', query.dryRun, 'bad-query'),
+        r: readLevel(OPTIONS.r, headers, query),
+        w: readLevel(OPTIONS.w, headers, query),
+        timeoutMs: readOption(OPTIONS.timeout, headers, query),
+        deadlineMs: readOption(OPTIONS.deadline, headers),
+        expectConflict: readOption(OPTIONS.expectConflict, headers),
+        trace: readTrace(headers),
+      })
+      if (result.type === 'deleted') return { deleted: result.deleted, cursor: result.cursor }
+      const problem = problemOf(result, bucket)
+      const key = result.type === 'not-deleted' ? result.key : undefined
+      const fields = { ...problem.fields, key, deleted: 0, ...(result.type !== 'bad-cursor' && { cursor }) }
+      throw new Refusal(problem.code, problem.detail, { fields, headers: problem.headers ?? {} })
+    },
+  })
+}
+
+const checkSelection: preValidationHookHandler = ({ query, headers }, _reply, done) => {
+  if (!Reflect.get(query as object, 'prefix'))
+    return done(new Refusal('bad-query', NO_PREFIX, { fields: { parameter: 'prefix' } }))
+  const header = KEY_HEADERS.find((name) => headers[name] !== undefined && headers[name] !== 'latest')
+  if (header === undefined) return done()
+  const detail = `the header ${header} applies only to one key, so nothing was deleted; leave it out, or delete each key on its own`
+  done(new Refusal('bad-header', detail, { fields: { header } }))
+}
+
+function problemOf(failure: PrefixFailure, bucket: string): Problem {
+  switch (failure.type) {
+    case 'rejected':
+      return refusalOfRejected(failure)
+    case 'bad-cursor':
+      return {
+        code: 'bad-cursor',
+        detail:
+          'the cursor is altered, or does not come from a delete with the same bucket, prefix and dryRun; send it unchanged with those, or start again without a cursor',
+      }
+    case 'keys-lost':
+      return {
+        code: 'value-lost',
+        detail:
+          'some keys of the bucket may be in damaged files, from which they could return after the delete; recover those or restore a backup, run quorate repair --accept-loss, and delete again',
+        fields: { outcome: 'not-applied' },
+      }
+    case 'not-deleted': {
+      const { cause } = failure
+      if (cause.type === 'rejected') return refusalOfRejected(cause)
+      if (cause.type !== 'not-strict') return problemOfFailure(cause, {})
+      const detail = 'too few up-to-date replicas have confirmed the delete of a key; repeat the request'
+      return { code: 'quorum-not-met', detail, fields: { operation: 'write', outcome: 'unknown' } }
+    }
+    default:
+      return problemOfListing(failure, bucket)
+  }
+}

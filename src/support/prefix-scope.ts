@@ -1,0 +1,31 @@
+// Which keys a delete by prefix covers. Nodes use it, and so does the client where it does the work for older nodes.
+
+import { keyStartsWith, prefixesOfNames } from './binary-keys.ts'
+
+const RESERVED_PREFIX = '~quorate/'
+/**
+ * In an atomic bucket, the client keeps the records of its transactions here. It sorts after most keys, so that a record
+ * seldom becomes the key at which its transaction is decided.
+ */
+export const RECORD_PREFIX: string = `${RESERVED_PREFIX}transactions/`
+
+export interface PrefixScope {
+  /** The prefixes of disjoint listings that have all the keys, and may have others. */
+  readonly listings: readonly string[]
+  readonly includes: (key: string) => boolean
+}
+
+export function scopeOfPrefix(
+  prefix: string,
+  { isAtomic, isRedis }: { readonly isAtomic: boolean; readonly isRedis: boolean },
+): PrefixScope {
+  // Without its record, a transaction that is retried would run twice.
+  const sparesRecords = isAtomic && !prefix.startsWith(RESERVED_PREFIX)
+  return {
+    listings: isRedis ? prefixesOfNames(prefix) : [prefix],
+    includes(key) {
+      if (sparesRecords && key.startsWith(RECORD_PREFIX)) return false
+      return isRedis ? keyStartsWith(key, prefix) : key.startsWith(prefix)
+    },
+  }
+}

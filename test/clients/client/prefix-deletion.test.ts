@@ -1,0 +1,96 @@
+// `deletePrefix`, through the route and through a node without it. `buckets.test.ts` has the real older releases.
+
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { createClient } from '../../../src/clients/client/index.ts'
+import { SystemClock } from '../../../src/server/io/system-clock.ts'
+import { recordingProxy } from '../../helpers/recording-proxy.ts'
+import { RECEIPT, startNode } from '../../server/http/in-memory-node.ts'
+import { serve } from './served-node.ts'
+
+/** An address at which the route answers 405. */
+async function withoutRoute(port: number): Promise<string> {
+  const proxy = await recordingProxy(
+    () => port,
+    (text) => text.replace(/^DELETE(?= \/v1\/kv\/[^/?]+\?)/, 'PATCH'),
+  )
+  onTestFinished(() => proxy.close())
+  return `127.0.0.1:${proxy.port}`
+}
+
+describe.each(['newer', 'older'])('through a node that is %s', (age) => {
+  async function begin() {
+    const node = await startNode({ clock: new SystemClock() })
+    const { port, admin } = await serve('siblings', node)
+    await admin.createBucket('b', { conflict: 'atomic', changesSeconds: 60 })
+    const url = age === 'older' ? await withoutRoute(port) : `127.0.0.1:${port}`
+    const db = createClient(url, { token: 'write:*', discover: false, timeout: '30s' })
+    onTestFinished(() => db.close())
+    return { node, db, bucket: db.bucket('b'), observed: admin.bucket('b') }
+  }
+
+  test('it goes through all pages, even if the client is closed meanwhile', async () => {
+    const { db, bucket, observed } = await begin()
+    await bucket.setMany([['t', 0], ...Array.from({ length: 1001 }, (_, at) => [`t+ &${at}`, at] as const)])
+    expect(await bucket.deletePrefix('t+ &', { dryRun: true })).toBe(1001)
+    const onProgress = vi.fn()
+    expect(await Promise.all([bucket.deletePrefix('t+ &', { onProgress }), db.close()])).toEqual([1001, undefined])
+    expect(onProgress.mock.calls).toEqual([[1000], [1001]])
+    expect(await Array.fromAsync(observed.keys())).toEqual(['t'])
+  })
+
+  test('it spares the records of transactions unless they are named', async () => {
+    const { bucket } = await begin()
+    await bucket.transaction((tx) => tx.set('~a', 1), { idempotencyKey: 'once' })
+    expect([await bucket.deletePrefix('~'), await bucket.deletePrefix('~quorate/')]).toEqual([1, 1])
+  })
+
+  test('watchers and feeds see the deletes', async () => {
+    const { bucket, observed } = await begin()
+    await bucket.set('t1', 1)
+    const followers = [observed.watch('t1'), observed.changes()]
+    const next = () => Promise.all(followers.map(async (one): Promise<unknown> => (await one.next()).value))
+    await next()
+    await bucket.deletePrefix('t')
+    expect(await next()).toMatchObject([{ value: undefined }, { changes: [{ key: 't1', deleted: true }] }])
+  })
+
+  test('a failure says how far it got, and another call deletes the rest', async () => {
+    const { node, bucket } = await begin()
+    await bucket.setMany({ t1: 1, t2: 2, t3: 3 })
+    const real = node.coordinator.delete.bind(node.coordinator)
+    const failure = { type: 'context-too-large', receipt: RECEIPT } as const
+    const spy = vi.spyOn(node.coordinator, 'delete')
+    spy.mockImplementation(async (asked) => (asked.key === 't2' ? failure : real(asked)))
+    await expect(bucket.deletePrefix('t')).rejects.toMatchObject({ code: failure.type, deleted: 2, outcome: 'unknown' })
+    spy.mockRestore()
+    expect(await bucket.deletePrefix('t')).toBe(1)
+  })
+})
+
+test('a newer node is preferred to an older one', async () => {
+  const node = await startNode({ clock: new SystemClock() })
+  const { port } = await serve('siblings', node)
+  await using db = createClient([await withoutRoute(port), `127.0.0.1:${port}`], { token: 'admin', discover: false })
+  await vi.waitUntil(async () => (await db.bucket('b').deletePrefix('t')) === 0 && 'forDeletion' in node.asked[0]!)
+  for (let run = 0; run < 4; run++) await db.bucket('b').deletePrefix('t')
+  expect(node.asked.slice(0, 4).filter((asked) => 'forDeletion' in asked)).toHaveLength(4)
+})
+
+test('it needs a prefix, known options and the write scope', async () => {
+  const served = await serve()
+  const bucket = served.app.bucket('b')
+  await bucket.set('undefined', 1)
+  const refused = { name: 'InvalidRequestError', outcome: 'not-applied' }
+  for (const prefix of ['', undefined, ['u'], '\ud83d'])
+    await expect(bucket.deletePrefix(prefix as never)).rejects.toMatchObject(refused)
+  for (const options of [{ limit: 1 }, { dryRun: 'yes' }, { onProgress: 1 }])
+    await expect(bucket.deletePrefix('u', options as never)).rejects.toMatchObject(refused)
+  const reading = served.client({ token: 'read:*' }).bucket('b')
+  await expect(reading.deletePrefix('u')).rejects.toMatchObject({ code: 'forbidden', outcome: 'not-applied' })
+  expect(await bucket.has('undefined')).toBe(true)
+})
+
+test('a bucket that its first write will create has nothing to delete', async () => {
+  const { app } = await serve('atomic')
+  expect(await (await app.atomic('b')).deletePrefix('t')).toBe(0)
+})

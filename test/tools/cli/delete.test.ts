@@ -1,0 +1,64 @@
+// `quorate delete` with several keys, and with a prefix.
+
+import { expect, onTestFinished, test } from 'vitest'
+import { serve } from '../../clients/client/served-node.ts'
+import { fakeCluster, problem, runCli, type RunOptions, saying } from './fake-node.ts'
+
+const KEYS = ['false', 't', 't:1', 't:2']
+
+async function begin() {
+  const { port, app } = await serve()
+  const bucket = app.bucket('b')
+  await bucket.setMany(KEYS.map((key) => [key, 1]))
+  const env = { QUORATE_URL: `127.0.0.1:${port}`, QUORATE_TOKEN: 'write:*' }
+  return {
+    remove: (line: string, options?: RunOptions) => runCli(['delete', ...line.split(' ')], { env, ...options }),
+    left: async () => (await Array.fromAsync(bucket.keys())).sort(),
+  }
+}
+
+test('a dry run counts what the real run deletes', async () => {
+  const { remove, left } = await begin()
+  expect(await remove('b --prefix t: --dry-run')).toMatchObject({ status: 0, stdout: saying('would delete 2 keys') })
+  const { stdout } = await remove('b --prefix t: --json')
+  expect(JSON.parse(stdout)).toEqual({ bucket: 'b', prefix: 't:', deleted: 2, dryRun: false })
+  expect(await left()).toEqual(['false', 't'])
+})
+
+test('on a terminal it asks with the number of keys, unless --yes is given', async () => {
+  const { remove, left } = await begin()
+  const declined = await remove('b --prefix t:', { terminal: true, stdin: '\n' })
+  expect([declined, await left()]).toMatchObject([{ status: 1, stderr: saying('Delete 2 keys') }, KEYS])
+  await remove('b --prefix t:', { terminal: true, stdin: 'y\n' })
+  await remove('b --prefix f --yes', { terminal: true })
+  expect(await left()).toEqual(['t'])
+})
+
+test('several keys are deleted, and the value of a switch is not one of them', async () => {
+  const { remove, left } = await begin()
+  expect(await remove('b t:1 none t:2')).toMatchObject({ status: 0, stderr: saying('deleted 2 keys; 1 had no value') })
+  await remove('b t --sloppy false')
+  expect(await left()).toEqual(['false'])
+})
+
+test('an unclear command line deletes nothing', async () => {
+  const { remove, left } = await begin()
+  const withPrefix = ['', '--yes', 't t:1', 't --prefix f', 't --if-match x'].map((rest) => `b --prefix ${rest}`)
+  for (const line of ['b', 'b t ', 'b t --dry-run', 'b t t:1 --if-match x', 'b t t:1 --sloppy false', ...withPrefix])
+    expect((await remove(line)).status, line).toBe(2)
+  expect(await left()).toEqual(KEYS)
+})
+
+test.each([
+  [['--prefix', 't'], 7, 'At least 7 keys were deleted'],
+  [['first', 'next', 'last'], 1, 'deleted 1 key, and stopped at "next"'],
+])('after a failure, delete %j says how far it got', async (words, deleted, message) => {
+  const refusal = { ...problem(503, 'quorum-not-met'), headers: { 'retry-after': '60' } }
+  const node = await fakeCluster(({ url }) =>
+    url.includes('next') ? refusal : { status: 200, body: { deleted: 7, cursor: 'next' } },
+  )
+  onTestFinished(() => node.close())
+  const { stdout, ...ran } = await runCli(['delete', 'b', ...words, '--json', '--url', node.url])
+  expect(ran).toEqual({ status: 4, stderr: saying(message) })
+  expect(JSON.parse(stdout)).toMatchObject({ code: 'quorum-not-met', deleted })
+})
