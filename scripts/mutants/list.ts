@@ -226,8 +226,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'dynamo/coordinator/read-round.ts',
-        'this.#hasHedged = true',
-        'this.#hasHedged = true; if (this.open) return',
+        "this.#state = 'hedged'",
+        "if (this.#state !== 'reading-own') this.#state = 'hedged'; if (this.open) return",
       ),
     ],
   },
@@ -335,6 +335,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit('core/quorum/read-tally.ts', "return event.bootstrapping ? 'filling' : 'complete'", "return 'complete'"),
       edit('dynamo/coordinator/read-round.ts', '    if (answer.bootstrapping) return\n', ''),
+      edit('dynamo/coordinator/read-round.ts', 'invariant(!answer.bootstrapping,', 'invariant(true,'),
     ],
   },
   {
@@ -513,7 +514,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'losing-write-not-reissued',
     guarantee: 'G16',
-    edits: [edit('dynamo/coordinator/new-version.ts', 'if (!isLww ||', 'if (true ||')],
+    edits: [edit('dynamo/coordinator/new-version.ts', 'if (!policyOf(settings).ordersByTimestamp)', 'if (true)')],
   },
   {
     name: 'future-timestamp-always-refused',

@@ -11,22 +11,21 @@ import { sameVersions } from '../../core/causality/key-state-digest.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
-import type { LocalRead } from '../replica/replica.ts'
+import type { LoadingRead, LocalRead } from '../replica/replica.ts'
 import type { Reader } from '../replica/replica-service.ts'
-import { AdoptableRequests } from './adoptable-requests.ts'
 import type { RequestBatch } from './request-batch.ts'
 import { type Call, sizeOf } from './calls.ts'
 import type { Item } from '../../core/receiver.ts'
 import type { EarlyHedges } from './early-hedges.ts'
 import type { FanOut, Timed } from './fan-out.ts'
+import { FastReadRequest } from './fast-read-request.ts'
 import { type KeyPlan, nameOfOtherKey } from './plan.ts'
+import { afterFastAnswer, type FastReadState } from './read-decisions.ts'
 import { asksAll, slowLast } from './read-targets.ts'
 import type { ReadingDeps } from './reading.ts'
 import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './read-handover.ts'
-import type { Answered } from './read-round.ts'
-import type { Expectation, ReadAnswer, ReplicaRead } from './replica-answers.ts'
-import type { Queued } from './replica-batches.ts'
+import type { Answered, ReadAnswer } from './replica-answers.ts'
 
 export interface ReadRules {
   /** The number of replicas that must agree. */
@@ -80,74 +79,62 @@ export class ReadFastPath {
     const { readers, others } = ring.quorumsOf(name.partition)
     if (others !== null || this.#local === null) return false
     const isPrimary = readers.includes(self)
-    const own = isPrimary ? this.#local(name, null) : undefined
-    invariant(own !== true, 'a replica answers "as expected" only to a read that expects a version')
+    const own = isPrimary ? this.#local(name, null) : null
+    invariant(own !== 'as-expected', 'a replica answers "as expected" only to a read that expects a version')
     // The local copy cannot answer at once, for example because it is not durable yet.
-    if (own === null) return false
+    if (own === 'needs-full-read') return false
     const fanOut = this.deps.fanOuts.get(this.plan.deadlineAt, this.batch.startedAt)
     fanOut.run(new FastRead(this, name, readers, at, own))
     return true
   }
 }
 
-/** One object is both the request and its expectation: each extra object that awaits a reply costs a cache miss. */
-class FastRead
-  extends AdoptableRequests<ReadAnswer>
-  implements Timed, ReplicaRead, Expectation, Queued<ReplicaRead, ReadAnswer>
-{
-  readonly name: KeyName
-  keyState: KeyState | null
-  digest: string | null = null
-  readonly expect: Expectation | null
-  /** The local copy while its values are loaded from disk. */
-  readonly #loading: Promise<LocalRead | null> | null
+/** The read of one key. It counts equal answers until they are a quorum, and hands over at any other event. */
+class FastRead extends FastReadRequest implements Timed {
   readonly #fastPath: ReadFastPath
   /** The index of this read's item in the call. */
   readonly #at: number
-  /** Null once the read has ended or handed over. */
+  /** The local copy, if its values have to be loaded from disk. */
+  readonly #loading: LoadingRead | null = null
+  #state: FastReadState = 'open'
+  /** Null unless the read has begun and is open. */
   #fanOut: FanOut | null = null
   /** How many replicas, including the local one, are known to hold `keyState`. */
-  #agreeing: number
-  #hasConcluded = false
+  #agreeing = 0
   #latestTime = 0
 
-  /** `own` is undefined if this node is not a primary. */
+  /** `own` is the local copy, or null if this node is not a primary. */
   constructor(
     fastPath: ReadFastPath,
     name: KeyName,
     primaries: readonly string[],
     at: number,
-    own?: LocalRead | Promise<LocalRead | null>,
+    own: LocalRead | LoadingRead | null,
   ) {
-    super(primaries)
-    this.name = name
+    super(fastPath.plan, name, primaries)
     this.#at = at
     this.#fastPath = fastPath
-    this.#loading = own instanceof Promise ? own : null
-    this.keyState = own instanceof Promise ? null : (own?.keyState ?? null)
-    this.expect = own === undefined ? null : this
-    this.#agreeing = own === undefined ? 0 : 1
-  }
-
-  get question(): ReplicaRead {
-    return this
-  }
-
-  get deadlineAt(): number {
-    return this.#fastPath.plan.deadlineAt
-  }
-
-  get trace(): string | null {
-    return this.#fastPath.plan.options.trace ?? null
+    if (own instanceof Promise) this.#loading = own
+    else if (own !== null) this.#takeOwn(own)
   }
 
   begin(fanOut: FanOut): void {
     this.#fanOut = fanOut
-    if (this.#loading === null) return this.#askOthers()
-    void this.#loading.then((own) => {
-      this.keyState = own?.keyState ?? null
-      if (own === null) this.#handOver()
-      else if (this.#fanOut !== null) this.#askOthers()
+    if (this.#loading === null) this.#askOthers()
+    else this.#askOthersAfter(this.#loading)
+  }
+
+  #takeOwn({ keyState }: LocalRead): void {
+    this.expectState(keyState)
+    this.#agreeing = 1
+  }
+
+  #askOthersAfter(loading: LoadingRead): void {
+    void loading.then((own) => {
+      if (this.#state !== 'open') return
+      if (own === 'needs-full-read') return this.#handOver()
+      this.#takeOwn(own)
+      this.#askOthers()
     })
   }
 
@@ -176,15 +163,24 @@ class FastRead
   }
 
   protected take(reply: ReadAnswer, member: string): void {
-    const { deps, plan, rules } = this.#fastPath
+    if (reply.type !== 'answered') return this.#handOver()
+    const { deps, plan } = this.#fastPath
     const held = this.keyState ?? EMPTY_KEY_STATE
-    if (reply.type !== 'answered' || reply.bootstrapping) return this.#handOver()
-    if (this.#hasConcluded) return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, held)
-    if (this.#fanOut === null) return
-    if (reply.resyncing || !this.#mergeIfEqual(reply, held)) return this.#handOver()
+    switch (afterFastAnswer(this.#state, reply)) {
+      case 'compare':
+        return this.#mergeIfEqual(reply, held) ? this.#count(reply) : this.#handOver()
+      case 'hand-over':
+        return this.#handOver()
+      case 'repair-if-behind':
+        return repairIfBehind(deps, { ...plan, name: this.name }, member, reply, held)
+      case 'ignore':
+    }
+  }
+
+  #count(reply: Answered): void {
     if (reply.time > this.#latestTime) this.#latestTime = reply.time
     this.#agreeing++
-    if (this.#agreeing >= rules.quorum) this.#conclude()
+    if (this.#agreeing >= this.#fastPath.rules.quorum) this.#conclude()
   }
 
   /** Returns whether the replica has the same versions as those that answered before it, which are `held`. */
@@ -204,13 +200,13 @@ class FastRead
 
   #conclude(): void {
     const { deps, batch, plan, rules } = this.#fastPath
-    if (this.#fanOut === null || !batch.isCurrent(plan)) return this.#handOver()
+    if (this.#state !== 'open') return
+    if (!batch.isCurrent(plan)) return this.#handOver()
     const keyState = this.keyState ?? EMPTY_KEY_STATE
     const nowMs = keyState.versions.some(mayExpire) ? msFromHybrid(deps.hybrid.read(deps.clock.now())) : batch.wallMs
     const latestMs = Math.max(nowMs, msFromHybrid(this.#latestTime))
     if (!rules.conclude(this.#at, keyState, nowMs, latestMs)) return this.#handOver()
-    this.#hasConcluded = true
-    this.#end()
+    this.#end('concluded')
   }
 
   onTime(): void {
@@ -218,7 +214,7 @@ class FastRead
   }
 
   onSilence(hedges: EarlyHedges): void {
-    if (this.#fanOut === null) return
+    if (this.#state !== 'open') return
     const { primaries } = this
     const isStuck = primaries.some((member) => this.hasAsked(member) && hedges.silent.has(member))
     const hasOther = primaries.some((member) => !this.hasAsked(member) && hedges.isHeard(member))
@@ -228,12 +224,13 @@ class FastRead
   }
 
   #handOver(): void {
-    if (this.#fanOut === null) return
-    this.#end()
+    if (this.#state !== 'open') return
+    this.#end('handed-over')
     this.#fastPath.rules.inFull(this.#at, this)
   }
 
-  #end(): void {
+  #end(state: 'concluded' | 'handed-over'): void {
+    this.#state = state
     this.#fanOut?.release()
     this.#fanOut = null
   }

@@ -14,6 +14,7 @@ import { invariant } from '../../errors.ts'
 import type { PutOptions } from './operations.ts'
 import { defaultLifetimeMs, type KeyPlan } from './plan.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
+import type { Known } from './read-primaries.ts'
 import type { ReadResult } from './reading.ts'
 import {
   checkOrder,
@@ -89,12 +90,10 @@ function allocateAndWrite(
 ): Promise<WrittenVersion | 'context-too-large'> {
   const { name, settings } = started.plan
   const { read } = draft
-  const isLww = policyOf(settings).ordersByTimestamp
 
   // 1. Make the version. Refuse it if the context, with the new dot, would be too large to return.
   const attempt = allocate(deps, name.partition, draft, context, skew?.predecessor)
-  const isContextTooLarge = !isSmall(context) && !fits(answerContext(context, attempt.version, null))
-  if (isContextTooLarge) {
+  if (isTooLargeWith(context, attempt.version)) {
     deps.dotAllocator.abandon(name.partition, attempt.version.dot)
     return Promise.resolve('context-too-large')
   }
@@ -102,17 +101,35 @@ function allocateAndWrite(
   // 2. Write it to W replicas.
   const sentAt = deps.clock.monotonic()
   return write(deps, reach, started, attempt).then(({ result, effectivePlan, hadLiveValue }) => {
-    // If the context may lack a version that the write should supersede, the receipt must not be strict.
-    const isUnproven = skew?.mayLeaveDuplicate === true || read?.mayMissWrites === true
-    const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven }
-    if (!isLww || result.verdict.state === 'lost') return written
+    const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven: mayLackVersion(read, skew) }
 
-    // 3. In `lww`, make sure that it has not lost to an earlier write. A strict read saw every earlier strict write,
-    // and the timestamp is above them.
-    const followsStrictRead = read?.guarantee === 'strict' && skew === null
-    if (followsStrictRead || isProvenLatest(effectivePlan, result)) return written
+    // 3. In `lww`, make sure that it has not lost to an earlier write.
+    if (orderOfWrite(settings, written, read, skew) !== 'may-have-lost') return written
     return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
   })
+}
+
+function isTooLargeWith(context: CausalContext, version: Version): boolean {
+  return !isSmall(context) && !fits(answerContext(context, version, null))
+}
+
+/** Whether the write's context may lack a version that the write should supersede. */
+function mayLackVersion(read: ReadResult | null, skew: PreparedContext | null): boolean {
+  return read?.mayMissWrites === true || skew?.mayLeaveDuplicate === true
+}
+
+/** What is known, without asking again, about the place of a write's timestamp among those of earlier writes. */
+export function orderOfWrite(
+  settings: KeyPlan['settings'],
+  { result, effectivePlan }: QuorumWriteResult,
+  read: ReadResult | null,
+  skew: PreparedContext | null,
+): 'unordered' | 'failed' | 'follows-strict-read' | 'proven-latest' | 'may-have-lost' {
+  if (!policyOf(settings).ordersByTimestamp) return 'unordered'
+  if (result.verdict.state === 'lost') return 'failed'
+  // A strict read saw every earlier strict write, and the timestamp is above them unless it was adjusted for skew.
+  if (read?.guarantee === 'strict' && skew === null) return 'follows-strict-read'
+  return isProvenLatest(effectivePlan, result) ? 'proven-latest' : 'may-have-lost'
 }
 
 /** Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. */
@@ -187,10 +204,7 @@ async function reissueIfLost(
   const known = await checkOrder(deps, plan, first.result)
   const { keyState, isConclusive } = known
   const isUnproven = first.isUnproven || !isConclusive
-  const isRejected =
-    known.evictedUpTo >= version.timestamp || first.result.written.some(({ refused }) => refused.length > 0)
-  const hasLost = isRejected || keyState.versions.some((other) => compareByTimestamp(other, version) > 0)
-  if (!hasLost) return { ...first, isUnproven }
+  if (!hasLost(first, known)) return { ...first, isUnproven }
   // Another attempt may have been acknowledged, and later writes may have followed it, so this one is not reissued.
   if (hasOtherAttempt(keyState, version)) {
     const winner = keyState.versions.find((other) => areDuplicateAttempts(other, version))
@@ -219,6 +233,13 @@ async function reissueIfLost(
     context,
     isUnproven,
   }
+}
+
+/** Whether a replica has rejected the write, holds a later version, or may have evicted one. */
+function hasLost({ attempt: { version }, result }: WrittenVersion, known: Known): boolean {
+  if (result.written.some(({ refused }) => refused.length > 0)) return true
+  if (known.keyState.versions.some((other) => compareByTimestamp(other, version) > 0)) return true
+  return known.evictedUpTo >= version.timestamp
 }
 
 /**

@@ -5,11 +5,15 @@
 import { type Dot, sameDot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { holds } from '../../core/causality/key-state.ts'
-import type { ReadRoundResult } from './read-round.ts'
+import type { ReadRoundResult } from './read-result.ts'
 
 /** `dot` names a version of the merged key state. */
-export function isOnlyInHints({ primaries }: ReadRoundResult, dot: Dot): boolean {
+function isOnlyInHints({ primaries }: ReadRoundResult, dot: Dot): boolean {
   return !primaries.some(({ answer }) => answer.keyState !== null && holds(answer.keyState.versions, dot))
+}
+
+export function hasVersionOnlyInHints(result: ReadRoundResult): boolean {
+  return result.keyState.versions.some(({ dot }) => isOnlyInHints(result, dot))
 }
 
 /** Whether only hints hold the version `dot`, and a primary has `refused` it as superseded during this read. */
@@ -18,7 +22,7 @@ export function isOldHint(result: ReadRoundResult, refused: readonly Dot[], dot:
 }
 
 export function hasOldHint(result: ReadRoundResult, refused: readonly Dot[]): boolean {
-  return result.keyState.versions.some(({ dot }) => isOldHint(result, refused, dot))
+  return refused.length > 0 && result.keyState.versions.some(({ dot }) => isOldHint(result, refused, dot))
 }
 
 /**
@@ -26,7 +30,7 @@ export function hasOldHint(result: ReadRoundResult, refused: readonly Dot[]): bo
  * a primary has accepted the write-back, a hinted version may then be one that this write superseded.
  */
 export function mayHintUndoContext(result: ReadRoundResult, mustInclude: DotSet | null): boolean {
-  const { seen, versions } = result.keyState
+  const { seen } = result.keyState
   if (mustInclude === null || result.primaries.length === 0 || mustInclude.subtract(seen).open().isEmpty) return false
-  return versions.some(({ dot }) => isOnlyInHints(result, dot))
+  return hasVersionOnlyInHints(result)
 }

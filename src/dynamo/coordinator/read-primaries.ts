@@ -8,9 +8,8 @@ import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../core/causality/key-state.ts'
 import type { KeyPlan } from './plan.ts'
 import { type QuorumCall, quorumCall } from './quorum-call.ts'
-import type { Answered } from './read-round.ts'
 import type { ReadingDeps } from './reading.ts'
-import type { ReadAnswer } from './replica-answers.ts'
+import type { Answered, ReadAnswer } from './replica-answers.ts'
 
 /** What some replicas know of a key. */
 export interface Known {

@@ -27,7 +27,9 @@ import { invariant } from '../../errors.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { Explanation } from './explanation.ts'
 import { QuorumRound } from './fan-out.ts'
-import { type Expectation, NOTHING_MISSING, type ReadAnswer } from './replica-answers.ts'
+import { type RoundState, whileInFlight } from './read-decisions.ts'
+import type { PrimaryAnswer, ReadRoundResult } from './read-result.ts'
+import { type Answered, type Expectation, NOTHING_MISSING, type ReadAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 import type { SilentMembers } from './silent-members.ts'
 
@@ -51,34 +53,8 @@ export interface ReadRoundParams extends ReadParams {
 
 export type ReadableReplicas = Pick<Replicas, 'reachable' | 'read'>
 
-export type Answered = Extract<ReadAnswer, { type: 'answered' }>
-
-/** The answer of a primary replica that is not bootstrapping. */
-export interface PrimaryAnswer {
-  readonly member: string
-  readonly answer: Answered
-}
-
 /** Receives a primary's answer that arrived after the round ended, and the round's final key state. */
 export type OnLate = (member: string, answer: Answered, keyState: KeyState) => void
-
-export interface ReadRoundResult {
-  readonly verdict: Exclude<ReadVerdict<RefusalReason>, { state: 'pending' }>
-  readonly keyState: KeyState
-  /** The greatest eviction mark among the primaries that lack the key, or 0. */
-  readonly evictedUpTo: HybridTime
-  /** Whether the replies together cover `mustInclude`. */
-  readonly contextReached: boolean
-  /** The primaries whose answers were merged. */
-  readonly primaries: readonly PrimaryAnswer[]
-  /** Some of these primaries are resyncing, and fewer than `overlap` are not. */
-  readonly mayMissWrites: boolean
-  /** The earliest hybrid time among these primaries. All of them have reached it. */
-  readonly knownTime: HybridTime
-  /** The latest hybrid time among them. It is ahead of this node's clock only if it was too far ahead to be adopted. */
-  readonly latestTime: HybridTime
-  readonly tally: ReadTally<RefusalReason>
-}
 
 const DEADLINE = { type: 'deadline' } as const
 
@@ -93,6 +69,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   readonly #primaryAnswers: PrimaryAnswer[] = []
   /** Whether this node is a primary. If so, it is asked first, regardless of preference order. */
   readonly #isPrimary: boolean
+  #state: RoundState
   /** The next positions in the lists of primaries and fallbacks. */
   #primariesAsked = 0
   #fallbacksAsked = 0
@@ -107,10 +84,8 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
    */
   #expect: Expectation | null = null
   #fallbackAnswered = false
+  /** How many of the merged answers are from resyncing replicas. */
   #resyncing = 0
-  #hasHedged = false
-  /** The local copy is read first: it is cheap, and its digest saves the others from sending the same value. */
-  #awaitsOwn: boolean
   readonly #resolve: (result: ReadRoundResult) => void
 
   constructor(
@@ -128,39 +103,18 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     this.#resolve = resolve
     this.#mustIncludeLeft = params.mustInclude ?? NOTHING_MISSING
     this.#isPrimary = params.primaries.includes(params.self)
-    this.#awaitsOwn = this.#isPrimary
+    this.#state = this.#isPrimary ? 'reading-own' : 'asking'
     this.#tally = beginRead(params)
   }
+
+  // ── asking ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   protected start(): void {
     if (this.#isPrimary) this.ask(this.#params.self, 'primary')
   }
 
-  protected hedge(): void {
-    this.#hasHedged = true
-    this.#noteSilent()
-    this.#awaitsOwn = false
-    this.#askEveryPrimary()
-    if (this.open === 0) return
-    // A primary is slow or down, so ask one fallback for each primary that has not answered.
-    for (let missing = this.#params.primaries.length - this.#primaryAnswers.length; missing > 0; missing--) {
-      const fallback = this.#nextFallback()
-      if (fallback === undefined) break
-      this.#offer(fallback, 'fallback')
-    }
-  }
-
-  protected expire(): void {
-    this.#noteSilent()
-    this.#note(DEADLINE)
-  }
-
-  #noteSilent(): void {
-    for (const { replica, state } of this.#tally.replicas) if (state === 'in-flight') this.#params.silent?.add(replica)
-  }
-
   protected judge(): void {
-    if (this.#awaitsOwn) return
+    if (this.#state === 'reading-own') return
     if (!this.#tally.closed) {
       if (this.#params.askAll) this.#askEveryPrimary()
       this.#askMore()
@@ -169,50 +123,35 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     this.#endIfDecided()
   }
 
-  /** Keeps as many requests in flight as the quorum still needs. */
+  /** Keeps as many requests in flight as the round needs answers. */
   #askMore(): void {
-    while (this.open < this.#requestsNeeded()) {
+    while (this.open < this.#answersNeeded('primary')) {
       const primary = this.#nextPrimary()
       if (primary !== undefined) {
         this.#offer(primary, 'primary')
         continue
       }
-      // A fallback counts towards R, but cannot replace a resyncing primary.
-      const fallback = this.#neededForQuorumOrContext() > this.open ? this.#nextFallback() : undefined
+      const fallback = this.open < this.#answersNeeded('fallback') ? this.#nextFallback() : undefined
       if (fallback === undefined) return
       this.#offer(fallback, 'fallback')
     }
   }
 
-  /** Asks the remaining primaries if the round could not end without a silent member. */
-  #passOverSilent(): void {
-    const { hedges } = this.fanOut
-    if (hedges === undefined || hedges.silent.size === 0) return
-    const stuck = this.#tally.replicas.filter(
-      ({ replica, state }) => state === 'in-flight' && hedges.silent.has(replica),
-    )
-    if (this.open - stuck.length >= this.#requestsNeeded()) return
-    const unasked = this.#params.primaries.slice(this.#primariesAsked)
-    if (unasked.some((primary) => hedges.isHeard(primary)) && hedges.tryHedge()) this.#askEveryPrimary()
-  }
-
-  #requestsNeeded(): number {
-    return Math.max(this.#neededForQuorumOrContext(), this.#neededForResyncing())
-  }
-
-  /**
-   * How many more answers the read needs. Once R is met, it asks one replica at a time until the context is covered.
-   */
-  #neededForQuorumOrContext(): number {
-    const missing = repliesMissing(this.#tally, this.#isLive())
-    return missing === 0 && !this.#mustIncludeLeft.isEmpty ? 1 : missing
+  /** How many more answers the round needs that a replica in this role can give. One answer serves every reason. */
+  #answersNeeded(role: ReadRole): number {
+    const forQuorum = repliesMissing(this.#tally, this.#isLive())
+    // Any replica may have the rest of the client's context, so they are asked one at a time.
+    const forContext = this.#mustIncludeLeft.isEmpty ? 0 : 1
+    // A fallback cannot replace a resyncing primary.
+    const forOverlap = role === 'primary' ? this.#overlapMissing : 0
+    return Math.max(forQuorum, forContext, forOverlap)
   }
 
   /** How many more primaries must answer in place of resyncing ones. */
-  #neededForResyncing(): number {
+  get #overlapMissing(): number {
     if (this.#resyncing === 0) return 0
     const upToDate = this.#primaryAnswers.length - this.#resyncing
-    return (this.#params.overlap ?? 0) - upToDate
+    return Math.max(0, (this.#params.overlap ?? 0) - upToDate)
   }
 
   #nextPrimary(): string | undefined {
@@ -259,8 +198,10 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     })
   }
 
+  // ── merging and counting ──────────────────────────────────────────────────────────────────────────────────────────
+
   protected take(member: string, role: ReadRole, answer: ReadAnswer): void {
-    this.#awaitsOwn = false
+    if (this.#state === 'reading-own') this.#state = 'asking'
     if (answer.type !== 'answered') {
       this.#note(answer.type === 'refused' ? { ...answer, replica: member } : { type: answer.type, replica: member })
       return
@@ -287,6 +228,8 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   }
 
   #merge(answer: Answered): void {
+    invariant(!answer.bootstrapping, 'the key state of a bootstrapping replica is never merged')
+    invariant(!this.isOver, 'a late answer does not change the result')
     if (answer.keyState && !answer.same) this.#keyState = union(this.#keyState, answer.keyState, this.#params.conflict)
     this.#keyState = unlessOutdated(this.#keyState, this.#evictedUpTo)
     if (!this.#mustIncludeLeft.isEmpty) this.#mustIncludeLeft = this.#mustIncludeLeft.intersect(answer.missing)
@@ -305,36 +248,37 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     this.#tally = tallyRead(this.#tally, event)
   }
 
+  /** Answers that arrive from now on are late. */
+  #close(): void {
+    if (!this.#tally.closed) this.#note(DEADLINE)
+  }
+
   #endIfDecided(): void {
     const live = this.#isLive()
+    // If no further answer will come, the round is judged as at its deadline.
+    if (this.open === 0) this.#close()
+    if (this.#tally.closed) return this.#finish(readVerdict(this.#tally, live))
+
     // The verdict is pending while the primaries in flight can complete the quorum, and need not be computed.
     const missing = repliesMissing(this.#tally, live)
     const primariesMaySuffice = missing > 0 && missing <= this.open && this.#fallbacksAsked === 0
-    if (primariesMaySuffice && !this.#tally.closed) return
-    let verdict = readVerdict(this.#tally, live)
-    if (verdict.state === 'pending' && this.open === 0) {
-      // No further answer will come, so the round is judged as at its deadline.
-      this.#note(DEADLINE)
-      verdict = readVerdict(this.#tally, live)
-    }
-    if (verdict.state === 'pending') return
-    if (verdict.state === 'met' && this.#awaitsBetterResult()) return
-    this.#finish(verdict)
+    if (primariesMaySuffice) return
+    const verdict = readVerdict(this.#tally, live)
+    const action = whileInFlight(this.#state, verdict.state, this.#mustIncludeLeft.isEmpty, this.#overlapMissing > 0)
+    if (action === 'finish') this.#finish(verdict)
   }
 
-  /** Whether a request in flight may still cover the client's context, or make up for a resyncing replica. */
-  #awaitsBetterResult(): boolean {
-    if (this.open === 0 || this.#tally.closed) return false
-    return !this.#mustIncludeLeft.isEmpty || (this.#neededForResyncing() > 0 && !this.#hasHedged)
-  }
-
-  #finish(verdict: ReadRoundResult['verdict']): void {
+  #finish(verdict: ReadVerdict<RefusalReason>): void {
+    invariant(verdict.state !== 'pending', 'a read round ends only when it is decided')
+    invariant(
+      unlessOutdated(this.#keyState, this.#evictedUpTo) === this.#keyState,
+      'no version is returned if a primary may have evicted a later one',
+    )
     invariant(
       verdict.counts.primaries <= this.#primaryAnswers.length,
       'every primary that counts towards R has been merged',
     )
-    // Close the tally, so that further answers are treated as late.
-    this.#note(DEADLINE)
+    this.#close()
     this.end()
     let knownTime = this.#primaryAnswers[0]?.answer.time ?? 0
     let latestTime = 0
@@ -348,11 +292,47 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
       evictedUpTo: this.#evictedUpTo,
       contextReached: this.#mustIncludeLeft.isEmpty,
       primaries: this.#primaryAnswers,
-      mayMissWrites: this.#neededForResyncing() > 0,
+      mayMissWrites: this.#overlapMissing > 0,
       knownTime,
       latestTime,
       tally: this.#tally,
     })
+  }
+
+  // ── a replica is slow or silent ───────────────────────────────────────────────────────────────────────────────────
+
+  protected hedge(): void {
+    this.#state = 'hedged'
+    this.#noteSilent()
+    this.#askEveryPrimary()
+    if (this.open === 0) return
+    // A primary is slow or down, so ask one fallback for each primary that has not answered.
+    for (let missing = this.#params.primaries.length - this.#primaryAnswers.length; missing > 0; missing--) {
+      const fallback = this.#nextFallback()
+      if (fallback === undefined) break
+      this.#offer(fallback, 'fallback')
+    }
+  }
+
+  protected expire(): void {
+    this.#noteSilent()
+    this.#close()
+  }
+
+  #noteSilent(): void {
+    for (const { replica, state } of this.#tally.replicas) if (state === 'in-flight') this.#params.silent?.add(replica)
+  }
+
+  /** Asks the remaining primaries if the round could not end without a silent member. */
+  #passOverSilent(): void {
+    const { hedges } = this.fanOut
+    if (hedges === undefined || hedges.silent.size === 0) return
+    const stuck = this.#tally.replicas.filter(
+      ({ replica, state }) => state === 'in-flight' && hedges.silent.has(replica),
+    )
+    if (this.open - stuck.length >= this.#answersNeeded('primary')) return
+    const unasked = this.#params.primaries.slice(this.#primariesAsked)
+    if (unasked.some((primary) => hedges.isHeard(primary)) && hedges.tryHedge()) this.#askEveryPrimary()
   }
 }
 

@@ -1,7 +1,7 @@
 // A quorum read, repeated until its result is stable. Dynamo returns the merge of R replies and repairs stale replicas
 // afterwards. A later read could then miss a version that this one returned, so a strict read does more: it writes the
 // result back until enough primary replicas hold it, and checks that a version reported as expired is expired for the
-// next reader too.
+// next reader too. `read-decisions.ts` chooses each step, and this file carries it out.
 //
 // A GET comes here unless the fast path (`fast-read.ts`) can answer it. So does the read before a DELETE, or before a
 // PUT with a precondition, `latest` or an idempotency key.
@@ -22,27 +22,14 @@ import { readVerdict } from '../../core/quorum/read-tally.ts'
 import { invariant } from '../../errors.ts'
 import { diagnosticsOf, type Explanation } from './explanation.ts'
 import type { FanOut, SharedFanOuts } from './fan-out.ts'
-import { hasOldHint, isOldHint, mayHintUndoContext } from './old-hints.ts'
 import type { Failure, Guarantee } from './operations.ts'
 import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from './plan.ts'
-import {
-  mergeOfPrimaries,
-  type OnLate,
-  type ReadableReplicas,
-  ReadRound,
-  type ReadRoundParams,
-  type ReadRoundResult,
-} from './read-round.ts'
+import { afterRound, afterWriteBack, beforeAnswer } from './read-decisions.ts'
+import type { ReadRoundResult } from './read-result.ts'
+import { mergeOfPrimaries, type OnLate, type ReadableReplicas, ReadRound, type ReadRoundParams } from './read-round.ts'
 import { asksAll, readOrder, type ReadTargetDeps, slowLast } from './read-targets.ts'
 import type { QuorumReachability } from './quorum-reachability.ts'
-import {
-  bypassingFull,
-  repairIfBehind,
-  wantsStrict,
-  writeBack,
-  type WriteBackDeps,
-  writeBackToOthers,
-} from './write-back.ts'
+import { bypassingFull, repairIfBehind, writeBack, type WriteBackDeps, writeBackToOthers } from './write-back.ts'
 
 export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps {
   readonly clusterView: () => ClusterView | null
@@ -77,7 +64,7 @@ export interface RoundSetup {
 
 export type SetUpRound = (deps: ReadingDeps, plan: KeyPlan, round: number) => RoundSetup
 
-/** Nearly every read needs one round. Steps 2, 4 and 5 of `read` have the reasons for another. */
+/** Nearly every read needs one round. Disputed expiry, a newer write and an old hint are the reasons for another. */
 const ROUNDS_MAX = 4
 
 /**
@@ -93,48 +80,42 @@ export async function read(
 ): Promise<ReadResult | Failure> {
   const refused: Dot[] = []
   for (let round = 1; ; round++) {
+    invariant(round <= ROUNDS_MAX, 'a read has a limited number of rounds')
+
     // 1. Merge the key states of R replicas.
     const setup = round === 1 ? setUpFirst(deps, plan, round) : setUpRound(deps, plan, round)
     const merged = await runRound(deps, plan, setup, mustInclude, explanation)
     const failure = failureOf(plan, merged, explanation)
     if (failure) return failure
-
-    // 2. Agree with the primaries on what has expired. Another round helps, because its requests carry this node's
-    // time.
     const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
-    const isExpiryDisputed = hasDisputedExpiry(merged, nowMs)
-    if (isExpiryDisputed && mayRepeat(deps, plan, round)) continue
+    if (afterRound(merged, nowMs, mayRepeat(deps, plan, round)) === 'read-again') continue
 
-    // 3. Write the merged state back to the primaries that lack it.
-    const aimsAtStrict = wantsStrict(plan, merged)
-    let back = writeBack(deps, plan, merged, aimsAtStrict)
+    // 2. Write the merged state back to the primaries that lack it.
+    let back = writeBack(deps, plan, merged)
     if (back instanceof Promise) back = await bypassingFull(deps, plan, merged, await back)
 
-    // 4. If a primary refused a version of step 3 as superseded, a newer write may have overtaken the read, so read
-    // again. That does not help if only hints hold the version and a primary refused it in an earlier round.
-    const isOvertaken = back.refused.some((dot) => !isOldHint(merged, refused, dot))
+    // 3. Answer, or read again.
+    switch (afterWriteBack(merged, back, refused, mustInclude, nowMs, mayRepeat(deps, plan, round))) {
+      case 'answer': {
+        const confirming = confirmHolders(deps, plan, setup, merged, nowMs)
+        const isConfirmed = confirming instanceof Promise ? await confirming : confirming
+        const holding = isConfirmed && isPrompt(deps, plan, setup.startedAt) ? back.holding : 0
+        return readResultOf(plan, merged, nowMs, holding)
+      }
+      case 'answer-not-strict':
+        return readResultOf(plan, merged, nowMs, 0)
+      case 'answer-without-hints': {
+        const ofPrimaries = withoutHints(plan, merged, mustInclude, nowMs)
+        const shortfall = failureOf(plan, ofPrimaries, explanation)
+        if (shortfall === null) return readResultOf(plan, ofPrimaries, nowMs, 0)
+        if (!mayRepeat(deps, plan, round)) return shortfall
+        // A fallback's answer ended the round early, so another primary may still be able to answer.
+        break
+      }
+      case 'read-again':
+        break
+    }
     refused.push(...back.refused)
-    if (isOvertaken && mayRepeat(deps, plan, round)) continue
-
-    // 5. Leave out the hints if one may be superseded (`old-hints.ts`). What the primaries had when they were asked is
-    // recent enough to return.
-    const isUnconfirmed = back.holding === 0
-    const distrustsHints = hasOldHint(merged, refused) || (isUnconfirmed && mayHintUndoContext(merged, mustInclude))
-    const result = distrustsHints ? withoutHints(plan, merged, mustInclude, nowMs) : merged
-    const shortfall = failureOf(plan, result, explanation)
-    // A fallback's answer ended the round early, so another primary may still be able to answer.
-    if (shortfall && mayRepeat(deps, plan, round)) continue
-    if (shortfall) return shortfall
-
-    // 6. Decide the guarantee. If the member table changed, a storage may have been replaced, and what it held or
-    // acknowledged no longer counts. While the partition moves, the other ring layout must hold the result too.
-    const { keyState } = result
-    const isStable = !isExpiryDisputed && !isOvertaken && !distrustsHints
-    let mayBeStrict = aimsAtStrict && isStable && !hasClusterChanged(plan, setup.membersDigest, deps.clusterView())
-    if (mayBeStrict && plan.others !== null)
-      mayBeStrict = plan.isBinding && (await writeBackToOthers(deps, plan, plan.others, merged, keyState, nowMs))
-    const primariesHolding = mayBeStrict && isPrompt(deps, plan, setup.startedAt) ? back.holding : 0
-    return readResultOf(plan, result, nowMs, primariesHolding)
   }
 }
 
@@ -182,20 +163,22 @@ function mayRepeat({ clock }: ReadingDeps, plan: KeyPlan, round: number): boolea
   return round < ROUNDS_MAX && clock.monotonic() < plan.deadlineAt
 }
 
-/**
- * A strict answer must not report a version as expired while a primary may still consider it live. Nor may it report a
- * version as live if it has expired at a primary whose time this node did not adopt: this node's clock may be the wrong
- * one.
- */
-function hasDisputedExpiry({ keyState, knownTime, latestTime }: ReadRoundResult, nowMs: number): boolean {
-  for (const { expiresAtMs } of keyState.versions) {
-    if (expiresAtMs === null) continue
-    const hasExpiredHere = expiresAtMs <= nowMs
-    const hasExpiredAtAll = expiresAtMs <= msFromHybrid(knownTime)
-    const hasExpiredAtSome = expiresAtMs <= msFromHybrid(latestTime)
-    if (hasExpiredHere ? !hasExpiredAtAll : hasExpiredAtSome) return true
+/** Whether the primaries that hold the result count towards a strict receipt. */
+function confirmHolders(
+  deps: ReadingDeps,
+  plan: KeyPlan,
+  { membersDigest }: RoundSetup,
+  merged: ReadRoundResult,
+  nowMs: number,
+): boolean | Promise<boolean> {
+  switch (beforeAnswer(plan, merged, hasClusterChanged(plan, membersDigest, deps.clusterView()))) {
+    case 'count-holders':
+      return true
+    case 'write-back-to-others':
+      return writeBackToOthers(deps, plan, merged, nowMs)
+    case 'give-up-strict':
+      return false
   }
-  return false
 }
 
 /**
@@ -216,8 +199,10 @@ function withoutHints(
   return { ...result, keyState, contextReached, verdict }
 }
 
+/** `primariesHolding` is 0 for a result that must not be strict. */
 function readResultOf(plan: KeyPlan, result: ReadRoundResult, asOfMs: number, primariesHolding: number): ReadResult {
-  const { counts } = result.verdict
+  const { state, counts } = result.verdict
+  invariant(state === 'met' && result.contextReached, "a result has R replies, and includes the client's context")
   const guarantee = readGuarantee({
     n: plan.n,
     requestR: plan.r,

@@ -65,6 +65,8 @@ export type ReadAnswer =
     }
   | Loss
 
+export type Answered = Extract<ReadAnswer, { type: 'answered' }>
+
 export interface ReplicaRead {
   readonly name: KeyName
   readonly fallback?: boolean

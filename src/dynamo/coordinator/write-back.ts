@@ -2,18 +2,19 @@
 // them hold it (write-back). The others are updated in the background (read repair).
 
 import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import { sameDot } from '../../core/causality/dot.ts'
-import { greatestTimestamp, isLive, type Version } from '../../core/causality/version.ts'
+import { type Dot, sameDot } from '../../core/causality/dot.ts'
+import { greatestTimestamp, isLive } from '../../core/causality/version.ts'
 import { EMPTY_KEY_STATE, type KeyState } from '../../core/causality/key-state.ts'
 import { sameVersions } from '../../core/causality/key-state-digest.ts'
 import { strictPrimariesNeeded } from '../../core/quorum/guarantee.ts'
+import { invariant } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import { isOnlyInHints } from './old-hints.ts'
-import type { OtherPrimaries, KeyPlan } from './plan.ts'
-import type { Answered, ReadRoundResult } from './read-round.ts'
+import type { KeyPlan } from './plan.ts'
+import { allowsStrict, chooseWriteBack } from './read-decisions.ts'
+import type { ReadRoundResult, WrittenBack } from './read-result.ts'
 import { quorumCall } from './quorum-call.ts'
 import { slowLast } from './read-targets.ts'
-import type { WriteAnswer } from './replica-answers.ts'
+import type { Answered, WriteAnswer } from './replica-answers.ts'
 import type { Replicas } from './replicas.ts'
 
 export interface WriteBackDeps {
@@ -26,59 +27,55 @@ export interface WriteBackDeps {
   readonly onReadRepair: () => void
 }
 
-/** Whether the replies allow a strict answer, provided that enough primaries come to hold it. */
-export function wantsStrict(plan: KeyPlan, result: ReadRoundResult): boolean {
-  const { counts } = result.verdict
-  const overlaps = plan.r + plan.bucketW > plan.n && !result.mayMissWrites
-  return counts.fallbackCount === 0 && counts.primaries >= plan.r && overlaps
-}
+const NOBODY: readonly string[] = []
 
-export interface WrittenBack {
-  /** The number of primaries that hold the merged key state. */
-  readonly holding: number
-  /** Dots in the merged key state that a primary had already superseded. */
-  readonly refused: readonly Version['dot'][]
-  /** A primary had no space for the key state. */
-  readonly isAnyFull?: boolean
-}
-
-/**
- * Sends the merged key state to the primaries that differ. If the read `aimsAtStrict`, waits until enough of them
- * hold it; the rest are repaired in the background.
- */
+/** Sends the merged key state to the primaries that answered without it. Returns a promise only if the read must wait. */
 export function writeBack(
   deps: WriteBackDeps,
   plan: KeyPlan,
   result: ReadRoundResult,
-  aimsAtStrict: boolean,
 ): WrittenBack | Promise<WrittenBack> {
-  const { keyState } = result
-  // A cache miss promises nothing about later reads, so it needs no write-back.
-  const isCacheMiss = result.evictedUpTo > 0 && keyState.versions.length === 0
-  // Usually all primaries answered with the same state.
-  if (isCacheMiss || result.primaries.every(({ answer }) => answer.keyState === keyState))
-    return heldBy(result.primaries.length)
-  const differing = result.primaries.filter(
-    ({ answer }) => answer.keyState !== keyState && !sameVersions(answer.keyState ?? EMPTY_KEY_STATE, keyState),
-  )
-  const agreeing = result.primaries.length - differing.length
-  const needed = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW)
-  // A version that was found only in a hint may have been superseded long ago. Only a primary's partition clock can
-  // tell, so the read waits to see whether a primary refuses that version.
-  const hasHintOnlyVersion = differing.length > 0 && keyState.versions.some(({ dot }) => isOnlyInHints(result, dot))
-  // Only the primaries that answered are written to, so they must be enough.
-  const canBeStrict = aimsAtStrict && result.primaries.length >= needed
-  const mustWait = agreeing < needed && (canBeStrict || hasHintOnlyVersion)
-  if (!mustWait) {
-    if (deps.readRepair) for (const { member } of differing) repair(deps, plan, member, keyState)
-    return heldBy(agreeing)
+  const behind = primariesBehind(result)
+  const agreeing = result.primaries.length - behind.length
+  switch (chooseWriteBack(plan, result, agreeing)) {
+    case 'none':
+      return heldBy(agreeing)
+    case 'in-background':
+      if (deps.readRepair) for (const member of behind) repair(deps, plan, member, result.keyState)
+      return heldBy(agreeing)
+    case 'wait-for-strict':
+    case 'wait-to-check-hint':
+      return writeBackAndWait(deps, plan, result.keyState, behind, agreeing)
   }
+}
+
+function primariesBehind({ primaries, keyState, evictedUpTo }: ReadRoundResult): readonly string[] {
+  // A cache miss promises nothing about later reads, so it needs no write-back.
+  const isCacheMiss = evictedUpTo > 0 && keyState.versions.length === 0
+  if (isCacheMiss) return NOBODY
+  let behind = NOBODY
+  for (const { member, answer } of primaries) if (!agrees(answer, keyState)) behind = [...behind, member]
+  return behind
+}
+
+function agrees(answer: Answered, keyState: KeyState): boolean {
+  return answer.keyState === keyState || sameVersions(answer.keyState ?? EMPTY_KEY_STATE, keyState)
+}
+
+/** Writes to `members`, and waits until they and the `agreeing` primaries are enough for a strict result. */
+function writeBackAndWait(
+  deps: WriteBackDeps,
+  plan: KeyPlan,
+  keyState: KeyState,
+  members: readonly string[],
+  agreeing: number,
+): Promise<WrittenBack> {
+  const needed = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW)
   const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
   const soFar = (answers: ReadonlyMap<string, WriteAnswer>): WrittenBack =>
     tallyWriteBack(keyState, agreeing, answers, nowMs)
   // After a refusal the result cannot be strict, and the caller may need the time to read again.
   const isEnough = ({ holding, refused }: WrittenBack): boolean => holding >= needed || refused.length > 0
-  const members = differing.map(({ member }) => member)
   const answered = repairUntil(deps, plan, keyState, { first: members }, (answers) => isEnough(soFar(answers)))
   return answered.then(soFar)
 }
@@ -94,9 +91,9 @@ function tallyWriteBack(
   answers: ReadonlyMap<string, WriteAnswer>,
   nowMs: number,
 ): WrittenBack {
-  const isDead = (dot: Version['dot']): boolean =>
+  const isDead = (dot: Dot): boolean =>
     !keyState.versions.some((version) => sameDot(version.dot, dot) && isLive(version, nowMs))
-  const back = { holding: agreeing, refused: [] as Version['dot'][], isAnyFull: false }
+  const back = { holding: agreeing, refused: [] as Dot[], isAnyFull: false }
   for (const answer of answers.values()) {
     if (answer.type === 'refused' && answer.reason === 'storage-full') back.isAnyFull = true
     if (answer.type !== 'written') continue
@@ -116,7 +113,9 @@ export async function bypassingFull(
   back: WrittenBack,
 ): Promise<WrittenBack> {
   const missing = strictPrimariesNeeded(plan.n, plan.r, plan.bucketW) - back.holding
-  if (!back.isAnyFull || missing <= 0 || back.refused.length > 0 || !wantsStrict(plan, result)) return back
+  const isShortOfRoom = back.isAnyFull === true && missing > 0
+  const mayBecomeStrict = back.refused.length === 0 && allowsStrict(plan, result)
+  if (!isShortOfRoom || !mayBecomeStrict) return back
   const unread = plan.primaries.filter((primary) => !result.primaries.some(({ member }) => member === primary))
   const answers = await repairUntil(
     deps,
@@ -136,16 +135,15 @@ export async function bypassingFull(
 export function writeBackToOthers(
   deps: WriteBackDeps,
   plan: KeyPlan,
-  { primaries, r, bucketW }: OtherPrimaries,
   result: ReadRoundResult,
-  keyState: KeyState,
   nowMs: number,
 ): Promise<boolean> {
+  invariant(plan.others !== null, 'only a partition that moves has another ring layout')
+  const { primaries, r, bucketW } = plan.others
+  const { keyState } = result
   const needed = strictPrimariesNeeded(primaries.length, r, bucketW)
-  const isTheSame = (seen: KeyState | null): boolean =>
-    seen === keyState || sameVersions(seen ?? EMPTY_KEY_STATE, keyState)
   const agreeing = new Set(
-    result.primaries.filter(({ answer }) => isTheSame(answer.keyState)).map(({ member }) => member),
+    result.primaries.filter(({ answer }) => agrees(answer, keyState)).map(({ member }) => member),
   )
   // Streaming does not carry the fact that a version has expired. A write-back does, because it carries this node's
   // time.
@@ -210,5 +208,5 @@ export function repairIfBehind(
 ): void {
   // Do not restore a version that the late replica may have evicted, and do not repair it with a miss.
   if (plan.settings.eviction && greatestTimestamp(keyState.versions) <= (late.evictedUpTo ?? 0)) return
-  if (deps.readRepair && !sameVersions(late.keyState ?? EMPTY_KEY_STATE, keyState)) repair(deps, plan, member, keyState)
+  if (deps.readRepair && !agrees(late, keyState)) repair(deps, plan, member, keyState)
 }

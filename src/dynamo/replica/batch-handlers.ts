@@ -18,7 +18,7 @@ import {
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import { acknowledgementOf, digestOfRead } from './replies.ts'
-import type { LocalRead } from './replica.ts'
+import type { Peeked } from './replica.ts'
 import type { ReplicaService } from './replica-service.ts'
 import type { Written } from './written.ts'
 
@@ -54,8 +54,9 @@ function readBatch(service: ReplicaService, request: ReadBatchRequest): ReadBatc
   const reader = service.reader(request.bucket, request, how)
 
   let replyBytes = 0
-  const resultOf = (read: LocalRead | true | null, expectedDigest: string | null): ReadResult => {
-    if (read === null || read === true) return read
+  const resultOf = (read: Awaited<Peeked>, expectedDigest: string | null): ReadResult => {
+    if (read === 'as-expected') return true
+    if (read === 'needs-full-read') return null
     // A coordinator that expects nothing gets the key state in any case, and can compute the digest from it.
     const needsDigest = expectedDigest !== null || read.keyState === null
     const digest = needsDigest ? digestOfRead(read) : ''
@@ -70,7 +71,7 @@ function readBatch(service: ReplicaService, request: ReadBatchRequest): ReadBatc
   const results = namesOf(request, request.expectDigests).map((name, at) => {
     const dot = expectedDots && nextExpectedDot(expectedDots)
     const digest = request.expectDigests[at] ?? null
-    const read = reader && reader(name, dot ?? digest)
+    const read = reader === null ? 'needs-full-read' : reader(name, dot ?? digest)
     return read instanceof Promise ? read.then((loaded) => resultOf(loaded, digest)) : resultOf(read, digest)
   })
   const waitsForDisk = results.some((one) => one instanceof Promise)

@@ -238,7 +238,7 @@ export class ReplicaService {
       : localReadResult(localRead, missing, resyncing)
   }
 
-  /** Returns a reader that uses `Replica.peek`, valid until anything is awaited. Any refusal also yields null. */
+  /** Returns a reader that uses `Replica.peek`, valid until anything is awaited, or null if the bucket is refused. */
   reader(
     bucket: string,
     configVersion: ConfigVersion,
@@ -251,9 +251,9 @@ export class ReplicaService {
     const { clusterView, settings } = admitted
     const how = { ofVotes, withSeen, copies, loadBytesLeft, durable: ofVotes || settings.durability === 'durable' }
     return (name, expected) => {
-      if (this.#whyNotKey(admitted, name) !== null) return null
-      if (!clusterView.ring.isPrimary(name.partition, clusterView.self)) return null
-      if (this.isResyncing(name.partition, settings)) return null
+      if (this.#whyNotKey(admitted, name) !== null) return 'needs-full-read'
+      if (!clusterView.ring.isPrimary(name.partition, clusterView.self)) return 'needs-full-read'
+      if (this.isResyncing(name.partition, settings)) return 'needs-full-read'
       return this.#replica.peek(name, how, expected)
     }
   }

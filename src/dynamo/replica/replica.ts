@@ -66,8 +66,16 @@ export interface LocalRead {
   readonly evictedUpTo?: HybridTime | undefined
 }
 
-/** See `Replica.peek`. */
-export type Peeked = LocalRead | Promise<LocalRead | null> | true | null
+/**
+ * The result of `Replica.peek`.
+ * - `as-expected`: the record has only the expected version, or has values on disk and the expected digest.
+ * - `needs-full-read`: only `localRead` can answer, as when the read has to wait for the WAL or a peer, or its answer
+ *   needs a flag such as `bootstrapping`.
+ */
+export type Peeked = LocalRead | LoadingRead | 'as-expected' | 'needs-full-read'
+
+/** A read whose values are being loaded from disk. */
+export type LoadingRead = Promise<LocalRead | 'needs-full-read'>
 
 export interface PeekOptions {
   readonly durable: boolean
@@ -312,28 +320,24 @@ export class Replica {
     return rest.subtract(record.past).subtract(DotSet.of(...record.versions.map((v) => v.dot)))
   }
 
-  /**
-   * A fast `localRead`. Returns null if the read would have to wait for the WAL or a peer, or if its answer needs a
-   * flag such as `bootstrapping`. Returns true if the record has only the `expected` version, or has values on disk and
-   * the `expected` digest.
-   */
+  /** A fast `localRead`. `expected` names what the caller holds already, by its only dot or by its digest. */
   peek(name: KeyName, how: PeekOptions, expected: Dot | string | null): Peeked {
     const entry = how.copies
       ? this.#storage.memtable.get(name.partition, name.bucket, name.key)
       : this.#records.entry(name)
-    if (this.isBootstrapping(name.partition)) return null
-    if (entry && how.durable && entry.lsn > this.#storage.syncedLsn) return null
-    if (entry && this.#bootstrap.predatesMove(entry.lsn)) return null
+    if (this.isBootstrapping(name.partition)) return 'needs-full-read'
+    if (entry && how.durable && entry.lsn > this.#storage.syncedLsn) return 'needs-full-read'
+    if (entry && this.#bootstrap.predatesMove(entry.lsn)) return 'needs-full-read'
 
     const record = this.#recordRead(name, entry)
     if (record === undefined) return this.#readOf(name, entry, record)
     const { versions, tokenTombstones } = record
     const isOnDisk = entry !== undefined && hasRefs(entry.bytes)
-    if (how.ofVotes && (isOnDisk || !isOwnVote(versions))) return null
+    if (how.ofVotes && (isOnDisk || !isOwnVote(versions))) return 'needs-full-read'
 
     const hasOnlyOneVersion = versions.length === 1 && tokenTombstones.length === 0
     const expectsDot = expected !== null && typeof expected === 'object'
-    if (hasOnlyOneVersion && expectsDot && holds(versions, expected)) return true
+    if (hasOnlyOneVersion && expectsDot && holds(versions, expected)) return 'as-expected'
     if (isOnDisk) return this.#peekOnDisk(name, how, expected)
     if (how.withSeen) return this.#readOf(name, entry, record)
     const keyState = { versions, seen: EMPTY_KEY_STATE.seen, tokenTombstones }
@@ -344,14 +348,15 @@ export class Replica {
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key) as MemtableEntry
     const read = this.#readOf(name, entry, decodeRecord(entry.bytes))
     const keyState = read.keyState as KeyState
-    if (typeof expected === 'string' && expected === keyStateDigest(keyState)) return true
+    if (typeof expected === 'string' && expected === keyStateDigest(keyState)) return 'as-expected'
     const bytes = keyState.versions.reduce((sum, version) => sum + (refOf(version)?.length ?? 0), 0)
-    if (bytes >= TAIL_BYTES_MIN) return null
+    if (bytes >= TAIL_BYTES_MIN) return 'needs-full-read'
     how.loadBytesLeft -= bytes
-    if (how.loadBytesLeft < 0) return null
+    if (how.loadBytesLeft < 0) return 'needs-full-read'
     return this.#storage.load(name, keyState.versions, 'none').then(
-      (versions) => (versions.some(isReferenced) ? null : { ...read, keyState: { ...keyState, versions } }),
-      (error: unknown) => (error instanceof QuorateError ? null : Promise.reject(error)),
+      (versions) =>
+        versions.some(isReferenced) ? 'needs-full-read' : { ...read, keyState: { ...keyState, versions } },
+      (error: unknown) => (error instanceof QuorateError ? 'needs-full-read' : Promise.reject(error)),
     )
   }
 
