@@ -88,6 +88,8 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       throwIfRejected(service.checkReady())
       const salvage = readFlag('salvage', query.salvage, 'bad-query')
       const all = readFlag('all', query.all, 'bad-query') || salvage ? await node.listAllBuckets(salvage) : null
+      // A token that was revoked meanwhile would get an empty list, which a backup would believe.
+      throwIfRejected(service.access.authorize(principal, 'authenticated', { operation: 'list-buckets' }))
       if (all && all.type !== 'ok') return sendProblem(reply, problemOfBucket(all))
       const buckets = (all?.buckets ?? node.listBuckets())
         .filter(({ name }) => service.access.allows(principal, 'read', name))
