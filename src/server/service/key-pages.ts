@@ -11,7 +11,6 @@ export const FIRST_PAGE: PagePosition = { listing: 0, cursor: '' }
 
 const BATCH_KEYS_MIN = 32
 const BATCH_KEYS_MAX = 256
-const BATCH_MS_MAX = 200
 /** A delete reads its key's value. */
 const BATCH_BYTES_MAX = 32 * 1024 * 1024
 
@@ -21,15 +20,25 @@ export function nextPage({ listing }: PagePosition, cursor: string | null, listi
   return listing + 1 < listings ? { listing: listing + 1, cursor: '' } : null
 }
 
+export interface BatchPace {
+  /** The size of the first batch, a power of two. */
+  readonly keysFirst: number
+  /** After a batch that takes longer, the next is smaller. */
+  readonly batchMsMax: number
+}
+
 /** The deletes of a batch share one timeout, so batches grow only while the cluster is quick. */
 export class DeleteBatches {
   readonly #node: { readonly largestValueBytes: number }
   readonly #monotonic: () => number
-  #keys = BATCH_KEYS_MIN
+  readonly #batchMsMax: number
+  #keys: number
 
-  constructor(node: { readonly largestValueBytes: number }, monotonic: () => number) {
+  constructor(node: { readonly largestValueBytes: number }, monotonic: () => number, pace: BatchPace) {
     this.#node = node
     this.#monotonic = monotonic
+    this.#batchMsMax = pace.batchMsMax
+    this.#keys = pace.keysFirst
   }
 
   /** The caller deletes each batch before it takes the next. */
@@ -39,7 +48,7 @@ export class DeleteBatches {
       const startedAt = this.#monotonic()
       yield page.slice(at, at + size)
       at += size
-      const isSlow = this.#monotonic() - startedAt > BATCH_MS_MAX
+      const isSlow = this.#monotonic() - startedAt > this.#batchMsMax
       this.#keys = isSlow ? Math.max(this.#keys / 2, BATCH_KEYS_MIN) : Math.min(this.#keys * 2, BATCH_KEYS_MAX)
     }
   }

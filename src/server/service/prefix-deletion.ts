@@ -56,6 +56,9 @@ export type PrefixResult =
   | { readonly type: 'deleted'; readonly deleted: number; readonly cursor: string | null }
   | PrefixFailure
 
+/** As many as `POST /v1/batch` runs at once. Smaller batches take more CPU time for each key. */
+const BATCH_KEYS_FIRST = 128
+
 const NO_PREFIX = rejected('bad-option', 'the prefix is empty')
 
 export async function deletePrefixPage(deps: PrefixDeletionDeps, request: PrefixRequest): Promise<PrefixResult> {
@@ -151,8 +154,9 @@ class PageDeletion {
   ): Promise<KeyFailure | { readonly type: 'paused'; readonly key: string } | null> {
     const { node, monotonic } = this.#deps
     const reserveMs = this.#leftMs / 2
+    const pace = { keysFirst: BATCH_KEYS_FIRST, batchMsMax: reserveMs / 2 }
     let mustPause = false
-    for (const batch of new DeleteBatches(node, monotonic).of(keys)) {
+    for (const batch of new DeleteBatches(node, monotonic, pace).of(keys)) {
       if (mustPause) return { type: 'paused', key: batch[0] as string }
       const timeoutMs = this.#stepMs
       const results = await Promise.all(batch.map((key) => this.#delete(key, quorums, timeoutMs)))

@@ -6,16 +6,19 @@
 // Any replica of a cache may answer a read alone, and hold keys that the others have evicted. So the flush of a cache
 // lists all reachable replicas. It does so twice, because a delete waits only for W of them.
 
-import { DeleteBatches } from '../../service/key-pages.ts'
+import { type BatchPace, DeleteBatches } from '../../service/key-pages.ts'
 import { runOperations } from '../execution.ts'
 import { errorOfRejected, PartlyApplied } from '../failures.ts'
-import { WINDOW_OPERATIONS } from '../limits.ts'
+import { GROUP_KEYS_MAX, WINDOW_OPERATIONS } from '../limits.ts'
 import type { Words } from '../parser.ts'
 import { asReply, OK, type Reply } from '../reply.ts'
 import { SYNTAX, wordOf } from './arguments.ts'
 import type { Execution, ScanCommand } from './command.ts'
 import { DELETE } from './plans.ts'
 import { EVERY_KEY, forEachPage } from './scans.ts'
+
+/** It is cautious, because one timeout would fail the whole flush. */
+const PACE: BatchPace = { keysFirst: GROUP_KEYS_MAX, batchMsMax: 200 }
 
 /** Given several buckets, a flush skips those that are not in use as databases. */
 async function flush(words: Words, execution: Execution, buckets: readonly string[]): Promise<Reply> {
@@ -29,7 +32,7 @@ async function flush(words: Words, execution: Execution, buckets: readonly strin
     rejection ??= service.access.authorize(target.principal, 'write', { operation: 'flush', bucket })
   if (rejection !== null) throw errorOfRejected(rejection)
   let hasDeleted = false
-  const batches = new DeleteBatches(shared.node, () => performance.now())
+  const batches = new DeleteBatches(shared.node, () => performance.now(), PACE)
   try {
     for (const bucket of used) {
       const there = { ...execution, target: { ...target, bucket } }

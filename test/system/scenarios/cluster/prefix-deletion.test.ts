@@ -9,7 +9,7 @@ import type { Host, SimulatedCluster } from '../../../../src/simulator/simulated
 import { DamagedCluster } from './damaged-cluster.ts'
 import { BUCKET, configure, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 
-const KEYS = Array.from({ length: 40 }, (_, at) => `k${at}`)
+const KEYS = Array.from({ length: 130 }, (_, at) => `k${at}`)
 
 /** Returns the count of each page, followed by the type of the failure if there is one. */
 async function pagesOf({ time }: SimulatedCluster, through: Host, options: Partial<PrefixRequest> = {}) {
@@ -102,7 +102,7 @@ test('a page that runs out of time ends early', async () => {
   await pagesOf(s.cluster, s.r0, { isDryRun: true })
   // A batch takes two round trips of 100 ms, which is more than half of what the listing leaves.
   const timeoutMs = Math.ceil(time.now - startedAt) + 380
-  expect(await pagesOf(s.cluster, s.r0, { timeoutMs })).toEqual([32, 8])
+  expect(await pagesOf(s.cluster, s.r0, { timeoutMs })).toEqual([128, 2])
 })
 
 test('it works on full nodes', async () => {
