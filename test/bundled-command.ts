@@ -21,6 +21,11 @@ const EXTERNAL = [
   '@fastify/fast-json-stringify-compiler',
   'light-my-request',
 ]
+/**
+ * A node optimizes its code early, which pays off over hours. Those of the suites live for seconds, and would spend a
+ * quarter of their CPU time on it.
+ */
+const SHORT_LIFE_FLAGS = '--invocation-count-for-turbofan=30000'
 
 /** Writes the bundle's entry file, and its other files beside that. `root` is where its processes see the checkout. */
 export async function bundleCommand(entry: string, root: string = ROOT): Promise<void> {
@@ -29,12 +34,14 @@ export async function bundleCommand(entry: string, root: string = ROOT): Promise
 }
 
 /** A process that preloads a TypeScript file keeps the sources, because that file may patch or mutate them. */
-function preload(folder: string): string {
+function preload(folder: string, v8Flags: string): string {
   return `
     import { existsSync } from 'node:fs'
     import module from 'node:module'
-    const [main, folder, url] = ${JSON.stringify([MAIN, folder, pathToFileURL(join(folder, 'main.mjs'))])}
+    const [main, folder, url, v8Flags] = ${JSON.stringify([MAIN, folder, pathToFileURL(join(folder, 'main.mjs')), v8Flags])}
     const flags = [...process.execArgv, process.env.NODE_OPTIONS ?? '']
+    if (v8Flags && process.argv[1]?.endsWith('/src/main.ts') && process.argv[2] === 'start')
+      process.getBuiltinModule?.('node:v8').setFlagsFromString(v8Flags)
     if (process.argv[1] === main && existsSync(folder) && !flags.some((flag) => flag.includes('.ts'))) {
       module.enableCompileCache?.(folder)
       const hooks = module.registerHooks?.({
@@ -48,13 +55,18 @@ function preload(folder: string): string {
 }
 
 /** vitest calls this before it starts its workers, which inherit the environment, and calls the result at the end. */
-export async function setup(): Promise<() => void> {
+export function setup(): Promise<() => void> {
+  return startNodesFromBundle(SHORT_LIFE_FLAGS)
+}
+
+/** Applies to the processes that this one starts from now on. The result removes the bundle. */
+export async function startNodesFromBundle(v8Flags: string = ''): Promise<() => void> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-bundle-'))
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
   await bundleCommand(join(folder, 'main.mjs'))
   // Unlike a file, a data URL also loads in a process with another user or root directory.
-  const flag = `--import=data:text/javascript;base64,${Buffer.from(preload(folder)).toString('base64')}`
+  const flag = `--import=data:text/javascript;base64,${Buffer.from(preload(folder, v8Flags)).toString('base64')}`
   process.env['NODE_OPTIONS'] = `${process.env['NODE_OPTIONS'] ?? ''} ${flag}`
   return () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
 }

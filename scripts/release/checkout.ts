@@ -130,6 +130,7 @@ function hasSameDependencies(root: string): boolean {
     const manifest = join(PROJECT_ROOT, 'node_modules', name, 'package.json')
     if (!existsSync(manifest)) return false
     const { version } = JSON.parse(readFileSync(manifest, 'utf8')) as { readonly version: string }
-    return version === packages[`node_modules/${name}`]?.version
+    // A manifest may write its version with a "v", which the lock file leaves out.
+    return version.replace(/^v/, '') === packages[`node_modules/${name}`]?.version
   })
 }
