@@ -60,7 +60,9 @@ export const LONG_SUITES: readonly string[] = [
   'test/clients/client/{dispatcher-retries,handles,slow-nodes,together.property,transaction-groups}.test.ts',
   'test/tools/cli/cluster.test.ts',
   'test/tools/transfer/{earlier-file,files,input,redis-source,snapshot-contents,snapshots}.test.ts',
-  'test/tooling/ci/{fresh-seed,release-check}.test.ts',
+  'test/tooling/ci/{fresh-seed,release-check,shards}.test.ts',
+  // This one needs a git clone.
+  'test/tooling/ci/release-plan.test.ts',
 ]
 
 /** The long files that the release check leaves out, because it runs the same scenarios in their long form. */
@@ -94,4 +96,8 @@ export const ISOLATED_SUITES: readonly string[] = [
   'test/server/http/{listeners,watch}.test.ts',
   'test/dynamo/storage/item.test.ts',
   'test/tools/cli/{engine-flags,runtime}.test.ts',
+  'test/tooling/ci/shards.test.ts',
+  // These work in child processes, so sharing saves nothing. Apart, they run beside the tests that wait for nodes.
+  'test/simulator/{command-line,seeds}.test.ts',
+  'test/tooling/ci/{fresh-seed,release-check}.test.ts',
 ]

@@ -15,7 +15,11 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     # .ci/run takes its tools from Debian 12, and the tests create network and mount namespaces as root.
     container:
       image: node:24-bookworm
@@ -37,4 +41,4 @@ jobs:
             tar -xz -C /usr/local/bin --strip-components=1 docker/docker
       - name: Let root use the checkout
         run: git config --system --add safe.directory '*'
-      - run: .ci/run
+      - run: .ci/run --shard=${{ matrix.shard }}/${{ strategy.job-total }}

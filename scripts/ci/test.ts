@@ -17,7 +17,9 @@ const [mode = 'quick', ...filters] = process.argv.slice(2)
 // A run may be interrupted, so the advice comes both first and last.
 process.stdout.write(replayAdvice())
 
-const failedChecks = mode === 'quick' ? (await check()).map((name) => `check ${name}`) : []
+// The checks belong to the first shard.
+const [, shard = '1'] = /--shard[= ](\d+)/.exec(filters.join(' ')) ?? []
+const failedChecks = mode === 'quick' && shard === '1' ? (await check()).map((name) => `check ${name}`) : []
 const suites = await runSuites(mode === 'files' ? filters : ['--project', `${mode}*`, ...filters])
 
 for (const failure of [...suites.remarks, ...failedChecks]) process.stdout.write(`failed: ${failure}\n`)

@@ -3,6 +3,7 @@
 //
 // The search is imported only after the options are read, because a mutant applies only to modules that load later.
 
+import { testSeed } from '../ci/seed.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { MEMBERSHIP_MUTANTS } from '../mutants/membership.ts'
 import { applyMutant } from '../mutants/mutant.ts'
@@ -17,6 +18,7 @@ const USAGE = `npm run explore [-- OPTIONS]
   --walks N       how many random walks follow that search (default 50)
   --walk-steps N  the length of a walk, with any number of commands (default 24)
   --seed N        the seed of the first walk (default 1)
+  --share N       take the last step from one N-th of the states, and one N-th of the walks; QUORATE_TEST_SEED chooses which
   --disks N       how many disks a sequence may lose, one after another (default 1)
   --w LIST        the bucket's w at the start (default quorum,one)
   --first STEP    begin every sequence with this step, as it is printed; repeat it for several
@@ -33,6 +35,7 @@ const { values: flags } = readArguments(
       walks: { type: 'string', default: '50' },
       'walk-steps': { type: 'string', default: '24' },
       seed: { type: 'string', default: '1' },
+      share: { type: 'string', default: '1' },
       disks: { type: 'string', default: '1' },
       w: { type: 'string', default: 'quorum,one' },
       first: { type: 'string', multiple: true, default: [] },
@@ -58,7 +61,10 @@ const rules = numbersIn('rules', flags.rules, 1, 6)
 const quorums = flags.w
   .split(',')
   .map((w) => (w === 'quorum' || w === 'one' ? w : refuse('--w takes quorum and one', USAGE)))
+const shares = wholeNumber('share', flags.share, 1, USAGE)
+const share = testSeed() % shares
 const options = {
+  isInShare: (index: number) => index % shares === share,
   first: flags.first,
   stepsMax: wholeNumber('steps', flags.steps, 1, USAGE),
   commandsMax: wholeNumber('commands', flags.commands, 0, USAGE),

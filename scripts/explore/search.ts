@@ -15,6 +15,8 @@ export interface SearchOptions {
   readonly commandsMax: number
   readonly rules: readonly number[]
   readonly checkTable: TableCheck
+  /** Selects the states from which a search takes its last step, by index, and the walks, by seed. */
+  readonly isInShare?: (index: number) => boolean
 }
 
 export interface Counterexample {
@@ -105,11 +107,13 @@ export async function search(setup: Setup, options: SearchOptions): Promise<Sear
   let frontier = [begun]
   for (let depth = begun.steps.length + 1; depth <= options.stepsMax; depth++) {
     const next: Visit[] = []
-    for (const from of frontier) {
+    const isLast = depth === options.stepsMax
+    for (const [index, from] of frontier.entries()) {
+      if (isLast && options.isInShare?.(index) === false) continue
       for (const step of stepsAfter(from.state)) {
         const reached = await stepper.take(from, step, seen)
         if (reached && 'rule' in reached) return { states: seen.size, counterexample: reached }
-        if (reached && depth < options.stepsMax) next.push(reached)
+        if (reached && !isLast) next.push(reached)
       }
     }
     frontier = next

@@ -16,6 +16,7 @@ export async function walkAtRandom(setup: Setup, options: WalkOptions): Promise<
   const stepper = new Stepper(setup, options)
   let states = 0
   for (let seed = options.seed; seed < options.seed + options.walks; seed++) {
+    if (options.isInShare?.(seed) === false) continue
     const end = await walk(stepper, new SeededRandom(`walk ${seed}`), options.stepsMax)
     states += end.steps.length
     if ('rule' in end) return { states, counterexample: await shortened(stepper, end) }

@@ -25,6 +25,14 @@ export interface Mutant {
 }
 
 const VARIABLE = 'SIMULATED_MUTANT'
+/** The guarantees that are checked by workloads of their own. */
+const WORKLOADS: Readonly<Record<string, Workload>> = {
+  G19: 'atomic',
+  G20: 'data-types',
+  G24: 'buckets',
+  G25: 'transactions',
+  G26: 'transactions',
+}
 
 /** The options that give a replay command the mutant of this process, if it has one. */
 export const MUTANT_FLAGS: string[] = []
@@ -34,6 +42,11 @@ if (inherited) registerMutant(JSON.parse(inherited) as Mutant)
 
 export function edit(file: string, find: string, replace: string): Edit {
   return { file: `src/${file}`, find, replace }
+}
+
+export function workloadOf({ workload, guarantee }: Mutant): Workload {
+  const own = guarantee.split(', ').map((one) => WORKLOADS[one])
+  return workload ?? own.find(Boolean) ?? 'ordinary'
 }
 
 export function fault(...anyOf: readonly FaultKind[]): (plan: SeedPlan) => boolean {

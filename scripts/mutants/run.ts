@@ -58,6 +58,8 @@ await using unmutated = attemptPool({ jobs })
 /** Whether each seed passes without a mutant. Many mutants are caught by the same seed. */
 const controls = new Map<string, Promise<boolean>>()
 const verdicts: Verdict[] = []
+/** The mutants that were caught only by another seed than their saved one. */
+const stale: string[] = []
 const searches = mutants.map(searchFor)
 // Each mutant gets one job, because most are caught before a second worker would have warmed up. Jobs that run out of
 // mutants go through the list again, and so join the searches that are still open.
@@ -65,6 +67,8 @@ const rounds = Array.from({ length: jobs }, () => searches)
 await inParallel(jobs, rounds.flat().values(), (search) => search.work())
 const controlsPass = (await Promise.all(controls.values())).every(Boolean)
 if (!controlsPass) console.log('a seed fails without its mutant')
+if (stale.length > 0 && !flags.record && flags.from === undefined)
+  console.log(`--record would save later runs the search for: ${stale.join(' ')}`)
 process.exitCode = summarize() && controlsPass ? 0 : 1
 
 function searchFor(mutant: Mutant): Search {
@@ -76,6 +80,7 @@ function searchFor(mutant: Mutant): Search {
     onVerdict: (verdict) => {
       verdicts.push(verdict)
       console.log(`${verdicts.length}/${mutants.length} ${mutant.name} (${mutant.guarantee}): ${verdict.text}`)
+      if (verdict.seed !== null && verdict.seed !== saved) stale.push(mutant.name)
       if (flags.record && verdict.seed !== null) saveSeed(mutant, verdict.seed)
     },
   })

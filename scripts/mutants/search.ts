@@ -10,7 +10,7 @@ import { operatorPlanOf } from '../../src/simulator/operator/plan.ts'
 import { transactionPlanOf } from '../../src/simulator/transactions/plan.ts'
 import type { Workload } from '../../src/simulator/workloads.ts'
 import { type Attempt, attemptPool } from './attempt.ts'
-import { type Mutant, mutantEnvironment } from './mutant.ts'
+import { type Mutant, mutantEnvironment, workloadOf } from './mutant.ts'
 
 const SEED_MS_MAX = 300_000
 const PLANS = {
@@ -21,14 +21,6 @@ const PLANS = {
   buckets: bucketPlanOf,
   transactions: transactionPlanOf,
   operator: operatorPlanOf,
-}
-/** The guarantees that are checked by workloads of their own. */
-const WORKLOADS: Readonly<Record<string, Workload>> = {
-  G19: 'atomic',
-  G20: 'data-types',
-  G24: 'buckets',
-  G25: 'transactions',
-  G26: 'transactions',
 }
 
 export interface SearchOptions {
@@ -66,7 +58,7 @@ export class Search {
     this.#options = options
     const { seeds, property } = options
     this.#broken = mutant.guarantee.split(', ')
-    this.#workload = mutant.workload ?? this.#broken.map((one) => WORKLOADS[one]).find(Boolean) ?? 'ordinary'
+    this.#workload = workloadOf(mutant)
     const { needs = () => true } = mutant
     const mayCatch = (seed: number): boolean =>
       this.#broken.some((one) => isChecked(one, seed)) && needs(PLANS[this.#workload](seed))

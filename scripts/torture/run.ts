@@ -4,7 +4,7 @@
 import { randomInt } from 'node:crypto'
 import { counted } from '../../src/tools/command/text.ts'
 import { SeededRandom } from '../../src/simulator/seeded-random.ts'
-import { setup as startNodesFromBundle } from '../../test/bundled-command.ts'
+import { startNodesFromBundle } from '../../test/bundled-command.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { latencySectionOf, type Row, sloppyRate, tableOf } from './report.ts'
 import { powerWithoutFsync } from './scenarios/power.ts'
@@ -15,12 +15,13 @@ const describeCounts = (): string =>
   [...SCENARIOS].flatMap(([name, { cycles }]) => (cycles > 0 ? [`${name} ${cycles}`] : [])).join(', ')
 
 const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync] [--from VERSION]
-        [--bundle] [--no-skips]
+        [--share N] [--bundle] [--no-skips]
 
   scenario         ${[...SCENARIOS.keys()].join(', ')}, or all (the default)
   --cycles N       faults of each kind, for scenarios that count faults (defaults: ${describeCounts()})
   --seconds N      duration of timed scenarios; those that count faults use it instead of their default count
   --short          run each scenario for a few seconds
+  --share N        inject one N-th of the default number of faults, and try one N-th of the crash points
   --without-fsync  in the power scenario, only check that a build without fsync is caught
   --from VERSION   in the upgrade scenarios, the recorded release to start from (default: the latest)
   --seed N         repeat the random choices of the run that printed this seed
@@ -36,6 +37,7 @@ const { values, positionals } = readArguments(
       seconds: { type: 'string' },
       short: { type: 'boolean', default: false },
       'without-fsync': { type: 'boolean', default: false },
+      share: { type: 'string', default: '1' },
       from: { type: 'string' },
       seed: { type: 'string' },
       bundle: { type: 'boolean', default: false },
@@ -46,6 +48,7 @@ const { values, positionals } = readArguments(
 )
 const wantedCycles = values.cycles === undefined ? null : wholeNumber('cycles', values.cycles, 1, USAGE)
 const wanted = values.seconds === undefined ? null : wholeNumber('seconds', values.seconds, 0, USAGE)
+const share = wholeNumber('share', values.share, 1, USAGE)
 const seed = values.seed === undefined ? randomInt(2 ** 31) : wholeNumber('seed', values.seed, 0, USAGE)
 
 const names = positionals.length === 0 || positionals[0] === 'all' ? [...SCENARIOS.keys()] : positionals
@@ -70,11 +73,11 @@ for (const name of names) {
   const verdict = new Verdict()
   try {
     const seconds = wanted ?? (values.short ? 0 : entry.seconds)
-    const usual = wanted !== null ? 0 : values.short ? (entry.shortCycles ?? 1) : entry.cycles
+    const usual = wanted !== null ? 0 : values.short ? (entry.shortCycles ?? 1) : Math.ceil(entry.cycles / share)
     const cycles = entry.cycles === 0 ? 0 : (wantedCycles ?? usual)
     const random = new SeededRandom(seed).fork(name)
     const scenario = values['without-fsync'] && name === 'power' ? powerWithoutFsync : entry.scenario
-    await scenario({ seconds, cycles, short: values.short, from: values.from, random, verdict, printStatus })
+    await scenario({ seconds, cycles, share, short: values.short, from: values.from, random, verdict, printStatus })
     if (values['no-skips']) {
       for (const what of Object.keys(verdict.skipped)) verdict.violate(`this run may not skip ${what}`)
     }

@@ -14,6 +14,8 @@ export interface ScenarioOptions {
   readonly cycles: number
   /** Whether to run the short form that the integration tests use. */
   readonly short: boolean
+  /** A scenario that has a list of crash points tries a random one in this many. By default it tries all. */
+  readonly share?: number
   /** For the upgrade scenarios: the version of the release to start from, if not the latest. */
   readonly from?: string | undefined
   /**

@@ -9,7 +9,7 @@ import { endFamily } from './descendants.ts'
 import { duration } from './report.ts'
 import type { Result, Step } from './step.ts'
 
-const SUPERVISOR = join(import.meta.dirname, 'supervisor.ts')
+const SUPERVISOR = join(import.meta.dirname, './supervisor.ts')
 const TEST_COUNT = /^\d+ passed, \d+ failed$/
 
 export interface AttemptOptions {

@@ -2,36 +2,42 @@
 
 import { setMaxListeners } from 'node:events'
 import { realpathSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { QuorateError } from '../../../src/errors.ts'
 import { lockDirectory, type Release } from '../../../src/server/io/directory-lock.ts'
 import { readArguments, refuse } from '../../command-line.ts'
 import { SEED_VARIABLE, testSeed } from '../seed.ts'
 import { endFamily, markerOf } from './descendants.ts'
+import type { Planning } from './planning.ts'
 import { hasPassed, listing, resultLine, type Row, summary } from './report.ts'
-import { hasUncommittedChanges, revisionOf } from './revision.ts'
 import { runSteps } from './runner.ts'
 import type { Step } from './step.ts'
 import { Store } from './store.ts'
+import { Tree } from './tree.ts'
 
-/** Git must ignore this folder, or storing a result would change the revision. */
+/** Git must ignore this folder, or storing a result would change the inputs. */
 const RESULTS = '.release-check'
 const PARENT_POLL_MS = 500
-const USAGE = `npm run test:release [-- [--resume] [--serial] [--list] STEP…]
+const USAGE = `npm run test:release [-- [--resume] [--whole] [--serial] [--list] [--inputs] STEP…]
 
-  STEP      run only these steps, and keep the seed and the other results of this commit;
+Runs each step that has not passed with its present inputs.
+
+  STEP      run only these steps, even if they have passed;
             the first words of a name, such as "torture", select every step that begins with them
-  --resume  go on with the run of this commit: use its seed, and leave out the steps that have passed
+  --resume  leave out the named steps that have passed
+  --whole   run the longest steps whole, instead of the share that the seed chooses,
+            and also the test files that .ci/run runs with the same cases
   --serial  run one step at a time
-  --list    print the steps, their deadlines and their stored results, and run nothing
+  --list    print the steps, their estimated times and their results, and run nothing
+  --inputs  print the files on which the steps depend, and run nothing
 
-Without --resume and without a step, the check starts over with a fresh seed, or with ${SEED_VARIABLE}.`
+The first run draws a seed, and later ones keep it. ${SEED_VARIABLE}=fresh starts over with another.`
 
 export interface ReleaseCheck {
   /** The root of a git checkout. */
   readonly root: string
   /** The steps in the order in which they should start. Only their commands may depend on the seed. */
-  readonly stepsFor: (seed: number) => readonly Step[]
+  readonly stepsFor: (planning: Planning) => readonly Step[]
   /** The greatest sum of the loads of the steps that run at once. */
   readonly capacity: number
 }
@@ -40,17 +46,24 @@ export interface ReleaseCheck {
 export async function releaseCheck({ root, stepsFor, capacity }: ReleaseCheck): Promise<number> {
   const flag = { type: 'boolean', default: false } as const
   const { values: flags, positionals: names } = readArguments(
-    { allowPositionals: true, options: { resume: flag, serial: flag, list: flag } },
+    { allowPositionals: true, options: { resume: flag, whole: flag, serial: flag, list: flag, inputs: flag } },
     USAGE,
   )
-  refuseUnknown(names, stepsFor(0))
-  const revision = revisionOrRefusal(root)
   const results = join(realpathSync(root), RESULTS)
-  const store = new Store(join(results, revision))
-  const rowsOf = (steps: readonly Step[]): Row[] => steps.map((step) => ({ step, result: store.resultOf(step.name) }))
+  const store = new Store(results)
+  const seed = seedOrRefusal(store)
+  const tree = treeOrRefusal(root)
+  const planned = stepsFor({ tree, seed, isWhole: flags.whole })
+  const all = planned.map((step) => ({ ...step, env: { ...step.env, [SEED_VARIABLE]: `${seed}` } }))
+  refuseUnknown(names, all)
+  const chosen = selected(names, all)
+  if (flags.inputs) {
+    console.log([...new Set(chosen.flatMap((step) => tree.inputsOf(step)))].sort().join('\n'))
+    return 0
+  }
   if (flags.list) {
-    printHeading(root, revision, store)
-    console.log(listing(rowsOf(selected(names, stepsFor(0)))).join('\n'))
+    if (seed === store.seed()) printHeading(seed)
+    console.log(listing(rowsOf(chosen, tree, store)).join('\n'))
     return 0
   }
 
@@ -58,24 +71,28 @@ export async function releaseCheck({ root, stepsFor, capacity }: ReleaseCheck): 
   const marker = markerOf(results)
   // The steps of a killed run are still there if they have not finished exiting, or if their supervisors were killed too.
   await endFamily({ marker })
-  const seed = flags.resume || names.length > 0 ? continueRun(store) : beginRun(store)
-  process.env[SEED_VARIABLE] = String(seed)
-  printHeading(root, revision, store)
+  store.saveSeed(seed)
+  printHeading(seed)
 
-  const all = stepsFor(seed)
-  const chosen = selected(names, all)
+  const keepsPassed = flags.resume || names.length === 0
   const waiting: Step[] = []
-  for (const row of rowsOf(chosen)) {
-    if (flags.resume && hasPassed(row)) console.log(`${resultLine(row)} (stored)`)
+  for (const row of rowsOf(chosen, tree, store)) {
+    if (keepsPassed && hasPassed(row)) console.log(`${resultLine(row)} (stored)`)
     else waiting.push(row.step)
   }
   const interruption = watchForInterruption()
-  await runSteps(waiting, { root, revision, store, marker, capacity: flags.serial ? 0 : capacity, interruption })
+  await runSteps(waiting, { tree, store, marker, capacity: flags.serial ? 0 : capacity, interruption })
   if (interruption.signal.aborted) console.log(`\nThe run stopped because ${String(interruption.signal.reason)}.`)
-  const rows = rowsOf(chosen)
-  console.log(summary(rows, rowsOf(all)).join('\n'))
+  // The verdict is about the checkout as it is now, which may have been edited during the run.
+  const allRows = rowsOf(all, new Tree(root), store)
+  const rows = allRows.filter(({ step }) => chosen.includes(step))
+  console.log(summary(rows, allRows).join('\n'))
   await unlock()
   return rows.every(hasPassed) ? 0 : 1
+}
+
+function rowsOf(steps: readonly Step[], tree: Tree, store: Store): Row[] {
+  return steps.map((step) => ({ step, result: store.resultOf(step, tree.digestOf(step)), hasRun: store.hasRun(step) }))
 }
 
 function selects(name: string, step: Step): boolean {
@@ -95,12 +112,12 @@ function refuseUnknown(names: readonly string[], steps: readonly Step[]): void {
   refuse(`there is no step "${unknown}"; choose from ${steps.map(({ name }) => name).join(', ')}`, USAGE)
 }
 
-function revisionOrRefusal(root: string): string {
+function treeOrRefusal(root: string): Tree {
   try {
-    return revisionOf(root)
+    return new Tree(root)
   } catch (error) {
     const why = error instanceof Error ? error.message.trim() : String(error)
-    return giveUp(`The release check stores its results by commit, so it needs git and a clone. ${why}`)
+    return giveUp(`The release check needs git and a clone. ${why}`)
   }
 }
 
@@ -116,42 +133,18 @@ async function lockOrRefusal(results: string): Promise<Release> {
   }
 }
 
-/** The seed that the environment names, or else a fresh one. */
-function wantedSeed(): number {
+/** The seed that the environment names, or else the stored one, or else a fresh one. */
+function seedOrRefusal(store: Store): number {
   try {
-    return testSeed({ [SEED_VARIABLE]: process.env[SEED_VARIABLE] || 'fresh' })
+    return testSeed({ [SEED_VARIABLE]: process.env[SEED_VARIABLE] || String(store.seed() ?? 'fresh') })
   } catch (error) {
     return giveUp(error instanceof Error ? error.message : String(error))
   }
 }
 
-function beginRun(store: Store): number {
-  const seed = wantedSeed()
-  if (store.seed !== undefined) console.log('This run starts over. The one before it moves to a folder *.previous.')
-  store.begin(seed)
-  return seed
-}
-
-function continueRun(store: Store): number {
-  const { seed } = store
-  if (seed === undefined) {
-    console.log('No run is stored for this state of the checkout, so a new one begins.')
-    return beginRun(store)
-  }
-  const isSeedNamed = !['', 'fresh'].includes(process.env[SEED_VARIABLE] ?? '')
-  if (isSeedNamed && wantedSeed() !== seed) {
-    giveUp(`The stored run has the seed ${seed}. Unset ${SEED_VARIABLE}, or start over without --resume and steps.`)
-  }
-  return seed
-}
-
-function printHeading(root: string, revision: string, store: Store): void {
-  if (hasUncommittedChanges(revision)) {
-    console.log("The checkout has uncommitted changes. Their results are stored apart from the commit's.")
-  }
-  if (store.seed === undefined) return
-  console.log(`Results and logs are in ${relative(realpathSync(root), store.folder)}`)
-  console.log(`${SEED_VARIABLE}=${store.seed} repeats the random choices of this run`)
+function printHeading(seed: number): void {
+  console.log(`Results and logs are in ${RESULTS}`)
+  console.log(`${SEED_VARIABLE}=${seed} repeats the random choices of this run`)
 }
 
 function watchForInterruption(): AbortController {

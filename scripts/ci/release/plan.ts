@@ -1,55 +1,47 @@
-// The steps of the release check: the checks, the installers, the other runtimes, the suites in groups, the mutants in
-// shares, the explorer of membership, and each torture scenario.
+// The steps of the release check: the checks, the installers, the other runtimes, the suites in groups, the mutants of
+// each workload, the explorer of membership, and each torture scenario.
 //
 // Suites and mutants run one process each, and as many at a time as vitest would have workers, so no core idles while
 // a group's last file finishes. Scenarios follow, because their load would starve the suites. Within a phase the
 // longest steps start first. The unit of a step's load is one such worker.
+//
+// A step with a `share` runs one in that many of its cases by default. The nightly workflow runs it whole.
 
-import { globSync } from 'node:fs'
-import { SHORT_TORTURE_SUITES } from '../../../test/suites.ts'
-import { PROJECT } from '../../check/process.ts'
+import type { Workload } from '../../../src/simulator/workloads.ts'
 import { MUTANTS } from '../../mutants/list.ts'
+import { workloadOf } from '../../mutants/mutant.ts'
 import { shareOf } from '../../mutants/selection.ts'
 import type { ScenarioName } from '../../torture/scenarios.ts'
+import { type Planning, scriptStep } from './planning.ts'
 import type { Step } from './step.ts'
+import { suiteSteps } from './suite-steps.ts'
 
-const NODE = ['node', '--disable-warning=ExperimentalWarning'] as const
-const MUTANT_SHARES = 6
-const MUTANT_SHARE_MINUTES = 12
-const EXPLORATION_MINUTES = 20
-const EXPLORATIONS = [
-  { name: 'long', options: '--members 3 --steps 6 --commands 2 --w quorum --levels 6 --disks 0' },
-  { name: 'commands', options: '--members 3 --steps 5 --commands 3 --w quorum --levels 6 --disks 0' },
-  { name: 'wide', options: '--members 3,4,5,6 --steps 4 --commands 2' },
-  { name: 'walks', options: '--steps 1 --walks 300' },
-]
-
-/** In this file, `minutes` estimates a step's time on two slow cores, beside other steps. It sets order and deadline. */
-interface SuiteGroup {
-  readonly name: string
+interface Cost {
   readonly minutes: number
-  /** A file belongs to the first group that matches it. */
-  readonly pattern: string
+  readonly share?: { readonly oneIn: number; readonly minutes: number }
 }
 
-const SUITE_GROUPS: readonly SuiteGroup[] = [
-  { name: 'seeds', minutes: 10, pattern: 'test/simulator/seeds.test.ts' },
-  { name: 'simulator', minutes: 11, pattern: 'test/simulator/**/*.test.ts' },
-  { name: 'partitions', minutes: 8, pattern: 'test/partitions/*.test.ts' },
-  { name: 'disk-faults', minutes: 11, pattern: 'test/dynamo/storage/{every-disk-fault,crash-in-corruption}.test.ts' },
-  { name: 'engine', minutes: 8, pattern: 'test/{core,dynamo,extensions,support}/**/*.test.ts' },
-  { name: 'scenarios-a-l', minutes: 8, pattern: 'test/system/scenarios/**/[a-l]*.test.ts' },
-  { name: 'scenarios-m-z', minutes: 8, pattern: 'test/system/scenarios/**/*.test.ts' },
-  { name: 'upgrades', minutes: 11, pattern: 'test/system/integration/upgrade.test.ts' },
-  { name: 'package', minutes: 8, pattern: 'test/system/integration/package.test.ts' },
-  { name: 'manual', minutes: 7, pattern: 'test/system/integration/{failures/*,production,walk}.test.ts' },
-  { name: 'integration-a-m', minutes: 8, pattern: 'test/system/integration/[a-m]*.test.ts' },
-  { name: 'integration-n-z', minutes: 8, pattern: 'test/system/integration/**/*.test.ts' },
-  { name: 'compatibility', minutes: 6, pattern: 'test/system/release/**/*.test.ts' },
-  { name: 'server', minutes: 9, pattern: 'test/server/**/*.test.ts' },
-  { name: 'clients', minutes: 10, pattern: 'test/clients/**/*.test.ts' },
-  { name: 'rest', minutes: 9, pattern: 'test/**/*.test.ts' },
-]
+/** Each catching seed also runs without a mutant, once in each step. Only the mutants of one workload share seeds. */
+const MUTANT_STEPS: Readonly<Record<Workload, { readonly steps: number; readonly minutes: number }>> = {
+  ordinary: { steps: 2, minutes: 22 },
+  transactions: { steps: 1, minutes: 14 },
+  operator: { steps: 1, minutes: 10 },
+  buckets: { steps: 1, minutes: 6 },
+  atomic: { steps: 1, minutes: 6 },
+  'data-types': { steps: 1, minutes: 3 },
+  damage: { steps: 1, minutes: 1 },
+}
+/** A search takes this many times longer if none of its saved seeds still catches its mutant. */
+const STALE_SEEDS_FACTOR = 2
+
+const EXPLORATION: Cost = { minutes: 20, share: { oneIn: 8, minutes: 6 } }
+const EXPLORATIONS = {
+  long: '--members 3 --steps 6 --commands 2 --w quorum --levels 6 --disks 0',
+  commands: '--members 3 --steps 5 --commands 3 --w quorum --levels 6 --disks 0',
+  // The step `walks` has the walks of these clusters.
+  wide: '--members 3,4,5,6 --steps 4 --commands 2 --walks 0',
+  walks: '--steps 1 --walks 300',
+}
 
 /** Two cores take two scenarios with the full workload, and beside them one that mostly waits. */
 const BUSY = 1.25
@@ -61,20 +53,15 @@ const MOUNTS = 'mounts'
 /** The upgrades may install a release's dependencies into the same folder. */
 const RELEASES = 'releases'
 
-interface ScenarioCost {
-  readonly minutes: number
-  readonly load: number
-  readonly exclusive?: string
-}
-
-const SCENARIO_COSTS: Readonly<Record<ScenarioName, ScenarioCost>> = {
-  steps: { minutes: 85, load: BUSY },
-  transactions: { minutes: 50, load: BUSY },
-  kill: { minutes: 37, load: BUSY },
-  partition: { minutes: 32, load: BUSY, exclusive: MOUNTS },
-  snapshots: { minutes: 32, load: BUSY },
-  members: { minutes: 24, load: BUSY },
-  power: { minutes: 19, load: BUSY, exclusive: MOUNTS },
+/** Scenarios take their kinds of fault in turn, and each share has enough rounds for every kind. */
+const SCENARIO_COSTS: Readonly<Record<ScenarioName, Cost & Pick<Step, 'load' | 'exclusive'>>> = {
+  steps: { minutes: 85, share: { oneIn: 8, minutes: 12 }, load: BUSY },
+  transactions: { minutes: 50, share: { oneIn: 7, minutes: 9 }, load: BUSY },
+  kill: { minutes: 37, share: { oneIn: 5, minutes: 8 }, load: BUSY },
+  partition: { minutes: 32, share: { oneIn: 5, minutes: 14 }, load: BUSY, exclusive: MOUNTS },
+  snapshots: { minutes: 32, share: { oneIn: 3, minutes: 13 }, load: BUSY },
+  members: { minutes: 24, share: { oneIn: 5, minutes: 5 }, load: BUSY },
+  power: { minutes: 19, share: { oneIn: 5, minutes: 5 }, load: BUSY, exclusive: MOUNTS },
   reachability: { minutes: 9, load: WAITING, exclusive: MOUNTS },
   disk: { minutes: 8, load: BUSY, exclusive: MOUNTS },
   identity: { minutes: 8, load: BUSY },
@@ -90,94 +77,58 @@ const SCENARIO_COSTS: Readonly<Record<ScenarioName, ScenarioCost>> = {
   overload: { minutes: 4, load: ALONE },
 }
 
-export function releaseSteps(seed: number): Step[] {
-  const checks: Step = {
-    name: 'checks',
-    command: [...NODE, 'scripts/check/run.ts'],
-    deadlineMs: deadlineMsFor(2),
-    phase: 'suites',
-    load: 1,
-  }
-  const installers: Step = {
-    name: 'installers',
-    command: [...NODE, 'scripts/ci/installers/run.ts'],
-    deadlineMs: deadlineMsFor(15),
-    phase: 'suites',
-    load: 1,
-  }
-  const runtimes: Step = {
-    name: 'runtimes',
-    command: [...NODE, 'scripts/ci/runtimes/run.ts'],
-    deadlineMs: deadlineMsFor(4),
-    phase: 'suites',
-    load: 1,
-  }
-  const partitionMutants: Step = {
-    name: 'partition-mutants',
-    command: [...NODE, 'scripts/mutants/run.ts', '--partitions', '--jobs', '1'],
-    deadlineMs: deadlineMsFor(10),
-    phase: 'suites',
-    load: 1,
-  }
-  const suitesAndMutants = [...suiteSteps(), ...mutantSteps(), partitionMutants, ...explorerSteps()].sort(
-    (a, b) => b.deadlineMs - a.deadlineMs,
-  )
-  return [checks, installers, runtimes, ...suitesAndMutants, ...tortureSteps(seed)]
+const RECORDINGS = 'test/system/release/recorded'
+const TORTURE_INPUTS = ['src', 'scripts/torture', 'scripts/harness', 'scripts/build', RECORDINGS]
+
+export function releaseSteps(planning: Planning): Step[] {
+  const partitionMutants = ['scripts/mutants/run.ts', '--partitions', '--jobs', '1']
+  return [
+    scriptStep('checks', ['scripts/check/run.ts'], 'checkout', 2),
+    ...longestFirst([
+      scriptStep('installers', ['scripts/ci/installers/run.ts'], 'checkout', 15),
+      scriptStep('runtimes', ['scripts/ci/runtimes/run.ts'], 'checkout', 4),
+      ...suiteSteps(planning),
+      ...mutantSteps(),
+      scriptStep('partition-mutants', partitionMutants, ['scripts/mutants/partition-seeds.json'], 10),
+      ...explorerSteps(planning),
+    ]),
+    ...longestFirst(tortureSteps(planning)),
+  ]
 }
 
-/** A deadline only has to end a hang, so it leaves room for a much slower machine. */
-function deadlineMsFor(minutes: number): number {
-  return (3 * minutes + 10) * 60_000
+function longestFirst(steps: readonly Step[]): Step[] {
+  return steps.toSorted((a, b) => b.minutes - a.minutes)
 }
 
-function suiteSteps(): Step[] {
-  // The torture steps run the same scenarios in their long form.
-  const taken = new Set(globSync(SHORT_TORTURE_SUITES, { cwd: PROJECT }))
-  return SUITE_GROUPS.map(({ name, minutes, pattern }) => {
-    const files = globSync(pattern, { cwd: PROJECT }).filter((file) => !taken.has(file))
-    // Without a file, vitest would run all of them.
-    if (files.length === 0) throw new Error(`the suite group "${name}" has no file; change its pattern ${pattern}`)
-    for (const file of files) taken.add(file)
-    return {
-      name: `suites-${name}`,
-      command: [...NODE, 'scripts/ci/test.ts', 'files', ...files.sort()],
-      env: { QUORATE_TEST_RELEASE: '1', VITEST_MAX_WORKERS: '1' },
-      deadlineMs: deadlineMsFor(minutes),
-      phase: 'suites',
-      load: 1,
-    }
-  })
+function extentOf({ minutes, share }: Cost, isWhole: boolean): { minutes: number; flags: string[] } {
+  if (isWhole || share === undefined) return { minutes, flags: [] }
+  return { minutes: share.minutes, flags: ['--share', String(share.oneIn)] }
 }
 
 function mutantSteps(): Step[] {
-  return Array.from({ length: MUTANT_SHARES }, (_, share) => {
-    const names = shareOf(MUTANTS, MUTANT_SHARES, share).map(({ name }) => name)
-    return {
-      name: `mutants-${share + 1}`,
-      command: [...NODE, 'scripts/mutants/run.ts', '--jobs', '1', ...names],
-      deadlineMs: deadlineMsFor(MUTANT_SHARE_MINUTES),
-      phase: 'suites',
-      load: 1,
-    }
+  return [...Map.groupBy(MUTANTS, workloadOf)].flatMap(([workload, mutants]) => {
+    const { steps, minutes } = MUTANT_STEPS[workload]
+    return Array.from({ length: steps }, (_, index) => {
+      const name = steps === 1 ? `mutants-${workload}` : `mutants-${workload}-${index + 1}`
+      const args = ['scripts/mutants/run.ts', '--jobs', '1', ...shareOf(mutants, steps, index).map((one) => one.name)]
+      const step = scriptStep(name, args, ['scripts/mutants/seeds.json'], minutes)
+      return { ...step, deadlineMs: STALE_SEEDS_FACTOR * step.deadlineMs }
+    })
   })
 }
 
-function explorerSteps(): Step[] {
-  return EXPLORATIONS.map(({ name, options }) => ({
-    name: `explore-${name}`,
-    command: [...NODE, '--max-old-space-size=6000', 'scripts/explore/run.ts', ...options.split(' ')],
-    deadlineMs: deadlineMsFor(EXPLORATION_MINUTES),
-    phase: 'suites',
-    load: 1,
-  }))
+function explorerSteps({ isWhole }: Planning): Step[] {
+  const { minutes, flags } = extentOf(EXPLORATION, isWhole)
+  return Object.entries(EXPLORATIONS).map(([name, options]) => {
+    const args = ['--max-old-space-size=6000', 'scripts/explore/run.ts', ...options.split(' '), ...flags]
+    return scriptStep(`explore-${name}`, args, [RECORDINGS], minutes)
+  })
 }
 
-function tortureSteps(seed: number): Step[] {
-  return Object.entries(SCENARIO_COSTS).map(([name, { minutes, ...sharing }]) => ({
-    name: `torture-${name}`,
-    command: [...NODE, 'scripts/torture/run.ts', name, '--seed', String(seed), '--bundle', '--no-skips'],
-    deadlineMs: deadlineMsFor(minutes),
-    phase: 'torture',
-    ...sharing,
-  }))
+function tortureSteps({ seed, isWhole }: Planning): Step[] {
+  return Object.entries(SCENARIO_COSTS).map(([name, { load, exclusive, ...cost }]) => {
+    const { minutes, flags } = extentOf(cost, isWhole)
+    const args = ['scripts/torture/run.ts', name, '--seed', String(seed), '--bundle', '--no-skips', ...flags]
+    return { ...scriptStep(`torture-${name}`, args, TORTURE_INPUTS, minutes), phase: 'torture', load, exclusive }
+  })
 }

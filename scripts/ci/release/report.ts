@@ -10,6 +10,8 @@ const TAIL_LINE_CHARACTERS_MAX = 300
 export interface Row {
   readonly step: Step
   readonly result: Result | undefined
+  /** Whether the step has run before, if only with other inputs. */
+  readonly hasRun?: boolean
 }
 
 export function duration(seconds: number): string {
@@ -20,17 +22,19 @@ export function startLine({ name, deadlineMs }: Step): string {
   return `${'started'.padEnd(12)}${name.padEnd(NAME_WIDTH)}deadline ${duration(deadlineMs / 1000)}`
 }
 
-export function resultLine({ step, result }: Row): string {
-  return `${outcomeOf(result).padEnd(12)}${step.name.padEnd(NAME_WIDTH)}${remarksOn(result)}`.trimEnd()
+export function disturbedLine({ name }: Step): string {
+  return `${'outdated'.padEnd(12)}${name.padEnd(NAME_WIDTH)}it runs in the checkout, which has changed during this run`
+}
+
+export function resultLine(row: Row): string {
+  return `${outcomeOf(row).padEnd(12)}${row.step.name.padEnd(NAME_WIDTH)}${remarksOn(row.result)}`.trimEnd()
 }
 
 export function listing(rows: readonly Row[]): string[] {
-  const line = (name: string, deadline: string, outcome: string, remarks: string): string =>
-    `${name.padEnd(NAME_WIDTH)}${deadline.padEnd(10)}${outcome.padEnd(13)}${remarks}`.trimEnd()
-  const lines = rows.map(({ step, result }) =>
-    line(step.name, duration(step.deadlineMs / 1000), outcomeOf(result), remarksOn(result)),
-  )
-  return [line('step', 'deadline', 'result', ''), ...lines, ...latencySection(rows)]
+  const line = (name: string, estimate: string, outcome: string, remarks: string): string =>
+    `${name.padEnd(NAME_WIDTH)}${estimate.padEnd(10)}${outcome.padEnd(13)}${remarks}`.trimEnd()
+  const lines = rows.map((row) => line(row.step.name, `${row.step.minutes} min`, outcomeOf(row), remarksOn(row.result)))
+  return [line('step', 'estimate', 'result', ''), ...lines, ...latencySection(rows)]
 }
 
 export function tailOf(output: string, log: string): string[] {
@@ -46,7 +50,7 @@ export function summary(chosen: readonly Row[], all: readonly Row[]): string[] {
   const verdict =
     openInAll === 0
       ? 'Every step of the release check has passed.'
-      : `Not passed yet: ${openInAll} of ${counted(all.length, 'step')}. Continue with: npm run test:release -- --resume`
+      : `Not passed yet: ${openInAll} of ${counted(all.length, 'step')}. The check runs only these if you name no step.`
   return [
     ...latencySection(chosen),
     ...section('Passed only after failing; read the earlier logs:', unsteady.map(resultLine)),
@@ -70,8 +74,8 @@ function section(title: string, lines: readonly string[]): string[] {
   return lines.length === 0 ? [] : ['', title, ...lines.map((line) => `  ${line}`)]
 }
 
-function outcomeOf(result: Result | undefined): string {
-  if (result === undefined) return 'not run'
+function outcomeOf({ result, hasRun }: Row): string {
+  if (result === undefined) return hasRun ? 'outdated' : 'not run'
   return result.outcome === 'failed' ? 'FAILED' : result.outcome
 }
 

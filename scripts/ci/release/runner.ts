@@ -1,19 +1,18 @@
 // Runs steps of the release check, several at a time where they allow it, and stores each result as soon as it is known.
 
 import { readFileSync } from 'node:fs'
-import { relative } from 'node:path'
+import { tmpdir } from 'node:os'
+import { join, relative } from 'node:path'
 import { attempt } from './attempt.ts'
-import { resultLine, startLine, tailOf } from './report.ts'
-import { revisionOf } from './revision.ts'
+import { disturbedLine, resultLine, startLine, tailOf } from './report.ts'
 import { nextStep } from './schedule.ts'
 import { failuresOf, type Result, type Step } from './step.ts'
 import type { Store } from './store.ts'
-
-const TREE_CHANGED = 'the working tree changed, so the running steps do not count. Undo the change to resume this run'
+import { Tree } from './tree.ts'
 
 export interface Run {
-  readonly root: string
-  readonly revision: string
+  /** The checkout as it was when the run began. */
+  readonly tree: Tree
   readonly store: Store
   readonly marker: string
   readonly capacity: number
@@ -37,19 +36,29 @@ export async function runSteps(steps: readonly Step[], run: Run): Promise<void> 
   }
 }
 
-async function runStep(step: Step, { root, revision, store, marker, interruption }: Run): Promise<void> {
-  const earlierFailures = failuresOf(store.resultOf(step.name))
-  const log = store.logOf(step.name, earlierFailures)
-  const unfinished: Result = { outcome: 'interrupted', seconds: 0, detail: '', latencyNotes: [], earlierFailures }
-  store.save(step.name, unfinished)
-  console.log(startLine(step))
+async function runStep(step: Step, run: Run): Promise<void> {
+  const { tree, store } = run
+  const digest = tree.digestOf(step)
+  // A step that runs in the checkout reads it while it runs, so after an edit it is unknown which code it has tested.
+  const isDisturbed = (): boolean => step.inputs === 'checkout' && new Tree(tree.root).digestOf(step) !== digest
+  if (isDisturbed()) return console.log(disturbedLine(step))
 
-  const attempted = await attempt(step, { root, marker, log, interruption: interruption.signal })
-  // Steps read the sources while they run, so after an edit it is unknown which code they tested.
-  const isSameTree = revisionOf(root) === revision
-  if (!isSameTree) interruption.abort(TREE_CHANGED)
-  const result = isSameTree ? { ...attempted, earlierFailures } : unfinished
-  store.save(step.name, result)
+  const earlierFailures = failuresOf(store.resultOf(step, digest))
+  const log = store.logOf(step, digest, earlierFailures)
+  store.save(step, digest, { outcome: 'interrupted', seconds: 0, detail: '', latencyNotes: [], earlierFailures })
+  console.log(startLine(step))
+  const result = { ...(await attemptOnInputs(step, log, run)), earlierFailures }
+  if (isDisturbed()) return console.log(disturbedLine(step))
+
+  store.save(step, digest, result)
   console.log(resultLine({ step, result }))
-  if (result.outcome === 'failed') console.log(tailOf(readFileSync(log, 'utf8'), relative(root, log)).join('\n'))
+  if (result.outcome === 'failed') console.log(tailOf(readFileSync(log, 'utf8'), relative(tree.root, log)).join('\n'))
+}
+
+async function attemptOnInputs(step: Step, log: string, run: Run): Promise<Omit<Result, 'earlierFailures'>> {
+  const { tree, marker, interruption } = run
+  // The name is the same in each run, so compile caches stay valid, and what a killed run has left is replaced.
+  const folder = join(tmpdir(), `quorate-${step.name}-${marker}`)
+  using copy = step.inputs === 'checkout' ? null : tree.copyInputs(step, folder)
+  return await attempt(step, { root: copy?.folder ?? tree.root, marker, log, interruption: interruption.signal })
 }

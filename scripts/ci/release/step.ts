@@ -3,16 +3,24 @@
 export interface Step {
   /** Also the name of its files, so it has only lowercase letters, digits and hyphens. */
   readonly name: string
-  /** Runs in the project's root. It passes if it exits with 0. `node` is the Node that runs the check. */
+  /** It passes if it exits with 0. `node` is the Node that runs the check. */
   readonly command: readonly [string, ...string[]]
   readonly env?: Readonly<Record<string, string>>
+  /**
+   * The paths of what the step may read, besides the files in its command. A file brings along what it names by a
+   * relative path, directly or not. A folder stands for its files, except Markdown pages and test files. The step runs
+   * in a copy of all these. With `checkout`, it runs in the checkout, and every file there is an input.
+   */
+  readonly inputs: readonly string[] | 'checkout'
+  /** An estimate of its time on two slow cores, beside other steps. */
+  readonly minutes: number
   readonly deadlineMs: number
   /** Only steps of the same phase run beside each other. */
   readonly phase: string
   /** How much of the machine's capacity the step takes. `Infinity` makes it run alone. */
   readonly load: number
   /** Something that no two steps may use at once. */
-  readonly exclusive?: string
+  readonly exclusive?: string | undefined
 }
 
 export interface Result {

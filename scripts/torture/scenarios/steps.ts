@@ -28,7 +28,7 @@ interface Scene extends Point {
 }
 
 export async function steps(options: ScenarioOptions): Promise<void> {
-  const { cycles, short, random, verdict, printStatus } = options
+  const { cycles, share = 1, short, random, verdict, printStatus } = options
   await using cluster = await startNodes(options, { nodes: 3, runtimeFlags: watched })
   const client = new AuditedClient(cluster, options)
   // Two of the three nodes may be down here, so availability is not checked. The elastic scenario covers it.
@@ -42,9 +42,11 @@ export async function steps(options: ScenarioOptions): Promise<void> {
   verdict.metrics['crash points found'] = scenes.length
   printStatus(`${scenes.length} crash points found`)
   const shuffled = random.fork('scenes').shuffle(scenes)
+  // Part of the crash points is too few for a fraction to be meaningful, so such a run goes on until it has hit enough.
+  const enough = short ? Math.max(1, cycles) : Math.ceil(scenes.length / share)
   let kills = 0
   for (const scene of shuffled) {
-    if (short && kills >= Math.max(1, cycles)) break
+    if (kills >= enough) break
     const { play, role, moment, step, count } = scene
     const what = `${play.name}: ${role}, ${moment} "${step}"${count > 1 ? ` (${count})` : ''}`
     const startedAt = performance.now()
@@ -59,8 +61,7 @@ export async function steps(options: ScenarioOptions): Promise<void> {
     printStatus(`${what}: ${verdict.metrics[what]}`)
   }
   verdict.metrics['crash points hit'] = kills
-  // A short run tries too few crash points for a fraction to be meaningful.
-  const least = short ? 1 : Math.ceil(KILLED_FRACTION_MIN * scenes.length)
+  const least = short ? 1 : Math.ceil(KILLED_FRACTION_MIN * enough)
   verdict.hold(kills >= least, `only ${kills} of ${scenes.length} crash points were hit; at least ${least} must be`)
   await workload.stop()
   await checkEverything(client, options)

@@ -36,12 +36,13 @@ interface InterruptedBackup extends Omit<Backup, 'result'> {
 
 /** Returns the backups of the commands that were paused until their snapshots had ended. */
 export async function interruptSnapshots(stage: Stage): Promise<Backup[]> {
-  const { cluster, accounts, short, random } = stage
+  const { cluster, accounts, share = 1, short, random } = stage
   await cluster.configure(CONTROL_BUCKET, { conflict: 'atomic' })
   // A light load gives the abandoned snapshots records to save, and leaves the CPU to the probes.
   await using clients = accounts.start(random.fork('clients during interruptions'), 1000)
   const entries = random.fork('entries')
-  for (const fault of short ? [SHORT_FAULT] : random.fork('interruptions').shuffle(NODE_FAULTS))
+  const shuffled = random.fork('interruptions').shuffle(NODE_FAULTS)
+  for (const fault of short ? [SHORT_FAULT] : shuffled.slice(0, Math.ceil(shuffled.length / share)))
     await interruptNode(stage, entries.pick(cluster.nodes), fault)
 
   const paused: InterruptedBackup[] = []

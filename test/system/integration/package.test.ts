@@ -39,7 +39,7 @@ import {
 } from './package-programs.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
-const NOT_COPIED = ['.git', 'node_modules', 'dist', 'coverage', '.quorate', 'test']
+const NOT_COPIED = ['.git', 'node_modules', 'dist', 'coverage', '.quorate', '.release-check', 'test']
 /** An install is slow with a cold npm cache. */
 const TIMEOUT_MS = 600_000
 
@@ -395,8 +395,10 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
     expect([...modules].sort()).toEqual([
       'clients/adapters',
       'clients/client',
+      'support/binary-keys.ts',
       'support/duration.ts',
       'support/message-pack.ts',
+      'support/prefix-scope.ts',
     ])
   })
 

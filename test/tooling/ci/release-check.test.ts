@@ -2,12 +2,13 @@
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { Step } from '../../../scripts/ci/release/step.ts'
+import { Tree } from '../../../scripts/ci/release/tree.ts'
 import { latencyNotesOf } from '../../../scripts/torture/latency-notes.ts'
 import { Verdict } from '../../../scripts/torture/verdict.ts'
 
@@ -29,7 +30,7 @@ const runners: ChildProcess[] = []
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'quorate-release-check-'))
   mkdirSync(join(root, 'notes'))
-  write('.gitignore', '.release-check\nnotes\n')
+  write('.gitignore', '.release-check\nnotes\nnode_modules\n')
   write('source', 'one')
   git('init')
   commit()
@@ -51,13 +52,14 @@ function commit(): void {
 }
 
 function write(file: string, content: string = ''): void {
+  mkdirSync(dirname(join(root, file)), { recursive: true })
   writeFileSync(join(root, file), content)
 }
 
 /** A step that runs alone, and first notes its name and seed. */
 function step(name: string, script: string = '', more: Partial<Step> = {}): Step {
-  const command = ['sh', '-c', `echo ${name} $QUORATE_TEST_SEED >> notes/runs\n${script}`] as const
-  return { name, command, deadlineMs: 50_000, phase: 'one', load: 2, ...more }
+  const command = ['sh', '-c', `echo ${name} $QUORATE_TEST_SEED >> ${root}/notes/runs\n${script}`] as const
+  return { name, command, inputs: 'checkout', minutes: 1, deadlineMs: 50_000, phase: 'one', load: 2, ...more }
 }
 
 function start(steps: Step[], args: string[] = [], env: object = {}): { runner: ChildProcess; ended: Promise<Ended> } {
@@ -110,15 +112,15 @@ describe.skipIf(process.platform !== 'linux')('the release check', () => {
     expect(first.output).toMatch(/^FAILED +b .*exited with 1\n {2}\| the reason\n[^]*\n2 passed, 1 failed\n$/m)
     expect(first.output).not.toContain('chatter')
     expect(first.status).toBe(1)
-    expect((await run(steps, '--list')).output).toMatch(/^a +50 s +passed.*\nb +50 s +FAILED/m)
+    expect((await run(steps, '--list')).output).toMatch(/^a +1 min +passed.*\nb +1 min +FAILED/m)
 
     write('notes/fixed')
-    const second = await run(steps, '--resume')
+    const second = await run(steps)
     expect(second.output).toMatch(/Passed only after failing.*\n +passed +b [^]*\n3 passed, 0 failed\n$/)
     expect(second.status).toBe(0)
     expect(namesRun()).toBe('a b c b')
     expect(new Set(runs().map(([, seed]) => seed)).size).toBe(1)
-    expect(globSync('.release-check/*/b.*.log', { cwd: root })).toHaveLength(2)
+    expect(globSync('.release-check/b/*.log', { cwd: root })).toHaveLength(2)
   })
 
   test.for(['SIGKILL', 'SIGTERM', 'SIGINT'] as const)('leaves no process after %s, and resumes', async (signal) => {
@@ -160,36 +162,79 @@ describe.skipIf(process.platform !== 'linux')('the release check', () => {
     expect((await hangingProcesses()).filter(isAlive)).toEqual([])
   })
 
-  test('keeps the results of uncommitted changes and of other commits apart', async () => {
-    const steps = [step('a', 'grep -q one source')]
+  test('keeps a result for as long as the inputs of its step stay, whatever is committed', async () => {
+    const steps = [step('narrow', 'grep -q one source', { inputs: ['source'] }), step('wide')]
     await run(steps)
+    write('other')
+    expect((await run(steps, '--list')).output).toMatch(/^narrow +1 min +passed.*\nwide +1 min +outdated/m)
+    expect((await run(steps)).status).toBe(0)
     write('source', 'two')
-    expect((await run(steps, '--resume')).status).toBe(1)
+    expect((await run(steps)).status).toBe(1)
     write('source', 'one')
-    expect((await run(steps, '--resume')).status).toBe(0)
-    expect(namesRun()).toBe('a a')
-    write('untracked')
-    expect((await run(steps, '--list')).output).toContain('not run')
     commit()
-    expect((await run(steps, '--list')).output).toContain('not run')
+    expect((await run(steps)).status).toBe(0)
+    expect(namesRun()).toBe('narrow wide wide narrow wide')
   })
 
-  test('stops and stores no verdict if the tree changes during a step', async () => {
-    const steps = [step('a', 'echo two > source'), step('b')]
-    const { output } = await run(steps)
-    expect(output).toMatch(/the working tree changed[^]*\n0 passed, 2 failed\n$/)
+  test('lets a step read its inputs, the packages and earlier commits, and nothing else of the checkout', async () => {
+    write('main.ts', "import './lib/used.ts'")
+    write('lib/used.ts', "import '../main.ts'; read(`${import.meta.dirname}/../read.md`)")
+    for (const file of ['read.md', 'lib/unused.ts', 'data/.a', 'data/b.md', 'data/c.test.ts', 'node_modules/d'])
+      write(file)
+    const id = execFileSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root, encoding: 'utf8' }).trim()
+    const inputs = ['main.ts', 'data']
+    const steps = [
+      step('inside', `pwd > ${root}/notes/copy; cat read.md data/.a node_modules/d && git show ${id}:source`, {
+        inputs,
+      }),
+      step('outside', 'cat source || cat lib/unused.ts || cat data/b.md || git show HEAD:source', { inputs }),
+    ]
+    expect((await run(steps, '--inputs', 'inside')).output).toBe('data/.a\nlib/used.ts\nmain.ts\nread.md\n')
+    expect((await run(steps)).output).toMatch(/^passed +inside [^]*^FAILED +outside /m)
+    expect(existsSync(readFileSync(join(root, 'notes/copy'), 'utf8').trim())).toBe(false)
+  })
+
+  test('gives a step another digest after any change to its files, its command, its variables or the packages', () => {
+    let one = step('a', '', { inputs: ['source', 'data'] })
+    const changes = [
+      () => {},
+      () => write('source', 'two'),
+      () => chmodSync(join(root, 'source'), 0o755),
+      () => write('data/new'),
+      () => rmSync(join(root, 'source')),
+      () => write('node_modules/.package-lock.json'),
+      () => (one = { ...one, command: ['true'] }),
+      () => (one = { ...one, env: { A: 'b' } }),
+    ]
+    const digests = new Set<string>()
+    for (const change of changes) {
+      change()
+      digests.add(new Tree(root).digestOf(one))
+    }
+    expect(digests.size).toBe(changes.length)
+  })
+
+  test('after an edit during the run, counts only the steps that do not depend on it', async () => {
+    const steps = [
+      step('edits', 'echo two > source'),
+      step('wide'),
+      step('narrow', 'grep -q one source', { inputs: ['source'] }),
+      step('apart', '', { inputs: [] }),
+    ]
+    expect((await run(steps)).output).toMatch(/has changed during this run[^]*\n1 passed, 3 failed\n$/)
     write('source', 'one')
-    expect((await run(steps, '--list')).output).toMatch(/^a +50 s +interrupted\nb +50 s +not run/m)
+    expect((await run(steps, '--list')).output).toMatch(/^edits .* interrupted\nwide .* not run\nnarrow .* passed/m)
   })
 
   test('runs named steps without losing other results, repeats a damaged result, and starts over', async () => {
     const steps = [step('x-1'), step('x-2'), step('y')]
     expect((await run(steps, 'x')).output).toMatch(/Not passed yet: 1 of 3 steps.*\n2 passed, 0 failed\n$/)
     expect((await run(steps, 'y')).output).toContain('Every step of the release check has passed')
-    for (const file of globSync('.release-check/*/x-2.result.json', { cwd: root })) write(file, '{"outcome": "pas')
-    await run(steps, '--resume')
-    await run(steps)
-    expect(namesRun()).toBe('x-1 x-2 y x-2 x-1 x-2 y')
+    for (const file of globSync('.release-check/x-2/*.json', { cwd: root })) write(file, '{"outcome": "pas')
+    await run(steps, '--resume', 'x')
+    await run(steps, 'y')
+    await start(steps, [], { QUORATE_TEST_SEED: 'fresh' }).ended
+    expect(namesRun()).toBe('x-1 x-2 y x-2 y x-1 x-2 y')
   })
 
   test('runs light steps beside each other', async () => {
@@ -213,13 +258,13 @@ describe.skipIf(process.platform !== 'linux')('the release check', () => {
     expect(output).toMatch(/no-such-program could not be started[^]*\n0 passed, 1 failed\n$/)
   })
 
-  test('refuses unknown options and steps, and another seed than the stored one', async () => {
+  test('refuses unknown options and steps, and a malformed seed', async () => {
     const steps = [step('a')]
     await start(steps, [], { QUORATE_TEST_SEED: '5' }).ended
     const refusals = [
       ["Unknown option '--resum'", await run(steps, '--resum')],
       ['there is no step "b"; choose from a', await run(steps, 'b')],
-      ['The stored run has the seed 5', await start(steps, ['--resume'], { QUORATE_TEST_SEED: '6' }).ended],
+      ['must be "fresh" or a whole number', await start(steps, ['--resume'], { QUORATE_TEST_SEED: 'x' }).ended],
     ] as const
     for (const [why, ended] of refusals)
       expect(ended).toEqual({ status: 2, output: expect.stringContaining(why) as string })

@@ -2,15 +2,19 @@
 
 import { globSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { parse } from 'yaml'
 import { PROJECT } from '../../../scripts/check/process.ts'
 import { releaseSteps } from '../../../scripts/ci/release/plan.ts'
 import { nextStep } from '../../../scripts/ci/release/schedule.ts'
 import type { Step } from '../../../scripts/ci/release/step.ts'
+import { Tree } from '../../../scripts/ci/release/tree.ts'
 import { MUTANTS } from '../../../scripts/mutants/list.ts'
 import { SCENARIOS } from '../../../scripts/torture/scenarios.ts'
 import { SHORT_TORTURE_SUITES } from '../../suites.ts'
 
-const STEPS = releaseSteps(7)
+const tree = new Tree(PROJECT)
+const STEPS = releaseSteps({ tree, seed: 7, isWhole: true })
+const BY_DEFAULT = releaseSteps({ tree, seed: 7, isWhole: false })
 const TWO_CORES = 3
 
 const stepsOf = (kind: string): Step[] => STEPS.filter(({ name }) => name.startsWith(`${kind}-`))
@@ -20,6 +24,49 @@ test('each test file runs once, except for the short forms of the scenarios', ()
   const files = stepsOf('suites').flatMap(({ command }) => command.slice(command.indexOf('files') + 1))
   const all = globSync('test/**/*.test.ts', { cwd: PROJECT, exclude: SHORT_TORTURE_SUITES })
   expect(files.sort()).toEqual(all.sort())
+})
+
+test.for([
+  ['upgrade', 'has more cases before a release', true],
+  ['every-disk-fault', 'has them through a helper', true],
+  ['dot-set', 'follows the seed', true],
+  ['seeds', 'has the same cases in CI', false],
+] as const)('whether %s.test.ts, which %s, runs by default is %s', ([name, , runs]) => {
+  const isIn = (steps: Step[]) => steps.some(({ command }) => command.some((word) => word.endsWith(`/${name}.test.ts`)))
+  expect([isIn(STEPS), isIn(BY_DEFAULT)]).toEqual([true, runs])
+})
+
+test('the nightly workflow runs the whole of each step that is a share by default', () => {
+  const { jobs } = parse(tree.textOf('.github/workflows/nightly.yml')) as {
+    jobs: { whole: { strategy: { matrix: { step: string[] } }; steps: object[] } }
+  }
+  const others = BY_DEFAULT.filter(({ name }) => !name.startsWith('suites-'))
+  const shares = others.filter(({ name, command }) => command.join() !== named(name).command.join())
+  expect(jobs.whole.strategy.matrix.step).toEqual(shares.map(({ name }) => name).sort())
+  expect(jobs.whole.steps).toContainEqual({ run: 'npm run test:release -- --whole ${{ matrix.step }}' })
+})
+
+test('every input that a step names exists', () => {
+  const paths = new Set(STEPS.flatMap(({ inputs }) => (inputs === 'checkout' ? [] : inputs)))
+  expect([...paths].filter((path) => globSync(path, { cwd: PROJECT }).length === 0)).toEqual([])
+})
+
+test('a step has the files that its mutants change', () => {
+  const inputs = new Set(tree.inputsOf(named('mutants-atomic')))
+  expect(MUTANTS.flatMap(({ edits }) => edits).filter(({ file }) => !inputs.has(file))).toEqual([])
+})
+
+test('all steps depend on the engine and the lock file, and few on the changelog', () => {
+  const dependents = (file: string) =>
+    STEPS.filter((step) => tree.inputsOf(step).includes(file)).map(({ name }) => name)
+  for (const file of ['src/errors.ts', 'package-lock.json']) expect(dependents(file)).toHaveLength(STEPS.length)
+  expect(dependents('CHANGELOG.md').sort()).toEqual([
+    'checks',
+    'installers',
+    'runtimes',
+    'suites-package',
+    'suites-rest',
+  ])
 })
 
 test('each mutant runs once', () => {
@@ -45,8 +92,8 @@ test.for([
   ['torture-steps', ['torture-kill', 'torture-members'], false],
   ['torture-pause', ['torture-kill', 'torture-members'], false],
   ['torture-power', ['torture-reachability'], false],
-  ['torture-kill', ['suites-seeds'], false],
-  ['mutants-1', ['suites-seeds', 'checks'], true],
+  ['torture-kill', ['suites-engine'], false],
+  ['mutants-atomic', ['suites-engine', 'checks'], true],
 ] as const)('on two cores, whether %s may start beside %j is %s', ([name, running, mayStart]) => {
   expect(nextStep([named(name)], running.map(named), TWO_CORES) !== undefined).toBe(mayStart)
 })

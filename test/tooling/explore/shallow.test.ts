@@ -34,3 +34,20 @@ test.for([
   expect(counterexample).toBeNull()
   expect(states).toBeGreaterThan(300)
 })
+
+test('the shares of a search and of its walks together reach the tables of the whole', async () => {
+  const setup = { members: 3, level: FEATURE_LEVEL, w: 'quorum', disks: 0 } as const
+  const tablesOf = async (isInShare: (index: number) => boolean): Promise<Set<string>> => {
+    const tables = new Set<string>()
+    const checkTable = ({ revision }: { revision: string }): void => void tables.add(revision)
+    const options = { first: [], stepsMax: 2, commandsMax: 2, rules: [1], checkTable, isInShare }
+    await search(setup, options)
+    await walkAtRandom(setup, { ...options, stepsMax: 8, walks: 4, seed: 1 })
+    return tables
+  }
+  const whole = await tablesOf(() => true)
+  const even = await tablesOf((index) => index % 2 === 0)
+  const odd = await tablesOf((index) => index % 2 === 1)
+  expect(Math.max(even.size, odd.size)).toBeLessThan(whole.size)
+  expect(even.union(odd)).toEqual(whole)
+})

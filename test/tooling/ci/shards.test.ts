@@ -1,0 +1,34 @@
+// The shards of the GitHub workflow together run every test file exactly once.
+
+import { globSync, readFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { createVitest } from 'vitest/node'
+import { parse } from 'yaml'
+import { PROJECT } from '../../../scripts/check/process.ts'
+
+const read = (path: string): string => readFileSync(join(PROJECT, path), 'utf8')
+const { jobs } = parse(read('.github/workflows/ci.yml')) as {
+  jobs: { test: { strategy: { matrix: { shard: number[] } }; steps: object[] } }
+}
+const { matrix } = jobs.test.strategy
+
+test('each job passes its shard and the number of shards to npm test', () => {
+  expect(Object.keys(matrix)).toEqual(['shard'])
+  expect(jobs.test.steps).toContainEqual({ run: '.ci/run --shard=${{ matrix.shard }}/${{ strategy.job-total }}' })
+  expect(read('.ci/run')).toContain(`\nnpm test --silent -- --project 'long*' "$@"\n`)
+})
+
+test('each test file is in exactly one shard', async () => {
+  const config = join(PROJECT, 'test/vitest.config.ts')
+  const vitest = await createVitest({ config, project: ['quick*', 'long*'], watch: false })
+  onTestFinished(() => vitest.close())
+  const all = await vitest.globTestSpecifications()
+  const files: string[] = []
+  for (const index of matrix.shard) {
+    vitest.config.shard = { index, count: matrix.shard.length }
+    const shard = await new vitest.config.sequence.sequencer(vitest).shard(all)
+    files.push(...shard.map(({ moduleId }) => relative(PROJECT, moduleId)))
+  }
+  expect(files.sort()).toEqual(globSync('test/**/*.test.ts', { cwd: PROJECT }).sort())
+})
