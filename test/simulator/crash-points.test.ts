@@ -11,7 +11,7 @@ import { runScript } from './run-script.ts'
 /** The crashes of each workload before a release. Other runs take a quarter. */
 const SAMPLES: Readonly<Record<string, number>> = {
   ...{ records: 200, busy: 120, hints: 200, large: 60, filling: 20 },
-  ...{ 'records-tiny-files': 120, 'hints-tiny-files': 150, values: 200 },
+  ...{ 'records-tiny-files': 120, 'hints-tiny-files': 150, values: 200, compaction: 200 },
   ...{ joining: 8, leaving: 8, staying: 8, replacing: 8, 'beside-a-replacement': 8 },
   ...{ delivering: 8, receiving: 8, 'bulk-receiving': 20, 'bulk-sending': 20 },
 }

@@ -27,6 +27,7 @@ export function withExpiryMarkers(
   versions: readonly Version[],
   mode: ConflictMode,
   beforeMs: number,
+  freedBytesMin: number = FREED_BYTES_MIN,
 ): readonly Version[] {
   const marked = versions.map((version) => {
     const { content, expiresAtMs } = version
@@ -35,7 +36,7 @@ export function withExpiryMarkers(
     const bytes = hasRemovals(version) ? withType(mode, (type) => type.removalsOf(content.bytes)) : undefined
     if (bytes === null) return version
     const marker = expiryMarkerOf(version, bytes && { meta: content.meta, bytes })
-    return contentBytesOf(version) - contentBytesOf(marker) >= FREED_BYTES_MIN ? marker : version
+    return contentBytesOf(version) - contentBytesOf(marker) >= freedBytesMin ? marker : version
   })
   return marked.every((version, at) => version === versions[at]) ? versions : marked
 }

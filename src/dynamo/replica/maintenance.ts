@@ -5,6 +5,7 @@ import { DotSet } from '../../core/causality/dot-set.ts'
 import { isEmptyRecord } from '../../core/causality/record.ts'
 import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.ts'
 import { unstrip } from '../../core/causality/record-pruning.ts'
+import type { Version } from '../../core/causality/version.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { MemtableEntry } from '../storage/memtable.ts'
@@ -68,6 +69,12 @@ export class Maintenance {
     const isDeferred = true
     this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [], isDeferred)
     return pruned
+  }
+
+  /** Stores the record with `versions`, which are its own with expiry markers in place of some. */
+  markExpired(partition: PartitionId, entry: MemtableEntry, versions: readonly Version[]): void {
+    const record = decodeRecord(entry.bytes)
+    this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, { ...record, versions }, [])
   }
 
   /** Removes a record of a deleted bucket. The partition clock keeps its dots. */

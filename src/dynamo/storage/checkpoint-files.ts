@@ -90,6 +90,12 @@ export class CheckpointFiles {
     return this.#segments.length + this.#wal.segments.size
   }
 
+  /** Whether a segment with a lower number is still on disk. */
+  hasSegmentBelow(segment: number): boolean {
+    const numbers = [...this.#segments.map(({ number }) => number), ...this.#wal.segments.keys()]
+    return numbers.some((number) => number < segment)
+  }
+
   takeNumber(): number {
     return this.#nextNumber++
   }

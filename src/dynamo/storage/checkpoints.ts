@@ -14,8 +14,9 @@ import { DEPTH, type DiskBudget } from './disk-budget.ts'
 import type { StoredFile } from './inventory.ts'
 import type { WriteAheadLog } from './wal.ts'
 import { isNoSpace, NoSpaceError } from './no-space.ts'
+import type { WalStart } from './segments.ts'
 import type { StorageState } from './storage-state.ts'
-import { type Coverage, FACTS, type Layer, NOTHING, type Unit, UNITS_END, unitOf } from './units.ts'
+import { type Coverage, FACTS, type Layer, layerAt, NOTHING, type Unit, UNITS_END, unitOf } from './units.ts'
 
 /**
  * The WAL's target size as a fraction of the checkpoints' size. Each WAL byte costs 1 / `WAL_SHARE` bytes of checkpoint
@@ -52,6 +53,9 @@ const SPARE_SEGMENTS_MAX = 64
 /** The bounds of the exponential backoff after a checkpoint fails with ENOSPC. */
 const STARVED_RETRY_MS = { min: 1000, max: 30_000 }
 
+/** During `rewriteAll` a WAL sync counts as at least this large, or a stream of small writes would set its pace. */
+const REWRITE_SYNC_BYTES_MIN = 16 << 10
+
 export interface CheckpointsOptions {
   readonly disk: Disk
   readonly clock: Clock
@@ -87,6 +91,8 @@ export class Checkpoints {
   /** `reclaim` asked for the changes up to this LSN to be checkpointed. */
   #reclaimLsn: number | null = null
   #mustRotate = false
+  /** Set by `rewriteAll`, until the segments before this position are gone. */
+  #rewriteFrom: WalStart | null = null
   /**
    * The size of the clocks and the catalog as of the last checkpoint. Cached, because computing it visits every
    * partition.
@@ -221,7 +227,8 @@ export class Checkpoints {
 
   /** Called after every WAL sync with the number of bytes synced. */
   synced(bytes: number): void {
-    if (this.#running) this.#pace.synced(bytes, this.walBytes / this.#walBytesMax - 1)
+    const earning = this.isRewriting ? Math.max(bytes, REWRITE_SYNC_BYTES_MIN) : bytes
+    if (this.#running) this.#pace.synced(earning, this.walBytes / this.#walBytesMax - 1)
     this.consider(bytes)
   }
 
@@ -235,7 +242,30 @@ export class Checkpoints {
       this.#staleLsn = wal.lastLsn
       this.#retryBytes = 0
     }
-    if (this.#isDue && this.#canFree) this.#begin()
+    const isRequested = this.isRewriting && !this.#starved
+    if (isRequested || (this.#isDue && this.#canFree)) this.#begin()
+  }
+
+  /** Replaces every segment and checkpoint from before `start`, one range at a time. */
+  rewriteAll(start: WalStart): void {
+    this.#rewriteFrom = start
+    this.consider()
+  }
+
+  get isRewriting(): boolean {
+    return this.#rewriteFrom !== null
+  }
+
+  /** The size of the live data that `rewriteAll` has yet to write. */
+  get bytesToRewrite(): number {
+    const { layers } = this.#files
+    const partitions = this.#options.state.memtable.partitions()
+    const left = partitions.filter((partition) => this.#awaitsRewrite(layerAt(layers, unitOf(partition))))
+    return left.reduce((sum, partition) => sum + this.#bytesOf(partition), 0)
+  }
+
+  #awaitsRewrite({ by }: Layer<Coverage>): boolean {
+    return this.#rewriteFrom !== null && by.batch < this.#rewriteFrom.batch
   }
 
   /** Checkpoints the changes so far, however small the WAL is, for as long as the files hold mostly dead data. */
@@ -277,7 +307,10 @@ export class Checkpoints {
   }
 
   #oldest(): Layer<Coverage> {
-    return this.#files.layers.reduce((oldest, layer) => (layer.by.lsn < oldest.by.lsn ? layer : oldest))
+    // Of two checkpoints with the same LSN, only one may need a segment that `rewriteAll` is to remove.
+    const awaiting = this.isRewriting ? this.#files.layers.filter((layer) => this.#awaitsRewrite(layer)) : []
+    const layers = awaiting.length > 0 ? awaiting : this.#files.layers
+    return layers.reduce((oldest, layer) => (layer.by.lsn < oldest.by.lsn ? layer : oldest))
   }
 
   /**
@@ -356,6 +389,7 @@ export class Checkpoints {
     if (shrunk) await this.#take(shrunk.from, shrunk.to)
     else await this.#take(this.#oldest().from)
     await this.#files.clear()
+    if (this.#rewriteFrom && !this.#files.hasSegmentBelow(this.#rewriteFrom.segment)) this.#rewriteFrom = null
     // Until the file system has reported the removals, the replaced files would count as well as the new one.
     await budget.ask()
   }

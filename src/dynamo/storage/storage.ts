@@ -27,6 +27,7 @@ import {
   type EntrySink,
   type Lsn,
 } from './entries.ts'
+import { FileCompaction } from './file-compaction.ts'
 import { newKeys } from './file-header.ts'
 import { HintStore } from './hint-store.ts'
 import { WriteAheadLog } from './wal.ts'
@@ -128,8 +129,9 @@ export class Storage {
   readonly #options: StorageOptions
   readonly #state: StorageState
   readonly #failureListeners: ((error: Error) => void)[] = []
-  /** These four are null for an in-memory storage. */
+  /** These five are null for an in-memory storage. */
   directory: Disk | null = null
+  compaction: FileCompaction | null = null
   values: ValueStore | null = null
   #wal: WriteAheadLog | null = null
   #checkpoints: Checkpoints | null = null
@@ -268,7 +270,14 @@ export class Storage {
       budget,
       onSpace: () => storage.#capacity.check(),
     })
-    storage.#openValues(disk, budget, storage.#wal, limits)
+    const values = storage.#openValues(disk, budget, storage.#wal, limits)
+    storage.compaction = new FileCompaction({
+      clock,
+      disk,
+      values,
+      wal: storage.#wal,
+      checkpoints: storage.#checkpoints,
+    })
     storage.#checkpoints.consider()
     storage.#capacity.begin()
     return storage
@@ -298,7 +307,7 @@ export class Storage {
     return new Storage(options, identity, state, report, memoryBudget(options, state), null)
   }
 
-  #openValues(directory: MeteredDisk, disk: DiskBudget, wal: WriteAheadLog, limits: ValueLimits): void {
+  #openValues(directory: MeteredDisk, disk: DiskBudget, wal: WriteAheadLog, limits: ValueLimits): ValueStore {
     this.directory = directory
     const { clock, random, logger, bytesMax } = this.#options
     const state = this.#state
@@ -324,6 +333,7 @@ export class Storage {
     this.values = values
     memory.canSpill = () => values.spiller.makesRoom
     state.hints.cap = () => (state.memtable.references.count > 0 ? bytesMax * HINT_SHARE.beside : Infinity)
+    return values
   }
 
   get durable(): boolean {

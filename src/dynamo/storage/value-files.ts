@@ -83,6 +83,12 @@ export class ValueFiles {
     return this.#references.byFile.get(number) ?? 0
   }
 
+  /** The files that hold anything but live values. A failed append may have left more than `bytes` says. */
+  withDeadBytes(): ValueFile[] {
+    const sizes = this.#disk.sizes()
+    return [...this.all.values()].filter((file) => sizes.get(valuesName(file.number)) !== this.liveBytesOf(file))
+  }
+
   /**
    * Pins the file before it returns. Resolves with null if the value cannot be read or fails its checksum, and rejects
    * with `closed`, or with `overloaded` if too many reads are waiting.

@@ -83,6 +83,13 @@ export class ValueMover {
     return moved
   }
 
+  /** Whether the version is still held at the place from which it was read. */
+  isCurrent({ name, dot, from }: Move): boolean {
+    const entry = this.#options.state.memtable.peek(name.partition, name.bucket, name.key)
+    const versions = entry ? decodeRecord(entry.bytes).versions : []
+    return versions.some((one) => sameDot(one.dot, dot) && isAt(one, from))
+  }
+
   toMemory(move: Move): boolean {
     return this.#swap(move, move.bytes)
   }

@@ -6,6 +6,7 @@
 
 import { Split } from '../../core/bytes.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
+import { reportIfBug } from '../../errors.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import { isNoSpace } from './no-space.ts'
 import type { StorageState } from './storage-state.ts'
@@ -40,6 +41,7 @@ export class ValueSpiller {
   #staging = Buffer.alloc(0)
   /** The arena reports each value only once, so moves that found no disk space are kept for the next attempt. */
   #moves: Move[] = []
+  #lastAppend: Promise<number> | null = null
   /** Whether the last append was full, so that more values are waiting. */
   #hasBacklog = false
   /** Whether the last search under memory pressure took every value that may move. */
@@ -89,7 +91,8 @@ export class ValueSpiller {
       do {
         if (this.#moves.length === 0) this.#collect()
         if (this.#moves.length === 0 || !this.#fits) return
-        this.spilledBytes += await this.#options.mover.toFile(this.#appender, this.#moves)
+        this.#lastAppend = this.#options.mover.toFile(this.#appender, this.#moves)
+        this.spilledBytes += await this.#lastAppend
         this.#moves = []
         if (this.lag === null) this.#release()
       } while (this.#hasBacklog && !signal.aborted)
@@ -99,6 +102,12 @@ export class ValueSpiller {
       this.#hasBacklog = false
       this.#release()
     }
+  }
+
+  /** Once this resolves, no value that was gone at the call is appended to a file any more. */
+  async dropOutdatedMoves(): Promise<void> {
+    this.#moves = this.#moves.filter((move) => this.#options.mover.isCurrent(move))
+    await this.#lastAppend?.catch(reportIfBug)
   }
 
   #release(): void {

@@ -17,7 +17,7 @@ import { isValueOf, ValueFiles } from './value-files.ts'
 import { type MoverOptions, ValueMover } from './value-mover.ts'
 import { ValueReader } from './value-reader.ts'
 import { type SpillerOptions, type ValueDestination, ValueSpiller } from './value-spiller.ts'
-import { type SweeperOptions, ValueSweeper } from './value-sweeper.ts'
+import { type Erasure, type SweeperOptions, ValueSweeper } from './value-sweeper.ts'
 
 export const DEFAULT_VALUE_LIMITS = {
   /** A smaller value stays in memory, since its reference would save little. */
@@ -98,6 +98,8 @@ export interface ValueSources {
 /** Moves stop this share of a reserve before the disk is full, so that a change of `values` does not stop writes. */
 const LEFT_TO_CLIENTS = 1 / 4
 const EVERY_MS = { work: 1000, listing: 10_000, scrub: 3_600_000 }
+/** An erasure gives up after this many runs of the sweeper that have brought it no further. */
+const IDLE_RUNS_MAX = 3
 
 export class ValueStore {
   readonly reader: ValueReader
@@ -229,6 +231,25 @@ export class ValueStore {
     this.#sweeper.retrySoon()
     this.#sweeper.scrubsAtFullSpeed ||= scrubs
     if (scrubs) this.#scrubs.requested++
+  }
+
+  /**
+   * Moves the live values out of all files that have dead bytes, and removes those. Resolves with the files that remain,
+   * for lack of space or because of damage. `pause` gets the bytes that are left to move, and throws to give up.
+   */
+  async eraseDead(pause: (bytesLeft: number) => Promise<void>): Promise<{ name: string; isDamaged: boolean }[]> {
+    await this.spiller.dropOutdatedMoves()
+    const erasure: Erasure = { files: null, idleRuns: 0 }
+    this.#sweeper.erasure = erasure
+    this.#sweeper.retrySoon()
+    this.#wakers.get('sweep')?.()
+    try {
+      while (erasure.files?.length !== 0 && erasure.idleRuns < IDLE_RUNS_MAX) await pause(this.#sweeper.bytesToErase)
+    } finally {
+      this.#sweeper.erasure = null
+    }
+    const remaining = erasure.files ?? []
+    return remaining.map(({ number }) => ({ name: valuesName(number), isDamaged: this.reader.isDamaged(number) }))
   }
 
   /** Repairs damaged local values from arriving versions with the same dots. A hint may carry the last intact copy. */

@@ -1,7 +1,7 @@
 // The background work on value files. They are append-only, so an overwritten or deleted value stays in its file as
 // dead bytes. The sweeper never edits a file: it moves the live values out, and a file without any is removed.
 //
-// - Compaction empties the files that have the largest share of dead bytes.
+// - Compaction empties the files that have the largest share of dead bytes, or on request all that have any.
 // - Repair empties damaged files, and fetches the values that it cannot read from another replica.
 // - Reloading moves values back into memory when their bucket has `values=memory`.
 // - The scrub reads every value slowly to find damage, which anti-entropy cannot see because it compares only dots.
@@ -65,6 +65,14 @@ interface Read extends Located {
   readonly bytes: Uint8Array | null
 }
 
+/** A request to remove every file that has dead bytes. */
+export interface Erasure {
+  /** The files that remain. They are chosen between two passes, when no value is on its way to a new file. */
+  files: readonly ValueFile[] | null
+  /** How many runs in a row have ended with live values in all of those files, and without moving any. */
+  idleRuns: number
+}
+
 export class ValueSweeper {
   compactedBytes = 0
   scrubbedBytes = 0
@@ -73,6 +81,7 @@ export class ValueSweeper {
   unreadable = 0
   /** Whether the scrub runs at full speed until its pass ends. */
   scrubsAtFullSpeed = false
+  erasure: Erasure | null = null
   readonly #options: SweeperOptions
   readonly #appender: Appender = { file: null }
   /** The size of the last value that was too large to reload. */
@@ -95,14 +104,31 @@ export class ValueSweeper {
   /** Compacts and repairs until nothing more is due. Rejects with the disk's error, unless that is ENOSPC. */
   async run(signal: AbortSignal): Promise<void> {
     const { files, wal, disk } = this.#options
+    const bytesBefore = this.bytesToErase
     try {
       do {
         await files.removeDead(wal)
         if (files.all.size > 0) await disk.ask()
+        if (this.erasure) this.#follow(this.erasure)
       } while (!signal.aborted && (await this.#pass(signal)))
     } catch (error) {
       if (!isNoSpace(error)) throw error
     }
+    const { erasure } = this
+    if (!erasure?.files) return
+    const isIdle = this.bytesToErase === bytesBefore && erasure.files.every((file) => files.liveBytesOf(file) > 0)
+    erasure.idleRuns = isIdle ? erasure.idleRuns + 1 : 0
+  }
+
+  #follow(erasure: Erasure): void {
+    const { files } = this.#options
+    erasure.files = (erasure.files ?? files.withDeadBytes()).filter(({ number }) => files.all.has(number))
+    for (const file of erasure.files) file.isSealed = true
+  }
+
+  /** The live bytes that must move before the erasure's files can be removed. */
+  get bytesToErase(): number {
+    return this.erasure?.files?.reduce((sum, file) => sum + this.#options.files.liveBytesOf(file), 0) ?? 0
   }
 
   /** Which resource is too short to reload a value. It goes to the WAL and a checkpoint before its file is removed. */
@@ -226,6 +252,10 @@ export class ValueSweeper {
       // A file with a lost value is never emptied, so it must not keep the other damaged files from being repaired.
       else chooseIfFits(file, freeBytes / 2)
     }
+
+    const toErase = this.erasure?.files?.filter((file) => liveIn(file) > 0 && !damaged.includes(file.number)) ?? []
+    for (const file of toErase) chooseIfFits(file, Math.min(spareBytes / 2, references.bytes * PASS.liveShare))
+    if (toErase.some(({ number }) => chosen.has(number))) return chosen
 
     const deadBytesMax = Math.max(
       Math.min(references.bytes * DEAD_LIMIT.share, spareBytes),

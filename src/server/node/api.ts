@@ -30,6 +30,7 @@ import type {
   RingStatus,
   TransfersStatus,
 } from '../../support/schemas/status.ts'
+import type { CompactionStatus } from '../../support/schemas/compaction.ts'
 import type { NoSnapshot, TakeOutcome } from '../../extensions/snapshots/taking.ts'
 import type { ChangesOptions, ChangesOutcome } from '../../extensions/watch/feed.ts'
 import type { WatchListener } from '../../extensions/watch/watches.ts'
@@ -257,6 +258,8 @@ export interface NodeApi {
   askAboutScript(request: ScriptRequest): Promise<Uint8Array | null>
   /** Runs an anti-entropy round with every reachable peer now, and resolves with the status afterwards. */
   repairNow(): Promise<RepairOutcome>
+  /** Advances the compaction with this id, or a new one, for about a second. Call it again until it is done. */
+  compact(id?: string): Promise<CompactionStatus>
   /** Whether the key's partition has had a loss that is not accepted yet, so that its absence proves nothing. */
   mayHaveLost(bucket: string, key: string): boolean
   /** Accepts all losses that this node knows of. Members that are away learn of that when they return. */

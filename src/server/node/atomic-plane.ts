@@ -26,6 +26,7 @@ import type { StorageLayer } from './storage-layer.ts'
 export interface AtomicPlane {
   readonly coordinator: AtomicCoordinator
   readonly ballots: Ballots
+  readonly proposer: Proposer
   readonly router: Router
   readonly locks: Locks
   readonly sweeper: Sweeper
@@ -150,6 +151,7 @@ export function buildAtomicPlane(
   return {
     coordinator,
     ballots,
+    proposer,
     router,
     locks,
     sweeper,

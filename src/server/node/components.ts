@@ -2,6 +2,7 @@
 // Invariant: composing sends and serves nothing; the lifecycle starts and stops what is built here.
 
 import type { VitalsReply } from '../../support/protocol/vitals-messages.ts'
+import { MemberCompaction } from './compaction/member-compaction.ts'
 import { buildControlPlane, type ControlPlane } from './control-plane.ts'
 import { buildDataPlane, type DataPlane } from './data-plane.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
@@ -12,6 +13,7 @@ import { openStorageLayer, type StorageLayer } from './storage-layer.ts'
 
 /** Everything that exists once the storage is open. */
 export interface Components extends StorageLayer, ControlPlane, DataPlane, RepairLayer {
+  readonly compaction: MemberCompaction
   readonly vitals: (withRefused?: boolean) => VitalsReply
 }
 
@@ -36,6 +38,8 @@ export async function openComponents(options: NodeOptions, lifecycle: LifecycleS
     repair.removalNotices.receive(from.name, removals)
     return { type: 'removals' }
   })
+  const compaction = new MemberCompaction({ ...layers, options, lifecycle })
+  control.requests.register('compaction', (_from, request) => compaction.answer(request))
   control.requests.assertComplete()
-  return { ...layers, vitals }
+  return { ...layers, compaction, vitals }
 }

@@ -42,6 +42,7 @@ export interface DataPlane extends WatchLayer {
   readonly coordinator: Coordinator
   /** The part of `coordinator` that serves `siblings` and `lww` buckets, below the coalescing of reads. */
   readonly keyCoordinator: KeyCoordinator
+  readonly dataTypes: DataTypeCoordinator
   readonly hotKeys: HotKeys
   readonly atomic: AtomicPlane
   readonly snapshots: SnapshotPlane
@@ -130,9 +131,9 @@ export function buildDataPlane(
     onFullyReplicated: (elapsedMs) => lifecycle.replicationLatency.observe(elapsedMs / 1000),
     inProgress: (dot) => {
       const end = lifecycle.background.begin()
-      writes.begin(dot)
+      const cohort = writes.begin(dot)
       return () => {
-        writes.end(dot)
+        writes.end(dot, cohort)
         end()
       }
     },
@@ -220,6 +221,7 @@ export function buildDataPlane(
     replicas,
     coordinator,
     keyCoordinator: keys,
+    dataTypes,
     hotKeys,
     actorNames,
     leases,

@@ -14,6 +14,7 @@ import { afterMicrotasks } from '../../dynamo/link/outbox.ts'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { UpgradeRequired } from '../../dynamo/coordinator/operations.ts'
 import { sleep } from '../../support/ports/clock.ts'
+import type { CompactionStatus } from '../../support/schemas/compaction.ts'
 import type { AcceptedLosses, RepairOutcome } from '../../support/schemas/status.ts'
 import type {
   AllBuckets,
@@ -39,6 +40,7 @@ import type {
 } from './api.ts'
 import { listAllBuckets } from './status/bucket-listing.ts'
 import { guardedChange } from './membership/change-guard.ts'
+import { advanceCompaction } from './compaction/cluster-compaction.ts'
 import { DevReplica } from './dev-replica.ts'
 import { FirstWrites } from './first-writes.ts'
 import { NodeLifecycle } from './lifecycle.ts'
@@ -275,6 +277,10 @@ export class QuorateNode implements NodeApi {
     const { repairScheduler } = this.lifecycle.requireComponents()
     const failed = await repairScheduler.repairNow(this.lifecycle.background.signal)
     return { ...repairScheduler.status(), failed }
+  }
+
+  compact(id?: string): Promise<CompactionStatus> {
+    return advanceCompaction(this.lifecycle.requireComponents(), this.#options, id)
   }
 
   mayHaveLost(bucket: string, key: string): boolean {

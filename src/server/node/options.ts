@@ -65,6 +65,8 @@ export interface NodeOptions {
   readonly transport: Transport
   /** Null keeps data in memory only, so that every start has a new storage identity. */
   readonly disk: Disk | null
+  /** Finds the directories in this node's data directory whose processes have left the cluster. */
+  readonly abandonedDirectories?: () => readonly string[]
   readonly random: Random
   readonly logger: Logger
   /** If omitted, no spans are created, and a client's trace context is passed on to peers. */

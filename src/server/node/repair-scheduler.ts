@@ -256,6 +256,17 @@ export class RepairScheduler {
     return failed
   }
 
+  /** Starts to deliver the hints now, even if hinted handoff is paused. */
+  deliverSoon(): void {
+    this.#deps.background.own(this.#deliverAll())
+  }
+
+  /** Runs a round that begins after this call, and resolves with its failures. */
+  async freshRound(): Promise<readonly string[]> {
+    await this.#round
+    return this.#roundWithAll()
+  }
+
   /** Only a bucket with `memory` durability needs the resync to run before the next regular round. */
   get #isResyncDue(): boolean {
     const { resync, links, buckets } = this.#deps

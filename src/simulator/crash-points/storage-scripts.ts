@@ -15,7 +15,7 @@ import { type KeyState, writeKeyState } from '../../core/causality/key-state.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { ScriptStage, StorageScript } from './storage-script.ts'
-import { VALUE_SCRIPT } from './value-script.ts'
+import { COMPACTION_SCRIPT, VALUE_SCRIPT } from './value-script.ts'
 
 const PARTITIONS = [3, 17, 511, 1023] as const
 const ACTORS = ['a1b2c3d4e5f60718', '0011223344556677'] as const
@@ -29,6 +29,7 @@ export const STORAGE_SCRIPTS: readonly StorageScript[] = [
   { name: 'records-tiny-files', limits: { segmentBytesMax: 5 << 10, checkpointBytesMin: 8 << 10 }, run: records },
   { name: 'hints-tiny-files', limits: { segmentBytesMax: 2 << 10, checkpointBytesMin: 3000 }, run: hints },
   VALUE_SCRIPT,
+  COMPACTION_SCRIPT,
 ]
 
 async function records(stage: ScriptStage): Promise<void> {

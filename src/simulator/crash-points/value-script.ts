@@ -7,6 +7,7 @@ import { isReferenced } from '../../core/causality/value-ref.ts'
 import { FORMAT_VERSION, FORMAT_WITHOUT_REFS, MANIFEST, numberOf } from '../../dynamo/storage/file-header.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
 import type { ValueDestination } from '../../dynamo/storage/value-spiller.ts'
+import { invariant } from '../../errors.ts'
 import type { DiskImage } from '../simulated-disk.ts'
 import { VALUE_BUCKET } from './content.ts'
 import type { ScriptStage, StorageScript } from './storage-script.ts'
@@ -21,10 +22,17 @@ const FORMAT_OFFSET = 8
 export const VALUE_SCRIPT: StorageScript = {
   name: 'values',
   limits: { segmentBytesMax: 8 << 10, checkpointBytesMin: 16 << 10, valueFileBytesMin: 3 << 10, openValueFilesMax: 2 },
-  run: values,
+  run: (stage) => values(stage, false),
 }
 
-async function values(stage: ScriptStage): Promise<void> {
+/** The same, with a compaction on request in each of the first two runs. */
+export const COMPACTION_SCRIPT: StorageScript = {
+  ...VALUE_SCRIPT,
+  name: 'compaction',
+  run: (stage) => values(stage, true),
+}
+
+async function values(stage: ScriptStage, compacts: boolean): Promise<void> {
   const random = stage.random.fork('script')
   let place: ValueDestination = 'stay'
   let counter = 0
@@ -56,11 +64,18 @@ async function values(stage: ScriptStage): Promise<void> {
     await stage.change(one)
   }
   /** Writes while the next background work is in progress. */
-  const race = async (count: number): Promise<void> => {
-    await stage.pause(50)
+  const race = async (count: number, afterMs = 50): Promise<void> => {
+    await stage.pause(afterMs)
     const before = stage.operations.length
     for (let ms = 0; ms < BACKGROUND_MS && stage.operations.length === before; ms += 0.5) await stage.pause(0.5)
     await stream(count)
+  }
+  const compact = async (): Promise<void> => {
+    const running = stage.storage.compaction?.run(new AbortController().signal)
+    await stream(10)
+    // These writes meet the checkpoints, which begin once the value files are done.
+    await race(10, 1)
+    invariant((await running)?.problems.length === 0, 'a compaction of an intact directory succeeds')
   }
 
   await stage.open()
@@ -69,12 +84,14 @@ async function values(stage: ScriptStage): Promise<void> {
   place = 'disk'
   await stream(40)
   for (let i = 0; i < 2; i++) await race(8)
+  if (compacts) await compact()
   await stage.close()
 
   await stage.open()
   begin()
   await stream(30)
   await race(8)
+  if (compacts) await compact()
   void stage.change(one)
   stage.crash('killed')
 

@@ -7,6 +7,7 @@ import { ATTEMPT, FLOOR } from './atomic-messages.ts'
 import type { AtomicBatchReply, AtomicBatchRequest } from './batch-messages.ts'
 import { LEASE, USES } from './cache-messages.ts'
 import { INTENT, LEVEL, MEMBERS, PLACEMENTS, PROBE, SETTINGS } from './cluster-messages.ts'
+import { COMPACTION } from './compaction-messages.ts'
 import { REPAIR_SWITCHES } from './dev-messages.ts'
 import { arrayOf, exactly, type Fields, integer, listAt, reject } from './fields.ts'
 import { VERDICTS } from './history-messages.ts'
@@ -134,6 +135,7 @@ export const MESSAGES = {
   'counter-survey': { code: 99, level: 5, ...SURVEY },
   losses: { code: 110, level: 6, ...LOSSES },
   'actor-names': { code: 111, level: 6, ...ACTOR_NAMES },
+  compaction: { code: 112, level: 6, ...COMPACTION },
 } satisfies Record<string, Row>
 
 type Table = typeof MESSAGES

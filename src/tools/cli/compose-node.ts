@@ -27,6 +27,7 @@ import { allowGarbage, collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './node-addresses.ts'
 import { loadSecurity, type NodeSecurity } from './node-security.ts'
 import type { SharedPorts } from './processes/member-process.ts'
+import { abandonedDirectories } from './processes/plan.ts'
 import { openLog } from './readable-log.ts'
 import { connectionBudgets, databasesOf, listenForRedis, type RedisPorts, reservedModeOf } from './redis-port.ts'
 import {
@@ -126,6 +127,7 @@ export async function composeNode(
         isRequired: settings.peerEncryption === 'required',
       }),
       disk,
+      abandonedDirectories: () => abandonedDirectories(settings),
       random,
       logger,
       ...(tracer !== null && { tracer }),

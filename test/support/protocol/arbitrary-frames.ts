@@ -15,6 +15,7 @@ const bucket = label.filter((text) => text !== '')
 const runPosition = { number: fc.nat(), run: bucket, lsn: amount }
 const key = fc.oneof(bucket, fc.constant('ключ'.repeat(100)))
 const hash = fc.bigInt(0n, 2n ** 64n - 1n).map((value) => value.toString(16).padStart(16, '0'))
+const skipped = fc.array(fc.record({ member: bucket, why: label }))
 const actorNames = fc.array(fc.record({ actor: hash, member: bucket, number: uint }))
 const orNull = <T>(arbitrary: Arbitrary<T>): Arbitrary<T | null> => fc.option(arbitrary, { nil: null })
 
@@ -381,6 +382,7 @@ const request: Arbitrary<Request> = fc.oneof(
       }),
     ),
   }),
+  fc.record({ type: fc.constant('compaction' as const), id: hash, step: fc.nat(), skipped }),
   fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),
   { arbitrary: atomicRequest, weight: 3 },
   fc.record({
@@ -559,6 +561,18 @@ const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ type: fc.constant('sentinel' as const) }),
   fc.record({ type: fc.constant('losses' as const) }),
+  fc.record({
+    type: fc.constant('compaction' as const),
+    begun: fc.nat(),
+    finished: fc.nat(),
+    obstacle: fc.option(label),
+    skipped,
+    problems: fc.array(label),
+    warnings: fc.array(label),
+    bytesBefore: fc.nat(),
+    bytesAfter: fc.nat(),
+    bytesLeft: fc.nat(),
+  }),
   fc.record({ type: fc.constant('actor-names' as const), names: actorNames }),
   fc.record({ type: fc.constant('counter-survey' as const), state: orNull(binary) }),
   fc.record({

@@ -1,9 +1,10 @@
 // The routes that report on the cluster (members, ring, key placement, hints, transfers, anti-entropy, statistics, hot
-// keys), and those that start a repair round and accept a loss.
+// keys), and those that start a repair round, compact the files and accept a loss.
 
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import type { NodeApi } from '../../node/api.ts'
+import { CompactionJson } from '../../../support/schemas/compaction.ts'
 import { optional, type Shape } from '../../../support/schemas/parts.ts'
 import {
   AcceptedLossesJson,
@@ -40,6 +41,12 @@ const HotKeysQuery = Type.Object({
       maximum: HOT_KEYS_MAX,
       description: `The most keys to list; ${HOT_KEYS_DEFAULT} by default.`,
     }),
+  ),
+})
+
+const CompactionQuery = Type.Object({
+  id: optional(
+    Type.String({ pattern: '^[0-9a-f]{16}$', description: 'The `id` of an earlier response, to go on with that run.' }),
   ),
 })
 
@@ -114,6 +121,18 @@ export function clusterRoutes(
     answer: jsonDoc(repair, RepairDoneJson),
     problems: ['unsupported-media-type', 'unsupported-encoding', 'bad-body'],
     handler: () => node.repairNow(),
+  })
+  route<{ Querystring: Shape<typeof CompactionQuery> }>('POST', '/v1/repair/compact', {
+    ifNarrowed: 'it rewrites all files of all members',
+    permission: 'admin',
+    operationId: 'compact',
+    summary: 'Erases deleted, overwritten and expired values from the files of all members',
+    description:
+      'Each request advances the run for about a second. Repeat it with the `id` of the response, through any member, until `done` is true. Then check `erased`.',
+    querystring: CompactionQuery,
+    answer: jsonDoc('How far the run has got, and where old values may remain.', CompactionJson),
+    problems: ['unsupported-media-type', 'unsupported-encoding'],
+    handler: ({ query }) => node.compact(query.id),
   })
   route('POST', '/v1/repair/accept-loss', {
     ifNarrowed: 'it accepts all losses; GET /v1/cluster lists them',

@@ -1,12 +1,14 @@
 // `quorate repair`: makes a node run anti-entropy with every reachable member now; `--status` only reports. Fails if
 // that round failed or no other member was reachable, but not because of earlier rounds. With `--wait` it also fails if
 // the scrub of the values on disk leaves damage. `--accept-loss` runs no round, so it works while members are down.
+// `--compact` is in `compaction.ts`.
 
 import { type Command, Option } from 'commander'
 import { CommandError } from '../../command/exit-status.ts'
 import { flagAt, jsonObject, numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../../command/json-object.ts'
 import { counted, escapeText } from '../../command/text.ts'
 import { printStatus, warn, type CommandIo } from '../command-io.ts'
+import { compact } from '../compaction.ts'
 import { formatAge, formatSize, printFacts, printTable } from '../display.ts'
 import { isConnected } from '../members.ts'
 import { askedIn, nameOf, readCluster } from '../named-members.ts'
@@ -18,6 +20,7 @@ interface RepairFlags {
   readonly status?: boolean
   readonly wait?: boolean
   readonly acceptLoss?: boolean
+  readonly compact?: boolean
 }
 
 export function register(command: Command, io: CommandIo): void {
@@ -30,11 +33,18 @@ export function register(command: Command, io: CommandIo): void {
         'wait',
       ]),
     )
-    .action(({ status, wait, acceptLoss }: RepairFlags) =>
+    .addOption(
+      new Option(
+        '--compact',
+        "erase deleted and overwritten values from all members' files, and wait for that",
+      ).conflicts(['status', 'wait', 'acceptLoss']),
+    )
+    .action(({ status, wait, acceptLoss, compact: compacts }: RepairFlags) =>
       withNode(nodeFlags(command), io, async (node) => {
         if (status) return present(node, io, await node.askJson('GET', '/v1/repair', 'rounds'), showRepair)
         if (acceptLoss)
           return present(node, io, await node.askJson('POST', '/v1/repair/accept-loss', 'accepted'), showAccepted)
+        if (compacts) return compact(node, io)
         const before = wait ? await readValueStats(node) : null
         const round = await runRound(node)
         const { repair } = round

@@ -3,7 +3,7 @@
 
 import { existsSync, globSync, readdirSync, statSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { formatAddress, parseAddress } from '../../../support/config/address.ts'
 import { NAME_LENGTH_MAX, PROCESSES_MAX, type Settings } from '../../../support/config/settings.ts'
 import { formatBytes } from '../../../support/config/units.ts'
@@ -74,6 +74,18 @@ export function storedBytes(directory: string): number {
 /** A member that has lost its manifest still has data. */
 export function hasData(directory: string | null): boolean {
   return directory !== null && globSync(['manifest', '{log,checkpoint,values}-[0-9]*'], { cwd: directory }).length > 0
+}
+
+/** The directories that still hold the files of processes that have left. The settings are those of one member. */
+export function abandonedDirectories({ name, data }: Settings): string[] {
+  if (data === null) return []
+  const isFirst = name === nodeNameOf(name)
+  const root = isFirst ? data : dirname(data)
+  // The first member reports for the whole node, for as long as it is a member.
+  if (!isFirst && !existsSync(join(root, FIRST_HAS_LEFT))) return []
+  const renamed = globSync('p[0-9]*.left*', { cwd: root }).map((directory) => join(root, directory))
+  const holdsValues = (cwd: string): boolean => hasData(cwd) || globSync('{quarantine,set-aside}-*', { cwd }).length > 0
+  return (isFirst ? renamed : [root, ...renamed]).filter(holdsValues).sort()
 }
 
 function directoryOf(data: string, number: number): string {

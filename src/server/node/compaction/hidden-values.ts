@@ -1,0 +1,174 @@
+// Removes the values that an up-to-date record holds although no read shows them: expired values, what a transaction's
+// lock or decision hides, and the removed elements in a sibling of a set or map. Background work or the key's next write
+// would remove them too, but at no certain time.
+//
+// Clients keep creating locks and siblings. So only those count that the first pass has found.
+
+import { locksIn } from '../../../core/atomic/lock.ts'
+import type { Command } from '../../../core/atomic/proposal.ts'
+import { decodeRegister } from '../../../core/atomic/register.ts'
+import { formatDot } from '../../../core/causality/dot.ts'
+import type { ConflictMode } from '../../../core/causality/merge-policy.ts'
+import { decodeRecord } from '../../../core/causality/record-encoding.ts'
+import { expiryOf } from '../../../core/causality/steady-record.ts'
+import { withExpiryMarkers } from '../../../core/data-types/expiry.ts'
+import { siblingsWithRemovedElements } from '../../../core/data-types/removed-elements.ts'
+import { NOT_FINALIZED } from '../../../core/membership/cluster-view.ts'
+import { EVERY_HASH } from '../../../core/ring/key-hash.ts'
+import type { KeyName, PartitionId } from '../../../core/ring/partition.ts'
+import { TimeSlicer, WORK } from '../../../dynamo/repair/throttle.ts'
+import { type MemtableEntry, type RecordTest, SIFTED } from '../../../dynamo/storage/memtable.ts'
+import { QuorateError, reportIfBug } from '../../../errors.ts'
+import { heldIn } from '../../../extensions/atomic/acceptor.ts'
+import { sleep } from '../../../support/ports/clock.ts'
+import type { ControlPlane } from '../control-plane.ts'
+import type { DataPlane } from '../data-plane.ts'
+import type { LifecycleState } from '../lifecycle-state.ts'
+import type { NodeOptions } from '../options.ts'
+import type { StorageLayer } from '../storage-layer.ts'
+
+export interface HiddenValuesDeps extends StorageLayer, ControlPlane, DataPlane {
+  readonly options: NodeOptions
+  readonly lifecycle: LifecycleState
+}
+
+type Kind = 'expired values' | 'unfinished transactions' | 'removed elements' | 'keys whose settings are not agreed yet'
+
+/** The prefix of the keys in which the client stores the results of its idempotent transactions. */
+export const TRANSACTION_RECORDS = '~quorate/transactions/'
+
+/** A round without steps stores the register without its expired value. */
+const REWRITE: Command = { steps: [], token: null, ageMs: 0 }
+const CONCURRENT_WRITES_MAX = 64
+
+export class HiddenValues {
+  /** The buckets in which the last pass has found something, by its kind. */
+  readonly remaining: Map<Kind, Set<string>> = new Map()
+  readonly withTransactionRecords: Set<string> = new Set()
+  readonly #deps: HiddenValuesDeps
+  readonly #expiredBeforeMs: number
+  /** The attempts of the locks, and the dots of the siblings, that the first pass has found. */
+  readonly #known = new Set<string>()
+  /** The partitions that need another pass. Null until the first has ended. */
+  #partitions: readonly PartitionId[] | null = null
+  #found = 0
+  /** The writes that the scan has found a need for. They start when it pauses, because they may change its records. */
+  readonly #writes: (() => Promise<unknown>)[] = []
+
+  constructor(deps: HiddenValuesDeps, expiredBeforeMs: number) {
+    this.#deps = deps
+    this.#expiredBeforeMs = expiredBeforeMs
+  }
+
+  /** Resolves with the number of hidden values that may remain. Only the next pass shows whether a write has worked. */
+  async pass(): Promise<number> {
+    const { storage, options, lifecycle } = this.#deps
+    if (this.remaining.has('expired values')) {
+      const waitMs = Math.min(this.#expiredBeforeMs - this.#finalBeforeMs, 2 * options.timings.clockBoundMs)
+      await sleep(options.clock, Math.max(0, waitMs) + 1, lifecycle.background.signal)
+    }
+    const turns = new TimeSlicer(options.clock)
+    const unfinished: PartitionId[] = []
+    this.remaining.clear()
+    this.#found = 0
+    for (const partition of this.#partitions ?? [...storage.memtable.partitions()]) {
+      const foundBefore = this.#found
+      for (const entry of storage.memtable.scanMatching(partition, EVERY_HASH, this.#isWorthDecoding)) {
+        if (entry !== null) this.#visit(partition, entry)
+        const isOver = turns.isOver(entry === null ? SIFTED * WORK.passedOver : WORK.merged)
+        if (isOver || this.#writes.length >= CONCURRENT_WRITES_MAX) await this.#pause(turns)
+      }
+      if (this.#found > foundBefore) unfinished.push(partition)
+      if (turns.isOver(WORK.partition)) await this.#pause(turns)
+    }
+    await this.#pause(turns)
+    this.#partitions = unfinished
+    return this.#found
+  }
+
+  /** A record with siblings or a lock also reads as expired here. */
+  readonly #isWorthDecoding: RecordTest = (buffer, at, _bytes, _bucket, keyAt) =>
+    expiryOf(buffer, at) < this.#expiredBeforeMs || buffer[keyAt] === TRANSACTION_RECORDS.charCodeAt(0)
+
+  async #pause(turns: TimeSlicer): Promise<void> {
+    const { storage, lifecycle } = this.#deps
+    const { signal } = lifecycle.background
+    await Promise.all(this.#writes.splice(0).map((write) => write().catch(reportIfBug)))
+    if (storage.space.isBacklogged) await storage.synced(storage.lastLsn)
+    await turns.next(signal)
+    if (signal.aborted) throw new QuorateError('closed', 'the node is stopping')
+  }
+
+  #visit(partition: PartitionId, entry: MemtableEntry): void {
+    const name = { partition, bucket: entry.bucket, key: entry.key }
+    const { settings, version, isDeleted } = this.#deps.clusterView().settingsOf(name.bucket)
+    const mode = settings.conflict
+    if (isDeleted) return
+    if (version === NOT_FINALIZED) return this.#note('keys whose settings are not agreed yet', name)
+    if (mode === 'atomic') return this.#visitRegister(name, entry)
+    if (mode === 'set' || mode === 'map') this.#visitSiblings(name, entry)
+    // A lease read may still return a value within its stale window.
+    this.#dropExpired(name, entry, mode, this.#expiredBeforeMs - settings.staleWhileRevalidateSeconds * 1000)
+  }
+
+  #visitRegister(name: KeyName, entry: MemtableEntry): void {
+    const { atomic, options } = this.#deps
+    const bytes = heldIn(entry).register
+    if (bytes === null) return
+    const register = decodeRegister(bytes)
+    for (const lock of locksIn(register).filter(({ attempt }) => this.#counts(attempt))) {
+      this.#note('unfinished transactions', name)
+      this.#writes.push(() => atomic.locks.resolveIfAbandoned(name, lock))
+    }
+    if (register.value === null) return
+    if ((register.value.expiresAtMs ?? Infinity) < this.#expiredBeforeMs) {
+      this.#note('expired values', name)
+      if (this.#isExpiryFinal)
+        this.#writes.push(() => atomic.proposer.propose(name, REWRITE, options.timings.repairBudgetMs, null))
+    } else if (name.key.startsWith(TRANSACTION_RECORDS)) this.withTransactionRecords.add(name.bucket)
+  }
+
+  #visitSiblings(name: KeyName, entry: MemtableEntry): void {
+    const { dataTypes, options } = this.#deps
+    const outdated = siblingsWithRemovedElements(decodeRecord(entry.bytes).versions)
+    const counted = outdated.filter(({ version }) => this.#counts(`${name.partition} ${formatDot(version.dot)}`))
+    if (counted.length === 0) return
+    this.#note('removed elements', name, counted.length)
+    this.#writes.push(() => dataTypes.dropRemovedElements(name, options.timings.repairBudgetMs))
+  }
+
+  /** Unlike tombstone GC, this also replaces a value that is smaller than its marker. */
+  #dropExpired(name: KeyName, entry: MemtableEntry, mode: ConflictMode, beforeMs: number): void {
+    const { replica, storage } = this.#deps
+    const { versions } = decodeRecord(entry.bytes)
+    const marked = withExpiryMarkers(versions, mode, beforeMs, -Infinity)
+    if (marked === versions) return
+    const mayChange = !replica.isBootstrapping(name.partition) && !storage.space.isReserveSpent
+    if (!mayChange || !this.#isExpiryFinal) return this.#note('expired values', name)
+    const cache = replica.evictor.of(name.bucket)
+    if (cache) cache.drop(name.partition, entry, 'expired')
+    else replica.maintenance.markExpired(name.partition, entry, marked)
+  }
+
+  /** Dropping an expired value cannot be undone, so it needs the same proof as in tombstone GC. */
+  get #isExpiryFinal(): boolean {
+    const { lifecycle, featureLevels } = this.#deps
+    const mayMark = featureLevels.allSupport('expiryMarkers') && lifecycle.clockWatch.hasMajority
+    return mayMark && this.#expiredBeforeMs <= this.#finalBeforeMs
+  }
+
+  /** A time that every clock within the bound has passed. */
+  get #finalBeforeMs(): number {
+    return this.#deps.lifecycle.steadyTime.now() - 2 * this.#deps.options.timings.clockBoundMs
+  }
+
+  #counts(id: string): boolean {
+    if (this.#partitions === null) this.#known.add(id)
+    return this.#known.has(id)
+  }
+
+  #note(kind: Kind, { bucket }: KeyName, count = 1): void {
+    this.#found += count
+    this.remaining.set(kind, (this.remaining.get(kind) ?? new Set<string>()).add(bucket))
+  }
+}
