@@ -10,19 +10,12 @@ import type { KeyPlan } from './plan.ts'
 import type { Expectation, ReadAnswer, ReplicaRead } from './replica-answers.ts'
 
 export abstract class FastReadRequest extends AdoptableRequests<ReadAnswer> {
-  readonly name: KeyName
-  /** What the replicas that have answered hold. */
-  keyState: KeyState | null = null
-  /** See `Expectation`. */
-  digest: string | null = null
-  expect: Expectation | null = null
-  readonly #plan: KeyPlan
-
-  constructor(plan: KeyPlan, name: KeyName, primaries: readonly string[]) {
-    super(primaries)
-    this.name = name
-    this.#plan = plan
-  }
+  // The subclass holds the fields, because one more constructor in the chain would slow down every read.
+  abstract readonly name: KeyName
+  abstract keyState: KeyState | null
+  abstract digest: string | null
+  abstract expect: Expectation | null
+  protected abstract get plan(): KeyPlan
 
   /** A peer that holds `keyState` too will answer `same`, and send no value. Call it before any peer is asked. */
   protected expectState(keyState: KeyState | null): void {
@@ -35,10 +28,10 @@ export abstract class FastReadRequest extends AdoptableRequests<ReadAnswer> {
   }
 
   get deadlineAt(): number {
-    return this.#plan.deadlineAt
+    return this.plan.deadlineAt
   }
 
   get trace(): string | null {
-    return this.#plan.options.trace ?? null
+    return this.plan.options.trace ?? null
   }
 }

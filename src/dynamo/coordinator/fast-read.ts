@@ -25,7 +25,7 @@ import { asksAll, slowLast } from './read-targets.ts'
 import type { ReadingDeps } from './reading.ts'
 import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './read-handover.ts'
-import type { Answered, ReadAnswer } from './replica-answers.ts'
+import type { Answered, Expectation, ReadAnswer } from './replica-answers.ts'
 
 export interface ReadRules {
   /** The number of replicas that must agree. */
@@ -91,6 +91,11 @@ export class ReadFastPath {
 
 /** The read of one key. It counts equal answers until they are a quorum, and hands over at any other event. */
 class FastRead extends FastReadRequest implements Timed {
+  readonly name: KeyName
+  /** What the replicas that have answered hold. */
+  keyState: KeyState | null = null
+  digest: string | null = null
+  expect: Expectation | null = null
   readonly #fastPath: ReadFastPath
   /** The index of this read's item in the call. */
   readonly #at: number
@@ -111,11 +116,16 @@ class FastRead extends FastReadRequest implements Timed {
     at: number,
     own: LocalRead | LoadingRead | null,
   ) {
-    super(fastPath.plan, name, primaries)
+    super(primaries)
+    this.name = name
     this.#at = at
     this.#fastPath = fastPath
     if (own instanceof Promise) this.#loading = own
     else if (own !== null) this.#takeOwn(own)
+  }
+
+  protected get plan(): KeyPlan {
+    return this.#fastPath.plan
   }
 
   begin(fanOut: FanOut): void {
