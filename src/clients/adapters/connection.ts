@@ -209,7 +209,9 @@ export class Connection<T> {
       return await this.client.createBucket(this.#reader.name, wanted, { keepExisting: true })
     } catch (error) {
       const isFixed = isConflict(error, 'bucket-fixed')
-      if (!isFixed && !(error instanceof AuthError)) throw error
+      // A token that is not valid says nothing about the scopes of the next one.
+      const lacksScope = error instanceof AuthError && error.code !== 'unauthenticated'
+      if (!isFixed && !lacksScope) throw error
       // Another process may have created it meanwhile.
       const existing = await this.#lookUp()
       if (existing === undefined && !isOptional) throw error

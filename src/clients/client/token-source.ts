@@ -29,7 +29,7 @@ const SPREAD = { withinMs: 3000, pauseMs: 200 }
 
 interface Token {
   readonly authorization: string
-  /** The addresses that have answered 401. */
+  /** The addresses whose latest response was a 401. */
   readonly refusedAt: Set<string>
   wasAccepted: boolean
   /** When it replaced another token, and the addresses that have refused that one. */
@@ -100,6 +100,7 @@ export class TokenSource {
       if (!response.ok) return response
       if (response.status !== 401) {
         token.wasAccepted = true
+        token.refusedAt.delete(url)
         return response
       }
       token.refusedAt.add(url)

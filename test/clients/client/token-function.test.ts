@@ -13,6 +13,7 @@ import {
   createClient,
   UnavailableError,
 } from '../../../src/clients/client/index.ts'
+import { startNode } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
 import { problem, RECEIPT, type Received, stubNode, success } from './stub-node.ts'
 
@@ -130,10 +131,11 @@ test('a late 401 of the old token does not call the function again', async () =>
   expect(token).toHaveBeenCalledTimes(2)
 })
 
-test('a request waits for a node that has not read the new token yet', async () => {
-  const [first, lagging] = [await stubNode(only('old'), only('new')), await stubNode(only('old'), only('new'))]
-  const db = clientOf([first.url, lagging.url], oldThenNew())
-  for (const { url: node } of [first, first, lagging])
+test('in each rotation, a request waits for a node that has not read the new token yet', async () => {
+  const first = await stubNode(...['a', 'b', 'b', 'c'].map(only))
+  const lagging = await stubNode(...['a', 'b', 'b', 'c'].map(only))
+  const db = clientOf([first.url, lagging.url], () => 'aabbcc'.charAt(first.received.length))
+  for (const { url: node } of [first, first, lagging, first, lagging])
     expect(await db.request('PUT', '/v1/kv/b/k', { node })).toMatchObject({ status: 200 })
 })
 
@@ -202,4 +204,30 @@ test('every adapter takes the function', async () => {
   const read = await Promise.all([keyv.get('k'), driver.getItem('k'), promisify(store.get.bind(store))('k')])
   expect(read).toMatchObject(['v', 'v', { user: 'v' }])
   expect(token).toHaveBeenCalledTimes(6)
+})
+
+test('an adapter does not settle for the default settings because the function has failed once', async () => {
+  const { admin, client, token, rotate } = await rotating()
+  const db = client({ token })
+  vi.spyOn(db, 'createBucket').mockImplementationOnce((...given) => {
+    rotate()
+    token.mockRejectedValueOnce(new Error('the vault is down'))
+    return db.createBucket(...given)
+  })
+  const keyv = new KeyvQuorate({ client: db, bucket: 'b' })
+  await expect(keyv.set('k', 'v')).rejects.toThrow('the token function threw')
+  await keyv.set('k', 'v')
+  expect(await admin.listBuckets()).toMatchObject([{ name: 'b' }])
+})
+
+test('a list of buckets is complete although the token is revoked while the members are asked', async () => {
+  const node = await startNode()
+  const { admin, client, accept } = await serve('siblings', node)
+  await admin.createBucket('b', {})
+  accept(['old'])
+  vi.spyOn(node, 'listAllBuckets').mockImplementationOnce((salvage) => {
+    accept(['new'])
+    return node.listAllBuckets(salvage)
+  })
+  expect(await client({ token: oldThenNew() }).listBuckets({ all: true })).toMatchObject([{ name: 'b' }])
 })

@@ -33,6 +33,7 @@ test('the status names the durable buckets with n=1 that the token may know of, 
   expect(await seenWith('admin')).toMatchObject(both)
   const ran = await runCli(['cluster', '--url', `127.0.0.1:${port}`, '--token', 'admin'])
   expect(ran).toMatchObject({ status: 0, stderr: saying(/"a", "b" .*mirror --bucket NAME --into NEW/) })
+  await expect(admin.createBucket('a', { n: 3 })).rejects.toThrow('mirror --bucket NAME --into NEW')
   for (const name of ['a', 'b']) await admin.deleteBucket(name)
   expect(await seenWith('admin')).toMatchObject({ warnings: [] })
 })
