@@ -20,9 +20,9 @@ export const TOKEN_IS_LATE = 'the token function has not returned yet'
 const PATIENCE_MS_MAX = 10_000
 /** The share of its time that a request may wait for a token. */
 const WAIT_SHARE = 0.8
-/** For this long, an answer that brought no other token also serves the 401s of requests that were sent before it. */
+/** If the function fails or repeats its token, requests that were in flight share that result for this long. */
 const SHARED_MS = 1000
-/** A request gets another token after the first only if the one that it carried has worked for some request. */
+/** A request renews its token once. It may do so this often if the new tokens work and are then revoked too. */
 const RENEWALS_MAX = 3
 /** Nodes read their auth file every second, each at its own time, so some may not know a new token yet. */
 const SPREAD = { withinMs: 3000, pauseMs: 200 }

@@ -85,6 +85,11 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
       io,
       `${counted(inDoubt, 'key')} may still get a late write; run the mirror again while all nodes of the target are up`,
     )
+  if (loop.needsPrune)
+    warn(
+      io,
+      'a cursor has expired, so the target may still have deleted keys; run with --once --prune before you switch',
+    )
   const retries = from.connection.retries + to.connection.retries
   const into = flags.into === undefined ? '' : ` into ${quote(flags.into)}`
   if (flags.json)

@@ -10,6 +10,7 @@ import { escapeText, quote } from '../command/text.ts'
 import { holdsKeys } from './bucket-reader.ts'
 import { type Bucket, configuredBuckets, lookUpBucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
+import type { Warn } from './environment.ts'
 import { type MirrorParts, refuseClearedSource } from './mirror-loop.ts'
 import { type MirrorState, NO_STATE } from './mirror-state.ts'
 import { generationOf } from './mirror-target.ts'
@@ -17,7 +18,7 @@ import { generationOf } from './mirror-target.ts'
 /** The settings that applications would miss after they have switched to the target. */
 const KEPT_SETTINGS = ['ttlSeconds', 'ordered', 'maxBytes']
 
-/** Refuses a target that is not configured in the source's mode. */
+/** Refuses a target that is not configured in the source's mode, or that evicts. */
 export async function lookUpNamedTarget(connection: Connection, source: Bucket, name: string): Promise<Bucket> {
   const isConfigured = (await configuredBuckets(connection)).has(name)
   // This comes before the refusal, because the list above also lacks a bucket that the token may not read.
@@ -29,6 +30,10 @@ export async function lookUpNamedTarget(connection: Connection, source: Bucket, 
   if (target.settings['conflict'] !== source.settings['conflict'])
     throw new CommandError(
       `the bucket ${quote(name)} has ${pairsOf(target, ['conflict'])}, but the source has ${pairsOf(source, ['conflict'])}; give --into a bucket in that mode`,
+    )
+  if (target.settings['eviction'] === true)
+    throw new CommandError(
+      `the bucket ${quote(name)} is a cache, which may drop keys; give --into one without eviction`,
     )
   return target
 }
@@ -65,19 +70,23 @@ export async function claimTarget({
     throw new CommandError(
       `the bucket ${quote(bucket.name)} is not empty, and no cursor shows that its keys were mirrored from ${quote(source.name)}, so nothing was changed; give --into an empty bucket`,
     )
-  const missed = pairsOf(
-    source,
-    KEPT_SETTINGS.filter((name) => !bucket.settings[name]),
-  )
-  if (claim === null && missed !== '')
-    warn(
-      `${quote(bucket.name)} lacks settings of the source; to keep them, run: quorate bucket ${quote(bucket.name)} ${missed}`,
-    )
+  if (claim === null) warnOfLostSettings(source, bucket, warn)
   const cursor = isEmpty || options.fromStart ? null : (own?.cursor ?? null)
   const state = { ...(own ?? NO_STATE), cursor, targetId, generation, sourceGeneration }
   await to.ask(store.save(state))
   if (isEmpty) await to.ask(store.forget(heads.filter(({ sourceId }) => sourceId !== store.sourceId)))
   return state
+}
+
+function warnOfLostSettings(source: Bucket, target: Bucket, warn: Warn): void {
+  const name = quote(target.name)
+  const unset = KEPT_SETTINGS.filter((setting) => !target.settings[setting])
+  const pairs = pairsOf(source, unset)
+  if (pairs !== '') warn(`${name} lacks settings of the source; to keep them, run: quorate bucket ${name} ${pairs}`)
+  if (source.settings['durability'] === 'durable' && target.settings['durability'] !== 'durable')
+    warn(
+      `the source is durable, but ${name} has ${pairsOf(target, ['durability'])}, so it can lose keys when nodes stop`,
+    )
 }
 
 /** Those of the settings that the bucket has, as arguments of `quorate bucket`. */

@@ -91,6 +91,8 @@ export function refuseClearedSource(
 export class MirrorLoop {
   fullCopies = 0
   isCaughtUp = false
+  /** See `MirrorState`. */
+  needsPrune: boolean
   readonly parts: MirrorParts
   #cursor: string | null
   #syncedAtMs: number
@@ -109,11 +111,15 @@ export class MirrorLoop {
   #generationCheckAt = 0
   readonly #sourceGeneration: number | undefined
 
-  constructor(parts: MirrorParts, { cursor, doubts, skipped, syncedAtMs, generation, sourceGeneration }: MirrorState) {
+  constructor(
+    parts: MirrorParts,
+    { cursor, doubts, skipped, syncedAtMs, generation, sourceGeneration, needsPrune = false }: MirrorState,
+  ) {
     this.parts = parts
     this.#cursor = cursor
     this.#generation = generation
     this.#sourceGeneration = sourceGeneration
+    this.needsPrune = needsPrune
     this.#syncedAtMs = syncedAtMs ?? Date.now()
     for (const key of doubts) parts.target.doubts.add(key)
     for (const key of skipped) parts.target.skipped.set(key, '')
@@ -171,6 +177,7 @@ export class MirrorLoop {
         skipped: [...target.skipped.keys()],
         targetId: to.connection.clusterId,
         sourceGeneration: this.#sourceGeneration,
+        needsPrune: this.needsPrune || undefined,
       }),
     )
   }
@@ -242,6 +249,7 @@ export class MirrorLoop {
     this.#idleUntilMs = 0
     const code = answer.status === 200 ? null : textAt(jsonObject(jsonBody(answer)), 'code')
     if (this.#cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor')) {
+      this.needsPrune = options.into !== undefined
       const rest = options.prune ? '' : '; keys that were deleted meanwhile stay in the target until a run with --prune'
       return await this.#startOver(
         `the source cannot continue from the cursor (${code}), so all keys are compared again${rest}`,
@@ -344,5 +352,6 @@ export class MirrorLoop {
     await this.save(keys)
     await this.#copyKeys(keys, 'quorum')
     this.#pruneCursor = page.cursor ?? undefined
+    if (page.cursor === null) this.needsPrune = false
   }
 }

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { bucketPath, kvPath } from '../../clients/client/http.ts'
 import { type Answer, expectSuccess } from '../command/answers.ts'
-import { jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
+import { flagAt, jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
 import { listPage, readKeys } from './bucket-reader.ts'
 import type { Connection } from './connection.ts'
 
@@ -25,6 +25,8 @@ export interface MirrorState {
   readonly targetId: string | null
   /** With `--into`: the generation of the source bucket that the target is a copy of. */
   readonly sourceGeneration?: number | undefined
+  /** With `--into`: a cursor has expired since the last prune, so deletes may have been missed. */
+  readonly needsPrune?: boolean | undefined
 }
 
 export const NO_STATE: MirrorState = {
@@ -101,6 +103,7 @@ export class StateStore {
       skipped: textsAt(state, 'skipped'),
       targetId: textAt(state, 'targetId'),
       sourceGeneration: numberAt(state, 'sourceGeneration') ?? undefined,
+      needsPrune: flagAt(state, 'needsPrune') || undefined,
     }
   }
 

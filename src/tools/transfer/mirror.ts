@@ -22,7 +22,7 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
   }
   refuseDamagedSource(from)
   const prepare = async (): Promise<readonly [Bucket, Bucket]> => {
-    const bucket = await lookUpSource(from, options.bucket)
+    const bucket = await lookUpSource(from, options)
     const target =
       into === undefined ? prepareTarget(to.connection, bucket, warn) : lookUpNamedTarget(to.connection, bucket, into)
     return [bucket, await to.ask(target)]
@@ -73,7 +73,7 @@ async function startingState({ from, to, source, store, options, warn }: MirrorP
   return state
 }
 
-async function lookUpSource({ connection, ask }: Side, bucket: string): Promise<Bucket> {
+async function lookUpSource({ connection, ask }: Side, { bucket, into }: MirrorOptions): Promise<Bucket> {
   const source = await ask(lookUpBucket(connection, bucket))
   const name = quote(bucket)
   if (source.dataType !== null)
@@ -84,9 +84,10 @@ async function lookUpSource({ connection, ask }: Side, bucket: string): Promise<
     throw new CommandError(
       `${name} is a cache, which has no change feed to mirror; let its applications fill another one`,
     )
+  const afterMove = into === undefined ? '' : '\nif it was deleted after its move, this mirror is no longer needed'
   if (!source.settings['changesSeconds'])
     throw new CommandError(
-      `${name} does not exist in the source, or has no change feed; if the name is right, run this there: quorate bucket ${name} changesSeconds=1d`,
+      `${name} does not exist in the source, or has no change feed; if the name is right, run this there: quorate bucket ${name} changesSeconds=1d${afterMove}`,
     )
   return source
 }

@@ -65,6 +65,7 @@ test('refuses what could harm a bucket, and stores nothing then', async () => {
     [['--into', 'atomic'], 1, 'conflict=atomic'],
     [['--into', 'used', '--prune', '--from-start'], 1, 'is not empty'],
     [['--bucket', 'counters'], 1, 'restore --into'],
+    [['--into', 'cache'], 1, 'may drop keys'],
     [['--bucket', 'cache'], 1, 'is a cache'],
     [['--bucket', 'used'], 1, 'changesSeconds'],
   ]
@@ -111,6 +112,19 @@ test('names the settings that the target lacks, and leaves them', async () => {
   const before = await db.bucketSettings(target)
   expect(await run('--once')).toMatchObject({ status: 0, stderr: saying('ttlSeconds=60 ordered=true') })
   expect(await db.bucketSettings(target)).toEqual(before)
+  await db.createBucket('volatile', { durability: 'memory' })
+  expect(await run('--once', '--into', 'volatile')).toMatchObject({ status: 0, stderr: saying('durability=memory') })
+})
+
+test('after its cursor has expired, every run asks for a prune until one has finished', async () => {
+  const { source, target, run, catchUp } = await move(['gone', 'kept'])
+  await catchUp()
+  await db.bucket(source).delete('gone')
+  vi.spyOn(node, 'changes').mockResolvedValueOnce({ type: 'cursor-expired' })
+  const asksForPrune = async (...flags: string[]) => (await run('--once', ...flags)).stderr.includes('--once --prune')
+  expect([await asksForPrune(), await asksForPrune()]).toEqual([true, true])
+  expect([await asksForPrune('--prune'), await asksForPrune()]).toEqual([false, false])
+  expect(await keysOf(target)).toEqual(['kept'])
 })
 
 describe.for(['clear', 'deletion'])('after a %s of the source', (kind) => {
