@@ -90,7 +90,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   cache: { values: ['key-commands', 'coordinator', ...LOWER], types: ['link'] },
   watch: { values: ['coordinator', ...LOWER] },
   repair: { values: ['replica', 'storage', 'link', 'export-record', ...LOWER] },
-  node: { values: ENGINE, types: ['schemas'] },
+  node: { values: [...ENGINE, 'prefix-scope'], types: ['schemas'] },
   service: {
     values: ['protocol', 'core', 'prefix-scope'],
     types: ['node', 'coordinator', 'telemetry'],

@@ -1,34 +1,39 @@
-// Finds the removed elements that a set or map still stores. A sibling keeps an element that a concurrent version has
-// removed or overwritten, and only a read's join hides it. Joining the siblings for good would give all elements one
-// expiry, so each sibling is filtered on its own.
+// Finds what a set or map stores and no read shows. A sibling keeps an element that a concurrent version has removed or
+// overwritten, and only a read's join hides it.
+//
+// A replica may drop such an element and keep the sibling's dot. Key states travel whole, so the sibling is never read
+// without the removal, and every join has the same result as before. A new dot would escape a concurrent DELETE.
 
 import { isExpiryMarker, keptIn } from '../causality/expiry-marker.ts'
 import type { Content, Version } from '../causality/version.ts'
 import { MAP } from './collection.ts'
-import { hasRemovals, isForeign } from './data-type.ts'
+import { hasRemovals, isForeign, stateOf } from './data-type.ts'
 
-export interface OutdatedSibling {
-  readonly version: Version
-  /** The version's content without the elements that the others have removed. */
-  readonly remaining: Content
+function isState(version: Version): version is Version & { readonly content: Content } {
+  return version.content !== null && !isForeign(version)
 }
 
-type State = Version & { readonly content: Content }
-
-/** Sets and maps have the same encoding, so the versions may be of either. Throws `MalformedBytes`. */
-export function siblingsWithRemovedElements(versions: readonly Version[]): OutdatedSibling[] {
-  const states = versions.filter((version): version is State => version.content !== null && !isForeign(version))
-  if (states.length < 2) return []
-  const removals = states
+/** Returns the same array if there are none. Sets and maps have the same encoding. Throws `MalformedBytes`. */
+export function withoutRemovedElements(versions: readonly Version[]): readonly Version[] {
+  if (versions.length < 2) return versions
+  const removals = versions
+    .filter(isState)
     .filter(hasRemovals)
     .map((version) => (isExpiryMarker(version) ? keptIn(version) : MAP.removalsOf(version.content.bytes)))
-  if (removals.length === 0) return []
-  return states.flatMap((version) => {
-    if (isExpiryMarker(version)) return []
+  if (removals.length === 0) return versions
+  const filtered = versions.map((version) => {
+    if (!isState(version) || isExpiryMarker(version)) return version
     const state = MAP.decode(version.content.bytes)
     const { elements } = removals.reduce((left, removed) => MAP.without(left, removed), state)
     // The state keeps its own `seen`. With the others' dots, it would remove the elements that they have added.
     const bytes = MAP.encode({ ...state, elements })
-    return bytes.length < MAP.encode(state).length ? [{ version, remaining: { ...version.content, bytes } }] : []
+    return bytes.length < MAP.encode(state).length ? { ...version, content: { ...version.content, bytes } } : version
   })
+  return filtered.every((version, at) => version === versions[at]) ? versions : filtered
+}
+
+/** Whether a field has concurrent values. Reads show the newest, but a remove that saw only that one reveals the others. */
+export function hasConcurrentFieldValues(versions: readonly Version[], nowMs: number): boolean {
+  const { elements } = stateOf(MAP, versions, nowMs)
+  return [...elements].some(([, entries]) => entries.some(({ json }) => json !== entries[0]?.json))
 }

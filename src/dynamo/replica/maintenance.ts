@@ -71,8 +71,8 @@ export class Maintenance {
     return pruned
   }
 
-  /** Stores the record with `versions`, which are its own with expiry markers in place of some. */
-  markExpired(partition: PartitionId, entry: MemtableEntry, versions: readonly Version[]): void {
+  /** Stores the record with `versions`, which have the same dots as its own, and lack only what no read shows. */
+  dropHidden(partition: PartitionId, entry: MemtableEntry, versions: readonly Version[]): void {
     const record = decodeRecord(entry.bytes)
     this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, { ...record, versions }, [])
   }

@@ -60,9 +60,10 @@ export class FileCompaction {
 
     const problems: string[] = []
     const damaged = kept.filter(({ isDamaged }) => isDamaged).map(({ name }) => name)
-    const tooLarge = kept.filter(({ isDamaged }) => !isDamaged).map(({ name }) => name)
-    if (!isRewritten) tooLarge.unshift('its log')
-    if (tooLarge.length > 0) problems.push(`has too little disk space to rewrite ${named(tooLarge)}; free some space`)
+    const withoutSpace = kept.filter(({ isDamaged }) => !isDamaged).map(({ name }) => name)
+    if (!isRewritten) withoutSpace.unshift('its log')
+    if (withoutSpace.length > 0)
+      problems.push(`has too little disk space to rewrite ${named(withoutSpace)}; free some space`)
     if (damaged.length > 0)
       problems.push(`cannot rewrite ${named(damaged)} because of damaged values; run "quorate repair --wait" on it`)
 
@@ -73,7 +74,7 @@ export class FileCompaction {
       problems.push(`keeps ${named(copies)} in its data directory; delete such files once you do not need them`)
     const foreign = names.filter((name) => plainNameOf(name) === null && !copies.includes(name))
     const warnings =
-      foreign.length > 0 ? [`did not write ${named(foreign)} in its data directory, and left that alone`] : []
+      foreign.length > 0 ? [`has not checked ${named(foreign)} in its data directory, which no node wrote`] : []
     return { problems, warnings }
   }
 

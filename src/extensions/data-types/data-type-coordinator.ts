@@ -19,19 +19,13 @@ import type {
   UpdateOptions,
   UpdateOutcome,
 } from '../../dynamo/coordinator/operations.ts'
-import { atBucketW, type KeyPlan, startPlan } from '../../dynamo/coordinator/plan.ts'
+import { type KeyPlan, startPlan } from '../../dynamo/coordinator/plan.ts'
 import { QuorumReachability } from '../../dynamo/coordinator/quorum-reachability.ts'
-import { isNotApplied } from '../../dynamo/coordinator/write-result.ts'
-import { write } from '../../dynamo/coordinator/writing.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
-import { compareDots } from '../../core/causality/dot.ts'
-import { DotSet } from '../../core/causality/dot-set.ts'
 import { compareByTimestamp, NO_META, type Version } from '../../core/causality/version.ts'
 import type { Collection } from '../../core/data-types/collection.ts'
 import type { Counter } from '../../core/data-types/counter.ts'
 import { isMarker } from '../../core/data-types/data-type.ts'
-import { siblingsWithRemovedElements } from '../../core/data-types/removed-elements.ts'
-import type { KeyName } from '../../core/ring/partition.ts'
 import { COUNTERS, deleting, type Kind, MAPS, SETS, updating } from './edits.ts'
 import { type IncrementDeps, Increments } from './increments.ts'
 import { keyIdOf, KeyWriter } from './key-writer.ts'
@@ -135,26 +129,6 @@ export class DataTypeCoordinator {
         ...(explain && { explain }),
       }
     })
-  }
-
-  /**
-   * Replaces one sibling in this node's record of a set or map that still holds removed elements. What a read shows stays
-   * the same. The caller sees in the record whether the write has succeeded.
-   */
-  async dropRemovedElements({ bucket, key }: KeyName, timeoutMs: number): Promise<void> {
-    const { replica, dotAllocator } = this.#deps
-    const plan = startPlan(this.#deps, { bucket, key, timeoutMs })
-    if ('type' in plan) return
-    const { keyState: before } = await replica.localRead(plan.name, true, timeoutMs)
-    const [outdated] = siblingsWithRemovedElements(before?.versions ?? [])
-    if (!before || !outdated) return
-    const version = { ...outdated.version, dot: dotAllocator.next(plan.name.partition), content: outdated.remaining }
-    const others = before.versions.filter((other) => other !== outdated.version)
-    const versions = [...others, version].sort((a, b) => compareDots(a.dot, b.dot))
-    const keyState = { ...before, versions, seen: before.seen.union(DotSet.of(version.dot)) }
-    const started = { plan: atBucketW(plan), explanation: null }
-    const { result } = await write(this.#deps, this.#reach, started, { version, keyState, intent: 'repair' })
-    if (isNotApplied(result)) dotAllocator.abandon(plan.name.partition, version.dot)
   }
 
   #withWriter<Result>({ settings: { conflict } }: KeyPlan, use: <State>(writer: KeyWriter<State>) => Result): Result {

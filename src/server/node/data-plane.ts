@@ -42,7 +42,6 @@ export interface DataPlane extends WatchLayer {
   readonly coordinator: Coordinator
   /** The part of `coordinator` that serves `siblings` and `lww` buckets, below the coalescing of reads. */
   readonly keyCoordinator: KeyCoordinator
-  readonly dataTypes: DataTypeCoordinator
   readonly hotKeys: HotKeys
   readonly atomic: AtomicPlane
   readonly snapshots: SnapshotPlane
@@ -221,7 +220,6 @@ export function buildDataPlane(
     replicas,
     coordinator,
     keyCoordinator: keys,
-    dataTypes,
     hotKeys,
     actorNames,
     leases,

@@ -49,7 +49,7 @@ test('copies that the node does not own are named and kept', WITHIN, async () =>
     expect(stderr).toContain(name)
     rmSync(inData(name), { recursive: true })
   }
-  expect(await compact()).toMatchObject({ status: 0, stderr: saying('warning: node-1 did not write notes.txt') })
+  expect(await compact()).toMatchObject({ status: 0, stderr: saying('warning: node-1 has not checked notes.txt') })
 })
 
 test.each(['dryRun=true', 'prefix=a', 'id=nonsense'])('the route refuses ?%s', async (query) => {

@@ -17,7 +17,7 @@ const ADVANCE_MS = 1000
 const POLL_MS = { min: 5, max: 200 }
 const ID_BYTES = 8
 const ONLY_REPORT = 0
-/** Rewriting files loads a member, and two members that rewrote the same record would create siblings. */
+/** These steps load a member, and two members that rewrote the same register would compete. */
 const ONE_AT_A_TIME: ReadonlySet<CompactionStep> = new Set(['records', 'files'])
 
 export function advanceCompaction(

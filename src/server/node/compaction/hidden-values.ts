@@ -2,17 +2,16 @@
 // lock or decision hides, and the removed elements in a sibling of a set or map. Background work or the key's next write
 // would remove them too, but at no certain time.
 //
-// Clients keep creating locks and siblings. So only those count that the first pass has found.
+// Clients keep creating locks. So only those count that the first pass has found.
 
 import { locksIn } from '../../../core/atomic/lock.ts'
 import type { Command } from '../../../core/atomic/proposal.ts'
 import { decodeRegister } from '../../../core/atomic/register.ts'
-import { formatDot } from '../../../core/causality/dot.ts'
 import type { ConflictMode } from '../../../core/causality/merge-policy.ts'
 import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { expiryOf } from '../../../core/causality/steady-record.ts'
 import { withExpiryMarkers } from '../../../core/data-types/expiry.ts'
-import { siblingsWithRemovedElements } from '../../../core/data-types/removed-elements.ts'
+import { hasConcurrentFieldValues, withoutRemovedElements } from '../../../core/data-types/removed-elements.ts'
 import { NOT_FINALIZED } from '../../../core/membership/cluster-view.ts'
 import { EVERY_HASH } from '../../../core/ring/key-hash.ts'
 import type { KeyName, PartitionId } from '../../../core/ring/partition.ts'
@@ -21,6 +20,7 @@ import { type MemtableEntry, type RecordTest, SIFTED } from '../../../dynamo/sto
 import { QuorateError, reportIfBug } from '../../../errors.ts'
 import { heldIn } from '../../../extensions/atomic/acceptor.ts'
 import { sleep } from '../../../support/ports/clock.ts'
+import { RECORD_PREFIX } from '../../../support/prefix-scope.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { DataPlane } from '../data-plane.ts'
 import type { LifecycleState } from '../lifecycle-state.ts'
@@ -34,9 +34,6 @@ export interface HiddenValuesDeps extends StorageLayer, ControlPlane, DataPlane 
 
 type Kind = 'expired values' | 'unfinished transactions' | 'removed elements' | 'keys whose settings are not agreed yet'
 
-/** The prefix of the keys in which the client stores the results of its idempotent transactions. */
-export const TRANSACTION_RECORDS = '~quorate/transactions/'
-
 /** A round without steps stores the register without its expired value. */
 const REWRITE: Command = { steps: [], token: null, ageMs: 0 }
 const CONCURRENT_WRITES_MAX = 64
@@ -45,9 +42,11 @@ export class HiddenValues {
   /** The buckets in which the last pass has found something, by its kind. */
   readonly remaining: Map<Kind, Set<string>> = new Map()
   readonly withTransactionRecords: Set<string> = new Set()
+  readonly withConcurrentFields: Set<string> = new Set()
+  readonly #maps: ReadonlySet<string>
   readonly #deps: HiddenValuesDeps
   readonly #expiredBeforeMs: number
-  /** The attempts of the locks, and the dots of the siblings, that the first pass has found. */
+  /** The attempts of the locks that the first pass has found. */
   readonly #known = new Set<string>()
   /** The partitions that need another pass. Null until the first has ended. */
   #partitions: readonly PartitionId[] | null = null
@@ -57,6 +56,8 @@ export class HiddenValues {
 
   constructor(deps: HiddenValuesDeps, expiredBeforeMs: number) {
     this.#deps = deps
+    const isMap = (bucket: string): boolean => deps.clusterView().settingsOf(bucket).settings.conflict === 'map'
+    this.#maps = new Set(deps.storage.memtable.buckets().filter(isMap))
     this.#expiredBeforeMs = expiredBeforeMs
   }
 
@@ -87,8 +88,10 @@ export class HiddenValues {
   }
 
   /** A record with siblings or a lock also reads as expired here. */
-  readonly #isWorthDecoding: RecordTest = (buffer, at, _bytes, _bucket, keyAt) =>
-    expiryOf(buffer, at) < this.#expiredBeforeMs || buffer[keyAt] === TRANSACTION_RECORDS.charCodeAt(0)
+  readonly #isWorthDecoding: RecordTest = (buffer, at, _bytes, bucket, keyAt) =>
+    expiryOf(buffer, at) < this.#expiredBeforeMs ||
+    buffer[keyAt] === RECORD_PREFIX.charCodeAt(0) ||
+    this.#maps.has(bucket)
 
   async #pause(turns: TimeSlicer): Promise<void> {
     const { storage, lifecycle } = this.#deps
@@ -106,9 +109,8 @@ export class HiddenValues {
     if (isDeleted) return
     if (version === NOT_FINALIZED) return this.#note('keys whose settings are not agreed yet', name)
     if (mode === 'atomic') return this.#visitRegister(name, entry)
-    if (mode === 'set' || mode === 'map') this.#visitSiblings(name, entry)
     // A lease read may still return a value within its stale window.
-    this.#dropExpired(name, entry, mode, this.#expiredBeforeMs - settings.staleWhileRevalidateSeconds * 1000)
+    this.#visitVersions(name, entry, mode, this.#expiredBeforeMs - settings.staleWhileRevalidateSeconds * 1000)
   }
 
   #visitRegister(name: KeyName, entry: MemtableEntry): void {
@@ -116,7 +118,9 @@ export class HiddenValues {
     const bytes = heldIn(entry).register
     if (bytes === null) return
     const register = decodeRegister(bytes)
-    for (const lock of locksIn(register).filter(({ attempt }) => this.#counts(attempt))) {
+    for (const lock of locksIn(register)) {
+      if (this.#partitions === null) this.#known.add(lock.attempt)
+      if (!this.#known.has(lock.attempt)) continue
       this.#note('unfinished transactions', name)
       this.#writes.push(() => atomic.locks.resolveIfAbandoned(name, lock))
     }
@@ -125,29 +129,24 @@ export class HiddenValues {
       this.#note('expired values', name)
       if (this.#isExpiryFinal)
         this.#writes.push(() => atomic.proposer.propose(name, REWRITE, options.timings.repairBudgetMs, null))
-    } else if (name.key.startsWith(TRANSACTION_RECORDS)) this.withTransactionRecords.add(name.bucket)
+    } else if (name.key.startsWith(RECORD_PREFIX)) this.withTransactionRecords.add(name.bucket)
   }
 
-  #visitSiblings(name: KeyName, entry: MemtableEntry): void {
-    const { dataTypes, options } = this.#deps
-    const outdated = siblingsWithRemovedElements(decodeRecord(entry.bytes).versions)
-    const counted = outdated.filter(({ version }) => this.#counts(`${name.partition} ${formatDot(version.dot)}`))
-    if (counted.length === 0) return
-    this.#note('removed elements', name, counted.length)
-    this.#writes.push(() => dataTypes.dropRemovedElements(name, options.timings.repairBudgetMs))
-  }
-
-  /** Unlike tombstone GC, this also replaces a value that is smaller than its marker. */
-  #dropExpired(name: KeyName, entry: MemtableEntry, mode: ConflictMode, beforeMs: number): void {
+  #visitVersions(name: KeyName, entry: MemtableEntry, mode: ConflictMode, expiredBeforeMs: number): void {
     const { replica, storage } = this.#deps
     const { versions } = decodeRecord(entry.bytes)
-    const marked = withExpiryMarkers(versions, mode, beforeMs, -Infinity)
-    if (marked === versions) return
+    if (mode === 'map' && hasConcurrentFieldValues(versions, expiredBeforeMs))
+      this.withConcurrentFields.add(name.bucket)
+    // Unlike tombstone GC, this also replaces a value that is smaller than its marker.
+    const marked = withExpiryMarkers(versions, mode, expiredBeforeMs, -Infinity)
+    const cleaned = mode === 'set' || mode === 'map' ? withoutRemovedElements(marked) : marked
+    if (cleaned === versions) return
     const mayChange = !replica.isBootstrapping(name.partition) && !storage.space.isReserveSpent
-    if (!mayChange || !this.#isExpiryFinal) return this.#note('expired values', name)
+    if (marked !== versions && !(mayChange && this.#isExpiryFinal)) return this.#note('expired values', name)
+    if (!mayChange) return this.#note('removed elements', name)
     const cache = replica.evictor.of(name.bucket)
     if (cache) cache.drop(name.partition, entry, 'expired')
-    else replica.maintenance.markExpired(name.partition, entry, marked)
+    else replica.maintenance.dropHidden(name.partition, entry, cleaned)
   }
 
   /** Dropping an expired value cannot be undone, so it needs the same proof as in tombstone GC. */
@@ -162,13 +161,8 @@ export class HiddenValues {
     return this.#deps.lifecycle.steadyTime.now() - 2 * this.#deps.options.timings.clockBoundMs
   }
 
-  #counts(id: string): boolean {
-    if (this.#partitions === null) this.#known.add(id)
-    return this.#known.has(id)
-  }
-
-  #note(kind: Kind, { bucket }: KeyName, count = 1): void {
-    this.#found += count
+  #note(kind: Kind, { bucket }: KeyName): void {
+    this.#found++
     this.remaining.set(kind, (this.remaining.get(kind) ?? new Set<string>()).add(bucket))
   }
 }

@@ -9,11 +9,12 @@ import { named } from '../../../core/name-list.ts'
 import type { Findings } from '../../../dynamo/storage/file-compaction.ts'
 import { messageOf, QuorateError, reportIfBug } from '../../../errors.ts'
 import { sleep } from '../../../support/ports/clock.ts'
+import { RECORD_PREFIX } from '../../../support/prefix-scope.ts'
 import { DETAIL_BYTES_MAX } from '../../../support/protocol/fields.ts'
 import type { ReplyOf, RequestOf } from '../../../support/protocol/messages.ts'
 import type { CompactionStep } from '../../../support/schemas/compaction.ts'
 import type { RepairLayer } from '../repair-layer.ts'
-import { HiddenValues, type HiddenValuesDeps, TRANSACTION_RECORDS } from './hidden-values.ts'
+import { HiddenValues, type HiddenValuesDeps } from './hidden-values.ts'
 
 /** Peer messages name a step by its place in this list. */
 export const COMPACTION_STEPS: readonly CompactionStep[] = ['writes', 'hints', 'sync', 'records', 'files']
@@ -193,7 +194,11 @@ export class MemberCompaction {
     for (const [what, buckets] of hidden.remaining) run.problems.push(`still holds ${what} in ${bucketNames(buckets)}`)
     if (hidden.withTransactionRecords.size > 0)
       run.warnings.push(
-        `keeps the results of transactions for 24 hours, as live keys under ${TRANSACTION_RECORDS} in ${bucketNames(hidden.withTransactionRecords)}`,
+        `keeps the results of transactions for 24 hours, as live keys under ${RECORD_PREFIX} in ${bucketNames(hidden.withTransactionRecords)}; if a result holds a deleted value, use "quorate delete BUCKET --prefix" on them`,
+      )
+    if (hidden.withConcurrentFields.size > 0)
+      run.warnings.push(
+        `keeps concurrent values of map fields in ${bucketNames(hidden.withConcurrentFields)}, of which reads show only the newest; write or remove such a field to drop the others`,
       )
   }
 
@@ -221,7 +226,7 @@ export class MemberCompaction {
     const abandoned = options.abandonedDirectories?.() ?? []
     if (abandoned.length > 0)
       run.problems.push(
-        `has found the files of former members in ${named(abandoned)}; delete them, but no directory of a member`,
+        `has found the files of former members in ${named(abandoned)}; delete those files, and keep the subdirectories, which running members use`,
       )
     const { bytesBefore, bytesAfter } = run
     options.logger.info({ bytesBefore, bytesAfter, problems: run.problems }, 'a compaction of the files has ended')

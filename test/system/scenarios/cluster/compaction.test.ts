@@ -186,6 +186,24 @@ test('a removed element leaves a concurrent sibling, whose other elements keep t
   expect(await valueOf(s, s.r1)).toEqual(['<<added>>', '<<kept>>'])
 })
 
+test('concurrent values of a field get a warning, and a delete that a compacted member has missed still holds', async () => {
+  const s = await Scenario.begin({ nodes: 3, bucket: { conflict: 'map' }, timings: NO_REPAIR })
+  await update(s, s.r0, { set: [['a', '"<<removed>>"']], w: 'all' })
+  await s.cutOff(s.r2)
+  await update(s, s.r0, { remove: ['a'], set: [['b', '1']] })
+  await update(s, s.r2, { set: [['b', '2']], w: 'one', r: 'one' })
+  await s.reunite()
+  for (const host of s.cluster.hosts) await s.cluster.time.runToCompletion(nodeOf(host).repairNow())
+  await s.cutOff(s.r2)
+  await s.delete(s.r0)
+  const { members } = await s.cluster.time.runToCompletion(beginCompaction([s.r2]))
+  expect(members.flatMap(({ warnings }) => warnings)).toEqual([expect.stringContaining('concurrent values of map')])
+  await s.reunite()
+  expect(await compact(s.cluster)).toEqual([])
+  expect(await s.shows(s.r2, { r: 'all' })).toBeNull()
+  expect(markersOn(s.cluster.hosts)).toEqual([])
+})
+
 test('a committed transaction that nobody has released is completed, and transaction records get a warning', async () => {
   const s = await Scenario.begin({ nodes: 3, bucket: { conflict: 'atomic' }, timings: NO_REPAIR })
   await s.write(s.r0, '<<old>>', {}, 'b')
