@@ -44,7 +44,7 @@ export const LONG_SUITES: readonly string[] = [
   // Sweeps over the moments of a bucket's deletion and a member's removal.
   'test/system/scenarios/cluster/{absent-members,bucket-deletion,late-removals,removals}.test.ts',
   // Scenarios that simulate minutes or move megabytes.
-  'test/system/scenarios/cluster/{attempts,auto-removal,clock-steps,disk-reserve,eviction,large-values,member-down,members,memory-budget,watching}.test.ts',
+  'test/system/scenarios/cluster/{attempts,auto-removal,clock-steps,compaction,disk-reserve,eviction,large-values,member-down,members,memory-budget,watching}.test.ts',
   // Other files that take more than about six seconds on two slow cores. The core's property tests stay quick.
   'test/system/scenarios/cluster/{actors,atomic,commands,event-ids,event-log,expired-removals,first-writes,formation}.test.ts',
   'test/system/scenarios/cluster/{full-replica,handover,hints,one-write,pending-replacements,raised-w,reachability,reread,reads-while-primaries-move}.test.ts',
@@ -57,7 +57,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/dynamo/link/request-reordering.test.ts',
   'test/dynamo/storage/{arena,exhaustion,limits,ranges}.test.ts',
   'test/server/http/{fuzz,hostile-bytes,pipelining,watch}.test.ts',
-  'test/clients/client/{dispatcher-retries,handles,slow-nodes,together.property,transaction-groups}.test.ts',
+  'test/clients/client/{dispatcher-retries,handles,slow-nodes,together.property,token-function,transaction-groups}.test.ts',
   'test/tools/cli/cluster.test.ts',
   'test/tools/transfer/{earlier-file,files,input,redis-source,snapshot-contents,snapshots}.test.ts',
   'test/tooling/ci/{fresh-seed,release-check,shards}.test.ts',
