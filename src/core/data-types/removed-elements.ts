@@ -5,6 +5,7 @@
 // without the removal, and every join has the same result as before. A new dot would escape a concurrent DELETE.
 
 import { isExpiryMarker, keptIn } from '../causality/expiry-marker.ts'
+import { hybridFromMs } from '../causality/hybrid-clock.ts'
 import type { Content, Version } from '../causality/version.ts'
 import { MAP } from './collection.ts'
 import { hasRemovals, isForeign, stateOf } from './data-type.ts'
@@ -32,8 +33,15 @@ export function withoutRemovedElements(versions: readonly Version[]): readonly V
   return filtered.every((version, at) => version === versions[at]) ? versions : filtered
 }
 
-/** Whether a field has concurrent values. Reads show the newest, but a remove that saw only that one reveals the others. */
-export function hasConcurrentFieldValues(versions: readonly Version[], nowMs: number): boolean {
-  const { elements } = stateOf(MAP, versions, nowMs)
-  return [...elements].some(([, entries]) => entries.some(({ json }) => json !== entries[0]?.json))
+/**
+ * Whether a field has concurrent values that were written by `atMs`. Reads show only the newest. The others must stay,
+ * because a remove that saw only that one reveals them.
+ */
+export function hasConcurrentFieldValues(versions: readonly Version[], atMs: number): boolean {
+  const { elements } = stateOf(MAP, versions, atMs)
+  const later = hybridFromMs(atMs + 1)
+  return [...elements].some(([, entries]) => {
+    const earlier = entries.filter(({ timestamp }) => timestamp < later)
+    return earlier.some(({ json }) => json !== earlier[0]?.json)
+  })
 }

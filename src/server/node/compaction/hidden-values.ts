@@ -42,7 +42,8 @@ export class HiddenValues {
   /** The buckets in which the last pass has found something, by its kind. */
   readonly remaining: Map<Kind, Set<string>> = new Map()
   readonly withTransactionRecords: Set<string> = new Set()
-  readonly withConcurrentFields: Set<string> = new Set()
+  /** By bucket, one key whose map has a field with concurrent values. */
+  readonly withConcurrentFields: Map<string, string> = new Map()
   readonly #maps: ReadonlySet<string>
   readonly #deps: HiddenValuesDeps
   readonly #expiredBeforeMs: number
@@ -136,7 +137,7 @@ export class HiddenValues {
     const { replica, storage } = this.#deps
     const { versions } = decodeRecord(entry.bytes)
     if (mode === 'map' && hasConcurrentFieldValues(versions, expiredBeforeMs))
-      this.withConcurrentFields.add(name.bucket)
+      this.withConcurrentFields.set(name.bucket, name.key)
     // Unlike tombstone GC, this also replaces a value that is smaller than its marker.
     const marked = withExpiryMarkers(versions, mode, expiredBeforeMs, -Infinity)
     const cleaned = mode === 'set' || mode === 'map' ? withoutRemovedElements(marked) : marked

@@ -196,9 +196,10 @@ export class MemberCompaction {
       run.warnings.push(
         `keeps the results of transactions for 24 hours, as live keys under ${RECORD_PREFIX} in ${bucketNames(hidden.withTransactionRecords)}; if a result holds a deleted value, use "quorate delete BUCKET --prefix" on them`,
       )
-    if (hidden.withConcurrentFields.size > 0)
-      run.warnings.push(
-        `keeps concurrent values of map fields in ${bucketNames(hidden.withConcurrentFields)}, of which reads show only the newest; write or remove such a field to drop the others`,
+    const [example] = hidden.withConcurrentFields.values()
+    if (example !== undefined)
+      run.problems.push(
+        `still holds map values that concurrent writes have replaced in ${bucketNames(hidden.withConcurrentFields.keys())}; write the fields of those maps again, beginning with the key ${JSON.stringify(example)}`,
       )
   }
 

@@ -186,7 +186,7 @@ test('a removed element leaves a concurrent sibling, whose other elements keep t
   expect(await valueOf(s, s.r1)).toEqual(['<<added>>', '<<kept>>'])
 })
 
-test('concurrent values of a field get a warning, and a delete that a compacted member has missed still holds', async () => {
+test('concurrent values of a field fail the run, and a delete that a compacted member has missed still holds', async () => {
   const s = await Scenario.begin({ nodes: 3, bucket: { conflict: 'map' }, timings: NO_REPAIR })
   await update(s, s.r0, { set: [['a', '"<<removed>>"']], w: 'all' })
   await s.cutOff(s.r2)
@@ -197,7 +197,7 @@ test('concurrent values of a field get a warning, and a delete that a compacted 
   await s.cutOff(s.r2)
   await s.delete(s.r0)
   const { members } = await s.cluster.time.runToCompletion(beginCompaction([s.r2]))
-  expect(members.flatMap(({ warnings }) => warnings)).toEqual([expect.stringContaining('concurrent values of map')])
+  expect(members.flatMap(({ problems }) => problems)).toContainEqual(expect.stringContaining('concurrent writes'))
   await s.reunite()
   expect(await compact(s.cluster)).toEqual([])
   expect(await s.shows(s.r2, { r: 'all' })).toBeNull()
