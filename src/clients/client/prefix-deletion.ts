@@ -125,8 +125,10 @@ export class PrefixDeletion {
           await this.#deleteKeys(keys.filter(scope.includes), quorums)
     }
     await pass({ r: quorums.r })
+    if (settings['eviction'] !== true) return
     // Any replica of a cache may answer a read alone, and hold keys that the others have evicted.
-    if (settings['eviction'] === true && !dryRun) await pass({ salvage: true })
+    if (dryRun) this.#deleted = 0
+    await pass({ salvage: true })
   }
 
   async *#pages(query: Parameters<typeof queryText>[0]): AsyncGenerator<string[]> {

@@ -12,20 +12,20 @@ export interface DeletionQuorums {
   readonly expectsStrict: boolean
 }
 
-/** So many replicas include one that holds each acknowledged write. `n` is the effective N. */
+/** How many replicas a read needs to overlap every write quorum that counts. `n` is the effective N. */
 export function overlapOfWrites({ settings, lowestW = settings.w }: SettingsInForce, n: number): number {
   return settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : n - effectiveQuorum(lowestW, n) + 1
 }
 
-/** At least W replicas answer, so a tombstone on which they agree cannot be that of a delete that has missed W. */
+/** The listing's R. It is at least W, so that a tombstone on which all replies agree is on W replicas. */
 export function repliesForDeletion(inForce: SettingsInForce, n: number): number {
   const { r, w } = inForce.settings
   return Math.max(overlapOfWrites(inForce, n), effectiveQuorum(r, n), effectiveQuorum(w, n))
 }
 
 /**
- * A delete waits for so many replicas that a read at the bucket's R meets one of them, as far as that many have answered
- * the listing. In a cache with R=1, those are all reachable ones.
+ * The bucket's W hides a key from strict reads. Where its R is too low for those, W rises towards N − R + 1, but not above
+ * the number of replicas that answered the listing. In a cache, those are all reachable ones.
  */
 export function deletionQuorums(
   { settings }: SettingsInForce,

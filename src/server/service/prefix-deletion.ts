@@ -78,7 +78,7 @@ class PageDeletion {
   readonly #isCache: boolean
   readonly #timeoutMs: number
   readonly #endsAt: number
-  /** Binds a cursor to its request. That of a dry run or a listing has passed keys that still exist. */
+  /** Binds a cursor to its request. A delete that took the cursor of a dry run would skip keys. */
   readonly #cursorTag: string
   /** Null at the end. */
   #position: PagePosition | null = null
@@ -116,14 +116,15 @@ class PageDeletion {
   async #advance(from: PagePosition): Promise<PrefixFailure | null> {
     const page = await this.#list(from)
     if (page.type !== 'page') return page
-    const { deletion, cursors } = page
+    const { deletion, cursors = [] } = page
     invariant(deletion !== undefined, 'a listing for a deletion names its quorums')
     if (deletion === 'keys-lost') return { type: deletion }
     this.#room -= page.keys.length
     const keys = page.keys.filter(this.#scope.includes)
     if (this.#request.isDryRun) this.#deleted += keys.length
     const stop = this.#request.isDryRun ? null : await this.#deleteAll(keys, deletion)
-    const cursor = stop === null ? page.cursor : (cursors?.[page.keys.indexOf(stop.key) - 1] ?? from.cursor)
+    const cursorsBefore = [from.cursor, ...cursors]
+    const cursor = stop === null ? page.cursor : (cursorsBefore[page.keys.indexOf(stop.key)] as string)
     this.#position = nextPage(from, cursor, this.#scope.listings.length)
     return stop?.type === 'not-deleted' ? stop : null
   }
