@@ -33,7 +33,10 @@ export interface BackupHeader {
   readonly revisionFloor?: number
   /** The backup was read without a quorum, so `startedAt` promises nothing. */
   readonly salvaged?: boolean
-  /** The atomic buckets come from one snapshot, unless a marked record or the caveats take that back. */
+  /**
+   * The atomic buckets come from one snapshot, unless a marked record or the caveats take that back. Absent before release
+   * 0.5.0, whose backups are also the first to have caveats.
+   */
   readonly snapshot?: boolean
   /** When the snapshot was taken, by the clock of a node. */
   readonly snapshotAt?: string
@@ -67,8 +70,8 @@ export type BackupPart =
   | { readonly type: 'record'; readonly record: ExportRecord }
   /** The next record is marked: from there on, the backup holds live data instead of its snapshot. */
   | { readonly type: 'left-snapshot' }
-  /** An intact record that no request can carry. */
-  | { readonly type: 'unusable'; readonly subject: string; readonly reason: string }
+  /** An intact record that no request can carry. Its key is null if the line is too long to parse. */
+  | { readonly type: 'unusable'; readonly key: string | null; readonly subject: string; readonly reason: string }
 
 export function compress(lines: string): Promise<Buffer> {
   return promisify(gzip)(lines)
@@ -127,6 +130,8 @@ export type Packing = 'original' | 'unpacked' | 'repacked'
 export class BackupFile {
   readonly #handle: FileHandle
   readonly #size: number
+  /** The CRC of each chunk when it was first read, by position. A later pass thus yields only bytes that were checked. */
+  readonly #crcs = new Map<number, number>()
 
   constructor(handle: FileHandle, size: number) {
     this.#handle = handle
@@ -183,7 +188,7 @@ export class BackupFile {
       if (hasEnded) throw new BrokenInput(`line ${item.line} follows its checksum, which must be the last line`)
       if (item.type === 'bad' && names === null) throw new BrokenInput(NOT_A_BACKUP)
       if (item.type === 'bad' && item.reason === TOO_LARGE && isInBucket) {
-        yield { type: 'unusable', subject: `line ${item.line}`, reason: item.reason }
+        yield { type: 'unusable', key: null, subject: `line ${item.line}`, reason: item.reason }
         continue
       }
       if (item.type === 'bad') throw new BrokenInput(`line ${item.line}: ${item.reason}`)
@@ -205,11 +210,8 @@ export class BackupFile {
           yield { type: 'record', record: toRecord(item, 0, null) }
         } catch (error) {
           if (!(error instanceof ItemError)) throw error
-          yield {
-            type: 'unusable',
-            subject: `key ${quote(textAt(jsonObject(item.value), 'key') ?? '')}`,
-            reason: error.message,
-          }
+          const key = textAt(jsonObject(item.value), 'key')
+          yield { type: 'unusable', key, subject: `key ${quote(key ?? '')}`, reason: error.message }
         }
       }
     }
@@ -236,6 +238,9 @@ export class BackupFile {
     for (let at = 0; at < end;) {
       const chunk = await this.#read(at, Math.min(CHUNK_BYTES, end - at))
       if (chunk.length === 0) throw new BrokenInput('it was truncated while it was being read')
+      const crc = crc32(chunk)
+      if (crc !== (this.#crcs.get(at) ?? crc)) throw new BrokenInput('it was overwritten while it was being read')
+      this.#crcs.set(at, crc)
       onProgress(at / end)
       at += chunk.length
       yield chunk
@@ -284,7 +289,7 @@ function headerIn(value: unknown): BackupHeader {
     startedAt,
     clusterId,
     salvaged,
-    snapshot: flagAt(fields, 'snapshot'),
+    ...(fields.has('snapshot') && { snapshot: flagAt(fields, 'snapshot') }),
     ...(snapshotAt !== null && { snapshotAt }),
     buckets: entriesIn(fields),
     ...(revisionFloor !== null && { revisionFloor }),

@@ -39,9 +39,14 @@ export type ReaderEvent =
   /** All records before the cursor have been yielded. It is null after the last page. */
   | { readonly type: 'page-end'; readonly cursor: string | null; readonly fraction: number }
 
-interface Page {
+interface ListedPage {
   readonly keys: readonly string[]
   readonly cursor: string | null
+  /** Too few of the replicas that answered were complete. */
+  readonly mayLackKeys: boolean
+}
+
+interface Page extends ListedPage {
   readonly records: AsyncGenerator<Records, void>
   /** The first result of `records`, which is already being fetched. */
   readonly first: Promise<IteratorResult<Records, void>>
@@ -132,11 +137,15 @@ function askForPage(
 
 export async function listPage(
   connection: Connection,
-  options: ReaderOptions,
+  options: ReaderOptions & { readonly salvage?: boolean },
   limit: number,
-): Promise<Pick<Page, 'keys' | 'cursor'>> {
-  const page = expectJson(await askForPage(connection, options, limit), 'keys')
-  return { keys: textsAt(page, 'keys'), cursor: flagAt(page, 'more') ? textAt(page, 'cursor') : null }
+): Promise<ListedPage> {
+  const page = expectJson(await askForPage(connection, options, limit, options.salvage ? '&salvage=true' : ''), 'keys')
+  return {
+    keys: textsAt(page, 'keys'),
+    cursor: flagAt(page, 'more') ? textAt(page, 'cursor') : null,
+    mayLackKeys: flagAt(page, options.salvage ? 'partial' : 'resyncing'),
+  }
 }
 
 export async function holdsKeys(connection: Connection, { name, readLevels }: Bucket): Promise<boolean> {
@@ -150,7 +159,7 @@ export async function holdsKeys(connection: Connection, { name, readLevels }: Bu
 }
 
 /** The level changes after every two attempts, so that one lost request does not lower it. */
-function headersOf(levels: readonly Level[], attempts: number): Record<string, string> {
+export function headersOf(levels: readonly Level[], attempts: number): Record<string, string> {
   return { 'quorate-r': String(levels[(attempts >> 1) % levels.length]), 'quorate-sloppy': '?0' }
 }
 
@@ -158,8 +167,25 @@ function headersOf(levels: readonly Level[], attempts: number): Record<string, s
 export async function* readKeys(
   connection: Connection,
   keys: readonly string[],
-  { bucket, levels }: Pick<ReaderOptions, 'bucket' | 'levels'>,
+  options: Pick<ReaderOptions, 'bucket' | 'levels'>,
 ): AsyncGenerator<Records, void> {
+  for await (const group of readResults(connection, keys, options)) {
+    const records: ExportRecord[] = []
+    const lost: [string, string][] = []
+    for (const [key, result] of group) {
+      if (!result.ok) lost.push([key, result.message])
+      else if (result.values.length > 0) records.push({ key, values: result.values })
+    }
+    yield { type: 'records', records, lost }
+  }
+}
+
+/** Yields a failure only if it concerns its key alone. Any other is retried, and then thrown. */
+export function readResults(
+  connection: Connection,
+  keys: readonly string[],
+  { bucket, levels }: Pick<ReaderOptions, 'bucket' | 'levels'>,
+): AsyncGenerator<Map<string, Found | Failure>, void> {
   const unreadable = (key: string, { code, message }: Failure): CommandError => {
     const status = code === 'quorum-not-met' ? EXIT.quorumNotMet : EXIT.failed
     return new CommandError(`cannot read ${quote(key)} in ${quote(bucket)}: ${escapeText(message)}`, status)
@@ -182,13 +208,5 @@ export async function* readKeys(
     if (last !== null) throw unreadable(open[0] ?? '', last)
     return results
   }
-  for await (const group of readInGroups(keys, { read })) {
-    const records: ExportRecord[] = []
-    const lost: [string, string][] = []
-    for (const [key, result] of group) {
-      if (!result.ok) lost.push([key, result.message])
-      else if (result.values.length > 0) records.push({ key, values: result.values })
-    }
-    yield { type: 'records', records, lost }
-  }
+  return readInGroups(keys, { read })
 }

@@ -19,7 +19,7 @@ import type { Connection } from './connection.ts'
 import { areEqual, changesOf, exportedTypeOf, plainValueOf, whyNotOfType } from './data-types.ts'
 import { concernsKey, type Found, isBatchable, KeyStore, type Put, readInGroups } from './key-store.ts'
 import { type ExportRecord, mayNotFitHeaders, sizeOf, type Value } from '../../support/export-record.ts'
-import { planWrite, type Policy, wantedValues } from './write-plan.ts'
+import { areOldestOf, planWrite, type Policy, wantedValues } from './write-plan.ts'
 
 export interface WriterOptions {
   readonly policy: Policy
@@ -34,6 +34,10 @@ export interface WriterOptions {
   readonly isPlain?: boolean
   /** Called once for each way in which values are converted to the bucket's mode, and once if lost values are replaced. */
   readonly onConversion: (notice: string) => void
+  /** Also replaces a key whose siblings would otherwise end up in another order than the record's. */
+  readonly ordersSiblings?: boolean
+  /** Only reads, and reports the outcomes that the writes would have. `whyRefused` stands in for the node's checks. */
+  readonly dryRun?: { readonly whyRefused: (value: Value) => string | null } | undefined
   /** Further headers of every request. */
   readonly headers?: Readonly<Record<string, string>>
   /** Called for a put that has failed and may still take effect. The caller removes any sibling that this leaves. */
@@ -199,8 +203,9 @@ export class BucketWriter {
   }
 
   async #carryOut(jobs: readonly Job[]): Promise<void> {
-    if (!this.#readsFirst) for (const job of jobs) job.puts = this.#putsOf(job, job.values, { onlyIfAbsent: true })
-    const { readLevels, w } = this.#options
+    const { readLevels, w, dryRun } = this.#options
+    if (!this.#readsFirst && !dryRun)
+      for (const job of jobs) job.puts = this.#putsOf(job, job.values, { onlyIfAbsent: true })
     const { name, hasDefaultTtl } = this.#bucket
     let level = 0
     let open = jobs
@@ -238,7 +243,7 @@ export class BucketWriter {
 
   /** No client can read such a key until it is overwritten, so under every policy the record replaces it. */
   #replaceLost(job: Job): void {
-    job.puts = this.#putsOf(job, job.values, { context: 'latest' })
+    this.#schedule(job, this.#putsOf(job, job.values, { context: 'latest' }), false)
     const notice = 'has keys with a lost value, which are replaced together with any siblings'
     this.#notifyOnce(`${quote(this.#bucket.name)} ${notice}`)
   }
@@ -251,13 +256,28 @@ export class BucketWriter {
       dataType === 'counter' || this.#hasSameExpiry(wanted, held)
     const hasSameContent = dataType ? areEqual.bind(null, dataType) : undefined
     let plan = planWrite(job.values, stored, this.#policy, hasSameExpiry, hasSameContent)
-    if (job.isInDoubt && plan.type !== 'kept') plan = { type: 'write', values: job.values, replaces: stored.length > 0 }
+    const isMisordered =
+      this.#options.ordersSiblings && job.values.length > 1 && !areOldestOf(job.values, stored, hasSameExpiry)
+    if ((job.isInDoubt || isMisordered) && plan.type !== 'kept')
+      plan = { type: 'write', values: job.values, replaces: stored.length > 0 }
     if (plan.type !== 'write')
       return this.#end(job, plan.type === 'kept' ? { type: 'kept' } : { type: 'unchanged', siblings: stored.length })
     const isGuarded = !this.#hasIdempotencyKeys && (!job.isContended || this.#policy === 'keep')
     const onlyIfAbsent = stored.length === 0 && (isGuarded || this.#policy === 'keep' || dataType !== null)
     const replacing = plan.replaces && { context: context ?? 'latest', ifMatch: isGuarded ? etag : undefined }
-    job.puts = this.#putsOf(job, plan.values, { onlyIfAbsent, ...replacing }, stored[0])
+    this.#schedule(job, this.#putsOf(job, plan.values, { onlyIfAbsent, ...replacing }, stored[0]), stored.length === 0)
+  }
+
+  /** A dry run ends the job here, so its jobs never have a put to send. */
+  #schedule(job: Job, puts: Put[], isAbsent: boolean): void {
+    const { dryRun } = this.#options
+    if (dryRun === undefined) {
+      job.puts = puts
+      return
+    }
+    const [reason] = puts.flatMap(({ value }) => dryRun.whyRefused(value) ?? [])
+    if (reason === undefined) this.#end(job, { type: 'written', created: isAbsent, siblings: job.values.length })
+    else this.#end(job, { type: 'failed', reason })
   }
 
   /** Sends one put of each job, so that a sibling is written only after the value that replaces the old ones. */

@@ -54,9 +54,13 @@ async function targetOf(name: string, env: Environment): Promise<Target> {
   const bucket = await lookUpTarget(connection, name)
   if ((await policyFor(connection, bucket)) === 'refuse')
     env.warn(`the cluster refuses writes to new buckets; create ${quote(name)} with "quorate bucket" before the import`)
+  return { bucket, valueBytesMax: await valueBytesMaxOf(connection) }
+}
+
+export async function valueBytesMaxOf(connection: Connection): Promise<number> {
   // This route reports the node's `--value-bytes-max`, whether or not it has a Redis port.
   const limits = jsonObject(jsonBody(await connection.ask({ method: 'GET', path: '/v1/redis' })))
-  return { bucket, valueBytesMax: numberAt(limits, 'valueBytesMax') ?? UNKNOWN_TARGET.valueBytesMax }
+  return numberAt(limits, 'valueBytesMax') ?? UNKNOWN_TARGET.valueBytesMax
 }
 
 class DryRun {
@@ -141,7 +145,7 @@ function expectedOutcome(values: readonly Value[], target: Target): Outcome {
   return { type: 'written', created: true, siblings: values.length }
 }
 
-function whyRefused(value: Value, { bucket, valueBytesMax }: Target): string | null {
+export function whyRefused(value: Value, { bucket, valueBytesMax }: Target): string | null {
   if (bucket?.dataType) return whyNotOfType(bucket.dataType, value)
   if (value.bytes.length <= valueBytesMax) return null
   return `its value is too large: a node takes ${valueBytesMax} bytes, unless you raise --value-bytes-max`

@@ -56,10 +56,11 @@ async function temporaryCopy(file: string, chunks: Readable): Promise<FileHandle
   }
 }
 
-async function namelessFile(): Promise<FileHandle> {
+/** An empty temporary file, which disappears when it is closed. */
+export async function namelessFile(): Promise<FileHandle> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-restore-'))
   try {
-    return await open(join(folder, 'backup'), 'ax+', 0o600)
+    return await open(join(folder, 'data'), 'wx+', 0o600)
   } finally {
     await rm(folder, { recursive: true })
   }

@@ -42,6 +42,17 @@ export function planWrite(
   return missing.length === 0 ? { type: 'unchanged' } : { type: 'write', values: missing, replaces: false }
 }
 
+/** Whether the stored values are the oldest wanted ones, so that adding the others gives the wanted order of siblings. */
+export function areOldestOf(
+  wanted: readonly Value[],
+  stored: readonly Value[],
+  hasSameExpiry: (wanted: Value, stored: Value) => boolean,
+): boolean {
+  return stored.every(
+    (held, at) => wanted[at] !== undefined && hasSameBytes(wanted[at], held) && hasSameExpiry(wanted[at], held),
+  )
+}
+
 function hasSameBytes(a: Value, b: Value): boolean {
   const meta = new Map(b.meta)
   return (

@@ -1,12 +1,19 @@
 // `quorate restore`: checks a backup, and loads it into a cluster.
 
-import type { Command } from 'commander'
+import { type Command, InvalidArgumentError } from 'commander'
 import type { CommandIo } from '../command-io.ts'
+import { confirm, isInteractive } from '../confirm.ts'
 import { collect } from '../flag-values.ts'
 import { addNodeFlags } from '../node-command.ts'
 import { addWriteFlags, environmentOf } from '../transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
+  // After `--into $UNSET --dry-run`, the switch would become the name, and the run a real one.
+  const value = (text: string): string => {
+    const [flag] = text.split('=')
+    if (command.options.every(({ long, short }) => long !== flag && short !== flag)) return text
+    throw new InvalidArgumentError('That is another option, so the value is missing.')
+  }
   addNodeFlags(command)
     .argument('<file>', 'a file from "quorate backup"; "-" reads standard input')
     .option(
@@ -15,11 +22,22 @@ export function register(command: Command, io: CommandIo): void {
     )
     .option('--unverified', 'accept a backup that was unpacked or packed again, and so has lost its checksum')
     .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
+    .option('--prefix <text>', 'only the keys that start with this', value)
+    .option('--into <bucket>', 'write the keys of the one --bucket to this bucket instead', value)
     .option('--overwrite', "replace other values and settings by the backup's (default: keep them)")
     .option('--keep-settings', 'configure no bucket, and restore into the buckets as they are')
-    .addHelpText('after', '\nTo resume an interrupted restore, run it again: stored keys are not written twice.')
-  addWriteFlags(command).action(async (file: string) => {
+    .option('--prune', 'then delete the keys that the backup lacks; needs --bucket and --overwrite')
+    .option('-y, --yes', 'do not ask before pruning')
+    .option('--dry-run', 'change nothing, and show which keys would be added, replaced, kept and deleted')
+    .addHelpText(
+      'after',
+      `
+With --prefix or --into, a bucket that exists keeps its settings.
+To resume an interrupted restore, run it again: stored keys are not written twice.`,
+    )
+  addWriteFlags(command).action(async (file: string, { yes }: { yes?: boolean }) => {
     const { runRestore } = await import('../../transfer/restore.ts')
-    await runRestore(file, command.optsWithGlobals(), environmentOf(command, io))
+    const agrees = async (question: string): Promise<boolean> => yes || !isInteractive(io) || confirm(io, question)
+    await runRestore(file, command.optsWithGlobals(), { ...environmentOf(command, io), agrees })
   })
 }

@@ -1,0 +1,206 @@
+// Checks a backup from end to end without a cluster, and says what it holds and what it may lack.
+
+import { CommandError } from '../../command/exit-status.ts'
+import { counted, escapeText, quote } from '../../command/text.ts'
+import {
+  type BackupFile,
+  type BackupHeader,
+  type Caveats,
+  MAY_LACK_KEYS,
+  NO_SNAPSHOT,
+  type Packing,
+  SALVAGED,
+} from '../backup-format.ts'
+import { type BucketEntry, isAtomicEntry } from '../buckets.ts'
+import type { Environment } from '../environment.ts'
+import { BrokenInput } from '../input/item.ts'
+import type { KeyFilter } from './key-filter.ts'
+import { type RestoreOptions, withPrefix } from './options.ts'
+
+export interface Contents {
+  readonly header: BackupHeader
+  readonly packing: Packing
+  /** Null unless the packing is the original one. */
+  readonly sha256: string | null
+  readonly caveats: Caveats
+  /** The number of keys in the whole file. */
+  readonly records: number
+  /** The number of records within the chosen buckets and prefix that no request can carry. */
+  readonly unusable: number
+  /** By bucket, and only within the prefix. `expired` counts values. */
+  readonly counts: ReadonlyMap<string, { keys: number; values: number; expired: number }>
+}
+
+export function checkPacking(packing: Packing, file: string, options: RestoreOptions, env: Environment): void {
+  if (packing === 'original') return
+  const how = packing === 'unpacked' ? 'unpacked' : 'unpacked and packed again, or compressed twice'
+  const cause = `${quote(file)} is a backup that was ${how}`
+  if (options.unverified !== true)
+    throw new CommandError(
+      `${cause}, so its checksum cannot be checked; use the original file, or add --unverified to accept this one${effectOfRefusal(options)}`,
+    )
+  env.warn(
+    `${cause}, so its checksum and its caveats are gone: nothing shows whether it was altered, lacks keys or has left its snapshot`,
+  )
+}
+
+/** A key that the backup lacks may be deleted only if that proves that the key did not exist. */
+export function checkFitForPruning(contents: Contents, env: Environment): void {
+  const flaw = flawOf(contents)
+  if (flaw !== null)
+    throw new CommandError(
+      `--prune could delete keys that the backup should have, because the backup ${flaw}; nothing was restored; use a complete backup, or leave out --prune`,
+    )
+  if (contents.header.snapshot === undefined)
+    env.warn(
+      'a backup from before release 0.5.0 does not record whether it left out keys; --prune deletes any that it did',
+    )
+}
+
+function flawOf({ packing, caveats, unusable }: Contents): string | null {
+  if (packing !== 'original') return 'is unverified: it was unpacked or packed again'
+  if (caveats.partial) return 'is partial: some partitions were out of reach'
+  if (caveats.salvaged) return 'is salvaged: it was read with a low --r'
+  if (caveats.lost > 0) return `lacks ${counted(caveats.lost, 'key')} with a lost or unreadable value`
+  if (unusable > 0) return `has ${counted(unusable, 'record')} that cannot be restored, as --verify shows`
+  return caveats.mayLackKeys ? MAY_LACK_KEYS : null
+}
+
+function effectOfRefusal(options: RestoreOptions): string {
+  return options.verify === true ? '' : '; nothing was restored'
+}
+
+export function warnOfCaveats({ salvaged, partial, lost, leftSnapshot, mayLackKeys }: Caveats, env: Environment): void {
+  if (salvaged) env.warn(`the backup ${SALVAGED}`)
+  if (partial) env.warn('the backup is incomplete, because some partitions had no complete replica within reach')
+  if (mayLackKeys) env.warn(`the backup ${MAY_LACK_KEYS}`)
+  if (lost > 0) env.warn(`the backup lacks ${counted(lost, 'key')} with a lost or unreadable value`)
+  if (leftSnapshot) env.warn(`the backup lost its snapshot and continued with live data, so it ${NO_SNAPSHOT}`)
+}
+
+/** As in the summary of a backup, a caveat that does not apply is absent. */
+export function jsonOf(contents: Contents): object {
+  const { salvaged, partial, lost, mayLackKeys } = contents.caveats
+  const snapshot = isSnapshot(contents)
+  return {
+    snapshot,
+    ...(snapshot && { snapshotAt: contents.header.snapshotAt }),
+    ...(salvaged && { salvaged }),
+    ...(partial && { partial }),
+    ...(mayLackKeys && { mayLackKeys }),
+    ...(lost > 0 && { lost }),
+    ...(contents.sha256 === null && { unverified: true }),
+  }
+}
+
+function isSnapshot({ header, caveats }: Contents): boolean {
+  return header.snapshot === true && !caveats.leftSnapshot
+}
+
+/** Says whether the atomic ones among `buckets` come from a snapshot. There is no line if none is atomic. */
+export function snapshotLines(contents: Contents, buckets: readonly BucketEntry[]): string[] {
+  const count = buckets.filter(isAtomicEntry).length
+  if (count === 0) return []
+  const atomic = `the backup has ${counted(count, 'atomic bucket')}`
+  if (!isSnapshot(contents)) return [`${atomic} without a snapshot, so it ${NO_SNAPSHOT}`]
+  const { snapshotAt, startedAt } = contents.header
+  return [`${atomic} from a snapshot taken at ${snapshotAt ?? startedAt}`]
+}
+
+export async function verify(
+  backup: BackupFile,
+  file: string,
+  filter: KeyFilter,
+  options: RestoreOptions,
+  env: Environment,
+): Promise<Contents> {
+  const progress = await env.startProgress()
+  try {
+    const packing = await backup.packing()
+    const onProgress = (fraction: number): void => progress.update(fraction, 'checking the checksum')
+    const sha256 = packing === 'original' ? await backup.checkDigest(onProgress) : null
+    const counts = new Map<string, { keys: number; values: number; expired: number }>()
+    const now = Date.now()
+    let header: BackupHeader = { startedAt: '', clusterId: '', buckets: [] }
+    let count = { keys: 0, values: 0, expired: 0 }
+    let bucket = ''
+    let records = 0
+    let unusable = 0
+    let hasMark = false
+    for await (const part of backup.parts((fraction) => progress.update(fraction, 'checking the records'))) {
+      if (part.type === 'record' || part.type === 'unusable') records++
+      if (filter.skips(bucket, part)) continue
+      if (part.type === 'header') header = part.header
+      else if (part.type === 'bucket') {
+        bucket = part.name
+        count = { keys: 0, values: 0, expired: 0 }
+        counts.set(bucket, count)
+      } else if (part.type === 'left-snapshot') hasMark = true
+      else if (part.type === 'unusable') {
+        count.keys++
+        if (options.bucket?.includes(bucket) ?? true) unusable++
+        if (options.verify === true) env.warn(`${part.subject} cannot be restored: ${part.reason}`)
+      } else {
+        count.keys++
+        count.values += part.record.values.length
+        count.expired += part.record.values.filter(({ expiresAtMs }) => (expiresAtMs ?? Infinity) <= now).length
+      }
+    }
+    const {
+      salvaged = false,
+      partial = false,
+      lost = 0,
+      leftSnapshot = false,
+      mayLackKeys = false,
+    } = (await backup.caveats()) ?? {}
+    const caveats = {
+      salvaged: salvaged || header.salvaged === true,
+      partial,
+      lost,
+      mayLackKeys,
+      leftSnapshot: leftSnapshot || hasMark,
+    }
+    return { header, packing, sha256, records, unusable, counts, caveats }
+  } catch (error) {
+    if (!(error instanceof BrokenInput)) throw error
+    throw new CommandError(
+      `${quote(file)} is not a valid backup: ${escapeText(error.message)}${effectOfRefusal(options)}`,
+    )
+  } finally {
+    progress.stop()
+  }
+}
+
+export async function describe(
+  contents: Contents,
+  file: string,
+  options: RestoreOptions,
+  env: Environment,
+): Promise<void> {
+  const { header, sha256, counts, caveats } = contents
+  const { startedAt, clusterId } = header
+  const buckets = header.buckets.map((bucket) => ({
+    keys: 0,
+    values: 0,
+    expired: 0,
+    ...bucket,
+    ...counts.get(bucket.name),
+  }))
+  const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0)
+  const age = caveats.salvaged ? `salvaged at ${startedAt}, and possibly stale` : `as of ${startedAt}`
+  const doubt = caveats.mayLackKeys ? '; it may lack keys' : ''
+  const lack = caveats.partial || caveats.lost > 0 ? '; some keys are missing' : doubt
+  const state = sha256 === null ? 'readable, but unverified' : 'intact'
+  const lines = [
+    `${quote(file)} is ${state}: ${counted(keys, 'key')}${withPrefix(options)} in ${counted(buckets.length, 'bucket')}, ${age}${lack}`,
+    ...buckets.map(
+      (one) =>
+        `  ${one.name}: ${counted(one.keys, 'key')}, ${counted(one.values, 'value')}, ${one.expired} expired since`,
+    ),
+    ...snapshotLines(contents, header.buckets),
+  ]
+  await env.summarize(
+    { file, prefix: options.prefix, startedAt, clusterId, sha256, keys, buckets, ...jsonOf(contents) },
+    lines.map(escapeText).join('\n'),
+  )
+}

@@ -1,0 +1,209 @@
+// Finds and deletes the keys that a backup lacks.
+//
+// A backup and a listing cannot be merged in order, because that order depends on the bucket's name. So the backup's
+// live keys go into a set, and each listed key that is not in it goes into a list, with its ETag. That happens before
+// the restore changes anything, and the user agrees to that list. Only one kind of key joins it later: a key that the
+// restore would have overwritten, if its value in the backup expires before that write.
+//
+// Invariant: a key is deleted only if it is on the list, and only after all writes have succeeded. Outside caches,
+// the delete carries the ETag, so a value that a client has written since stays, even if the delete is retried.
+
+import type { FileHandle } from 'node:fs/promises'
+import type { Failure } from '../../../clients/client/operations.ts'
+import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { counted, quote } from '../../command/text.ts'
+import { fractionAt, headersOf, listPage, PAGE_KEYS_MAX, type ReaderOptions, readResults } from '../bucket-reader.ts'
+import type { Bucket } from '../buckets.ts'
+import type { Progress } from '../environment.ts'
+import { type Deletion, type Found, KeyStore, readInGroups } from '../key-store.ts'
+import { wantedValues } from '../write-plan.ts'
+import { withPrefix } from './options.ts'
+import type { Report } from './report.ts'
+import type { Run } from './run.ts'
+import { ScratchList, ScratchSet } from './scratch.ts'
+import type { Target } from './settings.ts'
+
+/** The deletes of a batch share one timeout. */
+const BATCH_KEYS_MAX = 500
+
+interface Surplus extends Deletion {
+  readonly bucket: string
+}
+
+export class Pruner {
+  readonly #run: Run
+  readonly #targets: readonly Target[]
+  /** The keys that have a live value in the backup, under the names of their targets. */
+  readonly #saved: ScratchSet
+  readonly #surplus: ScratchList<Surplus>
+  readonly #justExpired: Surplus[] = []
+  #count = 0
+
+  constructor(run: Run, targets: readonly Target[], setFile: FileHandle, listFile: FileHandle) {
+    this.#run = run
+    this.#targets = targets
+    const keys = targets.reduce((sum, { source }) => sum + (run.contents.counts.get(source.name)?.keys ?? 0), 0)
+    this.#saved = new ScratchSet(setFile, keys)
+    this.#surplus = new ScratchList(listFile)
+  }
+
+  /** Makes the list, and throws unless the user agrees to it. It changes nothing. */
+  async plan(): Promise<void> {
+    const { connection, filter, contents, options, env } = this.#run
+    const { clusterId } = contents.header
+    if (clusterId !== connection.clusterId)
+      env.warn(
+        `the backup is of another cluster: it has the id ${quote(clusterId)}, and this one has ${quote(connection.clusterId)}`,
+      )
+    const progress = await env.startProgress()
+    try {
+      await this.#readBackup(progress)
+      for (const target of this.#targets)
+        for (const prefix of filter.prefixesToList(target.source.name))
+          await this.#findSurplus(target, prefix, progress)
+    } finally {
+      progress.stop()
+    }
+    if (options.dryRun || this.#count === 0) return
+    const names = this.#targets.map(({ bucket }) => quote(bucket.name)).join(', ')
+    const keys = `${counted(this.#count, 'key')}${withPrefix(options)} in ${names}`
+    if (!(await env.agrees(`Delete ${keys} that the backup lacks? This cannot be undone.`)))
+      throw new CommandError('nothing was restored or deleted')
+  }
+
+  async #readBackup(progress: Progress): Promise<void> {
+    const { backup, filter } = this.#run
+    let target: Target | undefined
+    for await (const part of backup.parts((fraction) => progress.update(fraction, "collecting the backup's keys"))) {
+      if (part.type === 'bucket') target = this.#targets.find(({ source }) => source.name === part.name)
+      if (part.type !== 'record' || target === undefined || filter.skips(target.source.name, part)) continue
+      if (wantedValues(part.record.values, true).length > 0) this.#saved.add(idOf(target.bucket.name, part.record.key))
+    }
+  }
+
+  async #findSurplus(target: Target, prefix: string, progress: Progress): Promise<void> {
+    const { connection, filter } = this.#run
+    const { name: bucket, readLevels: levels, settings } = target.bucket
+    // Any replica of a cache may answer a read alone, with a key that the others have evicted. So all replicas are
+    // listed, and the deletes have no condition, which those others would fail.
+    const isCache = settings['eviction'] === true
+    let cursor: string | null = null
+    let compared = 0
+    let fraction = 0
+    do {
+      const page = await listPage(connection, { bucket, prefix, levels, cursor, salvage: isCache }, PAGE_KEYS_MAX)
+      if (page.mayLackKeys)
+        throw new CommandError(
+          `--prune cannot list all keys of ${quote(bucket)}, because replicas are down or resyncing; nothing was restored; run it again when they are back`,
+          EXIT.quorumNotMet,
+        )
+      const keys = page.keys.filter(
+        (key) => filter.includes(target.source.name, key) && !this.#saved.has(idOf(bucket, key)),
+      )
+      if (isCache) for (const key of keys) this.#add({ bucket, key })
+      else await this.#addWithEtags(keys, { bucket, levels })
+      compared += page.keys.length
+      if (page.keys[0] !== undefined) fraction = fractionAt(bucket, page.keys[0])
+      progress.update(fraction, `${bucket}: ${counted(compared, 'key')} compared with the backup`)
+      cursor = page.cursor
+    } while (cursor !== null)
+  }
+
+  /** A key whose value is lost has no ETag, and is deleted without a condition. */
+  async #addWithEtags(keys: readonly string[], from: Pick<ReaderOptions, 'bucket' | 'levels'>): Promise<void> {
+    for await (const group of readResults(this.#run.connection, keys, from)) {
+      for (const [key, read] of group)
+        if (!isAbsent(read)) this.#add({ bucket: from.bucket, key, etag: read.ok ? read.etag : undefined })
+    }
+  }
+
+  #add(surplus: Surplus): void {
+    this.#surplus.push(surplus)
+    this.#count++
+  }
+
+  /** Called for each record that is not written because it has expired. `plan` has handled those that it saw expired. */
+  noteExpired(bucket: string, key: string): void {
+    if (this.#saved.has(idOf(bucket, key))) this.#justExpired.push({ bucket, key })
+  }
+
+  /** Adds the keys from `noteExpired` to the list, if they have a value. It waits for at least `keysMin` of them. */
+  async listExpired(keysMin: number = BATCH_KEYS_MAX): Promise<void> {
+    while (this.#justExpired.length >= keysMin) {
+      const byBucket = Map.groupBy(this.#justExpired.splice(0, BATCH_KEYS_MAX), ({ bucket }) => bucket)
+      for (const { bucket } of this.#targets) {
+        const keys = byBucket.get(bucket.name)?.map(({ key }) => key) ?? []
+        await this.#addWithEtags(keys, { bucket: bucket.name, levels: bucket.readLevels })
+      }
+    }
+  }
+
+  /** Deletes the keys on the list, and stops after the first batch with a failure. */
+  async prune(targets: readonly Target[], report: Report): Promise<void> {
+    const { options, env } = this.#run
+    await this.listExpired(1)
+    const batchKeys = Math.min(options.concurrency, BATCH_KEYS_MAX)
+    const progress = await env.startProgress()
+    try {
+      for (const batch of this.#surplus.batches(batchKeys)) {
+        if (report.tally.failed > 0) return
+        const byBucket = Map.groupBy(batch, ({ bucket }) => bucket)
+        for (const { bucket } of targets) {
+          const deletions = byBucket.get(bucket.name) ?? []
+          if (options.dryRun) for (const { key } of deletions) report.addDeleted(bucket.name, key)
+          else if (deletions.length > 0) await this.#delete(bucket, deletions, report)
+        }
+        if (!options.dryRun)
+          progress.update(report.deleted / this.#count, `${report.deleted} of ${counted(this.#count, 'key')} deleted`)
+      }
+    } finally {
+      progress.stop()
+    }
+  }
+
+  async #delete({ name, readLevels }: Bucket, deletions: readonly Deletion[], report: Report): Promise<void> {
+    const { connection, options } = this.#run
+    const { w } = options
+    const inDoubt = new Set<string>()
+    let open = deletions
+    const last = await connection.retry(async (attempt) => {
+      const headers = { ...headersOf(readLevels, attempt.index), ...(w && { 'quorate-w': String(w) }) }
+      const store = new KeyStore(attempt, name, { headers })
+      const failed = new Map<string, Failure>()
+      const fail = (key: string, failure: Failure): void => {
+        if (failure.fault === 'request') report.add({ type: 'failed', reason: failure.message }, name, key)
+        else failed.set(key, failure)
+      }
+      const results = await store.delete(open)
+      const mismatched: string[] = []
+      for (const [at, result] of results.entries()) {
+        const key = open[at]?.key ?? ''
+        if (result.ok) report.addDeleted(name, key)
+        else if (result.code === 'precondition-failed' || isAbsent(result)) mismatched.push(key)
+        else fail(key, result)
+        if (!result.ok && result.outcome === 'unknown') inDoubt.add(key)
+      }
+      // Only a read tells a key that has a newer value from one that is gone already.
+      for await (const group of readInGroups(mismatched, store)) {
+        for (const [key, read] of group) {
+          if (isAbsent(read)) {
+            if (inDoubt.has(key)) report.addDeleted(name, key)
+          } else if (read.ok) report.addSpared(name, key)
+          else fail(key, read)
+        }
+      }
+      open = open.filter(({ key }) => failed.has(key))
+      return [...failed.values()]
+    })
+    if (last !== null) for (const { key } of open) report.add({ type: 'failed', reason: last.message }, name, key)
+  }
+}
+
+function idOf(bucket: string, key: string): string {
+  return `${bucket.length}:${bucket}${key}`
+}
+
+/** In a partition with a loss, a node answers with an error instead of "not found". */
+function isAbsent(read: Found | Failure): boolean {
+  return read.ok ? read.values.length === 0 : read.problem?.['absent'] === true
+}

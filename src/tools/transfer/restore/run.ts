@@ -1,0 +1,23 @@
+// What the steps of one restore share.
+
+import type { BackupFile } from '../backup-format.ts'
+import type { Connection } from '../connection.ts'
+import type { Environment } from '../environment.ts'
+import type { Contents } from './contents.ts'
+import type { KeyFilter } from './key-filter.ts'
+import type { RestoreOptions } from './options.ts'
+
+export interface RestoreEnvironment extends Environment {
+  /** Asks the user. It is true without a question if the user has agreed beforehand, or is not there to answer. */
+  readonly agrees: (question: string) => Promise<boolean>
+}
+
+export interface Run {
+  readonly file: string
+  readonly backup: BackupFile
+  readonly filter: KeyFilter
+  readonly contents: Contents
+  readonly connection: Connection
+  readonly options: RestoreOptions
+  readonly env: RestoreEnvironment
+}

@@ -1,0 +1,143 @@
+// Gives the buckets of a backup their settings in the target cluster. All buckets are checked before any is changed.
+
+import { isDeepStrictEqual } from 'node:util'
+import { bucketPath } from '../../../clients/client/http.ts'
+import { expectJson } from '../../command/answers.ts'
+import { CommandError } from '../../command/exit-status.ts'
+import { jsonObject } from '../../command/json-object.ts'
+import { counted, escapeText, quote } from '../../command/text.ts'
+import { DEFAULT_BUCKET, FIXED_SETTINGS } from '../../../core/membership/bucket-settings.ts'
+import { holdsKeys } from '../bucket-reader.ts'
+import { type Bucket, type BucketEntry, bucketOf, configuredBuckets, lookUpBucket, type Settings } from '../buckets.ts'
+import type { Connection } from '../connection.ts'
+import type { Warn } from '../environment.ts'
+import { lookUpTarget, policyFor } from '../new-bucket.ts'
+import { sharesTarget, type RestoreOptions } from './options.ts'
+
+/** A bucket that a restore writes to. */
+export interface Target {
+  /** The bucket of the backup whose keys it gets. */
+  readonly source: BucketEntry
+  /** It has the settings that apply after `change`, and the levels at which it can be read now. */
+  readonly bucket: Bucket
+  /** The settings that must still be sent. */
+  readonly change: Settings | null
+}
+
+/** A node leaves out settings that have their default and that older nodes do not know. */
+const DEFAULTS: Settings = { ...DEFAULT_BUCKET }
+const FIXED: readonly string[] = FIXED_SETTINGS
+
+/** Changes nothing. Throws if a bucket cannot take the backup's keys. */
+export async function planTargets(
+  connection: Connection,
+  sources: readonly BucketEntry[],
+  options: RestoreOptions,
+  warn: Warn,
+): Promise<Target[]> {
+  const configured = await configuredBuckets(connection)
+  const targets: Target[] = []
+  const conflicts: string[] = []
+  for (const source of sources) {
+    const name = options.into ?? source.name
+    const current = await (options.keepSettings ? lookUpTarget : lookUpBucket)(connection, name)
+    const decision = await decide(connection, source, current, configured.has(name), options)
+    if (decision.type === 'conflict') conflicts.push(decision.message)
+    else if (decision.type === 'keep') {
+      if (decision.warning !== undefined) warn(decision.warning)
+      targets.push({ source, bucket: current, change: null })
+    } else {
+      const { change } = decision
+      const changed = bucketOf(name, jsonObject({ ...current.settings, ...change }), current.replicas)
+      targets.push({ source, bucket: { ...changed, readLevels: current.readLevels }, change })
+    }
+  }
+  if (conflicts.length === 0) return targets
+  const missing = targets.filter(({ bucket, change }) => change !== null && !configured.has(bucket.name))
+  const names = missing.map(({ bucket }) => quote(bucket.name)).join(', ')
+  const caveat = missing.length === 0 ? '' : `. That flag configures no bucket, so first create ${names}`
+  const advice = `delete such a bucket, or add --keep-settings to restore into it as it is${caveat}`
+  throw new CommandError(
+    `${conflicts.join('\n')}\nnothing was restored, because these settings cannot change; ${advice}`,
+  )
+}
+
+type Decision =
+  | { readonly type: 'keep'; readonly warning?: string }
+  | { readonly type: 'configure'; readonly change: Settings }
+  | { readonly type: 'conflict'; readonly message: string }
+
+async function decide(
+  connection: Connection,
+  { settings, configured: wasConfigured }: BucketEntry,
+  current: Bucket,
+  isConfigured: boolean,
+  options: RestoreOptions,
+): Promise<Decision> {
+  const wanted = (setting: string): unknown => settings[setting] ?? DEFAULTS[setting]
+  const held = (setting: string): unknown => current.settings[setting] ?? DEFAULTS[setting]
+  const differing = Object.keys({ ...settings, ...current.settings }).filter(
+    (one) => !isDeepStrictEqual(wanted(one), held(one)),
+  )
+  const fixed = differing.filter((one) => FIXED.includes(one))
+  const describe = (names: readonly string[], state = 'exists with'): string => {
+    const each = names.map(
+      (one) => `${one}=${JSON.stringify(held(one))} (the backup has ${JSON.stringify(wanted(one))})`,
+    )
+    return escapeText(`the bucket ${quote(current.name)} ${state} ${each.join(', ')}`)
+  }
+  const exists = async (): Promise<boolean> => isConfigured || (await holdsKeys(connection, current))
+
+  if (options.keepSettings) {
+    if (isConfigured || fixed.length === 0) return { type: 'keep' }
+    return { type: 'keep', warning: describe(fixed, 'is not configured, so --keep-settings leaves it with') }
+  }
+  if (sharesTarget(options) && (await exists())) {
+    if (differing.length === 0) return { type: 'keep' }
+    return { type: 'keep', warning: `${describe(differing)}; it keeps its settings` }
+  }
+  if (differing.length === 0) {
+    // Under `--new-buckets`, the first write would not give the bucket the default settings.
+    const needsSettings = !isConfigured && (wasConfigured || (await policyFor(connection, current)) !== null)
+    return needsSettings ? { type: 'configure', change: settings } : { type: 'keep' }
+  }
+  if (!(await exists())) return { type: 'configure', change: settings }
+  if (fixed.length > 0) return { type: 'conflict', message: describe(fixed) }
+  if (options.overwrite)
+    return { type: 'configure', change: Object.fromEntries(differing.map((one) => [one, wanted(one)])) }
+  return { type: 'keep', warning: `${describe(differing)}; it keeps its settings, which --overwrite would replace` }
+}
+
+/** Sends the planned settings, and returns the targets as the cluster then has them. */
+export async function configureTargets(
+  connection: Connection,
+  planned: readonly Target[],
+  warn: Warn,
+): Promise<Target[]> {
+  const targets: Target[] = []
+  for (const { source, bucket, change } of planned) {
+    // Other nodes may not have heard of a change yet, so the bucket is looked up on the node that made it.
+    const node = change === null ? undefined : await configure(connection, bucket.name, change)
+    targets.push({ source, bucket: await lookUpTarget(connection, bucket.name, node), change: null })
+  }
+  const short = targets.map(({ bucket }) => bucket).filter(({ replicas, settings }) => replicas < Number(settings['n']))
+  if (short[0] !== undefined) {
+    const names = short.map(({ name, settings }) => `${quote(name)} (n=${Number(settings['n'])})`).join(', ')
+    const members = counted(short[0].replicas, 'member')
+    warn(`the cluster has only ${members}, so keys get fewer replicas than n until more nodes join: ${names}`)
+  }
+  return targets
+}
+
+/** Returns the origin of the node that made the change. */
+async function configure(connection: Connection, name: string, settings: Settings): Promise<string> {
+  try {
+    const answer = await connection.ask({ method: 'PUT', path: bucketPath(name), json: settings })
+    expectJson(answer, 'n')
+    return answer.origin
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error
+    const advice = 'no key was restored; --keep-settings restores the keys without configuring buckets'
+    throw new CommandError(`cannot configure the bucket ${quote(name)}: ${error.message}\n${advice}`)
+  }
+}
