@@ -59,7 +59,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/server/http/{fuzz,hostile-bytes,pipelining,watch}.test.ts',
   'test/clients/client/{dispatcher-retries,handles,slow-nodes,together.property,token-function,transaction-groups}.test.ts',
   'test/tools/cli/cluster.test.ts',
-  'test/tools/transfer/{earlier-file,files,input,redis-source,snapshot-contents,snapshots}.test.ts',
+  'test/tools/transfer/{earlier-file,files,input,redis-source,restore,restore.property,snapshot-contents,snapshots}.test.ts',
   'test/tooling/ci/{fresh-seed,release-check,shards}.test.ts',
   // This one needs a git clone.
   'test/tooling/ci/release-plan.test.ts',
