@@ -393,7 +393,7 @@ export class Membership {
   }
 
   /** Acknowledges that streaming to this node is complete, provided that the table still has this digest. */
-  async hasAllData(digest: string): Promise<void> {
+  async acknowledgeStreaming(digest: string): Promise<void> {
     await this.#publish((table) =>
       table.digest === digest ? table.moved(table.transitions.acknowledge(this.#self.name)) : table,
     )

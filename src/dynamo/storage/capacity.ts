@@ -74,9 +74,9 @@ export class Capacity {
     const wal = this.#options.wal()
     const now = clock.monotonic()
     const isFull =
-      memory.isFullAt(now) ||
+      memory.refresh(now) === 'full' ||
       isExhausted() ||
-      disk?.isFullAt(now) === true ||
+      disk?.refresh(now) === 'full' ||
       wal.pendingBytes > this.#options.pendingBytesMax ||
       wal.isOutOfSpace ||
       isStarved()
@@ -90,8 +90,8 @@ export class Capacity {
     const wal = this.#options.wal()
     const now = clock.monotonic()
     return {
-      memory: memory.isFullAt(now) || isExhausted(),
-      disk: disk?.isFullAt(now) === true,
+      memory: memory.refresh(now) === 'full' || isExhausted(),
+      disk: disk?.refresh(now) === 'full',
       log: wal.isOutOfSpace,
       checkpoint: isStarved(),
       pace: wal.pendingBytes > this.#options.pendingBytesMax,

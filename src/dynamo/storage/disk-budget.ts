@@ -75,8 +75,8 @@ export class DiskBudget {
     this.#options = options
   }
 
-  /** `now` is monotonic time. */
-  isFullAt(now: number): boolean {
+  /** Starts a query of the free space if one is due, and returns whether the disk is full. `now` is monotonic time. */
+  refresh(now: number): 'full' | 'has-room' {
     const { disk } = this.#options
     const isOutdated = disk.usedBytes - this.#usedThen > (this.#space?.free ?? Infinity) * ASK_SHARE
     // Query again right after a removal, which may have freed enough space.
@@ -87,7 +87,7 @@ export class DiskBudget {
       this.#isFull = false
       this.#refusedBytes = 0
     }
-    return this.#isFull
+    return this.#isFull ? 'full' : 'has-room'
   }
 
   /** A disk that has refused a value is full until that value fits. A value above half the reserve does not count. */

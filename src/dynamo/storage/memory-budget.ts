@@ -158,14 +158,15 @@ export class MemoryBudget {
     return Math.max(0, this.#limit - this.#usedBytes(data))
   }
 
-  isFullAt(now: number): boolean {
+  /** Takes a sample and collects garbage if either is due, and returns whether the memory is full. */
+  refresh(now: number): 'full' | 'has-room' {
     const { dataBytes, processMemory } = this.#options
     const data = dataBytes()
     if (processMemory !== null && now - this.#sampledAt >= SAMPLE_MS) this.#addSample(now, processMemory(), data)
     this.#dataMin = Math.min(this.#dataMin, data)
     this.#updateIsFull(data)
     this.#collectIfDue(now, data)
-    return this.#isFull
+    return this.#isFull ? 'full' : 'has-room'
   }
 
   /**
@@ -177,7 +178,7 @@ export class MemoryBudget {
    * sync, and so never purge them.
    */
   hasRoomForRepair(now: number, hintBytes: number, tombstoneBytes: number): boolean {
-    if (!this.isFullAt(now)) return true
+    if (this.refresh(now) === 'has-room') return true
     const { bytesMax, dataBytes } = this.#options
     const otherBytes = this.isSampled ? this.#overhead + Math.max(this.#otherBuffers, hintBytes) : 0
     const extraBytes = this.allowanceBytes * REPAIR_SHARE

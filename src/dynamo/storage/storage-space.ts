@@ -97,8 +97,7 @@ export class StorageSpace {
     const disk = this.#disk
     if (disk === null) return true
     if (this.isQueueFull) return false
-    // The check is made for its effect: it renews what is known of the free space.
-    disk.isFullAt(this.#clock.monotonic())
+    disk.refresh(this.#clock.monotonic())
     if (bytes <= disk.roomBytes) return true
 
     // From here on, the change would take space from the reserve.

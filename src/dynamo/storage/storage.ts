@@ -612,7 +612,7 @@ function memoryBudget(options: StorageOptions, { memtable, hints }: StorageState
   const onSample = (now: number, { resident, heap }: ProcessMemory): void =>
     allowGarbage?.(allowance.next(now, memtable.tailBytesStored, resident), heap)
   const budget = new MemoryBudget({ bytesMax, dataBytes, processMemory, collectGarbage, onSample })
-  budget.isFullAt(clock.monotonic())
+  budget.refresh(clock.monotonic())
   if (budget.isTooSmall)
     logger.warn(
       { ...budget.metrics, dataBytesMax: budget.floorBytes },

@@ -126,7 +126,7 @@ export class ValueStore {
     const { references } = state.memtable
     const placeOf = (bucket: string): ValueDestination => this.#placeOf(bucket)
     const diskSpareBytes = (): number =>
-      disk.isFullAt(clock.monotonic()) ? 0 : disk.spareBytes - disk.reserveBytes * LEFT_TO_CLIENTS
+      disk.refresh(clock.monotonic()) === 'full' ? 0 : disk.spareBytes - disk.reserveBytes * LEFT_TO_CLIENTS
     const files = new ValueFiles(directory, references, limits.openValueFilesMax)
     const mover = new ValueMover({
       ...options,

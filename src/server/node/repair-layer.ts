@@ -68,7 +68,7 @@ export function buildRepairLayer(
     sources: new SourceCheck({ ...below, peers: links, budgetMs }),
     isClockRight: below.peerClocks.mayHoldData,
     awaitedRemoved: () => below.removedMembers.awaited,
-    onHasAllData: (digest) => membership.hasAllData(digest),
+    onHasAllData: (digest) => membership.acknowledgeStreaming(digest),
   })
   const antiEntropy = new AntiEntropy({
     ...repair,

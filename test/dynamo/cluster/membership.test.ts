@@ -55,7 +55,7 @@ test('restarting with a new weight or zone proposes a membership change', async 
     storage.setCatalog('members', membership?.table?.encode() ?? TABLE.encode())
     membership = membershipOf({ ...X, zone }, storage)
     membership.load()
-    await membership.hasAllData('')
+    await membership.acknowledgeStreaming('')
     return membership.table!
   }
   let membership: Membership | null = null
@@ -74,7 +74,7 @@ test('a new zone is still proposed if the node crashed before it could propose i
   membershipOf({ ...X, zone: 'west' }, storage).load()
   const membership = membershipOf({ ...X, zone: 'west' }, storage)
   membership.load()
-  await membership.hasAllData('')
+  await membership.acknowledgeStreaming('')
   expect(membership.table!.transitions.changes).toEqual([{ type: 'set', name: 'x', weight: 1, zone: 'west' }])
 })
 

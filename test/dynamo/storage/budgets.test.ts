@@ -37,31 +37,31 @@ describe('memory', () => {
   test('is full when data plus overhead nears the budget, until 5% is free', () => {
     const { budget, state } = memory(300 * MIB)
     state.data = 179 * MIB
-    expect(budget.isFullAt(0)).toBe(false)
+    expect(budget.refresh(0)).toBe('has-room')
     state.data = 180 * MIB
-    expect(budget.isFullAt(1)).toBe(true)
+    expect(budget.refresh(1)).toBe('full')
     state.data = 168 * MIB
-    expect(budget.isFullAt(1000)).toBe(true)
+    expect(budget.refresh(1000)).toBe('full')
     state.data = 165 * MIB
-    expect(budget.isFullAt(2000)).toBe(false)
+    expect(budget.refresh(2000)).toBe('has-room')
   })
 
   test('has room for repair a little beyond that, whatever garbage the process holds', () => {
     const { budget, state } = memory(300 * MIB)
-    budget.isFullAt(0)
+    budget.refresh(0)
     state.data = 187 * MIB
-    expect([budget.isFullAt(1), budget.hasRoomForRepair(1, 0, 0)]).toEqual([true, true])
+    expect([budget.refresh(1) === 'full', budget.hasRoomForRepair(1, 0, 0)]).toEqual([true, true])
     expect(budget.hasRoomForRepair(1, 2 * MIB, 0)).toBe(false)
     state.data = 188 * MIB
     expect(budget.hasRoomForRepair(2, 0, 0)).toBe(false)
     state.data = 150 * MIB
     state.garbage = 60 * MIB
-    expect([budget.isFullAt(1000), budget.hasRoomForRepair(1000, 0, 0)]).toEqual([true, true])
+    expect([budget.refresh(1000) === 'full', budget.hasRoomForRepair(1000, 0, 0)]).toEqual([true, true])
   })
 
   test('does not count tombstones against repair, up to an eighth of the budget', () => {
     const { budget, state } = memory(300 * MIB)
-    budget.isFullAt(0)
+    budget.refresh(0)
     state.data = 220 * MIB
     expect(budget.hasRoomForRepair(1, 0, 30 * MIB)).toBe(false)
     expect(budget.hasRoomForRepair(1, 0, 35 * MIB)).toBe(true)
@@ -80,15 +80,15 @@ describe('memory', () => {
   test('counts released memory as free once it is collected, even if the allocator keeps it', () => {
     const { budget, state } = memory(300 * MIB)
     state.data = 190 * MIB
-    expect(budget.isFullAt(0)).toBe(true)
+    expect(budget.refresh(0)).toBe('full')
     state.data = 100 * MIB
     state.garbage = 90 * MIB
-    for (let now = 0; now < 20_000; now += 250) expect(budget.isFullAt(now)).toBe(true)
+    for (let now = 0; now < 20_000; now += 250) expect(budget.refresh(now)).toBe('full')
     state.garbage = 0
     state.kept = 90 * MIB
-    expect(budget.isFullAt(20_000)).toBe(false)
+    expect(budget.refresh(20_000)).toBe('has-room')
     // New data that reuses the kept memory is not counted twice.
-    for (let now = 21_000; !budget.isFullAt(now); now += 1000) {
+    for (let now = 21_000; budget.refresh(now) === 'has-room'; now += 1000) {
       state.data += 5 * MIB
       state.kept = Math.max(0, state.kept - 5 * MIB)
     }
@@ -100,14 +100,14 @@ describe('memory', () => {
     let asked = 0
     const { budget, state } = memory(300 * MIB, () => void asked++)
     state.data = 190 * MIB
-    for (let now = 0; now < 5000; now += 100) expect(budget.isFullAt(now)).toBe(true)
+    for (let now = 0; now < 5000; now += 100) expect(budget.refresh(now)).toBe('full')
     expect(asked).toBe(0)
     state.data = 100 * MIB
     state.garbage = 90 * MIB
-    for (let now = 5000; now < 26_000; now += 100) expect(budget.isFullAt(now)).toBe(true)
+    for (let now = 5000; now < 26_000; now += 100) expect(budget.refresh(now)).toBe('full')
     expect(asked).toBe(5)
     state.garbage = 0
-    expect(budget.isFullAt(27_000)).toBe(false)
+    expect(budget.refresh(27_000)).toBe('has-room')
   })
 
   test('forces collections above the budget, and backs off while they do not help', () => {
@@ -115,7 +115,7 @@ describe('memory', () => {
     let now = 0
     const { budget, state } = memory(300 * MIB, () => void asked.push(now / 1000))
     const pass = (seconds: number): void => {
-      for (const end = now + seconds * 1000; now < end; now += 1000) budget.isFullAt(now)
+      for (const end = now + seconds * 1000; now < end; now += 1000) budget.refresh(now)
     }
     state.rest = 289 * MIB
     pass(100)
@@ -136,11 +136,11 @@ describe('memory', () => {
     const { budget, state } = memory(300 * MIB, () => void asked.push(now / 1000))
     state.rest = 140 * MIB
     state.data = 145 * MIB
-    for (; now < 250_000; now += 1000) expect(budget.isFullAt(now)).toBe(true)
+    for (; now < 250_000; now += 1000) expect(budget.refresh(now)).toBe('full')
     expect(asked).toEqual([30, 60, 120, 240])
     state.data -= 20 * MIB
     state.garbage = 20 * MIB
-    budget.isFullAt(now)
+    budget.refresh(now)
     expect(asked.at(-1)).toBe(250)
   })
 
@@ -148,13 +148,13 @@ describe('memory', () => {
     const { budget, state } = memory(300 * MIB)
     state.rest = 140 * MIB
     state.data = 150 * MIB
-    expect(budget.isFullAt(0)).toBe(true)
+    expect(budget.refresh(0)).toBe('full')
     state.data = 135 * MIB
     state.kept = 15 * MIB
-    expect(budget.isFullAt(1000)).toBe(true)
+    expect(budget.refresh(1000)).toBe('full')
     state.rest = 100 * MIB
     let now = 2000
-    while (budget.isFullAt(now)) now += 1000
+    while (budget.refresh(now) === 'full') now += 1000
     expect(now).toBeLessThan(60_000)
   })
 
@@ -166,7 +166,7 @@ describe('memory', () => {
       // A sawtooth of 40 MiB, collected every seven seconds or so.
       const garbage = (((now / 1000) % 7) / 7) * 40 * MIB
       state.rest = 100 * MIB + garbage + random.integer(0, 5 * MIB)
-      const isFull = budget.isFullAt(now)
+      const isFull = budget.refresh(now) === 'full'
       if (!isFull) state.data += 0.2 * MIB
       if (isFull !== wasFull) changes++
       wasFull = isFull
@@ -180,12 +180,12 @@ describe('memory', () => {
   test('grants data a minimum when the budget is too small for the process', () => {
     const { budget, state } = memory(64 * MIB)
     state.data = 15 * MIB
-    expect(budget.isFullAt(0)).toBe(false)
+    expect(budget.refresh(0)).toBe('has-room')
     expect(budget.isTooSmall).toBe(true)
     state.data = 16 * MIB
-    expect(budget.isFullAt(1)).toBe(true)
+    expect(budget.refresh(1)).toBe('full')
     state.data = 15 * MIB
-    expect(budget.isFullAt(2)).toBe(false)
+    expect(budget.refresh(2)).toBe('has-room')
     expect(memory(300 * MIB).budget.isTooSmall).toBe(false)
   })
 
@@ -197,13 +197,13 @@ describe('memory', () => {
       processMemory: null,
       collectGarbage: null,
     })
-    expect(budget.isFullAt(0)).toBe(false)
+    expect(budget.refresh(0)).toBe('has-room')
     data = 1000
-    expect(budget.isFullAt(0)).toBe(true)
+    expect(budget.refresh(0)).toBe('full')
     data = 951
-    expect(budget.isFullAt(0)).toBe(true)
+    expect(budget.refresh(0)).toBe('full')
     data = 950
-    expect(budget.isFullAt(0)).toBe(false)
+    expect(budget.refresh(0)).toBe('has-room')
   })
 })
 
@@ -232,18 +232,18 @@ describe('disk', () => {
   ])('%s is full at its reserve, until 1.5 times the reserve is free', async (_what, capacity, bytesMax) => {
     const { state, budget, file } = await budgetOf(capacity, bytesMax)
     await file.append([Buffer.alloc(840)])
-    expect(budget.isFullAt(state.now)).toBe(false)
+    expect(budget.refresh(state.now)).toBe('has-room')
     // Pending bytes count as used.
     state.pending = 20
-    expect(budget.isFullAt(state.now)).toBe(true)
+    expect(budget.refresh(state.now)).toBe('full')
     state.pending = 0
-    expect(budget.isFullAt(state.now)).toBe(true)
+    expect(budget.refresh(state.now)).toBe('full')
     await file.truncate(780)
     await budget.ask()
-    expect(budget.isFullAt(state.now)).toBe(true)
+    expect(budget.refresh(state.now)).toBe('full')
     await file.truncate(770)
     await budget.ask()
-    expect(budget.isFullAt(state.now)).toBe(false)
+    expect(budget.refresh(state.now)).toBe('has-room')
     expect(budget.metrics).toMatchObject({ usedBytes: 770, reserveBytes: 150 })
   })
 
@@ -251,11 +251,11 @@ describe('disk', () => {
     const { budget, file } = await budgetOf(Infinity, 1000)
     await file.append([Buffer.alloc(700)])
     budget.noteRefused(500)
-    expect(budget.isFullAt(0)).toBe(false)
+    expect(budget.refresh(0)).toBe('has-room')
     budget.noteRefused(70)
-    expect(budget.isFullAt(0)).toBe(true)
+    expect(budget.refresh(0)).toBe('full')
     await file.truncate(600)
-    expect(budget.isFullAt(0)).toBe(false)
+    expect(budget.refresh(0)).toBe('has-room')
   })
 
   test('queries the file system at most once a second, and again after a removal', async () => {
@@ -263,14 +263,14 @@ describe('disk', () => {
     let asked = 0
     const { space } = crash
     crash.space = () => (asked++, space.call(crash))
-    for (let i = 0; i < 100; i++) expect(budget.isFullAt(state.now)).toBe(false)
+    for (let i = 0; i < 100; i++) expect(budget.refresh(state.now)).toBe('has-room')
     expect(asked).toBe(0)
     state.now += 1000
-    for (let i = 0; i < 100; i++) void budget.isFullAt(state.now)
+    for (let i = 0; i < 100; i++) budget.refresh(state.now)
     expect(asked).toBe(1)
     await budget.ask()
     await disk.remove('a')
-    void budget.isFullAt(state.now)
+    budget.refresh(state.now)
     expect(asked).toBe(2)
   })
 
@@ -278,7 +278,7 @@ describe('disk', () => {
     const { crash, state, budget } = await budgetOf(10, null)
     crash.space = () => Promise.reject(new Error('ENOSYS'))
     await budget.ask()
-    expect([budget.isFullAt(state.now), budget.size, budget.metrics.freeBytes]).toEqual([false, Infinity, 0])
+    expect([budget.refresh(state.now) === 'full', budget.size, budget.metrics.freeBytes]).toEqual([false, Infinity, 0])
   })
 
   test('tracks existing files, appends, truncations, renames and removals', async () => {

@@ -20,7 +20,7 @@ describe('memory for data', () => {
         dataBytes: () => data,
         processMemory: () => ({ resident: data + rest, buffers: data, heap: rest }),
         collectGarbage: null,
-      }).isFullAt(0)
+      }).refresh(0) === 'full'
     const { memoryBytes } = limitsOf(machine, 800, costModel)
     expect(isFullWith(memoryBytes * 0.999)).toBe(false)
     expect(isFullWith(memoryBytes * 1.001)).toBe(true)

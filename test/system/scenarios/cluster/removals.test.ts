@@ -35,7 +35,9 @@ test.each([
     for (const key of KEYS) await scenario.write(through, 'old', {}, key)
     const lastToAck = ack === 'received by all' ? [first] : [gone, first]
     const memberships = lastToAck.map(({ node }) => node!.components!.membership)
-    const held = memberships.map((membership) => vi.spyOn(membership, 'hasAllData').mockResolvedValue(undefined))
+    const held = memberships.map((membership) =>
+      vi.spyOn(membership, 'acknowledgeStreaming').mockResolvedValue(undefined),
+    )
     const joiningNodes = [cluster.add(), cluster.add()]
     for (const joiningNode of joiningNodes) cluster.start(joiningNode)
     await scenario.until(() => joiningNodes.every(({ serving }) => serving))
@@ -47,7 +49,7 @@ test.each([
     await scenario.cutOff(...lastToAck, ...(place === 'with the majority' ? [] : joiningNodes))
     for (const spy of held) spy.mockRestore()
     for (const membership of memberships)
-      await cluster.time.runToCompletion(membership.hasAllData(membership.table!.digest))
+      await cluster.time.runToCompletion(membership.acknowledgeStreaming(membership.table!.digest))
     await scenario.until(() => transitionsAt(first).step === 'cutover')
     cluster.crash(gone, 'reset', false)
     cluster.hosts = cluster.hosts.filter((host) => host !== gone)
@@ -84,7 +86,7 @@ test('a node that dies while leaving a cluster of two can be removed only by for
   const [stays, leaves] = cluster.hosts as [Host, Host]
   const ask = (change: Change): Promise<MembersOutcome> =>
     cluster.time.runToCompletion(nodeOf(stays).changeMembers([change], true))
-  vi.spyOn(leaves.node!.components!.membership, 'hasAllData').mockResolvedValue(undefined)
+  vi.spyOn(leaves.node!.components!.membership, 'acknowledgeStreaming').mockResolvedValue(undefined)
   expect(await ask({ type: 'leave', name: leaves.name })).toMatchObject({ type: 'ok' })
   cluster.crash(leaves, 'reset', true)
   cluster.hosts = [stays]
@@ -99,7 +101,7 @@ test('a second removal needs force if the two removals together put a quorum at 
   const [through, last, first, second] = cluster.hosts as [Host, Host, Host, Host]
   const remove = ({ name }: Host, isForced: boolean): Promise<MembersOutcome> =>
     cluster.time.runToCompletion(nodeOf(through).changeMembers([{ type: 'remove', name, isForced }], true))
-  vi.spyOn(last.node!.components!.membership, 'hasAllData').mockResolvedValue(undefined)
+  vi.spyOn(last.node!.components!.membership, 'acknowledgeStreaming').mockResolvedValue(undefined)
   await scenario.kill(second)
   expect(await remove(second, false)).toMatchObject({ type: 'ok', plan: { needsForce: false } })
   await scenario.kill(first)
