@@ -19,7 +19,15 @@ function inRedisOrder(members: readonly string[]): readonly string[] {
 }
 
 function sadd(words: Words, draft: Draft): Reply {
-  return Editor.run(SET, draft, (set) => textsOf(words).filter((one) => !set.get(one) && set.set(one, true)).length)
+  return Editor.run(SET, draft, (set) => {
+    let added = 0
+    for (const member of textsOf(words)) {
+      if (set.get(member)) continue
+      set.set(member, true)
+      added++
+    }
+    return added
+  })
 }
 
 function spop(words: Words, draft: Draft): Reply {
