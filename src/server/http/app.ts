@@ -3,95 +3,35 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
-import type { FastifyBaseLogger, FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { NodeApi } from '../node/api.ts'
-import type { RedisSettings } from '../../support/schemas/status.ts'
-import { AccessControl, ANONYMOUS } from '../service/access-control.ts'
-import { Admission, OVERLOADED } from '../service/admission.ts'
-import { KvService } from '../service/kv-service.ts'
-import { type NewBucketPolicy, NewBuckets } from '../service/new-buckets.ts'
-import { createMetrics } from '../../support/telemetry/metrics.ts'
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { ANONYMOUS } from '../service/access-control.ts'
+import { OVERLOADED } from '../service/admission.ts'
 import { traceOf } from '../../support/telemetry/trace-context.ts'
 import type { RouteLatency } from '../../support/telemetry/latency.ts'
-import { type TrafficKind, TrafficMeter } from '../../support/telemetry/traffic.ts'
-import { AllowTable } from './allow-table.ts'
-import { AllowedOrigins, PREFLIGHT_ROUTE } from './allowed-origins.ts'
-import { documentPermission, refusalAfterBody, refusalOfAccess } from './authorization.ts'
-import { OPERATIONS } from './batch/operations.ts'
-import { LowPriorityBatches } from './batch/low-priority.ts'
-import { BatchScheduler } from './batch/scheduler.ts'
-import { BodyBudget } from './body-budget.ts'
+import type { TrafficKind } from '../../support/telemetry/traffic.ts'
+import { PREFLIGHT_ROUTE } from './allowed-origins.ts'
+import { documentPermission, refusalOfAccess } from './authorization.ts'
 import { refuseBodyFieldsInQuery } from './body-fields.ts'
-import { BrowserGuard } from './browser-guard.ts'
 import { endUnread, keepsAlive } from './connections.ts'
-import { Decoder } from './decoder.ts'
-import { watchEventLoop } from './event-loop-watch.ts'
-import { EventStreams, isTemporary, sendRetry, wantsEvents } from './event-stream.ts'
+import { isTemporary, sendRetry, wantsEvents } from './event-stream.ts'
 import { problemOfError, refusalOfRejected } from './failures.ts'
 import { callerOf, IncomingRequest, refusalOnArrival } from './incoming-request.ts'
-import { takeJsonBody } from './json-body.ts'
-import { isKeyTarget, KEY_ROUTE, namesOfTarget, normalTarget, pathOf, WATCH_ROUTE } from './key-target.ts'
-import {
-  CHANGES_BODY_BYTES_MAX,
-  SNAPSHOT_BODY_BYTES_MAX,
-  HTTP_LIMITS,
-  type HttpLimits,
-  WATCHERS_SHARE,
-} from './limits.ts'
-import { MemberPorts } from './member-ports.ts'
+import { isKeyTarget, namesOfTarget, normalTarget, pathOf, WATCH_ROUTE } from './key-target.ts'
 import { answerHalfClosed } from './node-internals.ts'
 import { openApiDocument } from './openapi.ts'
-import { NODE_EVENT_LOOP, overloadResponder } from './overload.ts'
-import { type BuiltFiles, builtFiles } from './pages/built-files.ts'
-import { isBrowserAtRoot, pageRoutes, redirect } from './pages/routes.ts'
+import { overloadResponder } from './overload.ts'
+import { isBrowserAtRoot, redirect } from './pages/routes.ts'
 import { emptyReceipt, problemOfFastifyError, refusalReceipt } from './refused-requests.ts'
 import { type Problem, PROBLEMS, Refusal, sendProblem } from './problems.ts'
 import { answerConnect, answerParserError } from './raw-errors.ts'
-import { refusalOfCluster, refusalOfHead } from './request-head.ts'
-import { BATCH_ROUTE, batchRoute } from './routes/batch.ts'
-import { bucketRoutes } from './routes/buckets.ts'
-import { CHANGES_PATH, CHANGES_ROUTE, changesRoutes } from './routes/changes.ts'
-import { revisionFloorRoutes } from './routes/revision-floor.ts'
-import { clusterRoutes } from './routes/cluster.ts'
-import { devLinksRoutes } from './routes/dev-links.ts'
-import { devRelayRoute } from './routes/dev-relay.ts'
-import { devRepairRoutes } from './routes/dev-repair.ts'
-import { devReplicaRoutes } from './routes/dev-replica.ts'
-import { memberRoutes } from './routes/members.ts'
-import { keyRoutes } from './routes/keys.ts'
-import { listingRoute } from './routes/listing.ts'
-import { prefixDeletionRoute } from './routes/prefix-deletion.ts'
-import { processRoutes } from './routes/process.ts'
-import { snapshotRoutes } from './routes/snapshots.ts'
-import { TRANSACTION_ROUTE, transactionRoute, TRANSACTIONS_PATH } from './routes/transactions.ts'
-import { watchRoute } from './routes/watch.ts'
-import type { ServerCertificate } from './tls-termination.ts'
+import { refusalOfCluster } from './request-head.ts'
+import { BATCH_ROUTE } from './routes/batch.ts'
+import { CHANGES_PATH, CHANGES_ROUTE } from './routes/changes.ts'
+import { TRANSACTION_ROUTE, TRANSACTIONS_PATH } from './routes/transactions.ts'
 import { problemOfUnmatched } from './unmatched.ts'
 import { validatingFastify } from './validation.ts'
-
-export interface HttpAppOptions {
-  readonly node: NodeApi
-  /** Null turns logging off. */
-  readonly logger: FastifyBaseLogger | null
-  readonly limits?: Partial<HttpLimits>
-  /** See `BrowserGuard`. Null or absent: Host is not checked. */
-  readonly allowedHosts?: readonly string[] | null
-  /** The other origins whose pages may use the API. */
-  readonly allowedOrigins?: readonly string[]
-  /** Absent: authentication is off. */
-  readonly access?: AccessControl | undefined
-  /** What a first write makes of a bucket. Absent: `siblings`. */
-  readonly newBuckets?: NewBucketPolicy
-  /** The certificate that this node presents to clients, if any. */
-  readonly ownCertificate?: () => ServerCertificate | null
-  /** Front ends on one event loop share admission control. If absent, this front end creates its own. */
-  readonly admission?: Admission | undefined
-  /** The node's meter, to which this front end adds its requests. */
-  readonly traffic?: TrafficMeter | undefined
-  readonly redis?: Omit<RedisSettings, 'valueBytesMax'> | undefined
-  /** Where the console's files are. Absent: in this installation's `dist`. */
-  readonly pages?: BuiltFiles
-}
+import { type AppParts, buildParts, type HttpAppOptions } from './app-parts.ts'
+import { registerRoutes, type RouteHooks } from './app-routes.ts'
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -100,11 +40,8 @@ declare module 'fastify' {
   }
 }
 
-export interface HttpApp {
+export interface HttpApp extends Pick<AppParts, 'bodies' | 'refusalOf'> {
   readonly app: FastifyInstance
-  readonly bodies: BodyBudget
-  /** Why a request will be refused before its body is read, or null. */
-  readonly refusalOf: (request: IncomingMessage) => Refusal | null
   /** Ends all long polls and streams, and refuses new ones. */
   readonly endWatchers: () => void
 }
@@ -115,48 +52,37 @@ export async function buildHttpApp(options: HttpAppOptions): Promise<FastifyInst
 }
 
 export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp> {
-  const { node, logger, access = new AccessControl(null), traffic = new TrafficMeter() } = options
-  const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
-  const admission = options.admission ?? new Admission(NODE_EVENT_LOOP)
-  const { watchersMax = Math.floor(limits.connectionsMax * WATCHERS_SHARE) } = limits
-  const { newBuckets: policy = 'siblings' } = options
-  const newBuckets = policy === 'siblings' ? null : new NewBuckets(node, policy)
-  const service = new KvService(node, { ...limits, watchersMax }, access, admission, newBuckets)
-  const watch = watchEventLoop()
-  const metrics = createMetrics(
-    node,
-    watch.metrics,
-    () => admission.stats(),
-    options.ownCertificate,
-    traffic.redis,
-    watch.intervals,
-  )
-  const allow = new AllowTable()
-  const unmatched = metrics.route('*', 'none')
-  const decoder = new Decoder(limits.decodedBytesMax)
-  const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
-  // Each kind of body has its own budget, so that uploads and long polls cannot lock out administration.
-  const takeJson = (scope: FastifyInstance, bytesMax: number): void =>
-    takeJsonBody(scope, bytesMax, new BodyBudget(limits.jsonBytesMax, limits.smallBodyBytesMax), decoder)
-  const responses = new BodyBudget(limits.responseBytesMax, limits.smallBodyBytesMax)
-  const streams = new EventStreams(limits, responses)
-  const countWatchResponse = metrics.watchers(() => ({
-    open: service.watchers.counts,
-    max: watchersMax,
-    streams: streams.open,
-    dropped: streams.dropped,
-  }))
-  const scheduler = new BatchScheduler(limits.valueBytesMax)
-  const lowPriority = new LowPriorityBatches(NODE_EVENT_LOOP, () => admission.usualOperations)
-  const origins = options.allowedOrigins?.length ? new AllowedOrigins(options.allowedOrigins) : null
-  const guard = new BrowserGuard(options.allowedHosts ?? null, origins)
-  const refusalOf = (request: IncomingMessage): Refusal | null =>
-    refusalOnArrival(request) ?? refusalOfHead(request) ?? guard.refusalOf(request)
+  const parts = buildParts(options)
+  const { node, service, origins, bodies, refusalOf } = parts
+  const errors = errorResponders(parts)
+  const app = createFastify(parts, errors)
+  configureServer(app, parts)
 
-  const countOverloaded = (): void => {
-    metrics.countOverloaded()
-    traffic.countShed()
-  }
+  app.setErrorHandler(errors.answerError)
+  app.decorateRequest('routedAtMs', 0)
+  app.decorateRequest('principal')
+  app.addHook('onRoute', documentPermission)
+  app.addHook('onRoute', refuseBodyFieldsInQuery)
+  const document = openApiDocument(app, node.version)
+  const record = measureResponses(app, parts)
+  app.setNotFoundHandler(errors.answerUnmatched)
+  addCloseHooks(app, parts)
+  const shed = loadShedder(parts, errors, record)
+  await origins?.register(app)
+  admitRequests(app, parts, errors, shed)
+
+  await registerRoutes(app, options, parts, { document, problemOf: errors.problemOf, record, shed })
+  await app.ready()
+  return { app, bodies, refusalOf, endWatchers: () => service.watchers.drain() }
+}
+
+interface ErrorResponders {
+  readonly problemOf: RouteHooks['problemOf']
+  readonly answerError: (error: unknown, request: FastifyRequest, reply: FastifyReply) => FastifyReply
+  readonly answerUnmatched: (request: FastifyRequest, reply: FastifyReply) => FastifyReply
+}
+
+function errorResponders({ node, logger, access, allow, countOverloaded }: AppParts): ErrorResponders {
   const problemOf = (error: unknown, request: FastifyRequest): Problem => {
     const problem =
       error instanceof Refusal ? error : (problemOfFastifyError(error) ?? problemOfError(error) ?? INTERNAL)
@@ -188,9 +114,16 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     }
     return sendProblem(reply, problem)
   }
-  const countUnmatched = (status: number): void => unmatched.observe(status, 0)
+  const answerUnmatched = (request: FastifyRequest, reply: FastifyReply): FastifyReply => {
+    const { method, url } = request
+    return answerProblem(request, reply, problemOfUnmatched(method, url, allow.methodsOf(pathOf(url))))
+  }
+  return { problemOf, answerError, answerUnmatched }
+}
 
-  const app = validatingFastify({
+function createFastify(parts: AppParts, { answerError }: ErrorResponders): FastifyInstance {
+  const { node, limits, origins, countUnmatched } = parts
+  return validatingFastify({
     // A child logger per request costs more than a read. The few log lines add the request id and trace themselves.
     logger: false,
     genReqId: () => '',
@@ -226,6 +159,9 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
       optimizeEmptyRequests: true,
     },
   })
+}
+
+function configureServer(app: FastifyInstance, { limits, admission, countUnmatched }: AppParts): void {
   // Headers are limited by size. Node would silently drop those beyond a count.
   app.server.maxHeadersCount = 0
   answerHalfClosed(app.server)
@@ -234,15 +170,12 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.server.on('connect', (_request: IncomingMessage, socket: Socket) => {
     if (answerConnect(socket)) countUnmatched(PROBLEMS['method-not-allowed'].status)
   })
-
   app.server.on('connection', () => admission.shortenTurn())
+}
 
-  app.setErrorHandler(answerError)
-  app.decorateRequest('routedAtMs', 0)
-  app.decorateRequest('principal')
-  app.addHook('onRoute', documentPermission)
-  app.addHook('onRoute', refuseBodyFieldsInQuery)
-  const document = openApiDocument(app, node.version)
+/** Enters each later route in the metrics and in the table for `Allow`, and counts its responses. */
+function measureResponses(app: FastifyInstance, parts: AppParts): RouteHooks['record'] {
+  const { logger, allow, metrics, traffic, countWatchResponse, countUnmatched } = parts
   /** By route, then by method. */
   const latencies = new Map<string, Map<string, Pick<RouteLatency, 'observe'>>>()
   app.addHook('onRoute', ({ url, method }) => {
@@ -267,7 +200,6 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     latencies.set(url, byMethod)
   })
   const logsRequests = logger !== null && (logger.level === 'debug' || logger.level === 'trace')
-  /** Runs when the response is handed to Node, so it also counts responses whose client has left. */
   const record = (request: FastifyRequest, route: string, status: number): void => {
     const { method, routedAtMs } = request
     const ms = routedAtMs === 0 ? 0 : performance.now() - routedAtMs
@@ -285,11 +217,10 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     else record(request, route, reply.statusCode)
     done()
   })
-  const answerUnmatched = (request: FastifyRequest, reply: FastifyReply): FastifyReply => {
-    const { method, url } = request
-    return answerProblem(request, reply, problemOfUnmatched(method, url, allow.methodsOf(pathOf(url))))
-  }
-  app.setNotFoundHandler(answerUnmatched)
+  return record
+}
+
+function addCloseHooks(app: FastifyInstance, { watch, service }: AppParts): void {
   app.addHook('onClose', (_app, done) => {
     watch.stop()
     done()
@@ -298,17 +229,37 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     service.watchers.drain()
     done()
   })
+}
+
+function loadShedder(
+  { node, countOverloaded }: AppParts,
+  { answerError }: ErrorResponders,
+  record: RouteHooks['record'],
+): RouteHooks['shed'] {
   const sendOverloaded = overloadResponder(node)
-  const shed = (request: FastifyRequest, reply: FastifyReply): void => {
-    if (resumesStream(request)) return void answerError(refusalOfRejected(OVERLOADED), request, reply)
+  return (request, reply) => {
+    if (resumesStream(request)) {
+      answerError(refusalOfRejected(OVERLOADED), request, reply)
+      return
+    }
     sendOverloaded(reply, isKeyTarget(request.url))
     countOverloaded()
     record(request, request.routeOptions.url ?? '', PROBLEMS.overloaded.status)
   }
-  await origins?.register(app)
+}
+
+function admitRequests(
+  app: FastifyInstance,
+  { node, access, admission, refusalOf }: AppParts,
+  { answerUnmatched }: ErrorResponders,
+  shed: RouteHooks['shed'],
+): void {
   app.addHook('onRequest', function admitRequest(request, reply, done) {
     request.routedAtMs = performance.now()
-    if (isBrowserAtRoot(request.raw) && refusalOf(request.raw) === null) return void redirect(reply, 'console')
+    if (isBrowserAtRoot(request.raw) && refusalOf(request.raw) === null) {
+      redirect(reply, 'console')
+      return
+    }
     const refusal =
       refusalOnArrival(request.raw) ??
       refusalOfAccess(access, request) ??
@@ -324,69 +275,6 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
     if (request.is404) answerUnmatched(request, reply)
     else done()
   })
-
-  // Instrumentation names its spans after the plugins and hooks, so they are named functions.
-  await app.register(function keys(scope, _options, done) {
-    const onSent = (request: FastifyRequest, status: number): void =>
-      record(request, hasOneRoute(request.method) ? KEY_ROUTE : (request.routeOptions.url ?? KEY_ROUTE), status)
-    keyRoutes(scope, { node, service, bodies, decoder, valueBytesMax: limits.valueBytesMax, onSent, shed })
-    done()
-  })
-  await app.register(function batches(scope, _options, done) {
-    const countOperation = metrics.batchOperations(OPERATIONS.map(({ name }) => name))
-    const onResult = (operation: string, status: number): void => {
-      countOperation(operation, status)
-      traffic.countBatchResult(status)
-    }
-    const shared = { node, service, limits, bodies, decoder, responses, scheduler, lowPriority }
-    batchRoute(scope, { ...shared, problemOf, onResult, onSent: record })
-    done()
-  })
-  await app.register(function transactions(scope, _options, done) {
-    transactionRoute(scope, { node, service, limits, bodies, decoder, responses, onSent: record })
-    done()
-  })
-  await app.register(function watching(scope, _options, done) {
-    takeJson(scope, CHANGES_BODY_BYTES_MAX)
-    const onSent = (request: FastifyRequest, status: number): void =>
-      record(request, request.routeOptions.url ?? '', status)
-    watchRoute(scope, { node, service, streams, onSent })
-    changesRoutes(scope, { node, service, streams, onSent, problemOf })
-    done()
-  })
-  await app.register(function snapshots(scope, _options, done) {
-    takeJson(scope, SNAPSHOT_BODY_BYTES_MAX)
-    snapshotRoutes(scope, service)
-    done()
-  })
-  await app.register(function general(scope, _options, done) {
-    takeJson(scope, limits.valueBytesMax)
-    if (access.isEnabled)
-      scope.addHook('preHandler', function authorizeAgain(request, _reply, next) {
-        next(refusalAfterBody(access, request) ?? undefined)
-      })
-    listingRoute(scope, { service, responses, scheduler })
-    const redisBuckets = new Set(options.redis?.databases.map(({ bucket }) => bucket))
-    prefixDeletionRoute(scope, { service, node, redisBuckets, monotonic: () => performance.now() })
-    bucketRoutes(scope, node, service, limits.valueBytesMax)
-    revisionFloorRoutes(scope, node)
-    clusterRoutes(scope, node, access, watch.metrics)
-    memberRoutes(scope, node)
-    const redis = { databases: [], cache: false, ...options.redis, valueBytesMax: limits.valueBytesMax }
-    processRoutes(scope, node, access, metrics, document, redis)
-    pageRoutes(scope, options.pages ?? builtFiles(), logger)
-    if (node.devLinks !== null && node.devRepair !== null && node.devReplica !== null) {
-      const ports = new MemberPorts(() => options.ownCertificate?.()?.leaf ?? null)
-      scope.addHook('onClose', () => ports.close())
-      devLinksRoutes(scope, node, node.devLinks, ports)
-      devRepairRoutes(scope, node, node.devRepair, ports)
-      devReplicaRoutes(scope, node, node.devReplica)
-      devRelayRoute(scope, node, ports)
-    }
-    done()
-  })
-  await app.ready()
-  return { app, bodies, refusalOf, endWatchers: () => service.watchers.drain() }
 }
 
 let requestIds = 0
@@ -415,9 +303,4 @@ function trafficKindOf(method: string, route: string): TrafficKind | null {
   if (route === BATCH_ROUTE || route === TRANSACTION_ROUTE) return 'batches'
   if (!route.startsWith('/v1/kv/')) return null
   return method === 'GET' || method === 'HEAD' ? 'reads' : 'writes'
-}
-
-/** These methods have only one key route, so they can skip `routeOptions`, which fastify builds on every access. */
-function hasOneRoute(method: string): boolean {
-  return method === 'GET' || method === 'PUT'
 }

@@ -2,7 +2,7 @@
 
 import type { Settings } from '../../support/config/settings.ts'
 import { QuorateError } from '../../errors.ts'
-import type { HttpAppOptions } from '../../server/http/app.ts'
+import type { HttpAppOptions } from '../../server/http/app-parts.ts'
 import { CONNECTION_DESCRIPTORS_EXTRA, HTTP_LIMITS } from '../../server/http/limits.ts'
 import { resolveListenAddresses } from '../../server/http/listeners.ts'
 import { terminateTls, type TlsOptions } from '../../server/http/tls-termination.ts'

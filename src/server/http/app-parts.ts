@@ -1,0 +1,138 @@
+// The options of the HTTP front end, and the components that its hooks and routes share.
+
+import type { IncomingMessage } from 'node:http'
+import type { FastifyBaseLogger } from 'fastify'
+import type { NodeApi } from '../node/api.ts'
+import type { RedisSettings } from '../../support/schemas/status.ts'
+import { AccessControl } from '../service/access-control.ts'
+import { Admission } from '../service/admission.ts'
+import { KvService } from '../service/kv-service.ts'
+import { type NewBucketPolicy, NewBuckets } from '../service/new-buckets.ts'
+import { createMetrics, type Metrics } from '../../support/telemetry/metrics.ts'
+import { TrafficMeter } from '../../support/telemetry/traffic.ts'
+import { AllowTable } from './allow-table.ts'
+import { AllowedOrigins } from './allowed-origins.ts'
+import { LowPriorityBatches } from './batch/low-priority.ts'
+import { BatchScheduler } from './batch/scheduler.ts'
+import { BodyBudget } from './body-budget.ts'
+import { BrowserGuard } from './browser-guard.ts'
+import { Decoder } from './decoder.ts'
+import { type EventLoopWatch, watchEventLoop } from './event-loop-watch.ts'
+import { EventStreams } from './event-stream.ts'
+import { refusalOnArrival } from './incoming-request.ts'
+import { HTTP_LIMITS, type HttpLimits, WATCHERS_SHARE } from './limits.ts'
+import { NODE_EVENT_LOOP } from './overload.ts'
+import type { BuiltFiles } from './pages/built-files.ts'
+import { Refusal } from './problems.ts'
+import { refusalOfHead } from './request-head.ts'
+import type { ServerCertificate } from './tls-termination.ts'
+
+export interface HttpAppOptions {
+  readonly node: NodeApi
+  /** Null turns logging off. */
+  readonly logger: FastifyBaseLogger | null
+  readonly limits?: Partial<HttpLimits>
+  /** See `BrowserGuard`. Null or absent: Host is not checked. */
+  readonly allowedHosts?: readonly string[] | null
+  /** The other origins whose pages may use the API. */
+  readonly allowedOrigins?: readonly string[]
+  /** Absent: authentication is off. */
+  readonly access?: AccessControl | undefined
+  /** What a first write makes of a bucket. Absent: `siblings`. */
+  readonly newBuckets?: NewBucketPolicy
+  /** The certificate that this node presents to clients, if any. */
+  readonly ownCertificate?: () => ServerCertificate | null
+  /** Front ends on one event loop share admission control. If absent, this front end creates its own. */
+  readonly admission?: Admission | undefined
+  /** The node's meter, to which this front end adds its requests. */
+  readonly traffic?: TrafficMeter | undefined
+  readonly redis?: Omit<RedisSettings, 'valueBytesMax'> | undefined
+  /** Where the console's files are. Absent: in this installation's `dist`. */
+  readonly pages?: BuiltFiles
+}
+
+export interface AppParts {
+  readonly node: NodeApi
+  readonly logger: FastifyBaseLogger | null
+  readonly limits: HttpLimits
+  readonly access: AccessControl
+  readonly traffic: TrafficMeter
+  readonly admission: Admission
+  readonly service: KvService
+  readonly watch: EventLoopWatch
+  readonly metrics: Metrics
+  readonly allow: AllowTable
+  readonly decoder: Decoder
+  readonly bodies: BodyBudget
+  readonly responses: BodyBudget
+  readonly streams: EventStreams
+  readonly scheduler: BatchScheduler
+  readonly lowPriority: LowPriorityBatches
+  readonly origins: AllowedOrigins | null
+  /** Why a request will be refused before its body is read, or null. */
+  readonly refusalOf: (request: IncomingMessage) => Refusal | null
+  readonly countWatchResponse: (route: 'watch' | 'changes', status: number) => void
+  readonly countUnmatched: (status: number) => void
+  readonly countOverloaded: () => void
+}
+
+export function buildParts(options: HttpAppOptions): AppParts {
+  const { node, logger, access = new AccessControl(null), traffic = new TrafficMeter() } = options
+  const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
+  const admission = options.admission ?? new Admission(NODE_EVENT_LOOP)
+  const { watchersMax = Math.floor(limits.connectionsMax * WATCHERS_SHARE) } = limits
+  const { newBuckets: policy = 'siblings' } = options
+  const newBuckets = policy === 'siblings' ? null : new NewBuckets(node, policy)
+  const service = new KvService(node, { ...limits, watchersMax }, access, admission, newBuckets)
+  const watch = watchEventLoop()
+  const metrics = createMetrics(
+    node,
+    watch.metrics,
+    () => admission.stats(),
+    options.ownCertificate,
+    traffic.redis,
+    watch.intervals,
+  )
+  const allow = new AllowTable()
+  const unmatched = metrics.route('*', 'none')
+  const decoder = new Decoder(limits.decodedBytesMax)
+  const bodies = new BodyBudget(limits.bodyBytesMax, limits.smallBodyBytesMax)
+  const responses = new BodyBudget(limits.responseBytesMax, limits.smallBodyBytesMax)
+  const streams = new EventStreams(limits, responses)
+  const countWatchResponse = metrics.watchers(() => ({
+    open: service.watchers.counts,
+    max: watchersMax,
+    streams: streams.open,
+    dropped: streams.dropped,
+  }))
+  const scheduler = new BatchScheduler(limits.valueBytesMax)
+  const lowPriority = new LowPriorityBatches(NODE_EVENT_LOOP, () => admission.usualOperations)
+  const origins = options.allowedOrigins?.length ? new AllowedOrigins(options.allowedOrigins) : null
+  const guard = new BrowserGuard(options.allowedHosts ?? null, origins)
+  return {
+    node,
+    logger,
+    limits,
+    access,
+    traffic,
+    admission,
+    service,
+    watch,
+    metrics,
+    allow,
+    decoder,
+    bodies,
+    responses,
+    streams,
+    scheduler,
+    lowPriority,
+    origins,
+    refusalOf: (request) => refusalOnArrival(request) ?? refusalOfHead(request) ?? guard.refusalOf(request),
+    countWatchResponse,
+    countUnmatched: (status) => unmatched.observe(status, 0),
+    countOverloaded: () => {
+      metrics.countOverloaded()
+      traffic.countShed()
+    },
+  }
+}

@@ -1,0 +1,135 @@
+// Registers the routes. Those that read their bodies in the same way share a fastify scope.
+
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { refusalAfterBody } from './authorization.ts'
+import { OPERATIONS } from './batch/operations.ts'
+import { BodyBudget } from './body-budget.ts'
+import { takeJsonBody } from './json-body.ts'
+import { KEY_ROUTE } from './key-target.ts'
+import { CHANGES_BODY_BYTES_MAX, SNAPSHOT_BODY_BYTES_MAX } from './limits.ts'
+import { MemberPorts } from './member-ports.ts'
+import { builtFiles } from './pages/built-files.ts'
+import { pageRoutes } from './pages/routes.ts'
+import type { Problem } from './problems.ts'
+import { batchRoute } from './routes/batch.ts'
+import { bucketRoutes } from './routes/buckets.ts'
+import { changesRoutes } from './routes/changes.ts'
+import { revisionFloorRoutes } from './routes/revision-floor.ts'
+import { clusterRoutes } from './routes/cluster.ts'
+import { devLinksRoutes } from './routes/dev-links.ts'
+import { devRelayRoute } from './routes/dev-relay.ts'
+import { devRepairRoutes } from './routes/dev-repair.ts'
+import { devReplicaRoutes } from './routes/dev-replica.ts'
+import { memberRoutes } from './routes/members.ts'
+import { keyRoutes } from './routes/keys.ts'
+import { listingRoute } from './routes/listing.ts'
+import { prefixDeletionRoute } from './routes/prefix-deletion.ts'
+import { processRoutes } from './routes/process.ts'
+import { snapshotRoutes } from './routes/snapshots.ts'
+import { transactionRoute } from './routes/transactions.ts'
+import { watchRoute } from './routes/watch.ts'
+import type { AppParts, HttpAppOptions } from './app-parts.ts'
+
+/** What the routes use of the application around them. */
+export interface RouteHooks {
+  /** The OpenAPI document. */
+  readonly document: () => Promise<Buffer>
+  readonly problemOf: (error: unknown, request: FastifyRequest) => Problem
+  /** Runs when the response is handed to Node, so it also counts responses whose client has left. */
+  readonly record: (request: FastifyRequest, route: string, status: number) => void
+  /** Refuses a request because the node is overloaded. */
+  readonly shed: (request: FastifyRequest, reply: FastifyReply) => void
+}
+
+export async function registerRoutes(
+  app: FastifyInstance,
+  options: HttpAppOptions,
+  parts: AppParts,
+  hooks: RouteHooks,
+): Promise<void> {
+  const { node, service, limits, metrics, traffic, bodies, decoder, responses, streams, scheduler, lowPriority } = parts
+  const { document, problemOf, record, shed } = hooks
+  // Each kind of body has its own budget, so that uploads and long polls cannot lock out administration.
+  const takeJson = (scope: FastifyInstance, bytesMax: number): void =>
+    takeJsonBody(scope, bytesMax, new BodyBudget(limits.jsonBytesMax, limits.smallBodyBytesMax), decoder)
+
+  // Instrumentation names its spans after the plugins and hooks, so they are named functions.
+  await app.register(function keys(scope, _options, done) {
+    const onSent = (request: FastifyRequest, status: number): void =>
+      record(request, hasOneRoute(request.method) ? KEY_ROUTE : (request.routeOptions.url ?? KEY_ROUTE), status)
+    keyRoutes(scope, { node, service, bodies, decoder, valueBytesMax: limits.valueBytesMax, onSent, shed })
+    done()
+  })
+  await app.register(function batches(scope, _options, done) {
+    const countOperation = metrics.batchOperations(OPERATIONS.map(({ name }) => name))
+    const onResult = (operation: string, status: number): void => {
+      countOperation(operation, status)
+      traffic.countBatchResult(status)
+    }
+    const shared = { node, service, limits, bodies, decoder, responses, scheduler, lowPriority }
+    batchRoute(scope, { ...shared, problemOf, onResult, onSent: record })
+    done()
+  })
+  await app.register(function transactions(scope, _options, done) {
+    transactionRoute(scope, { node, service, limits, bodies, decoder, responses, onSent: record })
+    done()
+  })
+  await app.register(function watching(scope, _options, done) {
+    takeJson(scope, CHANGES_BODY_BYTES_MAX)
+    const onSent = (request: FastifyRequest, status: number): void =>
+      record(request, request.routeOptions.url ?? '', status)
+    watchRoute(scope, { node, service, streams, onSent })
+    changesRoutes(scope, { node, service, streams, onSent, problemOf })
+    done()
+  })
+  await app.register(function snapshots(scope, _options, done) {
+    takeJson(scope, SNAPSHOT_BODY_BYTES_MAX)
+    snapshotRoutes(scope, service)
+    done()
+  })
+  await app.register(function general(scope, _options, done) {
+    takeJson(scope, limits.valueBytesMax)
+    generalRoutes(scope, options, parts, document)
+    devRoutes(scope, options)
+    done()
+  })
+}
+
+function generalRoutes(
+  scope: FastifyInstance,
+  options: HttpAppOptions,
+  parts: AppParts,
+  document: RouteHooks['document'],
+): void {
+  const { node, logger, service, limits, access, metrics, watch, responses, scheduler } = parts
+  if (access.isEnabled)
+    scope.addHook('preHandler', function authorizeAgain(request, _reply, next) {
+      next(refusalAfterBody(access, request) ?? undefined)
+    })
+  listingRoute(scope, { service, responses, scheduler })
+  const redisBuckets = new Set(options.redis?.databases.map(({ bucket }) => bucket))
+  prefixDeletionRoute(scope, { service, node, redisBuckets, monotonic: () => performance.now() })
+  bucketRoutes(scope, node, service, limits.valueBytesMax)
+  revisionFloorRoutes(scope, node)
+  clusterRoutes(scope, node, access, watch.metrics)
+  memberRoutes(scope, node)
+  const redis = { databases: [], cache: false, ...options.redis, valueBytesMax: limits.valueBytesMax }
+  processRoutes(scope, node, access, metrics, document, redis)
+  pageRoutes(scope, options.pages ?? builtFiles(), logger)
+}
+
+function devRoutes(scope: FastifyInstance, options: HttpAppOptions): void {
+  const { node } = options
+  if (node.devLinks === null || node.devRepair === null || node.devReplica === null) return
+  const ports = new MemberPorts(() => options.ownCertificate?.()?.leaf ?? null)
+  scope.addHook('onClose', () => ports.close())
+  devLinksRoutes(scope, node, node.devLinks, ports)
+  devRepairRoutes(scope, node, node.devRepair, ports)
+  devReplicaRoutes(scope, node, node.devReplica)
+  devRelayRoute(scope, node, ports)
+}
+
+/** These methods have only one key route, so they can skip `routeOptions`, which fastify builds on every access. */
+function hasOneRoute(method: string): boolean {
+  return method === 'GET' || method === 'PUT'
+}
