@@ -50,23 +50,84 @@ export interface ControlPlane extends ClusterParts {
   readonly sharedHosts: () => SharedHosts
 }
 
+/** What every step builds on. */
+interface Base {
+  readonly options: NodeOptions
+  readonly lifecycle: LifecycleState
+  readonly below: StorageLayer
+  readonly table: () => MemberTable | null
+  readonly members: () => readonly string[]
+  readonly ownLevel: number
+  /** Without those that `--pardon` has lifted. */
+  readonly endedRuns: StorageLayer['endedRuns']
+}
+
+type PeerParts = Pick<ClusterParts, 'links' | 'peerClocks' | 'detector' | 'reachability' | 'featureLevels'>
+type DiskChecks = Pick<ClusterParts, 'diskHistory' | 'diskWatermarks' | 'verdictGossip' | 'lostCluster'>
+type BucketParts = Pick<ClusterParts, 'intents' | 'placements' | 'buckets' | 'raisedQuorums'>
+type TableExchange = Pick<ClusterParts, 'missedRollovers' | 'pushPull' | 'gossip' | 'returns' | 'removedMembers'>
+
 export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleState, below: StorageLayer): ControlPlane {
-  const { clock, random, logger, limits, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
-  const { heartbeatMs, failureTimeoutMs, clockBoundMs, repairBudgetMs: budgetMs } = options.timings
-  const { storage, identity, clusterViewCache, bootstrap, writes, recoveredLsn } = below
-  const { hybrid, clockWatch, serving, fail: onFatal } = lifecycle
-  const background = lifecycle.background.own
+  const { clock, logger, name: self } = options
+  const { storage, clusterViewCache, bootstrap } = below
+  const { serving, fail: onFatal } = lifecycle
   const table = (): MemberTable | null => clusterViewCache.table
   const members = (): readonly string[] => clusterViewCache.table?.names ?? []
   const ownLevel = options.featureLevel ?? FEATURE_LEVEL
+  const endedRuns = pardonRuns(options, below)
+  const base: Base = { options, lifecycle, below, table, members, ownLevel, endedRuns }
 
+  const peers = buildPeerParts(base)
+  const diskChecks = buildDiskChecks(base, peers)
+  const membership = buildMembership(base, peers, diskChecks, () => exchange.removedMembers)
+  const bucketParts = buildBucketParts(base, peers, membership)
+  const exchange: TableExchange = buildTableExchange(base, peers, membership, bucketParts)
+  const { links } = peers
+  const { lostCluster } = diskChecks
+  const { buckets } = bucketParts
+  const requests = new PeerRequests({ serving, membership, buckets })
+  const refusedJoin = new RefusedJoin({ self, storage, links, lostCluster, table, onFatal })
+  const built: ClusterParts = { ...peers, ...diskChecks, ...bucketParts, ...exchange, membership, refusedJoin }
+
+  const membershipChanges = followMembership(base, built)
+  buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket has begun a new generation'))
+  const setAside = new SetAside({ storage, clock, buckets })
+  setAside.onSaved(({ text, ...fields }) => logger.warn(fields, `this node ${text}`))
+  peers.reachability.onNews(() => exchange.gossip.spreadRumors())
+  registerClusterHandlers(requests, built, {
+    isRebuilding: () => bootstrap.isOfStorage,
+    isResyncing: () => below.resync.isActive,
+  })
+  const lossGossip = buildLossGossip(base, peers, requests)
+  answerPeers(base, built, requests)
+  const sharedHosts = watchSharedHosts(
+    () => {
+      if (!membership.table || !membership.ring) return null
+      return [membership.ring, membership.table.members, buckets.replicationFactors]
+    },
+    (warning) => logger.warn({}, warning),
+  )
+  return { ...built, membershipChanges, requests, sharedHosts, setAside, lossGossip }
+}
+
+/** Applies `--pardon`, and returns the ended runs that still count. */
+function pardonRuns(options: NodeOptions, below: StorageLayer): Base['endedRuns'] {
+  const { logger, name: self, clusterName } = options
+  const { storage } = below
   const pardonedRuns = applyPardon(storage, clusterName, below.endedRuns, options.pardon ?? [])
   if (pardonedRuns) {
     forgetVerdictOn(storage, self)
     logger.warn({}, '--pardon has lifted the mark that called this data directory an old copy')
   }
-  const endedRuns = pardonedRuns ?? below.endedRuns
+  return pardonedRuns ?? below.endedRuns
+}
 
+function buildPeerParts({ options, lifecycle, below, table, members, ownLevel }: Base): PeerParts {
+  const { clock, random, logger, limits, name: self } = options
+  const { heartbeatMs, failureTimeoutMs, clockBoundMs } = options.timings
+  const { storage, identity } = below
+  const { hybrid, clockWatch } = lifecycle
+  const background = lifecycle.background.own
   const links = new PeerLinks({
     clock,
     transport: options.transport,
@@ -93,8 +154,19 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     background,
     giveUp: (member) => links.giveUp(member),
   })
-  const closeLinks = (): void => background(links.close())
   const featureLevels = new FeatureLevels({ storage, self, ownLevel, table })
+  return { links, peerClocks, detector, reachability, featureLevels }
+}
+
+/** The parts that detect a data directory that is an old copy, or that has lost its cluster. */
+function buildDiskChecks(base: Base, { links, featureLevels }: PeerParts): DiskChecks {
+  const { options, lifecycle, below, table, endedRuns } = base
+  const { clock, logger, name: self, clusterName } = options
+  const { repairBudgetMs: budgetMs } = options.timings
+  const { storage, identity, recoveredLsn } = below
+  const { serving, fail: onFatal } = lifecycle
+  const background = lifecycle.background.own
+  const closeLinks = (): void => background(links.close())
   const diskHistory = new DiskHistory({
     storage,
     endedRuns,
@@ -129,7 +201,20 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     closeLinks,
     onFatal,
   })
-  const membership: Membership = new Membership({
+  return { diskHistory, diskWatermarks, verdictGossip, lostCluster }
+}
+
+/** `removedMembers` is a function because that part is built later, on top of the membership. */
+function buildMembership(
+  { options, lifecycle, below }: Base,
+  { links, reachability, featureLevels }: PeerParts,
+  { diskWatermarks, lostCluster }: DiskChecks,
+  removedMembers: () => RemovedMembers,
+): Membership {
+  const { clock, random, logger, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
+  const { heartbeatMs, failureTimeoutMs } = options.timings
+  const { storage, identity, bootstrap, writes } = below
+  return new Membership({
     storage,
     logger,
     self: {
@@ -149,9 +234,9 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     indirectStorageOf: (member) => reachability.storageElsewhere(member),
     isOutdated: (hello) => diskWatermarks.refuses(claimIn(hello)),
     featureLevels,
-    onTableOfRemoved: (member, table) => removedMembers.receiveTable(member, table),
+    onTableOfRemoved: (member, table) => removedMembers().receiveTable(member, table),
     isFree: () => lifecycle.inFlight + writes.count + storage.hints.count === 0,
-    onFatal,
+    onFatal: lifecycle.fail,
     onFirstEntry: () => lostCluster.noteFirstMembership(),
     onForeignTable: (peer, theirs) => lostCluster.stopIfFragmentOf(peer, theirs),
     onNewStorage: () => bootstrap.begin(rebuildIdOf(identity)),
@@ -159,6 +244,13 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
       await newIdentity(storage, random)
     },
   })
+}
+
+function buildBucketParts(base: Base, { links, featureLevels }: PeerParts, membership: Membership): BucketParts {
+  const { options, lifecycle, below, members } = base
+  const { clock, name: self } = options
+  const { failureTimeoutMs, repairBudgetMs: budgetMs } = options.timings
+  const { storage, identity, clusterViewCache, bootstrap } = below
   const intents = new Intents({ self, clock, peers: links, members, featureLevels, budgetMs: failureTimeoutMs })
   const defaults = (): BucketSettings => bucketDefaults(membership)
   const placements: Placements = new Placements({
@@ -185,6 +277,20 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     featureLevels,
     reservedMode: options.reservedMode,
   })
+  return { intents, placements, buckets, raisedQuorums: buckets.raisedQuorums }
+}
+
+/** The parts that exchange the member table and the bucket table with other nodes. */
+function buildTableExchange(
+  { options, lifecycle, below, table }: Base,
+  { links, detector, featureLevels }: PeerParts,
+  membership: Membership,
+  { buckets, raisedQuorums }: BucketParts,
+): TableExchange {
+  const { clock, random, name: self } = options
+  const { heartbeatMs, failureTimeoutMs, repairBudgetMs: budgetMs } = options.timings
+  const { storage, bootstrap } = below
+  const background = lifecycle.background.own
   const tableDeps = { peers: links, membership, buckets, background, budgetMs }
   const missedRollovers = new MissedRollovers({
     ...tableDeps,
@@ -204,7 +310,6 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     debounceMs: heartbeatMs / 50,
     holdMs: heartbeatMs * 10,
   })
-  const { raisedQuorums } = buckets
   const returns = new Returns({ self, peers: links, membership, background, budgetMs: failureTimeoutMs })
   const removedMembers = new RemovedMembers({
     self,
@@ -217,30 +322,13 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     featureLevels,
     budgetMs,
   })
-  const requests = new PeerRequests({ serving, membership, buckets })
-  const built = {
-    links,
-    peerClocks,
-    detector,
-    reachability,
-    diskHistory,
-    diskWatermarks,
-    verdictGossip,
-    featureLevels,
-    lostCluster,
-    refusedJoin: new RefusedJoin({ self, storage, links, lostCluster, table, onFatal }),
-    membership,
-    intents,
-    placements,
-    buckets,
-    pushPull,
-    missedRollovers,
-    gossip,
-    removedMembers,
-    raisedQuorums,
-    returns,
-  }
+  return { missedRollovers, pushPull, gossip, returns, removedMembers }
+}
 
+function followMembership({ lifecycle, below }: Base, built: ClusterParts): MembershipChanges {
+  const { clusterViewCache, bootstrap } = below
+  const { returns, removedMembers } = built
+  const background = lifecycle.background.own
   const membershipChanges = new MembershipChanges({ ...built, clusterViewCache })
   membershipChanges.subscribe(({ beginsTransition }) => {
     if (beginsTransition) bootstrap.noteTransition()
@@ -248,20 +336,28 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
     removedMembers.update()
     background(removedMembers.check())
   })
-  buckets.onDeleted((bucket) => logger.info({ bucket }, 'learned that a bucket has begun a new generation'))
-  const setAside = new SetAside({ storage, clock, buckets })
-  setAside.onSaved(({ text, ...fields }) => logger.warn(fields, `this node ${text}`))
-  reachability.onNews(() => gossip.spreadRumors())
-  registerClusterHandlers(requests, built, {
-    isRebuilding: () => bootstrap.isOfStorage,
-    isResyncing: () => below.resync.isActive,
-  })
+  return membershipChanges
+}
+
+function buildLossGossip({ options, below }: Base, peers: PeerParts, requests: PeerRequests): LossGossip {
+  const { repairBudgetMs: budgetMs } = options.timings
+  const { storage } = below
+  const { links, featureLevels } = peers
   const linked = (): readonly string[] => links.members
   const lossGossip = new LossGossip({ storage, losses: below.losses, peers: links, linked, featureLevels, budgetMs })
   requests.register('losses', async (from, request) => {
     await lossGossip.receive(from, request)
     return { type: 'losses' }
   })
+  return lossGossip
+}
+
+/** Gives the links this node's hello and its handler of requests. */
+function answerPeers(base: Base, built: ClusterParts, requests: PeerRequests): void {
+  const { options, lifecycle, below, ownLevel, endedRuns } = base
+  const { clock, logger, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
+  const { identity, recoveredLsn } = below
+  const { serving } = lifecycle
   const hello = {
     name: self,
     storage: identity,
@@ -275,12 +371,4 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   }
   const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
   attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, handler, serving })
-  const sharedHosts = watchSharedHosts(
-    () => {
-      if (!membership.table || !membership.ring) return null
-      return [membership.ring, membership.table.members, buckets.replicationFactors]
-    },
-    (warning) => logger.warn({}, warning),
-  )
-  return { ...built, membershipChanges, requests, sharedHosts, setAside, lossGossip }
 }
