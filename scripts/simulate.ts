@@ -32,7 +32,7 @@ simulate --crash-points [--workload NAME] [--variants N] [--sample N] [--point N
   --on-disk      of the ordinary seeds, run only those that keep values on disk, about a third
   --followers    of any workload's seeds, run only those with ordered listings, watchers and feed consumers, about a third
   --shrink       with --seed: reduce a failing seed to a minimal scenario and print it
-  --html FILE    with --seed: draw the shrunk scenario, or the whole seed: a lane for each client and node, arrows for messages
+  --html FILE    with --seed: draw the shrunk scenario, or the whole seed: a column for each client and node, arrows for messages
   --guarantee G  with --shrink: the guarantee to shrink for (default: the first one violated)
   --tries N      with --shrink: the maximum number of scenarios to try (default 400)
   --trace        with --seed: print every event and peer message with its simulated time

@@ -1,5 +1,5 @@
-// Draws a history as a space-time diagram in one self-contained HTML file. Each client and node has a lane, time runs
-// downwards and messages are arrows. Network cuts are shaded, the lanes of nodes that are down are dashed, and
+// Draws a history as a space-time diagram in one self-contained HTML file. Each client and node has a column, time runs
+// downwards and messages are arrows. Network cuts are shaded, the columns of nodes that are down are dashed, and
 // violations are highlighted.
 
 import type { Message } from './wiretap.ts'
@@ -19,8 +19,8 @@ export interface Picture {
   readonly messages: readonly Message[]
 }
 
-const LANE = { first: 120, width: 190 }
-/** The height of the lane names, which stay visible while scrolling. */
+const COLUMN = { first: 120, width: 190 }
+/** The height of the column names, which stay visible while scrolling. */
 const NAMES_HEIGHT = 24
 /** The pixels between two moments grow with the logarithm of the time between them. */
 const GAP = { least: 5, perDoubling: 3, most: 36 }
@@ -61,24 +61,24 @@ interface Gap {
 export function drawPicture({ title, summary, nodes, events, messages }: Picture): string {
   const end = Math.max(0, ...events.map(({ at }) => at))
   const clients = [...new Set(events.flatMap(({ text }) => /^(c\d+) [→←] /.exec(text)?.[1] ?? []))].sort()
-  const lanes = [...clients, ...nodes]
+  const columns = [...clients, ...nodes]
   const shown = messages.filter(({ kind, cameAt }) => kind !== 'other' && cameAt <= end)
   const times = [...events.map(({ at }) => at), ...shown.flatMap(({ sentAt, cameAt }) => [sentAt, cameAt])]
   const isLabelled = shown.length <= LABELLED_MAX
   const { y, rowOf } = placesOf(times, [...events.filter(({ text }) => isDrawn(text)), ...(isLabelled ? shown : [])])
-  const x = (lane: string): number => LANE.first + lanes.indexOf(lane) * LANE.width
+  const x = (column: string): number => COLUMN.first + columns.indexOf(column) * COLUMN.width
   const height = y(Math.max(0, ...times)) + 60
-  const width = LANE.first + lanes.length * LANE.width
+  const width = COLUMN.first + columns.length * COLUMN.width
   const parts = [
     ...cutsOf(events, end).map((cut) => drawCut(cut, x, y)),
-    ...lanes.map((lane) => `<line class="lane" x1="${x(lane)}" y1="0" x2="${x(lane)}" y2="${height - 20}"/>`),
+    ...columns.map((column) => `<line class="lane" x1="${x(column)}" y1="0" x2="${x(column)}" y2="${height - 20}"/>`),
     ...gapsOf(events).map(({ node, state, from, to }) => {
       const y1 = from ? rowOf(from) : 0
       const y2 = to ? rowOf(to) : height - 20
       return `<line class="${state}" x1="${x(node)}" y1="${y1}" x2="${x(node)}" y2="${y2}"/>`
     }),
     ...shown.map((message) => drawMessage(message, x, [rowOf(message), y(message.cameAt)], isLabelled)),
-    ...events.flatMap((event) => drawEvent(event, lanes, x, rowOf(event), width)),
+    ...events.flatMap((event) => drawEvent(event, columns, x, rowOf(event), width)),
   ]
   return `<!doctype html>
 <html lang="en">
@@ -92,7 +92,7 @@ export function drawPicture({ title, summary, nodes, events, messages }: Picture
     .map(([kind, colour]) => `<span style="color:${colour}">■ ${kind}</span>`)
     .join(' ')} <span class="cut">■ cut off</span> <span class="violation">■ violation</span></p>
 <svg class="names" width="${width}" height="${NAMES_HEIGHT}">
-${lanes.map((lane) => `<text class="name" x="${x(lane)}" y="${NAMES_HEIGHT - 8}">${escaped(lane)}</text>`).join('\n')}
+${columns.map((column) => `<text class="name" x="${x(column)}" y="${NAMES_HEIGHT - 8}">${escaped(column)}</text>`).join('\n')}
 </svg>
 <svg width="${width}" height="${height}" viewBox="0 0 ${width} ${height}">
 <defs>${Object.entries(COLOURS)
@@ -144,7 +144,7 @@ function placesOf(times: readonly number[], worded: readonly Worded[]): Places {
 
 function drawMessage(
   { from, to, kind, text }: Message,
-  x: (lane: string) => number,
+  x: (column: string) => number,
   [sent, came]: readonly [sent: number, came: number],
   isLabelled: boolean,
 ): string {
@@ -178,14 +178,14 @@ function isDrawn(text: string): boolean {
 
 function drawEvent(
   { at, text }: HistoryEvent,
-  lanes: readonly string[],
-  x: (lane: string) => number,
+  columns: readonly string[],
+  x: (column: string) => number,
   y: number,
   width: number,
 ): string[] {
   const time = `<text class="time" x="8" y="${y + 3}">${at.toFixed(0)} ms</text>`
   const [, client, route, host, what] = CLIENT_EVENT.exec(text) ?? []
-  if (client !== undefined && host !== undefined && lanes.includes(host)) {
+  if (client !== undefined && host !== undefined && columns.includes(host)) {
     const ends = [
       [x(client), y],
       [x(host), y],
@@ -206,11 +206,11 @@ function drawEvent(
 }
 
 function drawNote(kind: string, text: string, y: number, width: number): string {
-  return `<g class="${kind}"><title>${escaped(text)}</title><line class="note" x1="${LANE.first - 50}" y1="${y}" x2="${width}" y2="${y}"/><text x="${LANE.first - 50}" y="${y - 3}">${escaped(text.slice(0, Math.floor(width / 6)))}</text></g>`
+  return `<g class="${kind}"><title>${escaped(text)}</title><line class="note" x1="${COLUMN.first - 50}" y1="${y}" x2="${width}" y2="${y}"/><text x="${COLUMN.first - 50}" y="${y - 3}">${escaped(text.slice(0, Math.floor(width / 6)))}</text></g>`
 }
 
-/** Shades the sender's lane on the side that faces the receiver. */
-function drawCut({ route, from, to }: Cut, x: (lane: string) => number, y: (at: number) => number): string {
+/** Shades the sender's column on the side that faces the receiver. */
+function drawCut({ route, from, to }: Cut, x: (column: string) => number, y: (at: number) => number): string {
   const [sender = '', receiver = ''] = route.split('>')
   const side = x(receiver) > x(sender) ? 0 : -1
   const band = 26

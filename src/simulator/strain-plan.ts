@@ -5,8 +5,8 @@ import type { Pools } from '../server/service/admission.ts'
 import type { FaultKind, SeedPlan } from './seed-plan.ts'
 import { SeededRandom } from './seeded-random.ts'
 
-/** So small that a few clients fill the shared pool, use the lanes' reserves and wait in their queues. */
-const TIGHT_POOLS: Pools = { shared: { operations: 3, bytes: 50_000 }, lane: { operations: 2, bytes: 10_000 } }
+/** So small that a few clients fill the shared pool, use the flows' reserves and wait in their queues. */
+const TIGHT_POOLS: Pools = { shared: { operations: 3, bytes: 50_000 }, flow: { operations: 2, bytes: 10_000 } }
 const MACHINES_MIN = 3
 
 /** Uses its own random stream, so that the rest of the plan stays the same. */

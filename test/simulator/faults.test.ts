@@ -75,7 +75,7 @@ const SMALL: SeedPlan = {
 }
 
 test('clients wait for admission while a member is slow, and the report counts the verdicts', async () => {
-  const pools = { shared: { operations: 1, bytes: 1e6 }, lane: { operations: 1, bytes: 1e6 } }
+  const pools = { shared: { operations: 1, bytes: 1e6 }, flow: { operations: 1, bytes: 1e6 } }
   const result = await runSeed(1, { plan: { ...SMALL, pools, faults: ['slow-member'] }, activeUntilMs: 3000 })
   expect(result.violations).toEqual([])
   expect(result.effects['requests that waited for admission']).toBeGreaterThan(0)

@@ -149,8 +149,8 @@ it('shades a cut until it ends, and escapes all text', () => {
   const places = [...html.matchAll(/<rect class="cut" x="([\d.]+)" y="([\d.]+)" width="26" height="([\d.]+)"/g)]
   expect(places).toHaveLength(1)
   const [, x, y, height] = (places[0] ?? []).map(Number)
-  const laneOf = (name: string): number => Number(new RegExp(`x="([\\d.]+)" y="[\\d.]+">${name}<`).exec(html)?.[1])
-  expect(x).toBe(laneOf('node-0'))
+  const columnOf = (name: string): number => Number(new RegExp(`x="([\\d.]+)" y="[\\d.]+">${name}<`).exec(html)?.[1])
+  expect(x).toBe(columnOf('node-0'))
   const violationAt = Number(/<g class="violation">.*?y1="([\d.]+)"/.exec(html)?.[1])
   expect(Number(y) + Number(height)).toBeLessThan(violationAt)
 })

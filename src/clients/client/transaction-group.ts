@@ -1,7 +1,7 @@
 // Commits a client's contended transactions together. Of several that have read one key, only one can commit, and the
 // others cost the nodes as much as it does. Taking turns would avoid the waste, but still commit one per round trip.
 //
-// So they wait in a line. Their functions run one after another on one set of reads, each seeing the writes before it, and
+// So they wait in a lane. Their functions run one after another on one set of reads, each seeing the writes before it, and
 // all reads and writes go out as one ordinary transaction. Every member's call is in progress when that commits, so the
 // order of their turns is strictly serializable.
 //
@@ -17,7 +17,7 @@ import type { Operation, Success } from './operations.ts'
 import { estimatedBytes } from './sender.ts'
 import type { Session } from './session.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
-import { type Line, Lines } from './transaction-lines.ts'
+import { type Lane, Lanes } from './transaction-lanes.ts'
 import { anchorOf, commit, type CommitVerdict } from './transaction-request.ts'
 import type { Draft, Start, TransactionBucket } from './transaction-run.ts'
 
@@ -27,7 +27,7 @@ const WRITES_MAX = 500
 const BYTES_MAX = 512 << 10
 /** A group waits this long for one function, and starts none later than this after its first. */
 const TURN_MS_MAX = 100
-/** A call waits in a line for this long, or for half of the time that it has left. Another member's key may be unavailable. */
+/** A call waits in a lane for this long, or for half of the time that it has left. Another member's key may be unavailable. */
 const WAIT_MS_MAX = 5000
 /** A group dissolves unless its anchor can be read within this time. */
 const ANCHOR_MS_MAX = 1000
@@ -36,13 +36,13 @@ const ANCHOR_MS_MAX = 1000
 type Verdict<R> = Draft<R> | 'conflict' | 'not-sent'
 type Reader = Pick<TransactionBucket<unknown>, 'name' | 'read'>
 
-/** A member's place in a line. */
+/** A member's place in a lane. */
 interface Place {
   /** An earlier run of its function, which predicts the keys and the size of the next. */
   readonly expected: Draft
   /** Runs its function. Returns null if that failed or took too long, and the member has left. */
   takeTurn(start: Start): Promise<Turn | null>
-  /** Takes it out of the line before its turn. It may join another. */
+  /** Takes it out of the lane before its turn. It may join another. */
   release(): void
 }
 
@@ -56,7 +56,7 @@ interface Turn {
   fail(error: unknown): void
 }
 
-const linesBySession = new WeakMap<Session, Lines<Place>>()
+const lanesBySession = new WeakMap<Session, Lanes<Place>>()
 
 /** One call of `transaction`, as far as groups are concerned. */
 export class Member<R> {
@@ -64,7 +64,7 @@ export class Member<R> {
   readonly #call: Call
   readonly #bucket: Reader
   readonly #run: (start: Start) => Promise<Draft<R>>
-  readonly #lines: Lines<Place>
+  readonly #lanes: Lanes<Place>
   #state: 'new' | 'joined' | 'alone' = 'new'
 
   constructor(session: Session, call: Call, bucket: Reader, run: (start: Start) => Promise<Draft<R>>) {
@@ -72,11 +72,11 @@ export class Member<R> {
     this.#call = call
     this.#bucket = bucket
     this.#run = run
-    this.#lines = linesBySession.get(session) ?? new Lines()
-    linesBySession.set(session, this.#lines)
+    this.#lanes = lanesBySession.get(session) ?? new Lanes()
+    lanesBySession.set(session, this.#lanes)
   }
 
-  /** Whether the call should join a line without trying to commit `draft`, because that would probably conflict. */
+  /** Whether the call should join a lane without trying to commit `draft`, because that would probably conflict. */
   shouldJoinAtOnce(draft: Draft): boolean {
     return this.#state === 'new' && this.hasCompany(draft) && this.mayJoin(draft)
   }
@@ -85,13 +85,13 @@ export class Member<R> {
   hasCompany(draft: Draft): boolean {
     const { name } = this.#bucket
     const keys = readKeysOf(draft)
-    return this.#lines.isBusy(name, keys) || this.#lines.isBeingWritten(name, keys)
+    return this.#lanes.isBusy(name, keys) || this.#lanes.isBeingWritten(name, keys)
   }
 
   commitAlone({ reads, writes }: Draft): Promise<CommitVerdict> {
     const { name } = this.#bucket
     const keys = writes.map(({ key }) => key)
-    return this.#lines.whileWriting(name, keys, () => commit(this.#session, this.#call, name, reads, writes))
+    return this.#lanes.whileWriting(name, keys, () => commit(this.#session, this.#call, name, reads, writes))
   }
 
   /** `draft` is from the function's last run alone. */
@@ -107,19 +107,19 @@ export class Member<R> {
     const waitMs = Math.max(1, Math.min(WAIT_MS_MAX, (call.deadline - clock.now()) / 2))
     const { name } = this.#bucket
     const keys = readKeysOf(expected)
-    const line = this.#lines.lineFor(name, keys)
-    const beingWritten = keys.filter((key) => this.#lines.isBeingWritten(name, [key]))
+    const lane = this.#lanes.laneFor(name, keys)
+    const beingWritten = keys.filter((key) => this.#lanes.isBeingWritten(name, [key]))
     if (hasMetConflict || beingWritten.length > 0) {
       const rewritten = writtenKeysOf(expected).filter((key) => expected.reads.has(key))
-      this.#lines.markBusy(name, [...beingWritten, ...rewritten], line)
+      this.#lanes.markBusy(name, [...beingWritten, ...rewritten], lane)
     }
     // The function must see its own caller's `AsyncLocalStorage`, not that of the call that started the group.
     const run = AsyncResource.bind(this.#run)
     return new Promise((resolve, fail) => {
       const release = (): void => {
         clearTimeout(timer)
-        line.waiting.delete(place)
-        if (line.waiting.size === 0) line.reading?.abort()
+        lane.waiting.delete(place)
+        if (lane.waiting.size === 0) lane.reading?.abort()
         resolve('not-sent')
       }
       const goAlone = (): void => {
@@ -140,42 +140,42 @@ export class Member<R> {
         return null
       }
       const place: Place = { expected, takeTurn, release }
-      line.waiting.add(place)
-      if (!line.isMoving) void this.#serve(line)
+      lane.waiting.add(place)
+      if (!lane.isMoving) void this.#serve(lane)
     })
   }
 
-  /** Commits groups until the line is empty, which may be long after this member's call has ended. */
-  async #serve(line: Line<Place>): Promise<void> {
+  /** Commits groups until the lane is empty, which may be long after this member's call has ended. */
+  async #serve(lane: Lane<Place>): Promise<void> {
     const { name } = this.#bucket
-    line.isMoving = true
-    while (line.waiting.size > 0) {
-      const turns = await takeTurns(this.#session, this.#bucket, line)
+    lane.isMoving = true
+    while (lane.waiting.size > 0) {
+      const turns = await takeTurns(this.#session, this.#bucket, lane)
       if (await isAnchorUsable(this.#session, this.#bucket, turns))
-        await commitTurns(this.#session, name, turns, (sent) => this.#noteContention(line, sent))
+        await commitTurns(this.#session, name, turns, (sent) => this.#noteContention(lane, sent))
       else for (const turn of turns) turn.goAlone()
     }
-    line.isMoving = false
+    lane.isMoving = false
   }
 
   /** A key stays busy only while one member writes it and another reads it. Those who then read no busy key leave. */
-  #noteContention(line: Line<Place>, sent: readonly Turn[]): void {
+  #noteContention(lane: Lane<Place>, sent: readonly Turn[]): void {
     const { name } = this.#bucket
-    const drafts = [...sent.map(({ draft }) => draft), ...Array.from(line.waiting, ({ expected }) => expected)]
+    const drafts = [...sent.map(({ draft }) => draft), ...Array.from(lane.waiting, ({ expected }) => expected)]
     const uses = usesOf(drafts)
     const contended = uses.filter(({ users, isRead, isWritten }) => users > 1 && isRead && isWritten)
     // On a few busy keys, some have only one writer by chance. They stay busy until their time is up.
     const quiet = uses.filter(({ isRead, isWritten }) => isRead && (!isWritten || contended.length === 0))
-    this.#lines.markBusy(
+    this.#lanes.markBusy(
       name,
       contended.map(({ key }) => key),
-      line,
+      lane,
     )
-    this.#lines.markQuiet(
+    this.#lanes.markQuiet(
       name,
       quiet.map(({ key }) => key),
     )
-    for (const place of line.waiting) if (!this.#lines.isBusy(name, readKeysOf(place.expected))) place.release()
+    for (const place of lane.waiting) if (!this.#lanes.isBusy(name, readKeysOf(place.expected))) place.release()
   }
 }
 
@@ -242,19 +242,19 @@ class Group {
   }
 }
 
-/** Takes members from the head of the line, at least one, and runs their functions. */
-async function takeTurns(session: Session, bucket: Reader, line: Line<Place>): Promise<Turn[]> {
+/** Takes members from the head of the lane, at least one, and runs their functions. */
+async function takeTurns(session: Session, bucket: Reader, lane: Lane<Place>): Promise<Turn[]> {
   const reads = new Map<string, Success>()
-  await readAhead(session, bucket, line, reads)
+  await readAhead(session, bucket, lane, reads)
   // The callers that the last group has answered often arrive during those reads.
-  await readAhead(session, bucket, line, reads)
+  await readAhead(session, bucket, lane, reads)
   const group = new Group()
   const turns: Turn[] = []
   const endsAt = clock.now() + TURN_MS_MAX
-  for (const place of line.waiting) {
+  for (const place of lane.waiting) {
     const isReadAhead = readKeysOf(place.expected).every((key) => reads.has(key))
     if (turns.length > 0 && !(isReadAhead && group.hasRoomFor(place.expected))) break
-    line.waiting.delete(place)
+    lane.waiting.delete(place)
     const turn = await place.takeTurn({ reads, writes: [...group.writes] })
     if (turn !== null && group.hasRoomFor(turn.draft)) {
       group.add(turn.draft)
@@ -270,11 +270,11 @@ async function takeTurns(session: Session, bucket: Reader, line: Line<Place>): P
 async function readAhead(
   session: Session,
   bucket: Reader,
-  line: Line<Place>,
+  lane: Lane<Place>,
   reads: Map<string, Success>,
 ): Promise<void> {
   const expected = new Group()
-  for (const place of line.waiting) {
+  for (const place of lane.waiting) {
     if (!expected.hasRoomFor(place.expected)) break
     expected.add(place.expected)
   }
@@ -283,7 +283,7 @@ async function readAhead(
   const found = new Map<string, Success>()
   // A short timeout would count a read that waits for a lock against its node, so a signal ends the reads instead.
   const abort = new AbortController()
-  line.reading = abort
+  lane.reading = abort
   const reading = groupCall(session, bucket.name, session.timeoutMs, abort.signal, (call) =>
     Promise.allSettled(keys.map(async (key) => found.set(key, await bucket.read(call, key)))),
   ).catch(() => null)

@@ -1,7 +1,7 @@
 // The Merkle tree of one (partition, n). It shows two replicas in which leaves (subranges of the hash space) they
 // differ. The digest of a key is a hash of the key and the dots of its versions (`key-digest.ts`).
 //
-// Invariant: a node's digest is the sum, in two 32-bit lanes, of the digests of all keys below it, whatever the order of
+// Invariant: a node's digest is the sum, in two 32-bit words, of the digests of all keys below it, whatever the order of
 // insertions and removals.
 //
 //   level 0                [ root ]
@@ -30,7 +30,7 @@ export class MerkleTree {
   #high = 0
   #low = 0
   /** Two words per leaf; null while the tree is empty. */
-  #lanes: Uint32Array | null = null
+  #words: Uint32Array | null = null
 
   get keys(): number {
     return this.#keys
@@ -39,19 +39,19 @@ export class MerkleTree {
   /** Replaces a key's digest in `leaf`. `before` is null for an insertion, and `after` is null for a removal. */
   update(leaf: number, before: Hash64 | null, after: Hash64 | null): void {
     if (!(leaf >= 0 && leaf < LEAVES)) brokenInvariant(`leaf ${leaf} of ${LEAVES}`)
-    const lanes = (this.#lanes ??= new Uint32Array(2 * LEAVES))
+    const words = (this.#words ??= new Uint32Array(2 * LEAVES))
     const high = ((after?.hi ?? 0) - (before?.hi ?? 0)) | 0
     const low = ((after?.lo ?? 0) - (before?.lo ?? 0)) | 0
     // All sums wrap at 2^32.
-    lanes[2 * leaf] = (lanes[2 * leaf] as number) + high
-    lanes[2 * leaf + 1] = (lanes[2 * leaf + 1] as number) + low
+    words[2 * leaf] = (words[2 * leaf] as number) + high
+    words[2 * leaf + 1] = (words[2 * leaf + 1] as number) + low
     this.#high = (this.#high + high) | 0
     this.#low = (this.#low + low) | 0
     this.#keys += (after === null ? 0 : 1) - (before === null ? 0 : 1)
     if (this.#keys > 0) return
     // A wrong `before` would otherwise stay in the sums forever, and anti-entropy would never converge.
     invariant(this.#keys === 0 && this.#high === 0 && this.#low === 0, 'a tree without keys sums to zero')
-    this.#lanes = null
+    this.#words = null
   }
 
   get root(): Hash64 {
@@ -65,15 +65,15 @@ export class MerkleTree {
   /** Level 0 is the root, level `DEPTH` the leaves. */
   digest(level: number, node: number): Hash64 {
     if (!isNode(level, node)) brokenInvariant(`node ${node} on level ${level}`)
-    const lanes = this.#lanes
-    if (lanes === null) return ZERO
+    const words = this.#words
+    if (words === null) return ZERO
     if (level === 0) return this.root
     const leavesBelow = FAN_OUT ** (DEPTH - level)
     let hi = 0
     let lo = 0
     for (let at = 2 * node * leavesBelow; at < 2 * (node + 1) * leavesBelow; at += 2) {
-      hi = (hi + (lanes[at] as number)) >>> 0
-      lo = (lo + (lanes[at + 1] as number)) >>> 0
+      hi = (hi + (words[at] as number)) >>> 0
+      lo = (lo + (words[at + 1] as number)) >>> 0
     }
     return { hi, lo }
   }

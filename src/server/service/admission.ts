@@ -7,7 +7,7 @@
 //    (`read-queue.ts`). Operations that are read beyond that, as in a burst on idle connections, wait in a queue.
 //    Everything that is not admitted here (peers' requests, heartbeats, repair, health checks) runs in every turn.
 // 2. The replicas. The operations in progress and their bytes are bounded, so that they fit into the links' queues and
-//    finish before they time out. Operations that wait for a slow replica can fill this shared pool, so each lane (the
+//    finish before they time out. Operations that wait for a slow replica can fill this shared pool, so each flow (the
 //    operations that need the same replicas) has a small reserve and a queue of its own.
 //
 // Invariants: a refused operation was never started. Delay alone refuses nothing while at most `MODEST_CALLERS` callers
@@ -26,7 +26,7 @@ export const MODEST_CALLERS = 512
 export const OPERATIONS_MAX = 16_384
 /** The byte limit is half of a link's send queue. The last operation to enter a pool may exceed it. */
 export const SHARED_POOL: Usage = { operations: 2048, bytes: 16 * 1024 * 1024 }
-export const LANE_RESERVE: Usage = { operations: 32, bytes: 1024 * 1024 }
+export const FLOW_RESERVE: Usage = { operations: 32, bytes: 1024 * 1024 }
 const SWEEP_MS = 100
 /** While anything waits, the clock is read at least once per `SWEEP_MS`. A gap beyond this is a process pause. */
 const GAP_MS_MAX = 2 * SWEEP_MS
@@ -53,7 +53,7 @@ export interface Work {
   /** How long the work may wait for busy replicas, or in an overloaded queue. */
   readonly timeoutMs: number
   /** Equal for operations that wait for the same replicas. Called only if the shared pool is full. */
-  lane(): string
+  flow(): string
   /** Splits the work into single operations. Called only if there are several and the shared pool is full. */
   split(): readonly Work[]
   /** `release` must be called once for each operation that has ended, and not before `start` has returned. */
@@ -74,10 +74,10 @@ interface Usage {
   bytes: number
 }
 
-/** The limits of the shared pool and of each lane's reserve. */
+/** The limits of the shared pool and of each flow's reserve. */
 export interface Pools {
   readonly shared: Usage
-  readonly lane: Usage
+  readonly flow: Usage
 }
 
 interface Waiter {
@@ -86,7 +86,7 @@ interface Waiter {
   readonly queuedAtMs: number
 }
 
-interface Lane {
+interface Flow {
   readonly name: string
   readonly usage: Usage
   readonly queue: WaitQueue<Waiter>
@@ -102,10 +102,10 @@ export class Admission {
   readonly #budget = new TurnBudget()
   #isTurnScheduled = false
   readonly #shared: Usage = { operations: 0, bytes: 0 }
-  /** The lanes with running or waiting operations. */
-  readonly #lanes = new Map<string, Lane>()
-  /** The lanes with waiting operations, in the order in which they get the shared pool's next slots. */
-  readonly #blocked = new Set<Lane>()
+  /** The flows with running or waiting operations. */
+  readonly #flows = new Map<string, Flow>()
+  /** The flows with waiting operations, in the order in which they get the shared pool's next slots. */
+  readonly #blocked = new Set<Flow>()
   #isSweepScheduled = false
   /** The number of callers with running or waiting operations. */
   #callers = 0
@@ -115,7 +115,7 @@ export class Admission {
   readonly #times = { monotonicMs: 0, runningMs: 0 }
   readonly #shed: Record<ShedReason, number> = { cpu: 0, replicas: 0, limit: 0, gone: 0 }
 
-  constructor(loop: EventLoop, pools: Pools = { shared: SHARED_POOL, lane: LANE_RESERVE }) {
+  constructor(loop: EventLoop, pools: Pools = { shared: SHARED_POOL, flow: FLOW_RESERVE }) {
     this.#pools = pools
     this.#loop = loop
   }
@@ -223,24 +223,24 @@ export class Admission {
     const { work } = waiter
     if (fits(work, this.#shared, this.#pools.shared)) return this.#start(work, null)
     if (work.size > 1) return work.split().forEach((one) => this.#toReplicas({ ...waiter, work: one }))
-    const name = `${work.lane()} ${bytesOf(work) > 0}`
-    const lane = this.#lanes.get(name) ?? {
+    const name = `${work.flow()} ${bytesOf(work) > 0}`
+    const flow = this.#flows.get(name) ?? {
       name,
       usage: { operations: 0, bytes: 0 },
       queue: new WaitQueue(),
       movedAtMs: 0,
     }
-    this.#lanes.set(name, lane)
-    if (fits(work, lane.usage, this.#pools.lane)) return this.#start(work, lane)
-    if (lane.queue.refuses(this.#now(), this.#isModest)) return this.#refuse(waiter, 'replicas')
-    lane.queue.push(waiter)
-    this.#blocked.add(lane)
+    this.#flows.set(name, flow)
+    if (fits(work, flow.usage, this.#pools.flow)) return this.#start(work, flow)
+    if (flow.queue.refuses(this.#now(), this.#isModest)) return this.#refuse(waiter, 'replicas')
+    flow.queue.push(waiter)
+    this.#blocked.add(flow)
     this.#scheduleSweep()
   }
 
-  /** The work takes its slot from the reserve of `lane`, or else from the shared pool. */
-  #start(work: Work, lane: Lane | null): void {
-    const usage = lane?.usage ?? this.#shared
+  /** The work takes its slot from the reserve of `flow`, or else from the shared pool. */
+  #start(work: Work, flow: Flow | null): void {
+    const usage = flow?.usage ?? this.#shared
     usage.operations += work.size
     usage.bytes += bytesOf(work)
     this.#running += work.size
@@ -249,58 +249,58 @@ export class Admission {
       usage.bytes -= bytesOf(work)
       this.#running--
       this.#leave(work, 1)
-      if (lane === null) return this.#fillSharedPool()
-      while (this.#startNext(lane, usage, this.#pools.lane));
-      this.#tidy(lane)
+      if (flow === null) return this.#fillSharedPool()
+      while (this.#startNext(flow, usage, this.#pools.flow));
+      this.#tidy(flow)
     })
   }
 
-  /** Round robin: a lane that gets a slot moves to the end of the set, where the loop meets it again. */
+  /** Round robin: a flow that gets a slot moves to the end of the set, where the loop meets it again. */
   #fillSharedPool(): void {
     if (this.#blocked.size === 0) return
-    for (const lane of this.#blocked) {
+    for (const flow of this.#blocked) {
       if (this.#shared.operations >= this.#pools.shared.operations) return
-      if (!this.#startNext(lane, this.#shared, this.#pools.shared)) continue
-      this.#blocked.delete(lane)
-      this.#blocked.add(lane)
-      this.#tidy(lane)
+      if (!this.#startNext(flow, this.#shared, this.#pools.shared)) continue
+      this.#blocked.delete(flow)
+      this.#blocked.add(flow)
+      this.#tidy(flow)
     }
   }
 
-  /** Takes the lane's oldest operation off its queue, if there is one and the pool has space for it. */
-  #startNext(lane: Lane, usage: Usage, max: Usage): boolean {
-    const waiter = lane.queue.oldest
+  /** Takes the flow's oldest operation off its queue, if there is one and the pool has space for it. */
+  #startNext(flow: Flow, usage: Usage, max: Usage): boolean {
+    const waiter = flow.queue.oldest
     if (waiter === undefined || !fits(waiter.work, usage, max)) return false
-    lane.queue.shift()
+    flow.queue.shift()
     const now = this.#now()
-    lane.movedAtMs = now.runningMs
-    if (!this.#dropIfGone(waiter, lane.queue.isOverloaded(now)))
-      this.#start(waiter.work, usage === lane.usage ? lane : null)
+    flow.movedAtMs = now.runningMs
+    if (!this.#dropIfGone(waiter, flow.queue.isOverloaded(now)))
+      this.#start(waiter.work, usage === flow.usage ? flow : null)
     return true
   }
 
-  #tidy(lane: Lane): void {
-    if (lane.queue.length > 0) return
-    this.#blocked.delete(lane)
-    if (lane.usage.operations === 0) this.#lanes.delete(lane.name)
+  #tidy(flow: Flow): void {
+    if (flow.queue.length > 0) return
+    this.#blocked.delete(flow)
+    if (flow.usage.operations === 0) this.#flows.delete(flow.name)
   }
 
-  /** A timer expires the waiters of a stalled lane, whose replicas do not answer. A slow lane still advances. */
+  /** A timer expires the waiters of a stalled flow, whose replicas do not answer. A slow flow still advances. */
   #scheduleSweep(): void {
     if (this.#isSweepScheduled) return
     this.#isSweepScheduled = true
     this.#loop.after(SWEEP_MS, () => {
       this.#isSweepScheduled = false
       const now = this.#now()
-      for (const lane of this.#blocked) {
-        lane.queue.remove((waiter) => {
-          const isStalled = now.runningMs - lane.movedAtMs >= Math.max(QUEUE_INTERVAL_MS, waiter.work.timeoutMs / 2)
+      for (const flow of this.#blocked) {
+        flow.queue.remove((waiter) => {
+          const isStalled = now.runningMs - flow.movedAtMs >= Math.max(QUEUE_INTERVAL_MS, waiter.work.timeoutMs / 2)
           if (!hasExpired(waiter, now) || (this.#isModest && !isStalled))
-            return this.#dropIfGone(waiter, lane.queue.isOverloaded(now))
+            return this.#dropIfGone(waiter, flow.queue.isOverloaded(now))
           this.#refuse(waiter, 'replicas')
           return true
         })
-        this.#tidy(lane)
+        this.#tidy(flow)
       }
       if (this.#blocked.size > 0) this.#scheduleSweep()
     })
@@ -334,7 +334,7 @@ export class Admission {
   }
 }
 
-/** Small values count as operations only, and have lanes of their own, so large ones never hold them up. */
+/** Small values count as operations only, and have flows of their own, so large ones never hold them up. */
 function bytesOf({ bytes }: Work): number {
   return bytes > SMALL_VALUE_BYTES ? bytes : 0
 }

@@ -196,8 +196,8 @@ class Operation implements Work, Call {
     this.#receiver.reject(error, at)
   }
 
-  /** The number of lanes does not depend on the number of buckets or keys, so clients cannot multiply the reserves. */
-  lane(): string {
+  /** The number of flows does not depend on the number of buckets or keys, so clients cannot multiply the reserves. */
+  flow(): string {
     const { node } = this.#intake
     const { bucket, key, r, w }: Options = this.options
     if (this.method === 'list') return 'listing'

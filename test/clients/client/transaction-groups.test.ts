@@ -10,7 +10,7 @@ import {
   type TransactionOptions,
 } from '../../../src/clients/client/index.ts'
 import { Member } from '../../../src/clients/client/transaction-group.ts'
-import { Lines } from '../../../src/clients/client/transaction-lines.ts'
+import { Lanes } from '../../../src/clients/client/transaction-lanes.ts'
 import { startNode, StoppedClock } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
 import { type Answer, problem, RECEIPT, stubNode, success } from './stub-node.ts'
@@ -43,16 +43,16 @@ function ignoreSlowRuns(): void {
 }
 
 /**
- * Puts the callers in one line, in this order, as if their key `n` had just had a conflict. Each one's first run is never
+ * Puts the callers in one lane, in this order, as if their key `n` had just had a conflict. Each one's first run is never
  * sent, and only tells the group which keys to read ahead. All later ones are its body.
  */
 function inLine(bucket: Bucket<number>, ...callers: Caller[]): Promise<unknown>[] {
-  const line = { number: 0, waiting: new Set(), isMoving: false }
+  const lane = { number: 0, waiting: new Set(), isMoving: false }
   // The first runs wait for each other, which must not count as slow.
   ignoreSlowRuns()
   const spies = [
-    vi.spyOn(Lines.prototype, 'isBusy').mockReturnValue(true),
-    vi.spyOn(Lines.prototype, 'lineFor').mockReturnValue(line),
+    vi.spyOn(Lanes.prototype, 'isBusy').mockReturnValue(true),
+    vi.spyOn(Lanes.prototype, 'laneFor').mockReturnValue(lane),
   ]
   onTestFinished(() => spies.forEach((spy) => spy.mockRestore()))
   const allRead = Promise.withResolvers<void>()
@@ -151,8 +151,8 @@ describe('under real contention', () => {
         calmOrders = runs === 1 ? calmOrders + 1 : 0
       }
       const sending = Promise.withResolvers<void>()
-      const { whileWriting } = Lines.prototype
-      vi.spyOn(Lines.prototype, 'whileWriting').mockImplementation(function (this: Lines<unknown>, ...args) {
+      const { whileWriting } = Lanes.prototype
+      vi.spyOn(Lanes.prototype, 'whileWriting').mockImplementation(function (this: Lanes<unknown>, ...args) {
         sending.resolve()
         return whileWriting.apply(this, args)
       })

@@ -34,7 +34,7 @@ afterEach(async () => {
 })
 
 function occupy(count: number): void {
-  const work = { caller: undefined, bytes: 0, timeoutMs: 5000, lane: () => '', start: queueMicrotask }
+  const work = { caller: undefined, bytes: 0, timeoutMs: 5000, flow: () => '', start: queueMicrotask }
   for (let i = 0; i < count; i++) admission.run({ ...work, size: 1, split: () => [], refuse: () => {} })
 }
 

@@ -3,7 +3,7 @@
 import { beforeEach, expect, test, vi } from 'vitest'
 import {
   Admission,
-  LANE_RESERVE,
+  FLOW_RESERVE,
   MODEST_CALLERS,
   OPERATIONS_MAX,
   OVERLOADED,
@@ -43,7 +43,7 @@ class Model {
         caller: undefined,
         bytes: 0,
         timeoutMs: 5000,
-        lane: () => 'a',
+        flow: () => 'a',
         ...more,
         size,
         split: () => Array.from({ length: size }, () => workOf(1)),
@@ -253,16 +253,16 @@ test('an overloaded queue drops half-closed callers', async () => {
   expect(model.admission.stats().shed.gone).toBeGreaterThan(0)
 })
 
-test('operations that wait for a slow replica are bounded, and do not hold up other lanes', async () => {
+test('operations that wait for a slow replica are bounded, and do not hold up other flows', async () => {
   model.costMs = 0
   const replica = stalled()
-  const stuck = model.offerMany(4000, { lane: () => 'slow' }, replica.promise)
-  await model.openLoop(1000, 3000, { lane: () => 'healthy' })
-  const running = SHARED_POOL.operations + LANE_RESERVE.operations
+  const stuck = model.offerMany(4000, { flow: () => 'slow' }, replica.promise)
+  await model.openLoop(1000, 3000, { flow: () => 'healthy' })
+  const running = SHARED_POOL.operations + FLOW_RESERVE.operations
   expect(model.admission.stats()).toMatchObject({ running, waiting: 4000 - running, shed: NOTHING_SHED })
   expect(model.longestWaitMs).toBeLessThan(50)
 
-  await model.openLoop(100, 1500, { lane: () => 'slow' })
+  await model.openLoop(100, 1500, { flow: () => 'slow' })
   expect(model.admission.stats().shed.replicas).toBeGreaterThan(0)
   replica.resolve('late')
   await model.drain()
@@ -273,7 +273,7 @@ test('operations that wait for a slow replica are bounded, and do not hold up ot
 test('the bytes in flight are bounded, and small values pass the large ones that wait', async () => {
   const replica = stalled()
   const large = model.offerMany(100, { bytes: MIB }, replica.promise)
-  expect(model.started).toBe((SHARED_POOL.bytes + LANE_RESERVE.bytes) / MIB)
+  expect(model.started).toBe((SHARED_POOL.bytes + FLOW_RESERVE.bytes) / MIB)
   expect(await model.offer({ bytes: 100 })).toBe('done')
   replica.resolve('done')
   expect(new Set(await large)).toEqual(new Set(['done']))
@@ -307,8 +307,8 @@ test('a call counts as its operations, and is split when the shared pool is full
   model.costMs = 0
   void model.offerMany(SHARED_POOL.operations / 64 + 1, { size: 64 }, replicas.promise)
   for (let turn = 0; turn < 40; turn++) await model.turn()
-  const running = SHARED_POOL.operations + LANE_RESERVE.operations
-  expect(model.admission.stats()).toMatchObject({ running, waiting: 64 - LANE_RESERVE.operations, shed: NOTHING_SHED })
+  const running = SHARED_POOL.operations + FLOW_RESERVE.operations
+  expect(model.admission.stats()).toMatchObject({ running, waiting: 64 - FLOW_RESERVE.operations, shed: NOTHING_SHED })
   replicas.resolve('done')
   await model.drain()
   expect(model.admission.stats()).toMatchObject({ running: 0, waiting: 0 })

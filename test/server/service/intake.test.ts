@@ -41,7 +41,7 @@ test('each item’s context is sealed to its own key, also if admission control 
   const one = { operations: 1, bytes: 1 }
   const admission = new Admission(
     { monotonic: () => 0, after: () => {}, nextTurn: () => {} },
-    { shared: one, lane: one },
+    { shared: one, flow: one },
   )
   const service = new KvService(node, SERVICE_LIMITS, new AccessControl(null), admission)
   const items = ['k', 'l'].map((key) => ({ key, content }))
