@@ -98,7 +98,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     guarantee: 'G19',
     edits: [
       edit(
-        'extensions/atomic/generation-floors.ts',
+        'extensions/atomic/revision-floors.ts',
         '    ballots.keepAbove(floor)\n',
         '    ballots.keepAbove(floor * 0)\n',
       ),

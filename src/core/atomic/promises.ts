@@ -1,6 +1,6 @@
 // The promises of one acceptor, for all keys. A promise must never be forgotten, but it is safe to promise more than was
-// asked. The floor is a promise for every key. Old entries are folded into it, which keeps the table small, and after a
-// restart the floor alone replaces the table.
+// asked. The ballot floor is a promise for every key. Old entries are folded into it, which keeps the table small, and
+// after a restart the floor alone replaces the table.
 //
 // Invariant: `of(key)` never decreases, except through `drop`, when the stored proposal takes over the promise.
 
@@ -12,14 +12,14 @@ const GENERATION_KEYS_MAX = 8192
 
 export class Promises {
   readonly #generationKeysMax: number
-  #floor: Ballot
+  #ballotFloor: Ballot
   #highest: Ballot
   #young = new Map<string, Ballot>()
   #old = new Map<string, Ballot>()
 
-  constructor(floor: Ballot, generationKeysMax: number = GENERATION_KEYS_MAX) {
-    this.#floor = floor
-    this.#highest = floor
+  constructor(ballotFloor: Ballot, generationKeysMax: number = GENERATION_KEYS_MAX) {
+    this.#ballotFloor = ballotFloor
+    this.#highest = ballotFloor
     this.#generationKeysMax = generationKeysMax
   }
 
@@ -33,8 +33,8 @@ export class Promises {
   }
 
   of(key: string): Ballot {
-    if (this.size === 0) return this.#floor
-    return Math.max(this.#floor, this.#young.get(key) ?? this.#old.get(key) ?? NO_BALLOT)
+    if (this.size === 0) return this.#ballotFloor
+    return Math.max(this.#ballotFloor, this.#young.get(key) ?? this.#old.get(key) ?? NO_BALLOT)
   }
 
   observe(ballot: Ballot): void {
@@ -46,7 +46,7 @@ export class Promises {
     this.observe(ballot)
     this.#young.set(key, ballot)
     if (this.#young.size < this.#generationKeysMax) return
-    for (const folded of this.#old.values()) this.raiseFloor(folded)
+    for (const folded of this.#old.values()) this.raiseBallotFloor(folded)
     this.#old = this.#young
     this.#young = new Map()
   }
@@ -58,8 +58,8 @@ export class Promises {
     this.#old.delete(key)
   }
 
-  raiseFloor(ballot: Ballot): void {
+  raiseBallotFloor(ballot: Ballot): void {
     this.observe(ballot)
-    if (ballot > this.#floor) this.#floor = ballot
+    if (ballot > this.#ballotFloor) this.#ballotFloor = ballot
   }
 }

@@ -87,7 +87,7 @@ export class SyncRequests {
 
     this.#throttle.notePeerLoad((reply.load?.percent ?? 0) / 100)
     // Adopt the peer's purge floors before its records, because the page omits what the peer has purged.
-    if (reply.floors) this.#deps.floors?.merge(partition, reply.floors)
+    if (reply.floors) this.#deps.purgeFloors?.merge(partition, reply.floors)
     return reply
   }
 

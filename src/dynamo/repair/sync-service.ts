@@ -34,7 +34,7 @@ import { buildTree, TimeSlicer } from './throttle.ts'
 export interface SyncServiceDeps extends EvictedWritesDeps {
   readonly indexes: PartitionIndexes
   readonly reported: ReportedClocks
-  readonly floors?: PurgeFloors
+  readonly purgeFloors?: PurgeFloors
 }
 
 /** A request for a page, and what this node has found out about it. */
@@ -111,7 +111,7 @@ export class SyncService {
     // Taken after the scan, so that the marks cover the records that were evicted before it reached them.
     const marks = page.next === null ? this.#marksMissedIn(pull) : NO_MARKS
     const knowsFloors = this.#featureLevels.supports(from.name, 'purgeFloors')
-    const floors = knowsFloors ? this.#deps.floors?.encode(partition) : undefined
+    const floors = knowsFloors ? this.#deps.purgeFloors?.encode(partition) : undefined
     await replica.waits.synced(storage.lastLsn, null, budgetMs)
 
     let reply: SyncReply = {

@@ -53,7 +53,7 @@ interface PartitionPass {
   /** The stricter bounds for buckets whose policy has `purgesAfterPull`. */
   readonly afterPull: Pick<PruneCriteria, 'stable' | 'expiredBeforeMs'>
   readonly clusterView: ClusterView
-  readonly floorOf: (bucket: string) => ReturnType<PurgeFloors['of']>
+  readonly purgeFloorOf: (bucket: string) => ReturnType<PurgeFloors['of']>
   /** The rules of each bucket that the current slice has met. Settings may change during a pause. */
   readonly rules: Map<string, BucketRules>
 }
@@ -130,12 +130,12 @@ export class TombstoneGc {
   }
 
   #isDue(partition: PartitionId, { ring, self }: ClusterView): boolean {
-    const { replica, storage, indexes, floors, steadyNow, clockBoundMs } = this.#deps
+    const { replica, storage, indexes, purgeFloors, steadyNow, clockBoundMs } = this.#deps
     if (!ring.isPrimary(partition, self) || replica.isBootstrapping(partition)) return false
     if (storage.memtable.count(partition) === 0) return false
     const nowMs = steadyNow()
     const due = indexes.dueLeaves(partition)
-    if (floors?.reschedule(partition, nowMs)) due.reset(ALL_LEAVES.first, ALL_LEAVES.last, -Infinity)
+    if (purgeFloors?.reschedule(partition, nowMs)) due.reset(ALL_LEAVES.first, ALL_LEAVES.last, -Infinity)
     return !due.isIdle(nowMs - 2 * clockBoundMs)
   }
 
@@ -178,7 +178,7 @@ export class TombstoneGc {
 
   /** Works out, from the clocks that the other primaries have reported and from the time, what may be pruned. */
   #beginPass(partition: PartitionId, own: DotSet, clusterView: ClusterView): PartitionPass {
-    const { reported, indexes, floors, steadyNow, clockBoundMs } = this.#deps
+    const { reported, indexes, purgeFloors, steadyNow, clockBoundMs } = this.#deps
     // A purge spreads to the other replicas and cannot be undone, so it must not trust a clock that has just stepped
     // forward.
     const nowMs = steadyNow()
@@ -204,7 +204,7 @@ export class TombstoneGc {
       },
       afterPull: { stable: pulled.stable, expiredBeforeMs: pulled.untilMs - skewMs },
       clusterView,
-      floorOf: (bucket) => floors?.advance(bucket, partition, stable, steadyNow()),
+      purgeFloorOf: (bucket) => purgeFloors?.advance(bucket, partition, stable, steadyNow()),
       rules: new Map(),
     }
   }
@@ -300,13 +300,13 @@ export class TombstoneGc {
 
 function rulesOf(
   bucket: string,
-  { criteria, afterPull, clusterView, floorOf, isLost }: PartitionPass,
+  { criteria, afterPull, clusterView, purgeFloorOf, isLost }: PartitionPass,
   { hintHorizon, clockBoundMs }: TombstoneGcDeps,
 ): BucketRules {
   const { settings, version } = clusterView.settingsOf(bucket)
   const policy = policyOf(settings)
   const isFinalized = version !== NOT_FINALIZED
-  const held = floorOf(bucket)
+  const held = purgeFloorOf(bucket)
   const { stable, expiredBeforeMs } = policy.purgesAfterPull ? afterPull : criteria
   return {
     ...criteria,

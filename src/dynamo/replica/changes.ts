@@ -32,7 +32,7 @@ import type { Refused } from './replica.ts'
 
 export interface ChangesDeps extends Omit<ListDeps, 'keyIndexes'> {
   readonly storage: Storage
-  readonly floors: PurgeFloors
+  readonly purgeFloors: PurgeFloors
   readonly recent: RecentChanges
   readonly isLeaving: (partition: PartitionId) => boolean
 }
@@ -169,7 +169,7 @@ class ChangesScan {
     }
     if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
 
-    this.#isCursorExpired = seen !== null && this.#isBelowFloor(partition, seen)
+    this.#isCursorExpired = seen !== null && this.#isBelowPurgeFloor(partition, seen)
     this.#changed.push({ partition, clock: encodeDotSet(reported), keys, isComplete })
   }
 
@@ -203,9 +203,9 @@ class ChangesScan {
   }
 
   /** Whether a tombstone that the consumer has not seen may have been purged. */
-  #isBelowFloor(partition: PartitionId, seen: DotSet): boolean {
-    const { floors, storage } = this.#deps
-    const floor = floors.of(this.#request.bucket, partition)?.floor ?? NO_DOTS
+  #isBelowPurgeFloor(partition: PartitionId, seen: DotSet): boolean {
+    const { purgeFloors, storage } = this.#deps
+    const floor = purgeFloors.of(this.#request.bucket, partition)?.floor ?? NO_DOTS
     if (floor.isSubsetOf(seen)) return false
     // After corruption the clock may stay below the floor, so a cursor need cover only the part that the clock has.
     return !floor.intersect(storage.clockOf(partition)).isSubsetOf(seen)

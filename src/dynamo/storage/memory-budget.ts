@@ -23,7 +23,7 @@ const FALL_MS = 30_000
  * Data may always use the larger of these, so that a node whose overhead alone exceeds the budget can still store
  * something.
  */
-const FLOOR = { bytes: 16 << 20, share: 1 / 8 }
+const DATA_RESERVE = { bytes: 16 << 20, share: 1 / 8 }
 
 /** How far data may exceed its target while it moves to disk. `HYSTERESIS` of the budget applies if it is larger. */
 const ALLOWANCE = { bytes: 16 << 20, shareMost: 1 / 12 }
@@ -86,7 +86,7 @@ export class MemoryBudget {
   /** The storage becomes full at `#limit`, and stays so until its use has fallen to `#headroom`. */
   readonly #limit: number
   readonly #headroom: number
-  readonly #floor: number
+  readonly #dataReserve: number
   /** Above this resident size, a collection is forced instead of waiting for V8 to run one. */
   readonly #near: number
   #sampledAt = -Infinity
@@ -118,12 +118,12 @@ export class MemoryBudget {
     this.#limit = processMemory === null ? bytesMax : bytesMax - slack
     this.#near = bytesMax - slack / 2
     this.#headroom = this.#limit - bytesMax * HYSTERESIS
-    this.#floor = Math.min(bytesMax, Math.max(FLOOR.bytes, bytesMax * FLOOR.share))
+    this.#dataReserve = Math.min(bytesMax, Math.max(DATA_RESERVE.bytes, bytesMax * DATA_RESERVE.share))
   }
 
-  /** Whether the overhead alone leaves less than the floor for data. */
+  /** Whether the overhead alone leaves less than the reserve for data. */
   get isTooSmall(): boolean {
-    return this.#overhead + this.#floor > this.#options.bytesMax
+    return this.#overhead + this.#dataReserve > this.#options.bytesMax
   }
 
   /** Whether process memory is sampled. It changes without writes, so the caller must check once a second. */
@@ -132,14 +132,14 @@ export class MemoryBudget {
   }
 
   /** The memory that data may use regardless of overhead. */
-  get floorBytes(): number {
-    return this.#floor
+  get dataReserveBytes(): number {
+    return this.#dataReserve
   }
 
   /** The size to which eviction keeps the data. It is below the size at which writes are refused. */
   get dataBytesTarget(): number {
     if (!this.isSampled) return this.#headroom
-    return Math.max(this.#floor * (1 - HYSTERESIS), this.#headroom - this.#overhead - this.#otherBuffers)
+    return Math.max(this.#dataReserve * (1 - HYSTERESIS), this.#headroom - this.#overhead - this.#otherBuffers)
   }
 
   get allowanceBytes(): number {
@@ -154,7 +154,7 @@ export class MemoryBudget {
   get freeBytes(): number {
     const data = this.#options.dataBytes()
     if (this.#isFull) return 0
-    if (data < this.#floor || this.canEvict() || this.canSpill()) return Infinity
+    if (data < this.#dataReserve || this.canEvict() || this.canSpill()) return Infinity
     return Math.max(0, this.#limit - this.#usedBytes(data))
   }
 
@@ -183,7 +183,7 @@ export class MemoryBudget {
     const otherBytes = this.isSampled ? this.#overhead + Math.max(this.#otherBuffers, hintBytes) : 0
     const extraBytes = this.allowanceBytes * REPAIR_SHARE
     const dataBytesMax = Math.max(
-      Math.max(this.#floor, this.#limit - otherBytes) + extraBytes,
+      Math.max(this.#dataReserve, this.#limit - otherBytes) + extraBytes,
       this.#dataMin + Math.min(extraBytes, REPAIR_BYTES_WHEN_OVER),
     )
     return dataBytes() - Math.min(tombstoneBytes, bytesMax * TOMBSTONE_SHARE_MAX) < dataBytesMax
@@ -197,8 +197,8 @@ export class MemoryBudget {
 
   #updateIsFull(data: number): void {
     const used = this.#usedBytes(data)
-    const isAboveLimit = used >= this.#limit && data >= this.#floor
-    const isWellBelow = used <= this.#headroom || data <= this.#floor * (1 - HYSTERESIS)
+    const isAboveLimit = used >= this.#limit && data >= this.#dataReserve
+    const isWellBelow = used <= this.#headroom || data <= this.#dataReserve * (1 - HYSTERESIS)
     if (isAboveLimit) this.#isFull = !this.canEvict() && !this.canSpill()
     else if (isWellBelow) this.#isFull = false
     else if (this.#isFull) this.#isFull = !this.canSpill()
@@ -216,8 +216,8 @@ export class MemoryBudget {
       this.#fullSince = now
     }
     const isNearBudget = this.#sample.resident > this.#near
-    // If the overhead leaves less than the floor, a collection helps only briefly, and it discards compiled code.
-    const isCramped = this.#overhead + this.#floor > this.#limit && this.canSpill()
+    // If the overhead leaves less than the reserve, a collection helps only briefly, and it discards compiled code.
+    const isCramped = this.#overhead + this.#dataReserve > this.#limit && this.canSpill()
     if (!isNearBudget && !isCramped) this.#wasWithin = true
     const hasReleasedMuch = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
     const isFullForLong = now - this.#fullSince >= Math.max(FULL_MS, 2 * (this.#collectedAt - this.#fullSince))

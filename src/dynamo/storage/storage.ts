@@ -615,7 +615,7 @@ function memoryBudget(options: StorageOptions, { memtable, hints }: StorageState
   budget.refresh(clock.monotonic())
   if (budget.isTooSmall)
     logger.warn(
-      { ...budget.metrics, dataBytesMax: budget.floorBytes },
+      { ...budget.metrics, dataBytesMax: budget.dataReserveBytes },
       'the memory budget is too small for the process itself: data still gets a minimum, so the node will exceed the budget',
     )
   return budget

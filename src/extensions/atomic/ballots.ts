@@ -54,8 +54,8 @@ export class Ballots {
   }
 
   /** Promises a peer's highest ballot for all keys. The ceiling reaches the WAL before the entry that ends the bootstrap. */
-  adoptFloor(ballot: Ballot): void {
+  adoptBallotFloor(ballot: Ballot): void {
     this.cover(ballot)
-    this.promises.raiseFloor(ballot)
+    this.promises.raiseBallotFloor(ballot)
   }
 }

@@ -25,13 +25,13 @@ import type { Random } from '../../support/ports/random.ts'
 import { type CommandTally, failureOf, type Job, NO_TALLY } from '../key-commands/job.ts'
 import type { Stored } from './acceptor.ts'
 import type { Collisions } from './collisions.ts'
-import type { GenerationFloors } from './generation-floors.ts'
+import type { RevisionFloors } from './revision-floors.ts'
 import { PaxosRound, type PaxosRoundDeps } from './paxos-round.ts'
 
 export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly clusterView: () => ClusterView
   readonly random: Random
-  readonly floors: GenerationFloors
+  readonly revisionFloors: RevisionFloors
   readonly collisions: Collisions
   readonly pauses: Pauses
   readonly clockBoundMs: number
@@ -112,10 +112,10 @@ export class ProposalBatch {
 
   /** Nearly every batch ends with its first round, which awaits no promise of its own. `own` saves it a lookup. */
   start(own: OwnCopy | null): void {
-    const { floors } = this.#deps
+    const { revisionFloors } = this.#deps
     const { bucket } = this.#key.name
-    if (floors.isKnown(bucket)) this.#startRound(own)
-    else this.#watch(floors.learn(bucket).then((isKnown) => (isKnown ? this.#startRound(null) : this.#fail())))
+    if (revisionFloors.isKnown(bucket)) this.#startRound(own)
+    else this.#watch(revisionFloors.learn(bucket).then((isKnown) => (isKnown ? this.#startRound(null) : this.#fail())))
   }
 
   #startRound(own: OwnCopy | null): void {

@@ -35,7 +35,7 @@ export class KeySketch {
   readonly #hands = new Uint8Array(SETS)
   readonly #names = new Map<number, Pick<KeyRate, 'bucket' | 'key'>>()
   /** A key's name is stored only if its total exceeds this. */
-  #floor = 0
+  #threshold = 0
   #tick: number
   /** The time between the last two requests for the key that was counted last. Valid only if the key already had a count. */
   gapMs = 0
@@ -63,7 +63,7 @@ export class KeySketch {
     this.#totals[slot] = total
     this.gapMs = (now - (this.#requestedAt[slot] as number)) & 0xffff
     if (times > 0) this.#requestedAt[slot] = now
-    if (total > this.#floor && !this.#names.has(slot)) this.#name(slot, bucket, key)
+    if (total > this.#threshold && !this.#names.has(slot)) this.#name(slot, bucket, key)
     return total
   }
 
@@ -107,7 +107,7 @@ export class KeySketch {
   #name(slot: number, bucket: string, key: string): void {
     if (this.#names.size >= NAMES_MAX) {
       const dropped = this.#ranked().slice(NAMES_MAX / 2)
-      this.#floor = this.#totalOf(dropped[0]?.[0] ?? slot)
+      this.#threshold = this.#totalOf(dropped[0]?.[0] ?? slot)
       for (const [other] of dropped) this.#names.delete(other)
     }
     // All generations of a bucket hash alike, so they share counters.
@@ -133,7 +133,7 @@ export class KeySketch {
       }
     }
     for (const slot of this.#names.keys()) if (totals[slot] === 0) this.#names.delete(slot)
-    this.#floor = 0
+    this.#threshold = 0
     this.#tick = now
   }
 }

@@ -5,7 +5,7 @@ import { AtomicCoordinator } from '../../extensions/atomic/atomic-coordinator.ts
 import { Ballots } from '../../extensions/atomic/ballots.ts'
 import { registerAtomicBatchHandler } from '../../extensions/atomic/batch-handler.ts'
 import { Collisions } from '../../extensions/atomic/collisions.ts'
-import { GenerationFloors } from '../../extensions/atomic/generation-floors.ts'
+import { RevisionFloors } from '../../extensions/atomic/revision-floors.ts'
 import { Locks } from '../../extensions/atomic/locks.ts'
 import { Proposer } from '../../extensions/atomic/proposer.ts'
 import type { PaxosRoundDeps } from '../../extensions/atomic/paxos-round.ts'
@@ -30,11 +30,11 @@ export interface AtomicPlane {
   readonly router: Router
   readonly locks: Locks
   readonly sweeper: Sweeper
-  readonly floors: GenerationFloors
+  readonly revisionFloors: RevisionFloors
   /** Learns the revision floor of a bucket's current generation now, because more members may be down later. */
-  readonly learnFloor: (bucket: string) => Promise<void>
+  readonly learnRevisionFloor: (bucket: string) => Promise<void>
   /** Does the same for a few of the buckets whose floor this node lacks. */
-  readonly learnMissingFloors: (signal: AbortSignal) => Promise<void>
+  readonly learnMissingRevisionFloors: (signal: AbortSignal) => Promise<void>
 }
 
 const FLOORS_PER_PASS = 32
@@ -52,7 +52,7 @@ export function buildAtomicPlane(
   let runId: number | undefined
   const run = (): number => (runId ??= Buffer.from(random.bytes(8)).readUIntLE(0, 6) % RUNS)
   const acceptor = new Acceptor({ storage, replica, service, bootstrap, ballots, run })
-  const floors = new GenerationFloors({
+  const revisionFloors = new RevisionFloors({
     storage,
     ballots,
     replicas,
@@ -62,7 +62,7 @@ export function buildAtomicPlane(
     isRebuilding: () => bootstrap.isOfStorage,
     budgetMs: FLOOR_BUDGET_MS,
   })
-  buckets.promises.onRollover((bucket, ended) => floors.noteRollover(bucket, ended))
+  buckets.promises.onRollover((bucket, ended) => revisionFloors.noteRollover(bucket, ended))
   const currentNameOf = (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket))
   let floorsTried = 0
   const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
@@ -88,7 +88,7 @@ export function buildAtomicPlane(
     ...paxos,
     clusterView,
     random,
-    floors,
+    revisionFloors,
     collisions,
     pauses,
     clockBoundMs,
@@ -145,7 +145,7 @@ export function buildAtomicPlane(
     const { bucket, generation } = parseStoredName(request.bucket ?? '')
     return buckets.generationOf(bucket) < generation
       ? requests.refuse('stale-settings')
-      : floors.answer(from.name, request)
+      : revisionFloors.answer(from.name, request)
   })
 
   return {
@@ -155,16 +155,16 @@ export function buildAtomicPlane(
     router,
     locks,
     sweeper,
-    floors,
-    learnFloor: async (bucket) => {
-      await floors.learn(currentNameOf(bucket))
+    revisionFloors,
+    learnRevisionFloor: async (bucket) => {
+      await revisionFloors.learn(currentNameOf(bucket))
     },
-    learnMissingFloors: async (signal) => {
-      const missing = buckets.rolledOver.map(currentNameOf).filter((stored) => !floors.isKnown(stored))
+    learnMissingRevisionFloors: async (signal) => {
+      const missing = buckets.rolledOver.map(currentNameOf).filter((stored) => !revisionFloors.isKnown(stored))
       const until = clock.monotonic() + FLOOR_BUDGET_MS
       const mayGoOn = (): boolean => !signal.aborted && clock.monotonic() < until
       for (let left = Math.min(missing.length, FLOORS_PER_PASS); left > 0 && mayGoOn(); left--)
-        await floors.learn(missing[floorsTried++ % missing.length] as string)
+        await revisionFloors.learn(missing[floorsTried++ % missing.length] as string)
     },
   }
 }

@@ -196,7 +196,7 @@ export class NodeLifecycle implements LifecycleState {
       await components.buckets.tick()
       await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
       await this.#reserveMode(components)
-      await components.atomic.learnMissingFloors(signal)
+      await components.atomic.learnMissingRevisionFloors(signal)
     })
     const review = new ChangeReview(components, this.#options)
     const catchUp = new QuorumCatchUp(components, this.#options)
@@ -251,7 +251,7 @@ export class NodeLifecycle implements LifecycleState {
     const { reservedMode } = this.#options
     if (reservedMode === undefined) return
     await buckets.reserve()
-    await atomic.learnFloor(reservedMode.bucket)
+    await atomic.learnRevisionFloor(reservedMode.bucket)
   }
 
   /** Waits at most `limitMs` for `work`, which then continues in the background. */

@@ -167,7 +167,7 @@ export class QuorateNode implements NodeApi {
     const upgradeRequired = this.#upgradeRequiredBy(bucket, changes)
     if (upgradeRequired) return upgradeRequired
     const outcome = await buckets.change(bucket, changes, precondition)
-    if (outcome.type === 'ok' && outcome.settings.conflict === 'atomic') await atomic.learnFloor(bucket)
+    if (outcome.type === 'ok' && outcome.settings.conflict === 'atomic') await atomic.learnRevisionFloor(bucket)
     return outcome
   }
 
@@ -209,7 +209,7 @@ export class QuorateNode implements NodeApi {
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, atomic } = this.lifecycle.requireComponents()
     const outcome = await buckets.delete(bucket, kind, options)
-    if (outcome.type === 'deleted') await atomic.learnFloor(bucket)
+    if (outcome.type === 'deleted') await atomic.learnRevisionFloor(bucket)
     return outcome
   }
 
@@ -219,7 +219,7 @@ export class QuorateNode implements NodeApi {
     const { atomic, featureLevels } = this.lifecycle.requireComponents()
     const members = raiseTo === undefined ? [] : featureLevels.membersWithout('floor')
     if (members.length > 0) return { type: 'upgrade-required', feature: 'raising revisions', members }
-    const { highest, missed } = await atomic.floors.ofCluster(raiseTo ?? null)
+    const { highest, missed } = await atomic.revisionFloors.ofCluster(raiseTo ?? null)
     if (raiseTo !== undefined && missed.length > 0) return { type: 'members-unreachable', members: missed }
     return { type: 'ok', floor: highest }
   }

@@ -56,7 +56,7 @@ export function buildRepairLayer(
     replica,
     indexes,
     reported: new ReportedClocks(),
-    floors: below.floors,
+    purgeFloors: below.purgeFloors,
     losses: below.losses,
     setAside: below.setAside,
   }
@@ -78,7 +78,7 @@ export function buildRepairLayer(
     budgetMs,
     pageBytes: limits.syncBytesMax,
     preparePlacements: below.placements.prepareFor,
-    onBallotFloor: (ballot) => below.atomic.ballots.adoptFloor(ballot),
+    onBallotFloor: (ballot) => below.atomic.ballots.adoptBallotFloor(ballot),
   })
   const handover = new Handover({
     ...below,

@@ -28,7 +28,7 @@ import type { StorageLayer } from './storage-layer.ts'
 export interface WatchLayer {
   readonly watches: Watches
   readonly changes: (options: ChangesOptions) => Promise<ChangesOutcome>
-  readonly floors: PurgeFloors
+  readonly purgeFloors: PurgeFloors
 }
 
 interface Below extends StorageLayer, ControlPlane {
@@ -71,9 +71,15 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     steadyNow: () => lifecycle.steadyTime.now(),
     nodeBytesMax: Math.min(limits.bytesMax, limits.diskBytesMax ?? Infinity),
   })
-  const floors = new PurgeFloors(storage, (bucket) => buckets.settingsOf(bucket))
+  const purgeFloors = new PurgeFloors(storage, (bucket) => buckets.settingsOf(bucket))
   const recent = new RecentChanges(storage, indexes.partitions)
-  const changesDeps: ChangesDeps = { ...listDeps, storage, floors, recent, isLeaving: (one) => replica.isLeaving(one) }
+  const changesDeps: ChangesDeps = {
+    ...listDeps,
+    storage,
+    purgeFloors,
+    recent,
+    isLeaving: (one) => replica.isLeaving(one),
+  }
   const here = changesHere.bind(null, changesDeps)
   const clockReports = new ClockReports(changesDeps, options.random)
 
@@ -89,7 +95,7 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     const withFeed = new Set(all.filter(([, { changesSeconds }]) => changesSeconds > 0).map(([stored]) => stored))
     keyIndexes.follow(new Map(all.filter(([, { ordered }]) => ordered)))
     recent.follow(withFeed)
-    tryToStore(() => floors.follow(withFeed))
+    tryToStore(() => purgeFloors.follow(withFeed))
   }
   let followed = buckets.configured
   follow()
@@ -148,5 +154,5 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     epoch: options.feedEpoch ?? 0,
     clusterId: () => below.membership.table?.clusterId ?? '',
   }
-  return { watches: new Watches({ ...shared, subscriptions }), changes: (asked) => changes(feed, asked), floors }
+  return { watches: new Watches({ ...shared, subscriptions }), changes: (asked) => changes(feed, asked), purgeFloors }
 }

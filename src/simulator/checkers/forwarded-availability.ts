@@ -69,7 +69,10 @@ export function checkForwardedAvailability(
 /** After a clear, revisions keep rising only once a majority of every partition has reported its highest one. */
 function awaitsFloor({ cluster }: World, host: Host, bucket: string, ring: Ring, n: number): boolean {
   const components = host.node?.components
-  if (!components || components.atomic.floors.isKnown(storedNameOf(bucket, components.buckets.generationOf(bucket))))
+  if (
+    !components ||
+    components.atomic.revisionFloors.isKnown(storedNameOf(bucket, components.buckets.generationOf(bucket)))
+  )
     return false
   const serving = cluster.serving.map(({ name }) => name)
   return !hasMajorities(

@@ -97,7 +97,7 @@ export const BALLOT: Field<Ballot> = { parse: (fields, at) => integer(fields, at
 
 /**
  * Asks for the receiver's highest ballot. The receiver refuses until it knows the bucket's generation
- * (atomic/generation-floors.ts).
+ * (atomic/revision-floors.ts).
  */
 export const FLOOR = {
   request: {

@@ -28,7 +28,7 @@ class PurgingPrimary {
   readonly primary: MemoryPrimary
   readonly reported = new ReportedClocks()
   readonly tombstoneGc: TombstoneGc
-  readonly floors: PurgeFloors
+  readonly purgeFloors: PurgeFloors
   // Later than the versions' timestamps by more than the two clock bounds for which a tombstone is kept.
   nowMs = NOW_MS + 1001
   isClockOff = false
@@ -46,10 +46,10 @@ class PurgingPrimary {
     }
     const { storage, replica, indexes, clusterView } = primary
     const deps = { storage, replica, indexes, clusterView: () => clusterView, reported: this.reported }
-    this.floors = new PurgeFloors(storage, (bucket) => clusterView.settingsOf(bucket))
+    this.purgeFloors = new PurgeFloors(storage, (bucket) => clusterView.settingsOf(bucket))
     this.tombstoneGc = new TombstoneGc({
       ...deps,
-      floors: this.floors,
+      purgeFloors: this.purgeFloors,
       clock,
       clockBoundMs: 500,
       mayMark: () => true,
@@ -114,7 +114,7 @@ describe('tombstone GC', () => {
     const { replica, clusterView } = primary.primary
     const { bucket, partition } = keyIn(clusterView, 1)
     const reportAll = () => PEERS.forEach((peer) => primary.report(peer))
-    primary.floors.follow([bucket])
+    primary.purgeFloors.follow([bucket])
     await primary.put(1, null)
     reportAll()
     await primary.pass()

@@ -2,10 +2,10 @@
 // But in the next generation the key has other acceptors, which may never have seen the old ballots, and the clock may be
 // far behind those.
 //
-// So a node proposes in a later generation only once it knows that generation's *floor*: the highest ballot of any member
-// at a time when that member knew of the generation, and so had stopped voting in earlier ones. The node that creates the
-// generation collects the floor and sends it to the members. A node that misses it gets it from any member that has it.
-// Backup and restore carry a floor from one cluster to another in the same way.
+// So a node proposes in a later generation only once it knows that generation's *revision floor*: the highest ballot of
+// any member at a time when that member knew of the generation, and so had stopped voting in earlier ones. The node that
+// creates the generation collects the floor and sends it to the members. A node that misses it gets it from any member
+// that has it. Backup and restore carry a floor from one cluster to another in the same way.
 //
 // Every revision is on a majority of its key's replicas. So a node that knows an earlier floor, and the `n` of each atomic
 // generation since, needs answers only from those majorities. Any other node needs them from all members.
@@ -44,7 +44,7 @@ const CATALOG_PREFIX = 'generation-floor/'
 /** Likewise. The value is a generation whose floor is not known, and then the `n` of the generations that it depends on. */
 const FACTORS_PREFIX = 'generation-factors/'
 
-export class GenerationFloors {
+export class RevisionFloors {
   readonly #deps: FloorDeps
   readonly #learning = new Map<string, Promise<boolean>>()
 
