@@ -21,7 +21,7 @@ import {
   type RemovalView,
   updatedNotes,
 } from '../../src/core/removal/check.ts'
-import { type GuardFacts, judge, type Verdict } from '../../src/core/removal/verdict.ts'
+import { type GuardFacts, judge, type Decision } from '../../src/core/removal/decision.ts'
 import { levelRequiredFor, type MessageOrFeature } from '../../src/support/protocol/feature-support.ts'
 import type { AbsenceReply } from '../../src/support/protocol/removal-messages.ts'
 import { BrokenRule, bucketWith, type Node, SIDES, type State } from './state.ts'
@@ -71,7 +71,7 @@ export function factsAt(state: State, name: string): GuardFacts {
   }
 }
 
-export function verdictAt(state: State, name: string, changes: readonly Change[]): Promise<Verdict> {
+export function decisionAt(state: State, name: string, changes: readonly Change[]): Promise<Decision> {
   return judge(factsAt(state, name), changes, () => Promise.resolve())
 }
 
@@ -151,7 +151,7 @@ async function proposeWhatIsDue(state: State): Promise<boolean> {
     if (adopt(state, name, withoutLeftoverRemovals(table, by))) return true
     if (adopt(state, name, withOverdueRemovals(table, by))) return true
     if (table.transitions.step === 'committed' || dueRemovals(table).length === 0) continue
-    const { refusal, apply } = await verdictAt(state, name, [])
+    const { refusal, apply } = await decisionAt(state, name, [])
     if (refusal === null && adopt(state, name, apply(table))) return true
   }
   return false

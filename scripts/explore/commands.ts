@@ -11,7 +11,7 @@ import { RemovalNotes } from '../../src/core/removal/notes.ts'
 import { Ring } from '../../src/core/ring/ring.ts'
 import { obstacleAmongMembers, obstacleInPlan } from '../../src/core/removal/obstacles.ts'
 import { refusalOfCancel } from '../../src/server/node/membership/replacement-cancel.ts'
-import type { Verdict } from '../../src/core/removal/verdict.ts'
+import type { Decision } from '../../src/core/removal/decision.ts'
 import {
   absenceReplyOf,
   adopt,
@@ -21,7 +21,7 @@ import {
   peersOf,
   proposerOf,
   unreachableFrom,
-  verdictAt,
+  decisionAt,
 } from './background.ts'
 import { bucketWith, identityOf, PARTITIONS, type State } from './state.ts'
 import { ringIn } from './writes.ts'
@@ -30,11 +30,11 @@ const { n: N } = bucketWith('quorum')
 
 /** `leave`, `remove`, `replace` or `set`. */
 export async function request(state: State, by: string, change: Change): Promise<boolean> {
-  const verdict = await verdictAt(state, by, [change])
-  if (verdict.refusal) return false
+  const decision = await decisionAt(state, by, [change])
+  if (decision.refusal) return false
   if (change.type === 'remove' && change.replacement === undefined) state.named.add(change.name)
   if (change.type === 'remove' && change.isForced) state.forced.add(change.name)
-  carryOut(state, by, change, verdict, verdict.apply(state.node(by).table))
+  carryOut(state, by, change, decision, decision.apply(state.node(by).table))
   return true
 }
 
@@ -57,10 +57,10 @@ export async function join(state: State, by: string, name: string): Promise<bool
   const { table } = state.node(by)
   const zone = table.members[0]?.zone ?? ''
   const change = { type: 'join', name, weight: 1, zone } as const
-  const verdict = await verdictAt(state, by, [change])
-  if (verdict.refusal) return false
+  const decision = await decisionAt(state, by, [change])
+  if (decision.refusal) return false
   const invite = (before: MemberTable): MemberTable => before.invite(by, identityOf(name, zone), change)
-  carryOut(state, by, change, verdict, verdict.apply(table, invite))
+  carryOut(state, by, change, decision, decision.apply(table, invite))
   state.nodes.set(name, {
     ...state.node(by),
     name,
@@ -73,7 +73,7 @@ export async function join(state: State, by: string, name: string): Promise<bool
 }
 
 /** Publishes the table with the change, and checks rules 2 and 3 against the plan. */
-function carryOut(state: State, by: string, change: Change, { plan }: Verdict, table: MemberTable): void {
+function carryOut(state: State, by: string, change: Change, { plan }: Decision, table: MemberTable): void {
   const before = state.node(by).table.transitions
   const after = table.transitions
   adopt(state, by, table)
@@ -128,7 +128,7 @@ export async function removeAutomatically(state: State, by: string, name: string
   }
   const change = { type: 'remove', name, isForced: false } as const
   if (obstacleAmongMembers(survey, [name]) !== null) return false
-  if (obstacleInPlan(survey, (await verdictAt(state, by, [change])).plan, () => 0) !== null) return false
+  if (obstacleInPlan(survey, (await decisionAt(state, by, [change])).plan, () => 0) !== null) return false
   if (!(await request(state, by, change))) return false
   const { transitions } = state.node(by).table
   const left = [...transitions.names].filter((member) => !transitions.leaving.includes(member))

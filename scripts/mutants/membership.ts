@@ -11,13 +11,13 @@ export interface MembershipMutant extends Mutant {
 
 const REPLACEMENTS = 'core/removal/replacements.ts'
 const CHECK = 'core/removal/check.ts'
-const VERDICT = 'core/removal/verdict.ts'
+const DECISION = 'core/removal/decision.ts'
 
 const REMOVAL_IS_STORED = [
   edit(REPLACEMENTS, "by.membersWithout('writeOffs').every((name) => name === dead)", 'false'),
   edit(REPLACEMENTS, 'if (mayCancel) after =', 'if (false) after ='),
 ]
-const RETURN_IS_IGNORED = edit(VERDICT, '.filter((name) => up.includes(name))', '.filter(() => false)')
+const RETURN_IS_IGNORED = edit(DECISION, '.filter((name) => up.includes(name))', '.filter(() => false)')
 
 export const RAISED_W_IS_FORGOTTEN: Edit = edit(
   'core/quorum/level.ts',
@@ -178,7 +178,7 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
     guarantee: 'G24',
     rule: 3,
     search: ['--members', '3'],
-    edits: [edit(VERDICT, 'setsOff: setOff.map(', 'setsOff: [].map(')],
+    edits: [edit(DECISION, 'setsOff: setOff.map(', 'setsOff: [].map(')],
   },
   {
     name: 'waiting-removal-is-never-released',

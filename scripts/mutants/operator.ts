@@ -19,7 +19,7 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'verdict-is-not-told',
     guarantee: 'G4',
-    edits: [edit('dynamo/cluster/verdict-gossip.ts', 'if (verdicts.length === 0) return', 'return')],
+    edits: [edit('dynamo/cluster/disk-verdict-gossip.ts', 'if (verdicts.length === 0) return', 'return')],
   },
   {
     name: 'clock-orders-runs',
@@ -35,7 +35,7 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'waiting-removal-is-unguarded',
     guarantee: 'G24',
-    edits: [edit('core/removal/verdict.ts', '!pending.every(isForced)', 'false'), NO_SYNC_WITH_REMOVED],
+    edits: [edit('core/removal/decision.ts', '!pending.every(isForced)', 'false'), NO_SYNC_WITH_REMOVED],
   },
   { name: 'late-removal-skips-its-member', guarantee: 'G24', edits: [NO_SYNC_WITH_REMOVED] },
   {

@@ -59,7 +59,7 @@ export class Pace {
       const times = probeBoth()
       if (times === null) break
       const otherMs = await times[1]
-      // The verdict does not wait for the end of a long stall.
+      // The decision does not wait for the end of a long stall.
       const overdue = setTimeout(() => (this.isSlow = true), limitMs(otherMs) + LATE_MS_MAX).unref()
       const ownMs = await times[0]
       clearTimeout(overdue)

@@ -1,6 +1,6 @@
 // Keeps an unforced removal from discarding the last copy of a write, however late it takes effect.
 //
-// The verdict on a request knows only the present. But a removal can wait for an earlier transition, or on the disk of a
+// The decision on a request knows only the present. But a removal can wait for an earlier transition, or on the disk of a
 // node that stopped before it told the others. Meanwhile the member can return and take writes that no other has, in a
 // bucket with n=1 or w=1 that did not exist at the request.
 //

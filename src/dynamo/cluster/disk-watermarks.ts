@@ -116,7 +116,7 @@ export class DiskWatermarks {
 }
 
 /** Call it before the verdicts are loaded. */
-export function forgetVerdictOn(storage: DiskWatermarksDeps['storage'], member: string): void {
+export function forgetDiskVerdictOn(storage: DiskWatermarksDeps['storage'], member: string): void {
   storage.setCatalog(CATALOG_PREFIX + member, null)
 }
 

@@ -70,7 +70,7 @@ export function attachToLinks(deps: LinkHookDeps): void {
     if (!reachable) return reachability.miss(member)
     membership.onLinked(member)
     diskHistory.recordRunIfDue()
-    deps.verdictGossip.tell([member])
+    deps.diskVerdictGossip.tell([member])
     deps.removedMembers.update()
     deps.returns.check()
   })

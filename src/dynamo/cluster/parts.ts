@@ -19,7 +19,7 @@ import type { Reachability } from './reachability.ts'
 import type { RefusedJoin } from './refused-join.ts'
 import type { RemovedMembers } from './removed-members.ts'
 import type { Returns } from './returns.ts'
-import type { VerdictGossip } from './verdict-gossip.ts'
+import type { DiskVerdictGossip } from './disk-verdict-gossip.ts'
 
 export interface ClusterParts {
   readonly links: PeerLinks
@@ -28,7 +28,7 @@ export interface ClusterParts {
   readonly reachability: Reachability
   readonly diskHistory: DiskHistory
   readonly diskWatermarks: DiskWatermarks
-  readonly verdictGossip: VerdictGossip
+  readonly diskVerdictGossip: DiskVerdictGossip
   readonly featureLevels: FeatureLevels
   readonly lostCluster: LostCluster
   readonly refusedJoin: RefusedJoin

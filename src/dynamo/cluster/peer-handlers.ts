@@ -16,7 +16,7 @@ export function registerClusterHandlers(
   parts: ClusterParts,
   { isRebuilding, isResyncing }: ReplicaCondition,
 ): void {
-  const { membership, buckets, reachability, intents, featureLevels, verdictGossip, removedMembers } = parts
+  const { membership, buckets, reachability, intents, featureLevels, diskVerdictGossip, removedMembers } = parts
   requests.register('members', (from, { table }) => {
     membership.receive(from.name, decodeTable(table))
     return { type: 'members', table: membership.encoded }
@@ -42,7 +42,7 @@ export function registerClusterHandlers(
   requests.register('lower-quorums', () => ({ type: 'lower-quorums', quorums: parts.raisedQuorums.lower }))
   requests.register('lowest-w', () => ({ type: 'lowest-w', buckets: parts.raisedQuorums.byBucket }))
   requests.register('verdicts', (_from, { verdicts }) => {
-    verdictGossip.receive(verdicts)
+    diskVerdictGossip.receive(verdicts)
     return { type: 'verdicts' }
   })
 }

@@ -353,8 +353,8 @@ export class PeerLink {
     // The peer is cut off by fault injection: send nothing more, so that the handshake times out as on a silent
     // network.
     if (impairment.isCut(hello.name)) return
-    const verdict = hooks.admit(hello)
-    if (!verdict.accept) return this.close(verdict.reason, verdict.detail)
+    const decision = hooks.admit(hello)
+    if (!decision.accept) return this.close(decision.reason, decision.detail)
     this.#stage = 'admitted'
     this.#reader.setLimit(settings.oversizeFrameBytesMax)
     if (this.supports('oversizeFrames')) this.#limits.allowOversizeFrames()

@@ -38,11 +38,11 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
     .primaries(name.partition)
     .filter((member) => member !== view.self && view.participants.includes(member))
     .map(ask)
-  const verdict = Promise.all(asked).then(bestOf)
+  const bestAnswer = Promise.all(asked).then(bestOf)
   // An intact copy wins the race at once. Any other answer waits for the rest.
-  const copyOrVerdict = async (answer: Promise<Fetched>): Promise<Fetched> =>
-    typeof (await answer) === 'string' ? verdict : answer
-  return await race([...asked.map(copyOrVerdict), verdict])
+  const copyOrBestAnswer = async (answer: Promise<Fetched>): Promise<Fetched> =>
+    typeof (await answer) === 'string' ? bestAnswer : answer
+  return await race([...asked.map(copyOrBestAnswer), bestAnswer])
 }
 
 /** The value is lost only if every replica has answered, and none knows what became of it. */

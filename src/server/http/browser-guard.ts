@@ -91,7 +91,7 @@ function isSameOrigin(headers: IncomingHttpHeaders): boolean {
   if (origin === undefined) return true
   const page = URL.parse(origin)
   if (page === null || (page.protocol !== 'http:' && page.protocol !== 'https:')) return false
-  // The browser's own verdict also holds behind a proxy that rewrites Host.
+  // The browser's own judgment also holds behind a proxy that rewrites Host.
   if (site === 'same-origin') return true
   // A page of another origin cannot set X-Forwarded-Host without a preflight, which is not granted in this case.
   const hosts = [host, typeof forwarded === 'string' ? forwarded.split(',')[0]?.trim() : undefined]

@@ -127,16 +127,16 @@ export function isNamed({ etag, aliases }: Validators, tag: string): boolean {
 }
 
 /**
- * Both `not-modified` verdicts mean 304. With `not-modified`, an entity tag matched, so the client has exactly the
+ * Both `not-modified` results mean 304. With `not-modified`, an entity tag matched, so the client has exactly the
  * current version. With `not-modified-since`, only a date or `*` matched, so the client's version is unknown.
  */
-export type Verdict = 'send' | 'not-modified' | 'not-modified-since' | 'precondition-failed' | 'malformed'
+export type ConditionResult = 'send' | 'not-modified' | 'not-modified-since' | 'precondition-failed' | 'malformed'
 
 /**
  * Evaluates the preconditions of a GET or HEAD that would otherwise get a 200, in the order of RFC 9110, section
  * 13.2.2.
  */
-export function judgeConditions(headers: IncomingHttpHeaders, validators: Validators): Verdict {
+export function judgeConditions(headers: IncomingHttpHeaders, validators: Validators): ConditionResult {
   const ifMatch = headers['if-match']
   const ifNoneMatch = headers['if-none-match']
   if (ifMatch !== undefined) {

@@ -3,7 +3,7 @@
 // exchange keeps recorded traffic safe if the secret leaks later.
 //
 // Nodes without encryption share the port, so it is negotiated in the HTTP upgrade, in a header that they ignore. The
-// dialer offers the id of its first secret's key, and the acceptor answers with a verdict. The negotiation is not
+// dialer offers the id of its first secret's key, and the acceptor replies to the offer. The negotiation is not
 // authenticated; the link's handshake detects that it was tampered with (`link/handshake.ts`).
 
 import { hkdfSync } from 'node:crypto'
@@ -22,8 +22,8 @@ export interface PeerEncryption {
 
 export const ENCRYPTION_HEADER = 'quorate-encryption'
 
-/** The acceptor's verdicts. Without one, the connection goes on in plain text. */
-export const VERDICT = { tls: 'tls-psk', unknownKey: 'unknown-key', required: 'required' } as const
+/** The acceptor's replies. Without one, the connection goes on in plain text. */
+export const OFFER_REPLY = { tls: 'tls-psk', unknownKey: 'unknown-key', required: 'required' } as const
 
 export interface PresharedKey {
   /** Public. It tells the acceptor which of its secrets to use. */

@@ -17,7 +17,7 @@ import {
   type PeerEncryption,
   type PresharedKey,
   presharedKeyOf,
-  VERDICT,
+  OFFER_REPLY,
 } from './peer-encryption.ts'
 import { SocketConnection } from './socket-connection.ts'
 
@@ -76,22 +76,22 @@ export class SocketTransport implements Transport {
         upgraded(socket)
         accept(new SocketConnection(stream, remote, encryption))
       }
-      // A refusal is also sent as an upgrade response, because a dialer reads the verdict from no other kind.
-      const refuse = (verdict: string, why: EncryptionRefusal): void => {
-        socket.end(upgradeResponse(verdict), () => socket.destroy())
+      // A refusal is also sent as an upgrade response, because a dialer reads the reply from no other kind.
+      const refuse = (reply: string, why: EncryptionRefusal): void => {
+        socket.end(upgradeResponse(reply), () => socket.destroy())
         refused(remote, why)
       }
       socket.on('error', () => {})
       if (head.length > 0) socket.unshift(head)
       const offer = this.#keys.length === 0 ? undefined : request.headers[ENCRYPTION_HEADER]
       if (offer === undefined) {
-        if (this.#requiresEncryption) return refuse(VERDICT.required, 'plain-text')
+        if (this.#requiresEncryption) return refuse(OFFER_REPLY.required, 'plain-text')
         socket.write(upgradeResponse(null))
         return open(socket, this.#plainText)
       }
       const key = this.#keys.find(({ id }) => id === offer)
-      if (key === undefined) return refuse(VERDICT.unknownKey, 'secrets-differ')
-      socket.write(upgradeResponse(VERDICT.tls))
+      if (key === undefined) return refuse(OFFER_REPLY.unknownKey, 'secrets-differ')
+      socket.write(upgradeResponse(OFFER_REPLY.tls))
       acceptTls(socket, key, REQUEST_TIMEOUT_MS).then(
         (secured) => open(secured, 'encrypted'),
         () => socket.destroy(),
@@ -130,15 +130,15 @@ export class SocketTransport implements Transport {
         host: joinAddress(host, port),
         ...(key && { [ENCRYPTION_HEADER]: key.id }),
       })
-      const verdict = response.headers[ENCRYPTION_HEADER]
-      if (key !== undefined && verdict === VERDICT.tls) {
+      const reply = response.headers[ENCRYPTION_HEADER]
+      if (key !== undefined && reply === OFFER_REPLY.tls) {
         // The handshake takes as many round trips as the connection and its upgrade, so it gets as much time again.
         tooLate.refresh()
         return new SocketConnection(await connectTls(socket, key), address, 'encrypted')
       }
-      if (verdict === undefined && !this.#requiresEncryption)
+      if (reply === undefined && !this.#requiresEncryption)
         return new SocketConnection(socket, address, this.#plainText)
-      const cause: EncryptionRefusal = verdict === undefined ? 'plain-text' : 'secrets-differ'
+      const cause: EncryptionRefusal = reply === undefined ? 'plain-text' : 'secrets-differ'
       throw new QuorateError('refused', `no encrypted connection to ${address}: ${cause}`, { cause })
     } catch (error) {
       socket.destroy()
@@ -222,8 +222,8 @@ function upgrade(socket: Socket, headers: OutgoingHttpHeaders): Promise<Incoming
   })
 }
 
-function upgradeResponse(verdict: string | null): string {
-  const encryption = verdict === null ? '' : `${ENCRYPTION_HEADER}: ${verdict}\r\n`
+function upgradeResponse(reply: string | null): string {
+  const encryption = reply === null ? '' : `${ENCRYPTION_HEADER}: ${reply}\r\n`
   return `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${PROTOCOL}\r\n${encryption}\r\n`
 }
 

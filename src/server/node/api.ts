@@ -1,7 +1,7 @@
 // The interface that a running node offers to its front ends and to tests: `NodeApi` for what acts on the cluster, and
 // `StatusApi` for what reports on it.
 
-import type { Refusal } from '../../core/removal/verdict.ts'
+import type { Refusal } from '../../core/removal/decision.ts'
 import type { Feature } from '../../core/feature-levels.ts'
 import type { BucketChange } from '../../dynamo/cluster/bucket-registry.ts'
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'

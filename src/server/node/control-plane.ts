@@ -8,7 +8,7 @@ import type { ClusterParts } from '../../dynamo/cluster/parts.ts'
 import { MissedRollovers } from '../../dynamo/cluster/missed-rollovers.ts'
 import { PushPullSync } from '../../dynamo/cluster/push-pull-sync.ts'
 import { applyPardon, DiskHistory } from '../../dynamo/cluster/disk-history.ts'
-import { claimIn, DiskWatermarks, forgetVerdictOn } from '../../dynamo/cluster/disk-watermarks.ts'
+import { claimIn, DiskWatermarks, forgetDiskVerdictOn } from '../../dynamo/cluster/disk-watermarks.ts'
 import { FeatureLevels } from '../../dynamo/cluster/feature-levels.ts'
 import { Gossip } from '../../dynamo/cluster/gossip.ts'
 import { Intents } from '../../dynamo/cluster/intents.ts'
@@ -25,7 +25,7 @@ import { RefusedJoin } from '../../dynamo/cluster/refused-join.ts'
 import { RemovedMembers } from '../../dynamo/cluster/removed-members.ts'
 import { Returns } from '../../dynamo/cluster/returns.ts'
 import { newIdentity, rebuildIdOf } from '../../dynamo/cluster/storage-identity.ts'
-import { VerdictGossip } from '../../dynamo/cluster/verdict-gossip.ts'
+import { DiskVerdictGossip } from '../../dynamo/cluster/disk-verdict-gossip.ts'
 import { type BucketSettings, DEFAULT_BUCKET, externalSettings } from '../../core/membership/bucket-settings.ts'
 import { FailureDetector } from '../../core/membership/failure-detector.ts'
 import type { MemberTable } from '../../core/membership/member-table.ts'
@@ -63,7 +63,7 @@ interface Base {
 }
 
 type PeerParts = Pick<ClusterParts, 'links' | 'peerClocks' | 'detector' | 'reachability' | 'featureLevels'>
-type DiskChecks = Pick<ClusterParts, 'diskHistory' | 'diskWatermarks' | 'verdictGossip' | 'lostCluster'>
+type DiskChecks = Pick<ClusterParts, 'diskHistory' | 'diskWatermarks' | 'diskVerdictGossip' | 'lostCluster'>
 type BucketParts = Pick<ClusterParts, 'intents' | 'placements' | 'buckets' | 'raisedQuorums'>
 type TableExchange = Pick<ClusterParts, 'missedRollovers' | 'pushPull' | 'gossip' | 'returns' | 'removedMembers'>
 
@@ -116,7 +116,7 @@ function pardonRuns(options: NodeOptions, below: StorageLayer): Base['endedRuns'
   const { storage } = below
   const pardonedRuns = applyPardon(storage, clusterName, below.endedRuns, options.pardon ?? [])
   if (pardonedRuns) {
-    forgetVerdictOn(storage, self)
+    forgetDiskVerdictOn(storage, self)
     logger.warn({}, '--pardon has lifted the mark that called this data directory an old copy')
   }
   return pardonedRuns ?? below.endedRuns
@@ -181,9 +181,9 @@ function buildDiskChecks(base: Base, { links, featureLevels }: PeerParts): DiskC
   const diskWatermarks = new DiskWatermarks({
     storage,
     storageOf: (member) => table()?.storageOf(member),
-    onVerdict: () => verdictGossip.tell(links.members),
+    onVerdict: () => diskVerdictGossip.tell(links.members),
   })
-  const verdictGossip: VerdictGossip = new VerdictGossip({
+  const diskVerdictGossip: DiskVerdictGossip = new DiskVerdictGossip({
     peers: links,
     watermarks: diskWatermarks,
     history: diskHistory,
@@ -201,7 +201,7 @@ function buildDiskChecks(base: Base, { links, featureLevels }: PeerParts): DiskC
     closeLinks,
     onFatal,
   })
-  return { diskHistory, diskWatermarks, verdictGossip, lostCluster }
+  return { diskHistory, diskWatermarks, diskVerdictGossip, lostCluster }
 }
 
 /** `removedMembers` is a function because that part is built later, on top of the membership. */

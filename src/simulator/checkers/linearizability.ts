@@ -126,7 +126,7 @@ function run(state: State, [step, ...rest]: readonly Step[], answers: readonly A
   if (step === undefined) return [state]
   const { condition = 'always' } = step
   const isWrongType = step.needsString === true && isHash(state.value)
-  return (isWrongType ? [true] : verdictsOf(condition, step, state)).flatMap((isMet) => {
+  return (isWrongType ? [true] : truthValuesOf(condition, step, state)).flatMap((isMet) => {
     const outcome = isWrongType ? 'wrong-type' : isMet ? changed(state, step) : state
     const [after, refusal] = typeof outcome === 'string' ? [state, outcome] : [outcome, undefined]
     const { value, expiry } = after
@@ -144,8 +144,8 @@ function run(state: State, [step, ...rest]: readonly Step[], answers: readonly A
 
 const FACTS = ['existed', 'value', 'length', 'hasTtl'] as const
 
-/** Whether the condition holds. Both verdicts are possible if it compares expiries whose bounds overlap. */
-function verdictsOf(condition: Condition, step: Step, state: State): readonly boolean[] {
+/** Whether the condition holds. Both answers are possible if it compares expiries whose bounds overlap. */
+function truthValuesOf(condition: Condition, step: Step, state: State): readonly boolean[] {
   const { value, expiry } = state
   if (typeof condition === 'object') {
     if ('revision' in condition) return [state.revision === condition.revision && !state.isChanged]

@@ -32,7 +32,7 @@ const DISK_VERDICT = tuple({
 })
 export type DiskVerdict = ValueOf<typeof DISK_VERDICT>
 
-export const VERDICTS = {
+export const DISK_VERDICTS = {
   request: { verdicts: listOf(DISK_VERDICT) },
   reply: {},
 }

@@ -10,7 +10,7 @@ import { INTENT, LEVEL, MEMBERS, PLACEMENTS, PROBE, SETTINGS } from './cluster-m
 import { COMPACTION } from './compaction-messages.ts'
 import { REPAIR_SWITCHES } from './dev-messages.ts'
 import { arrayOf, exactly, type Fields, integer, listAt, reject } from './fields.ts'
-import { VERDICTS } from './history-messages.ts'
+import { DISK_VERDICTS } from './history-messages.ts'
 import { INCREMENT, SURVEY } from './increment-messages.ts'
 import { packTraced, READ, READ_BATCH, traced, WRITE, WRITE_BATCH } from './key-formats.ts'
 import { type Format, formatOf, type Formats, type Layout, type Message } from './layout.ts'
@@ -105,7 +105,7 @@ export const MESSAGES = {
   'write-batch': { code: 66, level: 1, ...WRITE_BATCH },
   'read-batch': { code: 67, level: 1, ...READ_BATCH },
   cancel: { code: 68, level: 4, ...CANCEL },
-  verdicts: { code: 69, level: 4, ...VERDICTS },
+  verdicts: { code: 69, level: 4, ...DISK_VERDICTS },
   prepare: { code: 70, level: 1, ...PREPARE },
   accept: { code: 71, level: 1, ...ACCEPT },
   command: { code: 72, level: 1, ...COMMAND },

@@ -6,7 +6,7 @@ import type { Tone } from '../ui/tone.ts'
 import type { Sample } from './rates.ts'
 
 const NEARLY_FULL = 0.9
-/** Errors count for this long, so that the verdict does not flicker. */
+/** Errors count for this long, so that the summary does not flicker. */
 const RECENT_MS = 5000
 const SEVERITY: readonly Tone[] = ['bad', 'warn', 'info']
 /** The limits that a member's `full` can name, grouped by their remedy. */

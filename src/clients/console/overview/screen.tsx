@@ -1,4 +1,4 @@
-// The Overview screen. The verdict comes first, and the evidence for it below.
+// The Overview screen. The summary comes first, and the evidence for it below.
 
 import { isAdmin, mayReadAny } from '../api/scopes.ts'
 import type { Identity } from '../api/types.ts'

@@ -36,7 +36,7 @@ export function TreeCard({ keyName, primaries }: { keyName: string; primaries: r
           <Table label="Copies" head={['Replica', 'Versions', 'Partition clock', 'Root', '>Fault']}>
             <tbody class="stacked">{copies.map((copy) => copyRow(copy, lose))}</tbody>
           </Table>
-          <Verdict copies={copies} />
+          <Summary copies={copies} />
           {copies.map(walkNote)}
         </>
       )}
@@ -68,7 +68,7 @@ function copyRow({ node, versions, clock, root }: ReplicaCopy, lose: (member: st
   )
 }
 
-function Verdict({ copies }: { copies: readonly ReplicaCopy[] }) {
+function Summary({ copies }: { copies: readonly ReplicaCopy[] }) {
   const differIn = (digest: 'clock' | 'root'): boolean => new Set(copies.map((copy) => copy[digest])).size > 1
   if (!differIn('root')) return <Notice tone="ok">The roots are equal, so the replicas agree.</Notice>
   if (differIn('clock')) return <Notice tone="info">The clocks differ, so a replica has missed a write.</Notice>

@@ -1,5 +1,5 @@
 // Carries out a request for a membership change, unless it could discard the last copy of a strict write. This file
-// gathers the facts, and core/removal/verdict.ts decides.
+// gathers the facts, and core/removal/decision.ts decides.
 // Being reachable does not show that a member has its data, so the guard asks every member. It also counts the removals
 // that other members are making at the same moment, and those that the change sets off.
 
@@ -14,14 +14,14 @@ import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'
 import { unsyncedWithout } from './survivor-sync.ts'
 import { exchangeMemberTables } from './table-exchange.ts'
-import { isGuarded, judge, type Verdict } from '../../../core/removal/verdict.ts'
+import { isGuarded, judge, type Decision } from '../../../core/removal/decision.ts'
 import { waitsOf } from '../status/waits.ts'
 
 export interface GuardHooks {
   /** Asked last, just before the change is proposed. */
   readonly isStillWanted?: (plan: MemberPlan) => boolean
   /** Replaces the plain proposal of the changes. */
-  readonly propose?: (verdict: Verdict) => Promise<void>
+  readonly propose?: (decision: Decision) => Promise<void>
 }
 
 /** Without `isMade`, it only plans. Resolves with null if the members changed meanwhile, so that the caller tries again. */
@@ -64,18 +64,18 @@ export async function guardedChange(
   for (const name of table.names) if (others.has(subjectOf(name))) conditions.set(name, 'removed')
 
   const facts = { table, by: membership.proposer, conditions, up, buckets, isForced }
-  const verdict = await judge(facts, changes, () => sleep(options.clock, 0))
-  const plan: MemberPlan = { ...verdict.plan, unsynced }
+  const decision = await judge(facts, changes, () => sleep(options.clock, 0))
+  const plan: MemberPlan = { ...decision.plan, unsynced }
   if (!isMade) return { type: 'ok', plan }
 
-  const { refusal } = verdict
+  const { refusal } = decision
   const isOutdated = membership.table?.digest !== table.digest || !isStillWanted(plan)
   if (isOutdated || refusal) {
     await withdraw()
     if (isOutdated) return null
     return refusal?.type === 'quorum-at-risk' ? { ...refusal, hasLowerW } : refusal
   }
-  await propose(verdict)
+  await propose(decision)
   if (requested.some((removal) => isMissingFrom(membership.table, removal))) {
     await withdraw()
     return null

@@ -8,7 +8,7 @@ import { dueRemovals, pendingRemovals } from '../../../core/removal/replacements
 import { guardedChange } from './change-guard.ts'
 import type { Components } from '../components.ts'
 import type { NodeOptions } from '../options.ts'
-import type { Verdict } from '../../../core/removal/verdict.ts'
+import type { Decision } from '../../../core/removal/decision.ts'
 
 export class ChangeReview {
   readonly #parts: Components
@@ -37,7 +37,7 @@ export class ChangeReview {
         continue
       }
       if (this.#isPausingSince(held.refusedAt(change.name)) && pendingRemovals(table).length > 0) continue
-      const propose = async ({ apply }: Verdict): Promise<void> =>
+      const propose = async ({ apply }: Decision): Promise<void> =>
         held.take(change.name)?.propose({ digest: table.digest, apply })
       const outcome = await guardedChange(this.#parts, this.#options, table, [change], true, { propose })
       if (outcome?.type === 'quorum-at-risk') held.noteRefusal(change.name, this.#options.clock.monotonic())

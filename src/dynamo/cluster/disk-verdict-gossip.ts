@@ -8,7 +8,7 @@ import type { DiskVerdict } from '../../support/protocol/history-messages.ts'
 import type { DiskHistory } from './disk-history.ts'
 import type { DiskClaim, DiskWatermarks } from './disk-watermarks.ts'
 
-export interface VerdictGossipDeps {
+export interface DiskVerdictGossipDeps {
   readonly peers: Peers
   readonly watermarks: DiskWatermarks
   readonly history: DiskHistory
@@ -18,10 +18,10 @@ export interface VerdictGossipDeps {
   readonly budgetMs: number
 }
 
-export class VerdictGossip {
-  readonly #deps: VerdictGossipDeps
+export class DiskVerdictGossip {
+  readonly #deps: DiskVerdictGossipDeps
 
-  constructor(deps: VerdictGossipDeps) {
+  constructor(deps: DiskVerdictGossipDeps) {
     this.#deps = deps
   }
 

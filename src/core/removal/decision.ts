@@ -56,7 +56,7 @@ interface SetOff {
   readonly change: 'leave' | 'remove'
 }
 
-export interface Verdict {
+export interface Decision {
   readonly plan: Prediction & { readonly setsOff: readonly SetOff[] }
   /** Null if the change may go ahead. */
   readonly refusal: Refusal | null
@@ -68,7 +68,7 @@ export interface Verdict {
   readonly apply: (table: MemberTable, withChanges?: (table: MemberTable) => MemberTable) => MemberTable
 }
 
-export async function judge(facts: GuardFacts, request: readonly Change[], pause: Pause): Promise<Verdict> {
+export async function judge(facts: GuardFacts, request: readonly Change[], pause: Pause): Promise<Decision> {
   const { by, conditions, up, buckets, isForced } = facts
   // A member that is up hands over its data, even if it was not when its replacement was requested.
   const changes = request.map((change) => (isReplacementOfAny(change, up) ? asLeave(change) : change))
@@ -105,7 +105,7 @@ export async function judge(facts: GuardFacts, request: readonly Change[], pause
       returned,
     }
   }
-  const apply: Verdict['apply'] = (current, withChanges = (before) => withRequest(before, by, changes)) => {
+  const apply: Decision['apply'] = (current, withChanges = (before) => withRequest(before, by, changes)) => {
     if (keepsLeavingMember && !mayKeepLeavingMember(current, by.name, all)) return current
     return withDueRemovals(withChanges(withReturns(current, by, up, ignored)), by, removed)
   }
