@@ -41,7 +41,7 @@ const FOLDED =
 
 export function condensed(complete: Operation): Operation {
   const operation = JSON.parse(JSON.stringify(complete), withWordsJoined) as Operation
-  const parameters = withoutTwins(operation.parameters ?? []).sort((a, b) => rankOf(a) - rankOf(b))
+  const parameters = withoutQueryAliases(operation.parameters ?? []).sort((a, b) => rankOf(a) - rankOf(b))
   const rare = parameters.filter(({ name }) => FOLDED.test(name))
   const rows = rare.map((one): Row => [`\`${one.name}\` (${one.in})`, textOf(one)])
   return {
@@ -69,13 +69,13 @@ function rankOf({ name, in: place }: Parameter): number {
 }
 
 /** Drops each query parameter that stands for a header, and names it in that header's description. */
-function withoutTwins(parameters: readonly Parameter[]): Parameter[] {
-  const areTwins = (header: Parameter, query: Parameter): boolean =>
+function withoutQueryAliases(parameters: readonly Parameter[]): Parameter[] {
+  const hasAlias = (header: Parameter, query: Parameter): boolean =>
     query.in === 'query' && header.name === `quorate-${query.name}`
   return parameters.flatMap((one) => {
-    if (parameters.some((header) => areTwins(header, one))) return []
-    const twin = parameters.find((query) => areTwins(one, query))
-    return twin === undefined ? one : { ...one, description: `Also \`?${twin.name}=\`. ${textOf(one)}` }
+    if (parameters.some((header) => hasAlias(header, one))) return []
+    const alias = parameters.find((query) => hasAlias(one, query))
+    return alias === undefined ? one : { ...one, description: `Also \`?${alias.name}=\`. ${textOf(one)}` }
   })
 }
 
