@@ -73,7 +73,8 @@ for (const name of names) {
   const verdict = new Verdict()
   try {
     const seconds = wanted ?? (values.short ? 0 : entry.seconds)
-    const usual = wanted !== null ? 0 : values.short ? (entry.shortCycles ?? 1) : Math.ceil(entry.cycles / share)
+    const planned = values.short ? (entry.shortCycles ?? 1) : Math.ceil(entry.cycles / share)
+    const usual = wanted === null ? planned : 0
     const cycles = entry.cycles === 0 ? 0 : (wantedCycles ?? usual)
     const random = new SeededRandom(seed).fork(name)
     const scenario = values['without-fsync'] && name === 'power' ? powerWithoutFsync : entry.scenario

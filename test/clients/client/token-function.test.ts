@@ -50,7 +50,8 @@ describe.for([
   test('all calls share one renewal, and each write counts once', async () => {
     const { client, token, rotate } = await rotating()
     const db = client({ ...options, token })
-    const [counters, atomic] = [await db.counters('counters'), await db.atomic<number>('atomic')]
+    const counters = await db.counters('counters')
+    const atomic = await db.atomic<number>('atomic')
     for (const round of [1, 2, 3]) {
       expect(token).toHaveBeenCalledTimes(round)
       rotate()
@@ -119,7 +120,8 @@ describe.for([
 })
 
 test('a late 401 of the old token does not call the function again', async () => {
-  const [slow, quick] = [await stubNode(only('new')), await stubNode(only('new'))]
+  const slow = await stubNode(only('new'))
+  const quick = await stubNode(only('new'))
   const token = oldThenNew()
   const db = clientOf([slow.url, quick.url], token)
   const thaw = slow.freeze()
@@ -167,7 +169,8 @@ test('a watch, a feed, a lock and its waiter outlast many rotations and a failur
   const bucket = client({ token }).bucket<number>('b')
   const lock = await bucket.lock('lock')
   const onError = vi.fn()
-  const [watch, feed] = [bucket.watch('k', { onError }), bucket.changes({ prefix: 'k', onError })]
+  const watch = bucket.watch('k', { onError })
+  const feed = bucket.changes({ prefix: 'k', onError })
   await watch.next()
   const firstChange = async (): Promise<unknown> => {
     for await (const { changes } of feed) if (changes.length > 0) return changes
@@ -189,11 +192,9 @@ test('a watch, a feed, a lock and its waiter outlast many rotations and a failur
 
 test('every adapter takes the function', async () => {
   const { url, token, rotate } = await rotating()
-  const [keyv, driver, store] = [
-    new KeyvQuorate({ url, token }),
-    quorateDriver({ url, token }),
-    new QuorateStore({ url, token }),
-  ]
+  const keyv = new KeyvQuorate({ url, token })
+  const driver = quorateDriver({ url, token })
+  const store = new QuorateStore({ url, token })
   onTestFinished(async () => void (await Promise.all([keyv.disconnect(), driver.dispose(), store.close()])))
   await Promise.all([
     keyv.set('k', 'v'),

@@ -29,7 +29,8 @@ let moves = 0
 
 /** A source with n=1 that holds `keys`, and an empty target. */
 async function move(keys: readonly string[], settings: BucketChanges = {}) {
-  const [source, target] = [`old/${++moves}`, `new/${moves}`]
+  const source = `old/${++moves}`
+  const target = `new/${moves}`
   await db.createBucket(source, { n: 1, changesSeconds: 3600, ...settings })
   await db.createBucket(target, settings)
   for (const key of keys) await put(source, key)
@@ -79,7 +80,8 @@ test('refuses what could harm a bucket, and stores nothing then', async () => {
 })
 
 test('keeps a cursor for each pair of buckets, which holds only for the keys that it has copied', async () => {
-  const [one, other] = [await move(['a', 'b']), await move(['c'])]
+  const one = await move(['a', 'b'])
+  const other = await move(['c'])
   const notEmpty = { status: 1, stderr: saying('is not empty') }
   expect(await one.catchUp()).toMatchObject({ bucket: one.source, into: one.target, written: 2 })
   expect(await one.catchUp('--into', other.target)).toMatchObject({ written: 2 })

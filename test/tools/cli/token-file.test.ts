@@ -83,7 +83,8 @@ test('a watch and a mirror go on with the new token in the file', async () => {
 })
 
 test('a mirror between two clusters reads a file for each, and sends neither the usual one', async () => {
-  const [source, target] = [await serve(), await serve()]
+  const source = await serve()
+  const target = await serve()
   await source.admin.createBucket('b', { changesSeconds: 3600 })
   source.accept(['from'])
   target.accept(['to'])
