@@ -76,8 +76,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'fast-path-ignores-disagreement',
     guarantee: 'G9',
     edits: [
-      edit('dynamo/coordinator/fast-read.ts', '!reply.same && !sameVersions(theirs, held)', 'false'),
-      edit('dynamo/coordinator/fast-read.ts', 'sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'true'),
+      edit('dynamo/coordinator/read/fast-read.ts', '!reply.same && !sameVersions(theirs, held)', 'false'),
+      edit('dynamo/coordinator/read/fast-read.ts', 'sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)', 'true'),
     ],
   },
   {
@@ -146,7 +146,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G7, G9',
     edits: [
       edit(
-        'dynamo/coordinator/write-back.ts',
+        'dynamo/coordinator/read/write-back.ts',
         '  const answered = repairUntil(deps, plan, keyState, { first: members }, (answers) => isEnough(soFar(answers)))\n  return answered.then(soFar)',
         '  void repairUntil(deps, plan, keyState, { first: members }, () => false)\n  return { holding: needed, refused: [] }',
       ),
@@ -157,7 +157,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G2, G6',
     edits: [
       edit(
-        'dynamo/coordinator/new-version.ts',
+        'dynamo/coordinator/write/new-version.ts',
         'writeKeyState(version, context.seen, context.tokenTombstones)',
         'writeKeyState(version, content ? context.seen.subtract(context.seen) : context.seen, content ? [] : context.tokenTombstones)',
       ),
@@ -225,7 +225,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G11',
     edits: [
       edit(
-        'dynamo/coordinator/read-round.ts',
+        'dynamo/coordinator/read/read-round.ts',
         "this.#state = 'hedged'",
         "if (this.#state !== 'reading-own') this.#state = 'hedged'; if (this.open) return",
       ),
@@ -236,7 +236,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G11',
     edits: [
       edit(
-        'dynamo/coordinator/write-fallbacks.ts',
+        'dynamo/coordinator/write/write-fallbacks.ts',
         'if (!sloppy || this.#byPrimary.has(primary)',
         'if (true || this.#byPrimary.has(primary)',
       ),
@@ -296,7 +296,11 @@ export const MUTANTS: readonly Mutant[] = [
         'if (counts.acknowledged >= tally.params.required) return',
         'if (counts.acknowledged >= Math.max(1, tally.params.required - 1)) return',
       ),
-      edit('dynamo/coordinator/write-answers.ts', '#required = quorum.w', '#required = Math.max(1, quorum.w - 1)'),
+      edit(
+        'dynamo/coordinator/write/acknowledgements.ts',
+        '#required = quorum.w',
+        '#required = Math.max(1, quorum.w - 1)',
+      ),
     ],
   },
   {
@@ -334,8 +338,8 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('wipe', 'bit-rot'),
     edits: [
       edit('core/quorum/read-tally.ts', "return event.bootstrapping ? 'filling' : 'complete'", "return 'complete'"),
-      edit('dynamo/coordinator/read-round.ts', '    if (answer.bootstrapping) return\n', ''),
-      edit('dynamo/coordinator/read-round.ts', 'invariant(!answer.bootstrapping,', 'invariant(true,'),
+      edit('dynamo/coordinator/read/read-round.ts', '    if (answer.bootstrapping) return\n', ''),
+      edit('dynamo/coordinator/read/read-round.ts', 'invariant(!answer.bootstrapping,', 'invariant(true,'),
     ],
   },
   {
@@ -366,7 +370,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G9, G13',
     edits: [
       edit(
-        'dynamo/coordinator/read-round.ts',
+        'dynamo/coordinator/read/read-round.ts',
         "    if (answer.type !== 'answered') {\n",
         "    if (answer.type === 'failed') answer = { type: 'answered', keyState: null, same: false, missing: NOTHING_MISSING, bootstrapping: false, predatesMove: false, time: 0 }\n    if (answer.type !== 'answered') {\n",
       ),
@@ -398,7 +402,7 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G8',
     edits: [
       edit(
-        'dynamo/coordinator/read-round.ts',
+        'dynamo/coordinator/read/read-round.ts',
         'this.#mustIncludeLeft = params.mustInclude ?? NOTHING_MISSING',
         'this.#mustIncludeLeft = NOTHING_MISSING',
       ),
@@ -408,8 +412,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'put-answers-with-the-replicas-context',
     guarantee: 'G2',
     edits: [
-      edit('dynamo/replica/written.ts', '  if (!holdsOnlyThisWrite) return null\n', ''),
-      edit('dynamo/replica/written.ts', 'invariant(holds(keyState.versions, held.dot),', 'invariant(true,'),
+      edit('dynamo/replica/write-reply.ts', '  if (!holdsOnlyThisWrite) return null\n', ''),
+      edit('dynamo/replica/write-reply.ts', 'invariant(holds(keyState.versions, held.dot),', 'invariant(true,'),
     ],
   },
   {
@@ -505,7 +509,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('all-clocks-step'),
     edits: [
       edit(
-        'dynamo/coordinator/new-version.ts',
+        'dynamo/coordinator/write/new-version.ts',
         'isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)',
         'arrivedAt',
       ),
@@ -514,7 +518,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'losing-write-not-reissued',
     guarantee: 'G16',
-    edits: [edit('dynamo/coordinator/new-version.ts', 'if (!policyOf(settings).ordersByTimestamp)', 'if (true)')],
+    edits: [edit('dynamo/coordinator/write/new-version.ts', 'if (!policyOf(settings).ordersByTimestamp)', 'if (true)')],
   },
   {
     name: 'future-timestamp-always-refused',
@@ -528,7 +532,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('all-clocks-step'),
     edits: [
       edit(
-        'dynamo/coordinator/expiry-recorder.ts',
+        'dynamo/coordinator/read/expiry-recorder.ts',
         'if (expired.length === 0) return read',
         'if (expired.length >= 0) return read',
       ),
@@ -569,7 +573,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('missed-eviction'),
     edits: [
       edit(
-        'dynamo/coordinator/lease-writing.ts',
+        'dynamo/coordinator/write/lease-write.ts',
         "if (isVoid(lease, known)) return { type: 'lease-lost', ...nothing }",
         '',
       ),
@@ -741,7 +745,11 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G20',
     needs: heldUpWrite,
     edits: [
-      edit('dynamo/coordinator/held-up.ts', 'if (later >= lengthMax ||', 'if (later >= lengthMax) return false\nif ('),
+      edit(
+        'dynamo/coordinator/write/paused-writes.ts',
+        'if (later >= lengthMax ||',
+        'if (later >= lengthMax) return false\nif (',
+      ),
     ],
   },
   {

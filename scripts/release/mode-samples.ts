@@ -5,7 +5,7 @@
 // numbered writes of a client.
 
 import { gzipSync } from 'node:zlib'
-import { numberedKeyOf } from '../../src/dynamo/coordinator/idempotency.ts'
+import { numberedKeyOf } from '../../src/dynamo/coordinator/write/idempotency.ts'
 import { RawClient } from '../../test/server/resp/raw-client.ts'
 import { type Answer, type CallOptions, kvPath } from '../harness/http-client.ts'
 import type { NodeProcess } from '../harness/node-process.ts'

@@ -12,7 +12,7 @@ import {
 } from '../../../src/core/causality/context-token.ts'
 import { decodeTokenTombstones } from '../../../src/core/causality/token-tombstone-bytes.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { ListingCursors } from '../../../src/dynamo/coordinator/listing-cursor.ts'
+import { ListingCursors } from '../../../src/dynamo/coordinator/listing/listing-cursor.ts'
 import type { ListPosition } from '../../../src/support/protocol/listing-messages.ts'
 import { judgeConditions, parseEntityTags } from '../../../src/server/http/conditions.ts'
 import { createSealer } from '../../../src/server/node/sealer.ts'

@@ -5,7 +5,7 @@
 //   ~quorate.<client: 16 hex digits>.<number>.<floor>.<CRC-32 of all that comes before>     numbers in base 36
 //
 // A node of an older release takes this for any other idempotency key. The nodes' parser is in
-// `dynamo/coordinator/idempotency.ts`, and a test pins the two together.
+// `dynamo/coordinator/write/idempotency.ts`, and a test pins the two together.
 
 import { randomBytes } from 'node:crypto'
 import { crc32 } from 'node:zlib'

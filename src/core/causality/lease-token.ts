@@ -11,7 +11,7 @@ export interface Lease {
   readonly generation: number
   /** The greatest timestamp that a primary replica held for the key at the grant, or 0. A later version voids the lease. */
   readonly leaseTimestamp: HybridTime
-  /** The timestamp that the holder's write gets; see `coordinator/lease-writing.ts`. */
+  /** The timestamp that the holder's write gets; see `coordinator/write/lease-write.ts`. */
   readonly writeTimestamp: HybridTime
   readonly grantedAtMs: number
 }

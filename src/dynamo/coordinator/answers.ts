@@ -34,8 +34,8 @@ import type { WriteTally } from '../../core/quorum/write-tally.ts'
 import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
 import { type OtherPrimaries, type KeyPlan, receiptOf } from './plan.ts'
-import type { ReadResult } from './reading.ts'
-import type { Acknowledgement, WriteRoundResult } from './write-result.ts'
+import type { ReadResult } from './read/quorum-read.ts'
+import type { Acknowledgement, WriteRoundResult } from './write/round-result.ts'
 
 /** The versions of a read that a client is shown: the live ones, without duplicate attempts. */
 export function shown(result: ReadResult): readonly Version[] {

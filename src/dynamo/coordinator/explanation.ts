@@ -4,8 +4,8 @@ import { formatDot } from '../../core/causality/dot.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { ExplainEntry, Receipt } from './operations.ts'
-import { isAccepted, type WriteAnswer } from './replica-answers.ts'
-import type { PendingWrite } from './replicas.ts'
+import { isAccepted, type WriteAnswer } from './replicas/replica-answers.ts'
+import type { PendingWrite } from './replicas/replicas.ts'
 
 export class Explanation {
   readonly #clock: Clock

@@ -1,8 +1,8 @@
 // Coordinates a GET, PUT or DELETE of one key (Dynamo, section 4.5). Each begins with a plan (`plan.ts`), and ends in
 // one of the outcomes of `operations.ts`.
 //
-// A write finds the versions that it supersedes, becomes a version with a dot of its own (`new-version.ts`), and is
-// sent to the replicas (`writing.ts`). A read merges what the replicas hold (`reading.ts`).
+// A write finds the versions that it supersedes, becomes a version with a dot of its own (`write/new-version.ts`), and
+// is sent to the replicas (`write/quorum-write.ts`). A read merges what the replicas hold (`read/quorum-read.ts`).
 //
 // Invariant: the dot is allocated before anything is sent.
 
@@ -26,11 +26,17 @@ import {
 import type { RequestBatch } from './request-batch.ts'
 import { type Call, optionsAt } from './calls.ts'
 import { answer } from '../../core/receiver.ts'
-import { alreadyDeleted, countSuperseded, givenContextOf, mayCoverUnread, tombstoneToReplicate } from './deleting.ts'
-import { ExpiryRecorder, type ExpiryRecorderDeps } from './expiry-recorder.ts'
+import {
+  alreadyDeleted,
+  countSuperseded,
+  givenContextOf,
+  mayCoverUnread,
+  tombstoneToReplicate,
+} from './write/delete-decisions.ts'
+import { ExpiryRecorder, type ExpiryRecorderDeps } from './read/expiry-recorder.ts'
 import { diagnosticsOf, Explanation } from './explanation.ts'
-import { writeWithLease, writePlaceholder } from './lease-writing.ts'
-import { lifetimeOf, writeAgain, writeNewVersion } from './new-version.ts'
+import { writeWithLease, writePlaceholder } from './write/lease-write.ts'
+import { lifetimeOf, writeAgain, writeNewVersion } from './write/new-version.ts'
 import type {
   DeleteOptions,
   DeleteOutcome,
@@ -46,17 +52,17 @@ import type {
   TouchOutcome,
 } from './operations.ts'
 import { baseReadPlan, byPrimaries, type KeyPlan, startPlan } from './plan.ts'
-import { givenBase, type PutBase, readBase } from './put-base.ts'
-import { QuorumReachability } from './quorum-reachability.ts'
-import { ReadFastPath } from './fast-read.ts'
-import { handedOver } from './read-handover.ts'
-import { agreedResult, readUnderCurrentSettings, type SetUpRound } from './reading.ts'
-import { salvage } from './salvage.ts'
-import type { TimestampDeps } from './timestamps.ts'
-import { type TouchDeps, Touching } from './touching.ts'
-import { deletedOutcome, storedOutcome } from './write-outcomes.ts'
-import { withUnknownOutcome } from './write-result.ts'
-import { type StartedRequest, write } from './writing.ts'
+import { givenBase, type PutBase, readBase } from './write/put-base.ts'
+import { QuorumReachability } from './replicas/quorum-reachability.ts'
+import { ReadFastPath } from './read/fast-read.ts'
+import { handedOver } from './read/read-handover.ts'
+import { agreedResult, readUnderCurrentSettings, type SetUpRound } from './read/quorum-read.ts'
+import { salvage } from './listing/salvage.ts'
+import type { TimestampDeps } from './write/timestamps.ts'
+import { type TouchDeps, Touching } from './write/touching.ts'
+import { deletedOutcome, storedOutcome } from './write/client-outcome.ts'
+import { withUnknownOutcome } from './write/round-result.ts'
+import { type StartedRequest, write } from './write/quorum-write.ts'
 
 export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps, ExpiryRecorderDeps {
   /** How long to wait for links to come up before reporting that a quorum is unreachable. */
@@ -169,7 +175,7 @@ export class KeyCoordinator {
     return { type: 'upgrade-required', feature: 'storing a content encoding', members, ...emptyResult(plan, plan.w) }
   }
 
-  /** Stores the placeholder that protects a lease from eviction marks (`lease-writing.ts`). */
+  /** Stores the placeholder that protects a lease from eviction marks (`write/lease-write.ts`). */
   reserve(plan: KeyPlan, lease: Lease): Promise<Lease | undefined> {
     return writePlaceholder(this.#deps, this.#reach, plan, lease)
   }

@@ -10,7 +10,7 @@ import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { EndCause } from '../../support/protocol/snapshot-messages.ts'
-import type { DeletionQuorums } from './deletion-quorums.ts'
+import type { DeletionQuorums } from './write/deletion-quorums.ts'
 
 /** Front ends pass these operations to the coordinator as calls (`calls.ts`). */
 export interface Operations {
@@ -450,7 +450,9 @@ export interface ListOptions extends Pick<GetOptions, 'expectConflict' | 'salvag
   readonly r?: Level
   /** Whether the page has `cursors`, so that the caller can end it early. */
   readonly cursorPerKey?: boolean
-  /** Without a cursor: starts at this offset in hash space (`listing-cursor.ts`), and gives the page a `next`. */
+  /**
+   * Without a cursor: starts at this offset in hash space (`listing/listing-cursor.ts`), and gives the page a `next`.
+   */
   readonly fromOffset?: number
   /** The caller needs only the number of keys, so the page may have `counted` in place of some or all of its `keys`. */
   readonly mayCount?: boolean

@@ -9,7 +9,7 @@ import type { Ring } from '../../core/ring/ring.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Failure, KeyOptions, Receipt } from './operations.ts'
-import { SilentMembers } from './silent-members.ts'
+import { SilentMembers } from './replicas/silent-members.ts'
 
 export interface KeyPlan {
   readonly name: KeyName

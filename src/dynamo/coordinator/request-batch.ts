@@ -1,5 +1,5 @@
 // State shared by operations that start together: one reading of the cluster view and of the clocks. Operations with the
-// same timeout therefore get the same deadline, and their rounds can share a timer (`fan-out.ts`).
+// same timeout therefore get the same deadline, and their rounds can share a timer (`replicas/fan-out.ts`).
 
 import type { ClusterView, SettingsInForce } from '../../core/membership/cluster-view.ts'
 import type { Failure, KeyOptions } from './operations.ts'

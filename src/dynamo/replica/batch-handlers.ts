@@ -20,7 +20,7 @@ import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
 import { acknowledgementOf, digestOfRead } from './replies.ts'
 import type { Peeked } from './replica.ts'
 import type { ReplicaService } from './replica-service.ts'
-import type { Written } from './written.ts'
+import type { Written } from './write-reply.ts'
 
 type ReadResult = ReadBatchReply['results'][number]
 

@@ -27,7 +27,7 @@ import type {
   WriteResult,
 } from './replica.ts'
 import { bringsValue } from './write-limits.ts'
-import type { PriorState, Written } from './written.ts'
+import type { PriorState, Written } from './write-reply.ts'
 
 /** The member table and bucket settings that a request was built on. */
 export interface ConfigVersion {

@@ -35,7 +35,7 @@ import { ReplyHolds } from './reply-holds.ts'
 import { SyncWaits } from './sync-waits.ts'
 import { type CheckOptions, type Moment, WriteChecks } from './write-checks.ts'
 import { loggedBytesOf, type ReplicaLimits } from './write-limits.ts'
-import { type Written, writtenOf } from './written.ts'
+import { type Written, writtenOf } from './write-reply.ts'
 
 export interface WriteOptions extends CheckOptions {
   /** Resolve only after the fsync. */

@@ -5,7 +5,7 @@ import { encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import { evictedDigest, keyStateDigest } from '../../core/causality/key-state-digest.ts'
 import type { Bootstrapping, WriteReply } from '../../support/protocol/key-messages.ts'
 import type { LocalRead } from './replica.ts'
-import type { Written } from './written.ts'
+import type { Written } from './write-reply.ts'
 
 export function digestOfRead({ keyState, evictedUpTo }: LocalRead): string {
   return evictedUpTo === undefined ? keyStateDigest(keyState) : evictedDigest(evictedUpTo)

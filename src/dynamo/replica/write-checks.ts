@@ -24,7 +24,7 @@ import {
   recordsExpiry,
   type ReplicaLimits,
 } from './write-limits.ts'
-import { type PriorState, priorStateOf } from './written.ts'
+import { type PriorState, priorStateOf } from './write-reply.ts'
 
 export interface CheckOptions {
   /**

@@ -66,7 +66,7 @@ export class OwnVoteLast {
 
 /**
  * Asks the peers that were recently `full` first, and the other acceptors only once one of those has voted
- * (`coordinator/full-replicas.ts`).
+ * (`coordinator/replicas/full-replicas.ts`).
  */
 export function askingFullFirst(full: readonly string[], askNow: Ask): Ask {
   const waiting: (() => void)[] = []

@@ -1,6 +1,6 @@
 // What a proposer concludes from an acceptor's answer in one phase of a round.
 
-import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
+import type { Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import type { Held } from '../../core/atomic/paxos.ts'
 import type { AcceptReply, PrepareReply } from '../../support/protocol/atomic-messages.ts'
 

@@ -5,9 +5,9 @@ import { emptyResult } from '../../dynamo/coordinator/answers.ts'
 import type { RequestBatch } from '../../dynamo/coordinator/request-batch.ts'
 import { type Call, optionsAt } from '../../dynamo/coordinator/calls.ts'
 import { answer, type Item, type Receiver } from '../../core/receiver.ts'
-import { ReadFastPath } from '../../dynamo/coordinator/fast-read.ts'
-import type { ReadingDeps } from '../../dynamo/coordinator/reading.ts'
-import { noReplica } from '../../dynamo/coordinator/salvage.ts'
+import { ReadFastPath } from '../../dynamo/coordinator/read/fast-read.ts'
+import type { ReadingDeps } from '../../dynamo/coordinator/read/quorum-read.ts'
+import { noReplica } from '../../dynamo/coordinator/listing/salvage.ts'
 import { decodeRegister } from '../../core/atomic/register.ts'
 import type {
   DeleteOptions,
@@ -28,9 +28,9 @@ import type {
   TransactOptions,
   TransactOutcome,
 } from '../../dynamo/coordinator/operations.ts'
-import { heldSince, heldUpRefusal } from '../../dynamo/coordinator/held-up.ts'
-import type { Pauses } from '../../dynamo/coordinator/pauses.ts'
-import { commandTokenOf } from '../../dynamo/coordinator/idempotency.ts'
+import { heldSince, heldUpRefusal } from '../../dynamo/coordinator/write/paused-writes.ts'
+import type { Pauses } from '../../dynamo/coordinator/write/pauses.ts'
+import { commandTokenOf } from '../../dynamo/coordinator/write/idempotency.ts'
 import { type KeyPlan, nameOfOtherKey, receiptOf, startPlan } from '../../dynamo/coordinator/plan.ts'
 import { majorityOf, newestOf } from '../../core/atomic/paxos.ts'
 import { isReadOnly } from '../../core/atomic/proposal.ts'

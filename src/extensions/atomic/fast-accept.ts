@@ -3,9 +3,9 @@
 //
 // Invariant: this node votes only after another acceptor has.
 
-import { AdoptableRequests } from '../../dynamo/coordinator/adoptable-requests.ts'
-import type { Queued } from '../../dynamo/coordinator/replica-batches.ts'
-import type { AtomicQuestion } from '../../dynamo/coordinator/replicas.ts'
+import { AdoptableRequests } from '../../dynamo/coordinator/read/adoptable-requests.ts'
+import type { Queued } from '../../dynamo/coordinator/replicas/replica-batches.ts'
+import type { AtomicQuestion } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { AcceptReply, AcceptRequest } from '../../support/protocol/atomic-messages.ts'
 import { withoutBase } from './accept-order.ts'
 import { type Answer, isGranted } from './acceptor-answers.ts'

@@ -3,12 +3,12 @@
 // Invariant: all phases of a round carry the same member table digest, and an acceptor with another one refuses. So a
 // promise or vote never counts across a membership change or the replacement of a storage.
 
-import type { DotAllocator } from '../../dynamo/coordinator/dot-allocator.ts'
-import { type QuorumCall, quorumCall } from '../../dynamo/coordinator/quorum-call.ts'
-import { failWith, type Loss, lossOf, orLoss } from '../../dynamo/coordinator/replica-answers.ts'
-import { slowLast } from '../../dynamo/coordinator/read-targets.ts'
-import type { Queued } from '../../dynamo/coordinator/replica-batches.ts'
-import type { AtomicQuestion, Replicas } from '../../dynamo/coordinator/replicas.ts'
+import type { DotAllocator } from '../../dynamo/coordinator/write/dot-allocator.ts'
+import { type QuorumCall, quorumCall } from '../../dynamo/coordinator/replicas/quorum-call.ts'
+import { failWith, type Loss, lossOf, orLoss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import { slowLast } from '../../dynamo/coordinator/read/read-targets.ts'
+import type { Queued } from '../../dynamo/coordinator/replicas/replica-batches.ts'
+import type { AtomicQuestion, Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import {
   type Ballot,
   chosenOf,

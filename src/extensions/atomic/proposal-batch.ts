@@ -3,7 +3,7 @@
 // Invariant: a command is in at most one proposal of any chosen history. Before the batch is applied to a register again,
 // the register is checked for the batch's earlier proposals.
 
-import type { Pauses } from '../../dynamo/coordinator/pauses.ts'
+import type { Pauses } from '../../dynamo/coordinator/write/pauses.ts'
 import type { Lock } from '../../core/atomic/lock.ts'
 import { type Ballot, type Held, isPairQuorum, newestOf } from '../../core/atomic/paxos.ts'
 import {

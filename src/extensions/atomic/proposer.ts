@@ -6,7 +6,7 @@
 //
 // Invariant: one batch at a time runs for a key, and every command is answered by its deadline.
 
-import { FanOut, type Timed } from '../../dynamo/coordinator/fan-out.ts'
+import { FanOut, type Timed } from '../../dynamo/coordinator/replicas/fan-out.ts'
 import type { Lock } from '../../core/atomic/lock.ts'
 import type { Command } from '../../core/atomic/proposal.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'

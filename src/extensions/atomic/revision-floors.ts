@@ -12,8 +12,8 @@
 //
 // Invariant: the catalog records a floor as known only after the ballot ceiling has been raised above it.
 
-import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
-import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import type { Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { Ballot } from '../../core/atomic/paxos.ts'
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
 import type { BucketEntry } from '../../core/membership/bucket-entries.ts'

@@ -8,11 +8,11 @@
 // token. In that case it carries its age, and a proposer refuses it if the result of the other attempt may have been
 // forgotten. A command that takes a lock is never repeated, and the other commands on locks always may be.
 
-import { type Forwardable, Forwarder, labelOf, primaryBudgetMs } from '../../dynamo/coordinator/forwarding.ts'
-import { heldSince } from '../../dynamo/coordinator/held-up.ts'
-import { FAILED, type Loss } from '../../dynamo/coordinator/replica-answers.ts'
-import { slowLast } from '../../dynamo/coordinator/read-targets.ts'
-import { contentBytesOf } from '../../dynamo/coordinator/batch-requests.ts'
+import { type Forwardable, Forwarder, labelOf, primaryBudgetMs } from '../../dynamo/coordinator/replicas/forwarding.ts'
+import { heldSince } from '../../dynamo/coordinator/write/paused-writes.ts'
+import { FAILED, type Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import { slowLast } from '../../dynamo/coordinator/read/read-targets.ts'
+import { contentBytesOf } from '../../dynamo/coordinator/replicas/batch-requests.ts'
 import { type Locking, takesLock } from '../../core/atomic/lock.ts'
 import { NO_BALLOT } from '../../core/atomic/paxos.ts'
 import { aged, asRetry, type Command, isReadOnly, propose } from '../../core/atomic/proposal.ts'

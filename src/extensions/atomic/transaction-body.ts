@@ -1,6 +1,6 @@
 // What a transaction computes once it has its keys: the client's operations, in order, or a front end's program.
 
-import { commandTokenOf, idempotencyTokenOf } from '../../dynamo/coordinator/idempotency.ts'
+import { commandTokenOf, idempotencyTokenOf } from '../../dynamo/coordinator/write/idempotency.ts'
 import type {
   KeyOperation,
   OperationOutcome,

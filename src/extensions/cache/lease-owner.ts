@@ -1,7 +1,7 @@
 // Sends a request about a lease to the key's lease owner: the first of its primary replicas that this node can reach.
 // Nodes on different sides of a network partition choose different owners, so each side may have a holder.
 
-import { Forwarder } from '../../dynamo/coordinator/forwarding.ts'
+import { Forwarder } from '../../dynamo/coordinator/replicas/forwarding.ts'
 import type { KeyPlan } from '../../dynamo/coordinator/plan.ts'
 import type { Peers } from '../../dynamo/link/peers.ts'
 import type { Clock } from '../../support/ports/clock.ts'

@@ -1,5 +1,5 @@
 // The leases that this node has granted as the first reachable primary replica of their keys. They live in memory only:
-// a forgotten lease costs one more computation, and never a wrong value (`coordinator/lease-writing.ts`).
+// a forgotten lease costs one more computation, and never a wrong value (`coordinator/write/lease-write.ts`).
 
 import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
 import { LEASE_MS_MAX } from '../../core/causality/lease-token.ts'

@@ -7,7 +7,7 @@
 // node asks for one lease per key at a time.
 
 import { contextOf, emptyResult } from '../../dynamo/coordinator/answers.ts'
-import { writeTimestampOf, needsPlaceholder } from '../../dynamo/coordinator/lease-writing.ts'
+import { writeTimestampOf, needsPlaceholder } from '../../dynamo/coordinator/write/lease-write.ts'
 import type {
   Failure,
   GetOptions,
@@ -24,7 +24,7 @@ import {
   type PrimariesRead,
   readAllPrimaries,
   type ReadPrimariesDeps,
-} from '../../dynamo/coordinator/read-primaries.ts'
+} from '../../dynamo/coordinator/read/read-primaries.ts'
 import { parseStoredName } from '../../core/bucket-generation.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import { sameDot } from '../../core/causality/dot.ts'

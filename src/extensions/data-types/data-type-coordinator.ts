@@ -20,7 +20,7 @@ import type {
   UpdateOutcome,
 } from '../../dynamo/coordinator/operations.ts'
 import { type KeyPlan, startPlan } from '../../dynamo/coordinator/plan.ts'
-import { QuorumReachability } from '../../dynamo/coordinator/quorum-reachability.ts'
+import { QuorumReachability } from '../../dynamo/coordinator/replicas/quorum-reachability.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import { compareByTimestamp, NO_META, type Version } from '../../core/causality/version.ts'
 import type { Collection } from '../../core/data-types/collection.ts'

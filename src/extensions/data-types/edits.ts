@@ -1,7 +1,7 @@
 // The operations on counters, sets and maps, as pure steps from one state to the next. `key-writer.ts` runs them.
 
-import type { Window } from '../../dynamo/coordinator/held-up.ts'
-import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/idempotency.ts'
+import type { Window } from '../../dynamo/coordinator/write/paused-writes.ts'
+import { idempotencyTokenOf, writeNumberIn } from '../../dynamo/coordinator/write/idempotency.ts'
 import type { DeleteOptions, IncrementOptions, UpdateOptions } from '../../dynamo/coordinator/operations.ts'
 import { isInt64 } from '../../core/atomic/steps.ts'
 import type { Actor } from '../../core/causality/dot.ts'

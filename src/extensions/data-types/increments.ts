@@ -4,13 +4,13 @@
 // Invariant: an increment goes to a second primary only if the first certainly applied nothing. Even an idempotency key
 // does not make a second attempt safe, because the two primaries may stay partitioned until one has forgotten the key.
 
-import { Forwarder, labelOf, primaryBudgetMs } from '../../dynamo/coordinator/forwarding.ts'
-import { heldSince } from '../../dynamo/coordinator/held-up.ts'
-import { PAUSE_MS_MIN } from '../../dynamo/coordinator/pauses.ts'
+import { Forwarder, labelOf, primaryBudgetMs } from '../../dynamo/coordinator/replicas/forwarding.ts'
+import { heldSince } from '../../dynamo/coordinator/write/paused-writes.ts'
+import { PAUSE_MS_MIN } from '../../dynamo/coordinator/write/pauses.ts'
 import type { IncrementOptions, IncrementOutcome } from '../../dynamo/coordinator/operations.ts'
 import { type KeyPlan, planAgain, startPlan } from '../../dynamo/coordinator/plan.ts'
-import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
-import { slowLast } from '../../dynamo/coordinator/read-targets.ts'
+import type { Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import { slowLast } from '../../dynamo/coordinator/read/read-targets.ts'
 import { type Counter, valueOf } from '../../core/data-types/counter.ts'
 import { isMarker } from '../../core/data-types/data-type.ts'
 import { type IncrementReply, type IncrementRequest, VERDICTS } from '../../support/protocol/increment-messages.ts'

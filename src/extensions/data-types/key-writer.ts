@@ -15,19 +15,25 @@ import {
   shownTag,
 } from '../../dynamo/coordinator/answers.ts'
 import { Explanation } from '../../dynamo/coordinator/explanation.ts'
-import { heldSince, heldUpRefusal, mayRepeat, type Reread, reread } from '../../dynamo/coordinator/held-up.ts'
+import {
+  heldSince,
+  heldUpRefusal,
+  mayRepeat,
+  type Reread,
+  reread,
+} from '../../dynamo/coordinator/write/paused-writes.ts'
 import type { KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
 import type { Failure, KeyOptions, PutOptions, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import { baseReadPlan, defaultLifetimeMs, type KeyPlan, planAgain } from '../../dynamo/coordinator/plan.ts'
-import { readCurrent } from '../../dynamo/coordinator/put-base.ts'
-import type { QuorumReachability } from '../../dynamo/coordinator/quorum-reachability.ts'
-import { type ReadUnderSettings, readUnderCurrentSettings } from '../../dynamo/coordinator/reading.ts'
+import { readCurrent } from '../../dynamo/coordinator/write/put-base.ts'
+import type { QuorumReachability } from '../../dynamo/coordinator/replicas/quorum-reachability.ts'
+import { type ReadUnderSettings, readUnderCurrentSettings } from '../../dynamo/coordinator/read/quorum-read.ts'
 import {
   type WriteAttempt,
   type StartedRequest,
   write,
   type QuorumWriteResult,
-} from '../../dynamo/coordinator/writing.ts'
+} from '../../dynamo/coordinator/write/quorum-write.ts'
 import { NONE_RETIRED } from '../../core/causality/actor.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import type { Actor } from '../../core/causality/dot.ts'

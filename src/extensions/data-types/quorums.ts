@@ -2,7 +2,7 @@
 // are lowered to the number of reachable replicas, down to one. The receipt shows the level that applied.
 
 import { byPrimaries, type KeyPlan, planFor } from '../../dynamo/coordinator/plan.ts'
-import type { QuorumReachability } from '../../dynamo/coordinator/quorum-reachability.ts'
+import type { QuorumReachability } from '../../dynamo/coordinator/replicas/quorum-reachability.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 
 /** Returns the same plan if its quorums are within reach, or must not be lowered. */

@@ -2,7 +2,7 @@
 
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
-import type { Loss } from '../../dynamo/coordinator/replica-answers.ts'
+import type { Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import type { ReplyOf, Request } from '../../support/protocol/messages.ts'
 
 type SnapshotRequest = Extract<Request, { readonly type: `snapshot-${string}` }>

@@ -6,7 +6,7 @@
 // membership changes, the holders restore the missing copies.
 
 import { hash } from 'node:crypto'
-import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { ByteReader, ByteWriter } from '../../core/bytes.ts'
 import { hashOfFields } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'

@@ -7,8 +7,8 @@
 // (`replica-clocks.ts`), and a page compares only the clocks that have changed since the page before it.
 
 import type { Failure, Found, GetOptions, GetOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
-import { type Loss, lossOf } from '../../dynamo/coordinator/replica-answers.ts'
-import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import { type Loss, lossOf } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { parseStoredName } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'

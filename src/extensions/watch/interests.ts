@@ -4,7 +4,7 @@
 // Invariant: while a member's lease lasts, each change is followed by a nudge, which is repeated until it is
 // acknowledged.
 
-import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { bucketNameOf } from '../../core/bucket-generation.ts'
 import { reportIfBug } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'

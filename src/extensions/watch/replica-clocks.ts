@@ -6,7 +6,7 @@
 //
 // Invariant: these clocks never join a cursor, so they need not be durable.
 
-import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'

@@ -4,7 +4,7 @@
 // Invariant: the subscribers are called after every period in which a reachable primary had no lease. If a member
 // refuses the lease or runs an older version, the watch thus degrades to polling.
 
-import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'

@@ -4,8 +4,8 @@
 // Invariant: a hint that may hold an acknowledged write is never discarded before a primary has it, unless its bucket
 // has been deleted.
 
-import type { OutgoingWrite } from '../../dynamo/coordinator/replica-answers.ts'
-import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import type { OutgoingWrite } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { bucketNameOf } from '../../core/bucket-generation.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'

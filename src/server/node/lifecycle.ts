@@ -6,7 +6,7 @@
 
 import { ClockWatch } from '../../dynamo/cluster/clock-watch.ts'
 import { TIME_AHEAD_BOUNDS } from '../../dynamo/cluster/peer-clocks.ts'
-import { Pauses } from '../../dynamo/coordinator/pauses.ts'
+import { Pauses } from '../../dynamo/coordinator/write/pauses.ts'
 import { HybridClock } from '../../core/causality/hybrid-clock.ts'
 import { nodeNameOf } from '../../core/ring/hosts.ts'
 import { codeOf, QuorateError } from '../../errors.ts'

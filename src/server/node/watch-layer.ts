@@ -2,7 +2,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
-import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import { type ChangesDeps, changesHere } from '../../dynamo/replica/changes.ts'
 import { ClockReports, clockScopeOf } from '../../dynamo/replica/clock-reports.ts'

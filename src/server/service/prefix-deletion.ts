@@ -1,12 +1,12 @@
-// Deletes one page of the keys with a prefix. It lists them (`coordinator/deletion-quorums.ts`) and sends ordinary
-// deletes, so scopes, admission control, locks, watchers and older members need to know nothing of it.
+// Deletes one page of the keys with a prefix. It lists them (`coordinator/write/deletion-quorums.ts`) and sends
+// ordinary deletes, so scopes, admission control, locks, watchers and older members need to know nothing of it.
 //
 // Invariants: a cursor never passes a key whose delete has not succeeded. A page that has deleted a key is never an
 // error: it ends early, and the next page meets the failure. So the counts of the pages add up, and a refusal still
 // means that nothing was applied.
 
 import { hashOfFields, hexOf } from '../../core/hash64.ts'
-import type { DeletionQuorums } from '../../dynamo/coordinator/deletion-quorums.ts'
+import type { DeletionQuorums } from '../../dynamo/coordinator/write/deletion-quorums.ts'
 import type { Failure } from '../../dynamo/coordinator/operations.ts'
 import { invariant } from '../../errors.ts'
 import { type PrefixScope, scopeOfPrefix } from '../../support/prefix-scope.ts'

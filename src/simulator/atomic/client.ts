@@ -2,7 +2,7 @@
 // and records each with its answer for the linearizability checker.
 
 import { hash64, hexOf } from '../../core/hash64.ts'
-import { numberedKeyOf } from '../../dynamo/coordinator/idempotency.ts'
+import { numberedKeyOf } from '../../dynamo/coordinator/write/idempotency.ts'
 import type {
   Checked,
   Operations,

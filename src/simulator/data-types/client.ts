@@ -10,7 +10,7 @@ import type {
   PutOptions,
   Receipt,
 } from '../../dynamo/coordinator/operations.ts'
-import { numberedKeyOf } from '../../dynamo/coordinator/idempotency.ts'
+import { numberedKeyOf } from '../../dynamo/coordinator/write/idempotency.ts'
 import { hashOfFields, hexOf } from '../../core/hash64.ts'
 import { ask } from '../ask.ts'
 import { expirySlackMs } from '../checkers/expiry.ts'

@@ -2,8 +2,8 @@
 // and hardly any bug can show in so short a time. Each try to take a snapshot therefore gets a fate that the network, a
 // clock or a crash can give it too.
 
-import { NOT_SENT } from '../../dynamo/coordinator/replica-answers.ts'
-import type { Replicas } from '../../dynamo/coordinator/replicas.ts'
+import { NOT_SENT } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { HoldRequest, ResumeRequest } from '../../support/protocol/snapshot-messages.ts'
 import type { Operator } from '../faults/operator.ts'

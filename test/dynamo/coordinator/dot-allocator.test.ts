@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { epochOf } from '../../../src/core/causality/actor.ts'
-import { DotAllocator } from '../../../src/dynamo/coordinator/dot-allocator.ts'
+import { DotAllocator } from '../../../src/dynamo/coordinator/write/dot-allocator.ts'
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 
 const HERE = 16

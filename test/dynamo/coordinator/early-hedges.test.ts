@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { EarlyHedges, NOT_WAITING } from '../../../src/dynamo/coordinator/early-hedges.ts'
-import { Forwarder } from '../../../src/dynamo/coordinator/forwarding.ts'
+import { EarlyHedges, NOT_WAITING } from '../../../src/dynamo/coordinator/replicas/early-hedges.ts'
+import { Forwarder } from '../../../src/dynamo/coordinator/replicas/forwarding.ts'
 import { SystemClock } from '../../../src/server/io/system-clock.ts'
 
 test('the waiters that are woken are those that a Set would hold', () => {

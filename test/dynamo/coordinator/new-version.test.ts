@@ -2,10 +2,10 @@
 
 import { expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../../src/core/membership/bucket-settings.ts'
-import { orderOfWrite } from '../../../src/dynamo/coordinator/new-version.ts'
-import type { ReadResult } from '../../../src/dynamo/coordinator/reading.ts'
-import type { PreparedContext } from '../../../src/dynamo/coordinator/timestamps.ts'
-import type { QuorumWriteResult } from '../../../src/dynamo/coordinator/writing.ts'
+import { orderOfWrite } from '../../../src/dynamo/coordinator/write/new-version.ts'
+import type { ReadResult } from '../../../src/dynamo/coordinator/read/quorum-read.ts'
+import type { PreparedContext } from '../../../src/dynamo/coordinator/write/timestamps.ts'
+import type { QuorumWriteResult } from '../../../src/dynamo/coordinator/write/quorum-write.ts'
 import { A } from '../replica/memory-primary.ts'
 
 const PLAN = { n: 3, w: 2, bucketR: 2, bucketW: 2, primaries: ['a', 'b', 'c'] }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Pauses } from '../../../src/dynamo/coordinator/pauses.ts'
+import { Pauses } from '../../../src/dynamo/coordinator/write/pauses.ts'
 import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
 

@@ -12,9 +12,9 @@ import {
   beforeAnswer,
   chooseWriteBack,
   whileInFlight,
-} from '../../../src/dynamo/coordinator/read-decisions.ts'
-import type { ReadRoundResult } from '../../../src/dynamo/coordinator/read-result.ts'
-import type { Answered } from '../../../src/dynamo/coordinator/replica-answers.ts'
+} from '../../../src/dynamo/coordinator/read/read-decisions.ts'
+import type { ReadRoundResult } from '../../../src/dynamo/coordinator/read/read-result.ts'
+import type { Answered } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import { A, B, version, write } from '../replica/memory-primary.ts'
 
 const PRIMARIES = ['a', 'b', 'c']

@@ -2,11 +2,11 @@
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { FanOut } from '../../../src/dynamo/coordinator/fan-out.ts'
-import type { ReadRoundResult } from '../../../src/dynamo/coordinator/read-result.ts'
-import { ReadRound } from '../../../src/dynamo/coordinator/read-round.ts'
-import type { ReadAnswer } from '../../../src/dynamo/coordinator/replica-answers.ts'
-import type { Replicas } from '../../../src/dynamo/coordinator/replicas.ts'
+import { FanOut } from '../../../src/dynamo/coordinator/replicas/fan-out.ts'
+import type { ReadRoundResult } from '../../../src/dynamo/coordinator/read/read-result.ts'
+import { ReadRound } from '../../../src/dynamo/coordinator/read/read-round.ts'
+import type { ReadAnswer } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
+import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'
 import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
 

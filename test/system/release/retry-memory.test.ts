@@ -6,7 +6,7 @@ import { MAIN } from '../../../scripts/harness/node-process.ts'
 import { checkOut, whyUnavailable } from '../../../scripts/release/checkout.ts'
 import { releaseOf } from '../../../scripts/release/releases.ts'
 import { connect } from '../../../src/clients/client/index.ts'
-import { numberedKeyOf } from '../../../src/dynamo/coordinator/idempotency.ts'
+import { numberedKeyOf } from '../../../src/dynamo/coordinator/write/idempotency.ts'
 
 const WITHIN = { timeout: 300_000 }
 

@@ -1,7 +1,7 @@
 // Guarantees G15 and G16: no acknowledged write is lost when wall clocks step, on one node or on all.
 
 import { describe, expect, test } from 'vitest'
-import type { OutgoingWrite } from '../../../../src/dynamo/coordinator/replica-answers.ts'
+import type { OutgoingWrite } from '../../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import { EMPTY_CONTEXT } from '../../../../src/core/causality/context-token.ts'
 import { hybridFromMs } from '../../../../src/core/causality/hybrid-clock.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'

@@ -1,7 +1,7 @@
 // Attempts that need no turn at a key because their check is stale, and attempts that follow each other at an anchor.
 
 import { expect, test } from 'vitest'
-import { numberedKeyOf } from '../../../../src/dynamo/coordinator/idempotency.ts'
+import { numberedKeyOf } from '../../../../src/dynamo/coordinator/write/idempotency.ts'
 import type { KeyOperation } from '../../../../src/dynamo/coordinator/operations.ts'
 import { wait } from '../../../../src/simulator/virtual-clock.ts'
 import { beginAtomic } from './atomic-helpers.ts'

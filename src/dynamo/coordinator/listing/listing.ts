@@ -1,0 +1,356 @@
+// Lists a bucket in (hash, key) order, or an ordered one in key order. One round (`scan-round.ts`) usually fills a
+// page. A key on which the replicas disagree is resolved by a quorum read.
+//
+// A caller that needs only the number of keys lets the replicas count each partition. Only the partitions on which they
+// disagree are then listed, so the number is the one that a listing would give.
+//
+// The replicas of a cache evict on their own, and each may answer a read alone. So a salvage listing of a cache has every
+// key for which any reachable replica could return a value. A flush relies on that.
+//
+// Invariant: a key that was acknowledged before the first page and stays live is listed exactly once. The cursor is a
+// position in that order, so membership changes do not move it.
+
+import { bucketNameOf } from '../../../core/bucket-generation.ts'
+import { type ClusterView, NOT_FINALIZED, type SettingsInForce } from '../../../core/membership/cluster-view.ts'
+import { effectiveQuorum, resolveQuorum } from '../../../core/quorum/level.ts'
+import { type PartitionId, partitionId, partitionOf, REPLICAS_MAX } from '../../../core/ring/partition.ts'
+import { sleep } from '../../../support/ports/clock.ts'
+import type { ListPosition } from '../../../support/protocol/listing-messages.ts'
+import { shown } from '../answers.ts'
+import { deletionQuorums, repliesForDeletion } from '../write/deletion-quorums.ts'
+import { FanOut } from '../replicas/fan-out.ts'
+import type { KeyCoordinatorDeps } from '../key-coordinator.ts'
+import { ListingCursors, offsetOf, positionAt } from './listing-cursor.ts'
+import type { GetOptions, GetOutcome, ListOptions, ListOutcome, Page } from '../operations.ts'
+import { planFor } from '../plan.ts'
+import { read } from '../read/quorum-read.ts'
+import { mayHoldValue, salvage } from './salvage.ts'
+import { partitionAt, startOf } from './scan-order.ts'
+import { type Candidate, type ScanDeps, type Scanned, type ScanPlan, ScanRound, type ScanScope } from './scan-round.ts'
+import { recordsPerPartition, spanToCount, spanToList } from './scan-span.ts'
+
+export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHere'> {
+  /** The number of records that this node has of a bucket. */
+  readonly recordsHere: (bucket: string) => number
+  readonly getAtomic: (options: GetOptions) => Promise<GetOutcome>
+  /** Whether the partition has an open loss (`cluster/loss-table.ts`). */
+  readonly isLost: (partition: PartitionId) => boolean
+}
+
+/** Tombstones take up room in replies, so each round asks for twice the entries seen so far, up to this limit. */
+const ENTRIES_MAX = 1000
+/**
+ * How long a listing runs before it yields to the event loop. At R=1 it may need only local data and would never wait.
+ */
+const TURN_MS = 10
+
+// A listing is retried only if the members or settings changed during the previous attempt.
+const ATTEMPTS_MAX = 4
+
+/**
+ * Returns one page. Retries if the members or bucket settings changed meanwhile, because replicas refuse stale
+ * requests.
+ */
+export async function list(deps: ListingDeps, options: ListOptions): Promise<ListOutcome> {
+  const { clock, clusterView } = deps
+  const deadlineAt = clock.monotonic() + options.timeoutMs
+  for (let attempt = 1; ; attempt++) {
+    const configVersion = configVersionOf(clusterView(), options.bucket)
+    const outcome = await listOnce(deps, { ...options, timeoutMs: deadlineAt - clock.monotonic() })
+    const isCurrent = configVersion === configVersionOf(clusterView(), options.bucket)
+    const isLast = attempt === ATTEMPTS_MAX || clock.monotonic() >= deadlineAt
+    if (outcome.type !== 'quorum-not-met' || isCurrent || isLast) return outcome
+  }
+}
+
+function configVersionOf(clusterView: ClusterView | null, bucket: string): string {
+  return `${clusterView?.membersDigest} ${clusterView?.settingsOf(bucket).version}`
+}
+
+async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOutcome> {
+  const view = deps.clusterView()
+  const whyNotServing = deps.notServing()
+  if (!view || whyNotServing !== null)
+    return { type: 'not-serving', detail: whyNotServing ?? 'this node is not part of a cluster yet' }
+  const { partitions } = view.ring
+  const cursors = new ListingCursors(bucketNameOf(options.bucket), options.prefix, options.order)
+  const after = startingPosition(options, cursors, partitions)
+  if (after === 'bad-cursor') return { type: 'bad-cursor' }
+  const inForce = view.settingsOf(options.bucket)
+  const { settings, version } = inForce
+  if (options.order !== undefined && !settings.ordered) return { type: 'not-ordered' }
+  const n = view.ring.effectiveN(settings.n)
+  const required = repliesRequired(options, inForce, n)
+  if (required === 'bad-quorum')
+    return { type: 'bad-quorum', detail: `R=${options.r} cannot be met: the effective N is ${n}` }
+  const { forDeletion } = options
+  if (forDeletion?.w !== undefined && resolveQuorum(forDeletion.w, n) === 'bad-quorum')
+    return { type: 'bad-quorum', detail: `W=${forDeletion.w} cannot be met: the effective N is ${n}` }
+
+  const plan: ScanPlan = {
+    view,
+    question: questionOf(options, view.membersDigest, version),
+    required,
+    isSalvage: options.salvage === true,
+    isForDeletion: forDeletion !== undefined,
+    halfTimeAt: deps.clock.monotonic() + options.timeoutMs / 2,
+    slow: new Set(),
+  }
+  const listing = new Listing(deps, plan, options, after)
+  // Until the bucket's settings are finalized, the placement of its keys is unknown.
+  const stop = version === NOT_FINALIZED ? noQuorum(after, 0) : await listing.run()
+
+  // Keys that were found before a quorum was missing still make a page, and the next page reports the failure.
+  if (stop.type === 'no-quorum' && listing.keys.length + listing.counted === 0) {
+    const partition = partitionAt(stop.at, partitions)
+    const cursor = cursors.encode(listing.position)
+    return { type: 'quorum-not-met', partition, required, acknowledged: stop.acknowledged, cursor }
+  }
+  const page = pageOf(listing, stop, options, cursors)
+  if (forDeletion === undefined) return page
+  if (mayHaveLostKeys(deps, inForce, partitions)) return { ...page, deletion: 'keys-lost' }
+  return { ...page, deletion: deletionQuorums(inForce, n, { required, answered: listing.answeredMin }, forDeletion.w) }
+}
+
+/** A cache may lose any key, so no loss applies to it. */
+function mayHaveLostKeys({ isLost }: ListingDeps, { settings }: SettingsInForce, partitions: number): boolean {
+  if (settings.eviction) return false
+  for (let at = 0; at < partitions; at++) if (isLost(partitionId(at, settings.n))) return true
+  return false
+}
+
+/** The position after which the page begins. */
+function startingPosition(
+  { cursor, fromOffset }: ListOptions,
+  cursors: ListingCursors,
+  partitions: number,
+): ListPosition | 'bad-cursor' {
+  if (cursor !== null) return cursors.decode(cursor) ?? 'bad-cursor'
+  return fromOffset === undefined ? startOf(0, partitions) : positionAt(fromOffset)
+}
+
+/** How many replicas must answer for each partition. An impossible R is an error even where it would not be used. */
+function repliesRequired(options: ListOptions, inForce: SettingsInForce, n: number): number | 'bad-quorum' {
+  const { settings } = inForce
+  const asked = options.r === undefined ? effectiveQuorum(settings.r, n) : resolveQuorum(options.r, n)
+  if (asked === 'bad-quorum') return asked
+  if (options.forDeletion && settings.conflict !== 'atomic') return Math.max(asked, repliesForDeletion(inForce, n))
+  if (options.salvage === true) return 1
+  return settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : asked
+}
+
+function questionOf(options: ListOptions, membersDigest: string, settingsVersion: number): ScanPlan['question'] {
+  const { bucket, prefix, order } = options
+  const question = { bucket, prefix, membersDigest, settingsVersion }
+  if (order === undefined) return question
+  const range = { start: options.start ?? '', end: options.end ?? null, isDescending: order === 'desc' }
+  return { ...question, range }
+}
+
+function pageOf(listing: Listing, stop: ListingStop, options: ListOptions, cursors: ListingCursors): Page {
+  const { keys, position } = listing
+  const more = stop.type !== 'end-of-bucket'
+  let page: Page = {
+    type: 'page',
+    keys: keys.map(({ key }) => key),
+    cursor: more ? cursors.encode(position) : null,
+    more,
+  }
+  if (listing.counted > 0) page = { ...page, counted: listing.counted }
+  if (listing.mayMissWrites) page = { ...page, resyncing: true }
+  if (options.salvage === true) page = { ...page, partial: listing.answeredMin === 0 }
+  if (more && options.fromOffset !== undefined) {
+    const offset = offsetOf(position)
+    const keysBefore = keys.findLastIndex((key) => offsetOf(key) < offset) + 1
+    return { ...page, next: { offset, keysBefore } }
+  }
+  return options.cursorPerKey === true ? { ...page, cursors: keys.map((key) => cursors.encode(key)) } : page
+}
+
+/** Why a listing stopped adding keys to its page. */
+type ListingStop =
+  | { readonly type: 'end-of-bucket' | 'page-full' | 'half-time' }
+  | { readonly type: 'no-quorum'; readonly at: ListPosition; readonly acknowledged: number }
+
+function noQuorum(at: ListPosition, acknowledged: number): ListingStop {
+  return { type: 'no-quorum', at, acknowledged }
+}
+
+/** Whether a key belongs on the page. It is `unknown` if the replicas disagree and a read of the key has failed. */
+type Liveness = 'live' | 'absent' | 'unknown'
+
+/** One page while it is being filled. */
+class Listing {
+  readonly keys: ListPosition[] = []
+  counted = 0
+  /** Every live key up to here is either in `keys` or in `counted`. */
+  position: ListPosition
+  /** See `Scanned` for these two. */
+  mayMissWrites = false
+  answeredMin: number = REPLICAS_MAX
+  readonly #deps: ListingDeps
+  readonly #plan: ScanPlan
+  readonly #limit: number
+  readonly #mayCount: boolean
+  readonly #isSalvageOfCache: boolean
+  /** Whether expired values count, because the cache serves them as stale. */
+  readonly #listsStale: boolean
+  readonly #deadlineAt: number
+  #turnBeganAt: number
+
+  constructor(deps: ListingDeps, plan: ScanPlan, { limit, timeoutMs, mayCount }: ListOptions, after: ListPosition) {
+    this.position = after
+    this.#deps = deps
+    this.#plan = plan
+    this.#limit = limit
+    this.#mayCount = mayCount === true && !plan.isSalvage && plan.question.range === undefined
+    const { eviction, staleWhileRevalidateSeconds } = plan.view.settingsOf(plan.question.bucket).settings
+    this.#isSalvageOfCache = plan.isSalvage && eviction
+    this.#listsStale = this.#isSalvageOfCache && staleWhileRevalidateSeconds > 0
+    this.#turnBeganAt = deps.clock.monotonic()
+    this.#deadlineAt = this.#turnBeganAt + timeoutMs
+  }
+
+  run(): Promise<ListingStop> {
+    const { recordsHere, featureLevels, replicas } = this.#deps
+    const { view, question } = this.#plan
+    const perPartition = recordsPerPartition(recordsHere(question.bucket), this.#plan)
+    if (this.#mayCount) {
+      const span = spanToCount(perPartition)
+      const asksOlderMember = featureLevels.membersWithout('scanCounts').some((member) => replicas.reachable(member))
+      if (span > 0 && !asksOlderMember) return this.#count(span)
+    }
+    // An index finds the keys of a rare prefix in all partitions at once, so a second round would double the cost.
+    const usesIndex = question.prefix !== '' && view.settingsOf(question.bucket).settings.ordered
+    return this.#list(usesIndex || question.range ? 0 : perPartition)
+  }
+
+  /** The first round expects `guess` entries in each partition. Later ones go by what the earlier ones have found. */
+  async #list(guess: number): Promise<ListingStop> {
+    const first = this.#partition
+    let perPartition = guess
+    let entries = 0
+    for (;;) {
+      const limit = Math.max(this.#room, Math.min(ENTRIES_MAX, 2 * entries))
+      const span = spanToList(limit, perPartition)
+      const endOfSpan = this.#partition + span
+      const scanned = await this.#scan({ after: this.position, span, limit })
+      const stop = await this.#add(scanned)
+      if (stop !== null) return stop
+      // If the span has held exactly a page, only another round can tell whether that page is the last.
+      if (this.#room === 0 && this.#partition < endOfSpan) return { type: 'page-full' }
+      if (this.#isLate) return { type: 'half-time' }
+      entries += scanned.candidates.length
+      if (guess > 0) perPartition = entries / (this.#partition - first + 1)
+    }
+  }
+
+  /** Counts the keys of up to `span` partitions. */
+  async #count(span: number): Promise<ListingStop> {
+    const { partitions } = this.#plan.view.ring
+    const { counts, end, acknowledged } = await this.#scan({ after: this.position, span, limit: 0, wantsCounts: true })
+    const stop = await this.#countByListing(end === null ? partitions : partitionAt(end, partitions), counts)
+    // The next page counts the partitions that this one has not passed.
+    const reached = stop.type === 'end-of-bucket' ? partitions : this.#partition
+    for (const [id, live] of counts) if (partitionOf(id) < reached) this.counted += live
+    return end !== null && acknowledged !== null ? noQuorum(end, acknowledged) : stop
+  }
+
+  /** Advances to the start of `endPartition`, and counts the keys of the partitions that are not `counted` yet. */
+  async #countByListing(endPartition: number, counted: Scanned['counts']): Promise<ListingStop> {
+    while (this.#partition < endPartition) {
+      const span = endPartition - this.#partition
+      const stop = await this.#add(await this.#scan({ after: this.position, span, limit: this.#limit, counted }))
+      this.counted += this.keys.length
+      this.keys.length = 0
+      if (stop !== null && stop.type !== 'page-full') return stop
+      if (this.#isLate) return { type: 'half-time' }
+    }
+    return { type: 'page-full' }
+  }
+
+  async #scan(scope: ScanScope): Promise<Scanned> {
+    const { clock, hedgeMs, replicas } = this.#deps
+    if (this.#plan.required === 1 && clock.monotonic() - this.#turnBeganAt > TURN_MS) {
+      await sleep(clock, 0)
+      this.#turnBeganAt = clock.monotonic()
+    }
+    const scanned = await new Promise<Scanned>((resolve) => {
+      new FanOut(clock, this.#deadlineAt, hedgeMs, replicas.hedges).run(
+        new ScanRound(this.#deps, this.#plan, scope, resolve),
+      )
+    })
+    this.mayMissWrites ||= scanned.mayMissWrites
+    this.answeredMin = Math.min(this.answeredMin, scanned.answeredMin)
+    return scanned
+  }
+
+  /** Adds the live keys of a round to the page. Returns null if another round can follow. */
+  async #add({ candidates, end, acknowledged }: Scanned): Promise<ListingStop | null> {
+    const pending = candidates.filter(({ isLive }) => isLive !== false || this.#listsStale)
+    while (pending.length > 0) {
+      if (this.#room === 0) return { type: 'page-full' }
+      const next = pending.splice(0, this.#room)
+      const liveness = await Promise.all(next.map((candidate) => this.#livenessOf(candidate)))
+      for (const [at, candidate] of next.entries()) {
+        if (liveness[at] === 'unknown') return noQuorum(candidate, this.#plan.required - 1)
+        if (liveness[at] === 'live') this.keys.push(candidate)
+        this.position = candidate
+      }
+    }
+    if (end === null) return { type: 'end-of-bucket' }
+    this.position = end
+    return acknowledged === null ? null : noQuorum(end, acknowledged)
+  }
+
+  /** The partition of `position`. */
+  get #partition(): number {
+    return partitionAt(this.position, this.#plan.view.ring.partitions)
+  }
+
+  /** A page ends at half time, even with no keys. A long scan would otherwise always time out. */
+  get #isLate(): boolean {
+    return this.#deps.clock.monotonic() >= this.#plan.halfTimeAt
+  }
+
+  /** How many more keys the page takes. */
+  get #room(): number {
+    return this.#limit - this.keys.length
+  }
+
+  async #livenessOf({ key, isLive, isLiveAnywhere }: Candidate): Promise<Liveness> {
+    if (this.#isSalvageOfCache) {
+      if (isLiveAnywhere) return 'live'
+      // A scan does not tell an expired value from a tombstone.
+      return this.#listsStale ? this.#readLiveness(key) : 'absent'
+    }
+    if (isLive === null) return this.#readLiveness(key)
+    return isLive ? 'live' : 'absent'
+  }
+
+  /** Reads the key at R. A salvage listing includes a key that it cannot read. */
+  async #readLiveness(key: string): Promise<Liveness> {
+    const { clock, getAtomic } = this.#deps
+    const { view, question, required, isSalvage } = this.#plan
+    const { bucket } = question
+    const timeoutMs = Math.max(1, this.#deadlineAt - clock.monotonic())
+    if (view.settingsOf(bucket).settings.conflict === 'atomic') {
+      const { type } = await getAtomic({ bucket, key, timeoutMs, salvage: isSalvage })
+      if (type === 'not-found') return 'absent'
+      return type === 'found' || isSalvage ? 'live' : 'unknown'
+    }
+    const plan = planFor(view, { bucket, key, r: required, sloppy: false, timeoutMs }, clock.monotonic())
+    if ('badQuorum' in plan) return 'unknown'
+    if (this.#listsStale) return (await mayHoldValue(this.#deps, plan)) ? 'live' : 'absent'
+    if (isSalvage) {
+      const { type } = await salvage(this.#deps, plan)
+      return type === 'not-found' ? 'absent' : 'live'
+    }
+    const result = await read(this.#deps, plan, null, null)
+    if (result.type !== 'read') return 'unknown'
+    if (result.mayMissWrites) this.mayMissWrites = true
+    if (shown(result).length > 0) return 'live'
+    // The tombstone may be on too few replicas, so that the value could show again.
+    return this.#plan.isForDeletion && result.guarantee !== 'strict' ? 'unknown' : 'absent'
+  }
+}

@@ -1,0 +1,67 @@
+// The two orders of a listing, by hash and by key, and the check that a replica's reply keeps to its order.
+
+import { compareUtf8 } from '../../../core/bytes.ts'
+import { hash64FromHex, hexOf } from '../../../core/hash64.ts'
+import { compareText } from '../../../core/membership/identity.ts'
+import { firstHashOf, partitionOfHash } from '../../../core/ring/key-hash.ts'
+import { partitionOf } from '../../../core/ring/partition.ts'
+import type { ListPosition, ScanReply, ScanRequest } from '../../../support/protocol/listing-messages.ts'
+
+/** The position just before a partition's first key. */
+export function startOf(partition: number, partitions: number): ListPosition {
+  return { hash: hexOf(firstHashOf(partition, partitions)), key: '' }
+}
+
+export function partitionAt({ hash }: ListPosition, partitions: number): number {
+  return partitionOfHash({ hi: Number.parseInt(hash.slice(0, 8), 16), lo: 0 }, partitions)
+}
+
+export type Order = (a: ListPosition, b: ListPosition) => number
+
+/** The empty key comes first in both directions. */
+export function keyOrder(isDescending: boolean): Order {
+  return (a, b) =>
+    isDescending && a.key !== '' && b.key !== '' ? compareUtf8(b.key, a.key) : compareUtf8(a.key, b.key)
+}
+
+export function comparePositions(a: ListPosition, b: ListPosition): number {
+  return compareText(a.hash, b.hash) || compareText(a.key, b.key)
+}
+
+/**
+ * Checks that the keys follow `after`, are in order, and lie in the requested partitions. In hash order, `end` must be
+ * the last key or the start of a later partition.
+ */
+export function isValidReply(reply: ScanReply, request: ScanRequest, partitions: number, compare: Order): boolean {
+  const { keys, end, bootstrapping } = reply
+  if (request.wantsCounts ? !hasValidCounts(reply, request) : reply.counts !== undefined) return false
+  if (keys.length === 0 && end === null) return true
+  const listed = new Set(request.partitions.map(partitionOf))
+  const [first = 0] = listed
+  if (!request.salvage) for (const id of bootstrapping) listed.delete(partitionOf(id))
+  let previous = request.after ?? startOf(first, partitions)
+  for (const entry of keys) {
+    if (!hash64FromHex(entry.hash) || !listed.has(partitionAt(entry, partitions))) return false
+    if (compare(previous, entry) >= 0) return false
+    previous = entry
+  }
+  if (end === null) return true
+  const hasKeys = keys.length > 0
+  // In key order, the end may be the last key, but a reply without keys must have advanced.
+  if (request.range) return hasKeys ? compare(previous, end) <= 0 : compare(previous, end) < 0
+  if (end.key === '') return partitionAt(end, partitions) > partitionAt(previous, partitions)
+  return hasKeys && comparePositions(previous, end) === 0
+}
+
+/** Checks that the reply has counts instead of keys, and at most one for each partition that it answers for. */
+function hasValidCounts({ keys, counts, bootstrapping }: ScanReply, { partitions }: ScanRequest): boolean {
+  if (counts === undefined || keys.length > 0) return false
+  const leftOut = new Set(bootstrapping)
+  let next = 0
+  for (const { partition } of counts) {
+    const at = partitions.indexOf(partition, next)
+    if (at < 0 || leftOut.has(partition)) return false
+    next = at + 1
+  }
+  return true
+}

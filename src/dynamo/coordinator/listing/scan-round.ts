@@ -1,0 +1,502 @@
+// Reads a range of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first,
+// then in preference order, replacing any that fails or is slow. A member gets one request for all of its partitions;
+// without `scan` it gets one per partition. A listing in key order must hear from all partitions to list any
+// key. A round that counts asks in the same way, but compares whole partitions instead of keys.
+//
+// Invariant: a reply says nothing about keys after its end, so the result ends at the earliest end of any reply.
+
+import type { ClusterView } from '../../../core/membership/cluster-view.ts'
+import { readOverlapNeeded } from '../../../core/quorum/guarantee.ts'
+import { effectiveQuorum } from '../../../core/quorum/level.ts'
+import { type PartitionId, partitionId, partitionOf, REPLICAS_MAX } from '../../../core/ring/partition.ts'
+import { invariant } from '../../../errors.ts'
+import type { FeatureSupport } from '../../../support/protocol/feature-support.ts'
+import {
+  type ListPosition,
+  listRequestOf,
+  type PartitionCount,
+  scanReplyOf,
+  type ScanReply,
+  type ScanRequest,
+} from '../../../support/protocol/listing-messages.ts'
+import { overlapOfWrites } from '../write/deletion-quorums.ts'
+import { QuorumRound } from '../replicas/fan-out.ts'
+import { failWith, isStale, type Loss } from '../replicas/replica-answers.ts'
+import type { Replicas } from '../replicas/replicas.ts'
+import { comparePositions, isValidReply, keyOrder, type Order, partitionAt, startOf } from './scan-order.ts'
+
+export interface ScanDeps {
+  readonly replicas: Pick<Replicas, 'slow' | 'reachable' | 'call'>
+  readonly featureLevels: FeatureSupport
+  readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanReply | Loss>
+}
+
+/** State shared by the rounds of one page. */
+export interface ScanPlan {
+  readonly view: ClusterView
+  readonly question: Pick<ScanRequest, 'bucket' | 'prefix' | 'membersDigest' | 'settingsVersion' | 'range'>
+  readonly required: number
+  /** All reachable replicas are asked, including bootstrapping ones, and a partition without any is skipped. */
+  readonly isSalvage: boolean
+  /** A partition whose answers may miss a write counts as one without a quorum, even with `isSalvage`. */
+  readonly isForDeletion: boolean
+  /** From this monotonic time on, a round returns the keys that it has instead of waiting for more. */
+  readonly halfTimeAt: number
+  /** The members that missed a hedge delay. Later rounds ask them last. */
+  readonly slow: Set<string>
+}
+
+/** What one round reads. */
+export interface ScanScope {
+  readonly after: ListPosition
+  /** The most partitions to read, beginning with that of `after`. A round in key order reads all. */
+  readonly span: number
+  /** The most keys to ask of a member. */
+  readonly limit: number
+  readonly wantsCounts?: boolean
+  /** The partitions to pass over, because an earlier round has counted them. */
+  readonly counted?: Scanned['counts']
+}
+
+export interface Candidate extends ListPosition {
+  /** Null if the replicas disagree. */
+  isLive: boolean | null
+  /** Whether some replica holds a live value. */
+  isLiveAnywhere: boolean
+}
+
+export interface Scanned {
+  /** In listing order, including deleted keys. */
+  readonly candidates: readonly Candidate[]
+  /** With `wantsCounts`: the number of live keys in each partition on which the replicas agree. */
+  readonly counts: ReadonlyMap<PartitionId, number>
+  /** Where the next round begins. Null after the last partition. */
+  readonly end: ListPosition | null
+  /** If the partition at `end` lacks a quorum, the number of replicas that answered for it. Otherwise null. */
+  readonly acknowledged: number | null
+  /** Some partition was read from a resyncing replica and from too few up-to-date ones. */
+  readonly mayMissWrites: boolean
+  /** The fewest complete replicas that answered for any partition. */
+  readonly answeredMin: number
+}
+
+/** The requests and answers for one partition. */
+interface PartitionTally {
+  readonly id: PartitionId
+  readonly readers: readonly string[]
+  /** A bit mask of the `readers` that were asked. */
+  asked: number
+  open: number
+  /** The open requests that have missed the hedge delay. */
+  overdue: number
+  /** A partition that is passed over counts as answered by all replicas. */
+  answered: number
+  /** The answers from replicas that are not resyncing. */
+  complete: number
+  /** The first count that a replica has sent, and the number of replies that had the same one. */
+  count: PartitionCount | null
+  votes: number
+}
+
+/** A request to one member. */
+interface OpenScan {
+  readonly request: ScanRequest
+  isOverdue: boolean
+  /** It repeats a request that was refused as stale. */
+  readonly isAgain: boolean
+}
+
+/** A key that some reply has listed. */
+interface FoundKey extends Candidate {
+  readonly digest: string
+  readonly tally: PartitionTally
+  /** The number of replies that listed it in the same state. */
+  votes: number
+}
+
+/** The order in which the replicas of a partition are asked. An `unusable` one is never asked. */
+const RANKS = ['self', 'peer', 'slow'] as const
+type Rank = (typeof RANKS)[number] | 'unusable'
+
+const PARTITIONS_MAX = 4096
+/** The most partitions per round while a reachable member is so old that it needs a request for each. */
+const SINGLE_PARTITIONS_MAX = 16
+
+export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
+  readonly #deps: ScanDeps
+  readonly #plan: ScanPlan
+  readonly #after: ListPosition
+  readonly #limit: number
+  readonly #wantsCounts: boolean
+  readonly #done: (scanned: Scanned) => void
+  /** The members that need a request for each partition. */
+  readonly #olderMembers: readonly string[]
+  /** How many replicas of each partition that are not resyncing should answer. */
+  readonly #overlap: number
+  readonly #firstPartition: number
+  readonly #isInKeyOrder: boolean
+  readonly #compare: Order
+  /** One tally per partition, in order. Partitions after the earliest end of a reply are dropped. */
+  readonly #tallies: PartitionTally[] = []
+  /** How many of the partitions are not passed over. */
+  readonly #partitionsToRead: number = 0
+  /** The earliest end of a reply, if it is within the last of `#tallies`. */
+  #end: ListPosition | null = null
+  readonly #found = new Map<string, FoundKey>()
+  readonly #openAsks = new Map<OpenScan, string>()
+  /** Once it has this many keys, the round ends early instead of waiting for a partition with a slow member. */
+  #keysEnough = Infinity
+  #hasQuorums = false
+  #isExpired = false
+
+  constructor(deps: ScanDeps, plan: ScanPlan, scope: ScanScope, done: (scanned: Scanned) => void) {
+    super()
+    const { after, span, limit, wantsCounts = false, counted } = scope
+    this.#deps = deps
+    this.#plan = plan
+    this.#after = after
+    this.#limit = limit
+    this.#wantsCounts = wantsCounts
+    this.#done = done
+    this.#olderMembers = deps.featureLevels.membersWithout('scan')
+    const { ring, settingsOf } = plan.view
+    const inForce = settingsOf(plan.question.bucket)
+    const { n, w } = inForce.settings
+    const effectiveN = ring.effectiveN(n)
+    this.#overlap = plan.isForDeletion
+      ? overlapOfWrites(inForce, effectiveN)
+      : readOverlapNeeded(effectiveN, plan.required, effectiveQuorum(w, effectiveN))
+    const { range } = plan.question
+    this.#isInKeyOrder = range !== undefined
+    this.#compare = range ? keyOrder(range.isDescending) : comparePositions
+    this.#firstPartition = range ? 0 : partitionAt(after, ring.partitions)
+    const endPartition = Math.min(ring.partitions, this.#firstPartition + this.#partitionsMax(span))
+    for (let partition = this.#firstPartition; partition < endPartition; partition++) {
+      const id = partitionId(partition, n)
+      const { readers } = ring.quorumsOf(id)
+      const isPassedOver = counted?.has(id) === true
+      if (!isPassedOver) this.#partitionsToRead++
+      const answered = isPassedOver ? REPLICAS_MAX : 0
+      this.#tallies.push({
+        id,
+        readers,
+        asked: 0,
+        open: 0,
+        overdue: 0,
+        answered,
+        complete: answered,
+        count: null,
+        votes: 0,
+      })
+    }
+  }
+
+  #partitionsMax(span: number): number {
+    if (this.#isInKeyOrder) return Infinity
+    const asksOlderMember = this.#olderMembers.some((member) => this.#deps.replicas.reachable(member))
+    return Math.min(span, asksOlderMember ? SINGLE_PARTITIONS_MAX : PARTITIONS_MAX)
+  }
+
+  protected start(): void {
+    const untilHalfTimeMs = Math.max(0, this.#plan.halfTimeAt - this.fanOut.clock.monotonic())
+    this.after(untilHalfTimeMs, () => {
+      this.#keysEnough = 1
+    })
+  }
+
+  protected send(member: string, ask: OpenScan): void {
+    const done = (answer: ScanReply | Loss): void => this.receive(member, ask, answer)
+    const { replicas, listHere } = this.#deps
+    const { request } = ask
+    const budgetMs = this.fanOut.leftMs
+    this.#openAsks.set(ask, member)
+    if (member === this.#plan.view.self) void listHere(request, budgetMs).then(done, failWith(done))
+    else if (!this.#olderMembers.includes(member)) replicas.call(member, request, { budgetMs }, done)
+    else
+      replicas.call(member, listRequestOf(request), { budgetMs }, (reply) => {
+        done(reply.type === 'list' ? scanReplyOf(reply, request.partitions) : reply)
+      })
+  }
+
+  protected take(member: string, ask: OpenScan, answer: ScanReply | Loss): void {
+    this.#openAsks.delete(ask)
+    if (this.isOver) return
+    // A stale refusal has triggered a table sync with the member, so ask it once more.
+    if (answer.type === 'refused' && isStale(answer) && !ask.isAgain) return this.ask(member, { ...ask, isAgain: true })
+    const { partitions } = this.#plan.view.ring
+    const isUsable = answer.type === 'scan' && isValidReply(answer, ask.request, partitions, this.#compare)
+    const reply = isUsable ? answer : null
+    this.#countAnswer(ask, reply)
+    if (reply === null) return
+    this.#mergeKeys(reply)
+    this.#mergeCounts(reply)
+    if (reply.end) this.#stopAt(reply.end)
+  }
+
+  /** `reply` is null if the request has failed. */
+  #countAnswer(ask: OpenScan, reply: ScanReply | null): void {
+    const bootstrapping = new Set(reply?.bootstrapping)
+    const resyncing = new Set(reply?.resyncing)
+    for (const id of ask.request.partitions) {
+      const tally = this.#tallies[partitionOf(id) - this.#firstPartition]
+      if (tally === undefined) break
+      tally.open--
+      if (ask.isOverdue) tally.overdue--
+      invariant(
+        tally.overdue >= 0 && tally.overdue <= tally.open,
+        'the overdue scans of a partition are among its open ones',
+      )
+      if (reply === null || bootstrapping.has(id)) continue
+      tally.answered++
+      if (!resyncing.has(id)) tally.complete++
+    }
+  }
+
+  #mergeKeys(reply: ScanReply): void {
+    const { partitions } = this.#plan.view.ring
+    for (const entry of reply.keys) {
+      const tally = this.#tallies[partitionAt(entry, partitions) - this.#firstPartition]
+      if (tally === undefined) break
+      const { hash, key, digest, live } = entry
+      const known = this.#found.get(key)
+      if (known === undefined)
+        this.#found.set(key, { hash, key, isLive: live, isLiveAnywhere: live === true, digest, tally, votes: 1 })
+      else if (known.digest === digest && known.isLive === live) known.votes++
+      else known.isLive = null
+      if (known !== undefined && live === true) known.isLiveAnywhere = true
+    }
+  }
+
+  #mergeCounts({ counts = [] }: ScanReply): void {
+    for (const count of counts) {
+      const tally = this.#tallies[partitionOf(count.partition) - this.#firstPartition]
+      if (tally === undefined) break
+      tally.count ??= count
+      if (tally.count.digest === count.digest && tally.count.live === count.live) tally.votes++
+    }
+  }
+
+  protected hedge(): void {
+    for (const [ask, member] of this.#openAsks) {
+      ask.isOverdue = true
+      this.#plan.slow.add(member)
+    }
+    for (const tally of this.#tallies) tally.overdue = tally.open
+    if (!this.#wantsCounts) this.#keysEnough = Math.min(this.#keysEnough, this.#limit)
+  }
+
+  protected expire(): void {
+    this.#isExpired = true
+  }
+
+  protected judge(): void {
+    const { required, isSalvage } = this.#plan
+    this.#passOverSilent()
+    // A request may fail synchronously, and another replica is then needed at once.
+    let mayNeedMore = true
+    while (mayNeedMore && !this.#isExpired) mayNeedMore = this.#askMore()
+    const at = this.#tallies.findIndex(({ answered, open }) => answered < required && (!isSalvage || open > 0))
+    const withoutQuorum = this.#tallies[at]
+    if (withoutQuorum === undefined) this.#judgeWithAllQuorums()
+    else this.#judgeUpTo(withoutQuorum, at)
+  }
+
+  /** A request to a silent member is overdue before the hedge delay. */
+  #passOverSilent(): void {
+    const { hedges } = this.fanOut
+    if (hedges === undefined || hedges.silent.size === 0) return
+    for (const [ask, member] of this.#openAsks) {
+      if (ask.isOverdue || !hedges.silent.has(member) || !hedges.tryHedge()) continue
+      ask.isOverdue = true
+      for (const id of ask.request.partitions) {
+        const tally = this.#tallies[partitionOf(id) - this.#firstPartition]
+        if (tally !== undefined) tally.overdue++
+      }
+    }
+  }
+
+  #judgeWithAllQuorums(): void {
+    const awaitsMore = this.#tallies.some((tally) => tally.open > 0 && this.#missing(tally) > 0)
+    if (this.#isExpired || !awaitsMore) return this.#finish(null)
+    if (this.#hasQuorums) return
+    this.#hasQuorums = true
+    // Wait one hedge delay for the replicas asked in place of resyncing ones. A salvage listing waits longer, because
+    // any replica may have the only copy of a key.
+    const waitMs = this.#plan.isSalvage ? this.fanOut.leftMs / 2 : this.fanOut.hedgeDelayMs()
+    this.after(waitMs, () => this.expire())
+  }
+
+  /** Ends the round before the first partition without a quorum, if that cannot be met or is not worth waiting for. */
+  #judgeUpTo(tally: PartitionTally, at: number): void {
+    const isLost = this.#isExpired || tally.open === 0
+    const mayEnd = isLost || (!this.#isInKeyOrder && this.#hasEnoughBefore(tally))
+    if (!mayEnd) return
+    this.#tallies.length = at
+    // In key order no key can be listed, so the end keeps its key, and its hash only names the partition.
+    this.#end = this.#isInKeyOrder ? { ...startOf(at, this.#plan.view.ring.partitions), key: this.#after.key } : null
+    this.#finish(isLost ? tally.answered : null)
+  }
+
+  /** How many more answers the partition should get. */
+  #missing({ answered, complete }: PartitionTally): number {
+    if (this.#plan.isSalvage) return Infinity
+    return Math.max(this.#plan.required - answered, this.#overlap - complete)
+  }
+
+  /** Returns whether any member was asked. */
+  #askMore(): boolean {
+    const assigned = this.#assignPartitions()
+    const partitionCount = Math.min(this.#tallies.length, this.#partitionsToRead)
+    for (const [member, ids] of assigned) {
+      const salvage = this.#plan.isSalvage && !this.#deps.featureLevels.membersWithout('salvageScans').includes(member)
+      const groups = this.#olderMembers.includes(member) ? ids.map((id) => [id]) : [ids]
+      for (const partitions of groups) {
+        const plain = this.#requestFor(partitions, partitionCount)
+        const request = salvage ? { ...plain, salvage } : plain
+        this.ask(member, { request, isOverdue: false, isAgain: false })
+      }
+    }
+    return assigned.size > 0
+  }
+
+  /** Chooses further replicas for the partitions that need them, and counts them as asked. */
+  #assignPartitions(): Map<string, PartitionId[]> {
+    const { required, isSalvage } = this.#plan
+    const rankOf = memoized((member: string) => this.#rankOf(member))
+    // Partitions with the same replicas share their `readers`, so those are ranked once.
+    const orderOf = memoized((readers: readonly string[]) => askingOrder(readers.map(rankOf)))
+    const assigned = new Map<string, PartitionId[]>()
+    for (const tally of this.#tallies) {
+      if (this.#needsReplica(tally)) this.#assign(tally, orderOf(tally.readers), assigned)
+      // The listing cannot pass this partition.
+      if (tally.answered + tally.open < required && !isSalvage) break
+    }
+    return assigned
+  }
+
+  #assign(tally: PartitionTally, order: readonly number[], assigned: Map<string, PartitionId[]>): void {
+    for (const at of order) {
+      const wasAsked = (tally.asked & (1 << at)) !== 0
+      if (wasAsked) continue
+      tally.asked |= 1 << at
+      tally.open++
+      const member = tally.readers[at] as string
+      const ids = assigned.get(member)
+      if (ids === undefined) assigned.set(member, [tally.id])
+      else ids.push(tally.id)
+      if (!this.#needsReplica(tally)) return
+    }
+  }
+
+  #needsReplica(tally: PartitionTally): boolean {
+    const expected = tally.open - tally.overdue
+    return expected < this.#missing(tally)
+  }
+
+  #rankOf(member: string): Rank {
+    const { replicas } = this.#deps
+    if (!replicas.reachable(member)) return 'unusable'
+    if (this.#isInKeyOrder && this.#olderMembers.includes(member)) return 'unusable'
+    if (this.#wantsCounts && this.#deps.featureLevels.membersWithout('scanCounts').includes(member)) return 'unusable'
+    if (this.#plan.slow.has(member) || replicas.slow.has(member)) return 'slow'
+    return member === this.#plan.view.self ? 'self' : 'peer'
+  }
+
+  /**
+   * Keys are spread evenly, so a member is asked for fewer if it has few of the partitions, or its first one is late.
+   */
+  #requestFor(partitions: PartitionId[], partitionCount: number): ScanRequest {
+    const skipped = this.#isInKeyOrder ? 0 : partitionOf(partitions[0] as PartitionId) - this.#firstPartition
+    const shareOfFirst = this.#isInKeyOrder ? 0 : 1 / (skipped + 1)
+    const share = shareOfFirst + partitions.length / partitionCount
+    const limit = Math.min(this.#limit, Math.ceil(2 * share * this.#limit) + 16)
+    const after = skipped === 0 ? this.#after : null
+    const request: ScanRequest = { type: 'scan', ...this.#plan.question, partitions, after, limit }
+    return this.#wantsCounts ? { ...request, wantsCounts: true } : request
+  }
+
+  /** Limits the result to what a reply that stopped at `end` has covered. */
+  #stopAt(end: ListPosition): void {
+    if (this.#isInKeyOrder) {
+      if (this.#end === null || this.#compare(this.#end, end) >= 0) this.#end = end
+      return
+    }
+    // An end without a key is the start of a partition, of which the reply has covered nothing.
+    const isInside = end.key !== ''
+    const wholePartitions = partitionAt(end, this.#plan.view.ring.partitions) - this.#firstPartition
+    const length = isInside ? wholePartitions + 1 : wholePartitions
+    if (length > this.#tallies.length) return
+    if (length < this.#tallies.length) this.#end = null
+    this.#tallies.length = length
+    if (isInside && (this.#end === null || comparePositions(end, this.#end) < 0)) this.#end = end
+  }
+
+  #hasEnoughBefore({ id }: PartitionTally): boolean {
+    if (this.#found.size < this.#keysEnough) return false
+    return [...this.#found.values()].filter(({ isLive, tally }) => isLive && tally.id < id).length >= this.#keysEnough
+  }
+
+  /** Computes `Scanned.end`. */
+  #endOfResult(): ListPosition | null {
+    if (this.#end !== null) return this.#end
+    if (this.#tallies.length === 0) return this.#after
+    const { partitions } = this.#plan.view.ring
+    const next = this.#firstPartition + this.#tallies.length
+    return next < partitions ? startOf(next, partitions) : null
+  }
+
+  /** Computes `Scanned.counts`. */
+  #agreedCounts(): Map<PartitionId, number> {
+    const counts = new Map<PartitionId, number>()
+    if (!this.#wantsCounts) return counts
+    for (const { id, count, votes, answered } of this.#tallies) {
+      if (count === null) counts.set(id, 0)
+      else if (votes === answered && count.live !== null) counts.set(id, count.live)
+    }
+    return counts
+  }
+
+  /** Ends the result before the first partition whose answers may miss a write, and returns how many of them count. */
+  #stopAtDoubt(): number | null {
+    const { required } = this.#plan
+    const at = this.#tallies.findIndex(({ answered, complete }) => answered < required || complete < this.#overlap)
+    const doubtful = this.#tallies[at]
+    if (doubtful === undefined) return null
+    this.#tallies.length = at
+    this.#end = null
+    return doubtful.complete
+  }
+
+  #finish(acknowledged: number | null): void {
+    if (this.#plan.isForDeletion) acknowledged = this.#stopAtDoubt() ?? acknowledged
+    const end = this.#endOfResult()
+    const candidates = [...this.#found.values()].filter((found) => end === null || this.#compare(found, end) <= 0)
+    for (const found of candidates) if (found.votes < found.tally.answered) found.isLive = null
+    const mayMissWrites = this.#tallies.some(({ complete }) => complete < this.#overlap)
+    const answeredMin = this.#tallies.reduce((fewest, { answered }) => Math.min(fewest, answered), REPLICAS_MAX)
+    const counts = this.#agreedCounts()
+    this.end()
+    this.#done({ candidates: candidates.sort(this.#compare), counts, end, acknowledged, mayMissWrites, answeredMin })
+  }
+}
+
+/** The indexes of the replicas with these ranks, in the order in which they are asked. */
+function askingOrder(ranks: readonly Rank[]): number[] {
+  const order: number[] = []
+  for (const rank of RANKS) {
+    for (let at = 0; at < ranks.length; at++) if (ranks[at] === rank) order.push(at)
+  }
+  return order
+}
+
+function memoized<Key, Value>(compute: (key: Key) => Value): (key: Key) => Value {
+  const known = new Map<Key, Value>()
+  return (key) => {
+    let value = known.get(key)
+    if (value === undefined) {
+      value = compute(key)
+      known.set(key, value)
+    }
+    return value
+  }
+}

@@ -1,0 +1,52 @@
+// Continues a fast read (`fast-read.ts`) in an ordinary round. The round asks its replicas as always, and where the fast
+// read has already asked one, it gets the answer to that request. Asking again would double the requests just when the
+// replicas are slow, and leave them less time to answer.
+
+import { EMPTY_KEY_STATE } from '../../../core/causality/key-state.ts'
+import { sameVersions } from '../../../core/causality/key-state-digest.ts'
+import type { AdoptableRequests } from './adoptable-requests.ts'
+import type { RequestBatch } from '../request-batch.ts'
+import { FanOut } from '../replicas/fan-out.ts'
+import type { ReadableReplicas } from './read-round.ts'
+import { slowLast } from './read-targets.ts'
+import type { SetUpRound } from './quorum-read.ts'
+import type { Expectation, ReadAnswer } from '../replicas/replica-answers.ts'
+
+/** The requests that a fast read has sent. */
+export type SentReads = Pick<AdoptableRequests<ReadAnswer>, 'hasAsked' | 'adopt'>
+
+/** The round counts as begun with the batch, and keeps the fast read's choice of replicas. */
+export function handedOver(sent: SentReads, { startedAt, view }: RequestBatch): SetUpRound {
+  return ({ clock, hedgeMs, replicas }, { primaries, self, r, deadlineAt }) => {
+    const asked = primaries.filter((primary) => primary === self || sent.hasAsked(primary))
+    const askedFirst = (a: string, b: string): number => Number(sent.hasAsked(b)) - Number(sent.hasAsked(a))
+    return {
+      startedAt,
+      membersDigest: view?.membersDigest,
+      // The round needs a timer of its own, because the batch's hedge delay may have passed.
+      fanOut: new FanOut(clock, deadlineAt, hedgeMs, replicas.hedges, startedAt),
+      replicas: adopting(sent, replicas),
+      primaries: slowLast(primaries, replicas.slow).toSorted(askedFirst),
+      askAll: asked.length > r,
+    }
+  }
+}
+
+function adopting(sent: SentReads, replicas: ReadableReplicas): ReadableReplicas {
+  return {
+    reachable: (member) => replicas.reachable(member),
+    read: (member, question, deadlineAt, done) => {
+      if (!sent.hasAsked(member)) return replicas.read(member, question, deadlineAt, done)
+      sent.adopt(member, (answer) => {
+        if (isAdoptable(answer, question.expect)) done(answer)
+        else replicas.read(member, question, deadlineAt, done)
+      })
+    },
+  }
+}
+
+/** An answer of `same` refers to the local copy that the fast read saw. It is useless if that copy has changed since. */
+function isAdoptable(answer: ReadAnswer, expect: Expectation | null): boolean {
+  if (answer.type !== 'answered' || !answer.same) return true
+  return expect !== null && sameVersions(answer.keyState ?? EMPTY_KEY_STATE, expect.keyState ?? EMPTY_KEY_STATE)
+}

@@ -1,0 +1,375 @@
+// One round of a quorum read. It chooses which replicas to ask, merges the key states of primaries and the hints of
+// fallbacks, and ends when the tally reaches a verdict. It never writes.
+//
+// `replicas/fan-out.ts` drives the round: `start` runs first, then `take` for each answer, `hedge` when replicas are
+// slow and `expire` at the deadline, with `judge` after each of them.
+//
+// Invariants: the key state of a bootstrapping replica is never merged. An answer that arrives after the round has
+// ended does not change the result; it is passed to `onLate`. A version is never returned if a primary may have evicted
+// a later one.
+
+import type { DotSet } from '../../../core/causality/dot-set.ts'
+import type { HybridTime } from '../../../core/causality/hybrid-clock.ts'
+import { type Conflict, EMPTY_KEY_STATE, mergeKeyStates, type KeyState } from '../../../core/causality/key-state.ts'
+import { greatestTimestamp } from '../../../core/causality/version.ts'
+import {
+  beginRead,
+  type ReadEvent,
+  type ReadParams,
+  type ReadTally,
+  type ReadVerdict,
+  readVerdict,
+  repliesMissing,
+  tallyRead,
+} from '../../../core/quorum/read-tally.ts'
+import type { KeyName } from '../../../core/ring/partition.ts'
+import { invariant } from '../../../errors.ts'
+import type { RefusalReason } from '../../../support/protocol/messages.ts'
+import type { Explanation } from '../explanation.ts'
+import { QuorumRound } from '../replicas/fan-out.ts'
+import { type RoundState, whileInFlight } from './read-decisions.ts'
+import type { PrimaryAnswer, ReadRoundResult } from './read-result.ts'
+import { type Answered, type Expectation, NOTHING_MISSING, type ReadAnswer } from '../replicas/replica-answers.ts'
+import type { Replicas } from '../replicas/replicas.ts'
+import type { SilentMembers } from '../replicas/silent-members.ts'
+
+export interface ReadRoundParams extends ReadParams {
+  readonly self: string
+  readonly name: KeyName
+  readonly conflict: Conflict
+  /** How many primaries that are not resyncing should answer. The round waits for them until it hedges. */
+  readonly overlap?: number
+  /** Ask all primaries at once instead of only as many as R needs. */
+  readonly askAll: boolean
+  readonly mustInclude: DotSet | null
+  /** See `KeyPlan`. */
+  readonly silent?: SilentMembers
+  readonly skipsSilent?: boolean
+  /** The client's `traceparent`, forwarded with every request. */
+  readonly trace: string | null
+  /** Whether a key state has a live version. */
+  readonly isLive: (keyState: KeyState) => boolean
+}
+
+export type ReadableReplicas = Pick<Replicas, 'reachable' | 'read'>
+
+/** Receives a primary's answer that arrived after the round ended, and the round's final key state. */
+export type OnLate = (member: string, answer: Answered, keyState: KeyState) => void
+
+const DEADLINE = { type: 'deadline' } as const
+
+/** A primary answers from its record of the key, and a fallback from its hints. */
+type ReadRole = 'primary' | 'fallback'
+
+export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
+  readonly #replicas: ReadableReplicas
+  readonly #params: ReadRoundParams
+  readonly #explanation: Explanation | null
+  readonly #onLate: OnLate
+  readonly #primaryAnswers: PrimaryAnswer[] = []
+  /** Whether this node is a primary. If so, it is asked first, regardless of preference order. */
+  readonly #isPrimary: boolean
+  #state: RoundState
+  /** The next positions in the lists of primaries and fallbacks. */
+  #primariesAsked = 0
+  #fallbacksAsked = 0
+  #tally: ReadTally<RefusalReason>
+  #keyState: KeyState = EMPTY_KEY_STATE
+  #evictedUpTo: HybridTime = 0
+  /** The part of `mustInclude` that no answer has covered yet. */
+  #mustIncludeLeft: DotSet
+  /**
+   * The first complete primary's answer. Later requests carry its digest, so that replicas in the same state omit the
+   * value.
+   */
+  #expect: Expectation | null = null
+  #fallbackAnswered = false
+  /** How many of the merged answers are from resyncing replicas. */
+  #resyncing = 0
+  readonly #resolve: (result: ReadRoundResult) => void
+
+  constructor(
+    replicas: ReadableReplicas,
+    params: ReadRoundParams,
+    explanation: Explanation | null,
+    onLate: OnLate,
+    resolve: (result: ReadRoundResult) => void,
+  ) {
+    super()
+    this.#replicas = replicas
+    this.#params = params
+    this.#explanation = explanation
+    this.#onLate = onLate
+    this.#resolve = resolve
+    this.#mustIncludeLeft = params.mustInclude ?? NOTHING_MISSING
+    this.#isPrimary = params.primaries.includes(params.self)
+    this.#state = this.#isPrimary ? 'reading-own' : 'asking'
+    this.#tally = beginRead(params)
+  }
+
+  // ── asking ────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  protected start(): void {
+    if (this.#isPrimary) this.ask(this.#params.self, 'primary')
+  }
+
+  protected judge(): void {
+    if (this.#state === 'reading-own') return
+    if (!this.#tally.closed) {
+      if (this.#params.askAll) this.#askEveryPrimary()
+      this.#askMore()
+      this.#passOverSilent()
+    }
+    this.#endIfDecided()
+  }
+
+  /** Keeps as many requests in flight as the round needs answers. */
+  #askMore(): void {
+    while (this.open < this.#answersNeeded('primary')) {
+      const primary = this.#nextPrimary()
+      if (primary !== undefined) {
+        this.#offer(primary, 'primary')
+        continue
+      }
+      const fallback = this.open < this.#answersNeeded('fallback') ? this.#nextFallback() : undefined
+      if (fallback === undefined) return
+      this.#offer(fallback, 'fallback')
+    }
+  }
+
+  /** How many more answers the round needs that a replica in this role can give. One answer serves every reason. */
+  #answersNeeded(role: ReadRole): number {
+    const forQuorum = repliesMissing(this.#tally, this.#isLive())
+    // Any replica may have the rest of the client's context, so they are asked one at a time.
+    const forContext = this.#mustIncludeLeft.isEmpty ? 0 : 1
+    // A fallback cannot replace a resyncing primary.
+    const forOverlap = role === 'primary' ? this.#overlapMissing : 0
+    return Math.max(forQuorum, forContext, forOverlap)
+  }
+
+  /** How many more primaries must answer in place of resyncing ones. */
+  get #overlapMissing(): number {
+    if (this.#resyncing === 0) return 0
+    const upToDate = this.#primaryAnswers.length - this.#resyncing
+    return Math.max(0, (this.#params.overlap ?? 0) - upToDate)
+  }
+
+  #nextPrimary(): string | undefined {
+    const { primaries, self } = this.#params
+    while (this.#primariesAsked < primaries.length) {
+      const primary = primaries[this.#primariesAsked++]
+      if (!this.#isPrimary || primary !== self) return primary
+    }
+    return undefined
+  }
+
+  #nextFallback(): string | undefined {
+    const { sloppy, fallbacks } = this.#params
+    return sloppy ? fallbacks[this.#fallbacksAsked++] : undefined
+  }
+
+  #askEveryPrimary(): void {
+    for (let primary = this.#nextPrimary(); primary !== undefined; primary = this.#nextPrimary())
+      this.#offer(primary, 'primary')
+  }
+
+  #offer(member: string, role: ReadRole): void {
+    const { silent, skipsSilent } = this.#params
+    const isSkipped = !this.#replicas.reachable(member) || (skipsSilent && silent?.has(member))
+    if (!isSkipped) return this.ask(member, role)
+    this.#explanation?.note(member, standsInFor(role), 'unreachable', this.fanOut.clock.monotonic())
+    this.#note({ type: 'unreachable', replica: member })
+  }
+
+  protected send(member: string, role: ReadRole): void {
+    const done = (answer: ReadAnswer): void => this.receive(member, role, answer)
+    const explanation = this.#explanation
+    this.#note({ type: 'sent', replica: member })
+    const { name, mustInclude, trace } = this.#params
+    const { clock, deadlineAt } = this.fanOut
+    const fallback = role === 'fallback'
+    const question = { name, fallback, expect: fallback ? null : this.#expect, mustInclude, trace }
+    if (explanation === null) return this.#replicas.read(member, question, deadlineAt, done)
+    const startedAt = clock.monotonic()
+    this.#replicas.read(member, question, deadlineAt, (answer) => {
+      const keyState = answer.type === 'answered' ? answer.keyState : null
+      explanation.note(member, standsInFor(role), explain(answer), startedAt, keyState)
+      done(answer)
+    })
+  }
+
+  // ── merging and counting ──────────────────────────────────────────────────────────────────────────────────────────
+
+  protected take(member: string, role: ReadRole, answer: ReadAnswer): void {
+    if (this.#state === 'reading-own') this.#state = 'asking'
+    if (answer.type !== 'answered') {
+      this.#note(answer.type === 'refused' ? { ...answer, replica: member } : { type: answer.type, replica: member })
+      return
+    }
+    this.#params.silent?.delete(member)
+    if (this.#tally.closed) {
+      if (role === 'primary' && !answer.bootstrapping) this.#onLate(member, answer, this.#keyState)
+      return
+    }
+    if (role === 'primary') this.#note({ type: 'answered', replica: member, bootstrapping: answer.bootstrapping })
+    else {
+      this.#fallbackAnswered = true
+      this.#note({ type: 'stood-in', replica: member })
+    }
+    if (answer.bootstrapping) return
+    if (role === 'primary') this.#notePrimary(member, answer)
+    this.#merge(answer)
+  }
+
+  #notePrimary(member: string, answer: Answered): void {
+    this.#primaryAnswers.push({ member, answer })
+    this.#expect ??= { keyState: answer.keyState, digest: null }
+    if (answer.evictedUpTo) this.#evictedUpTo = Math.max(this.#evictedUpTo, answer.evictedUpTo)
+  }
+
+  #merge(answer: Answered): void {
+    invariant(!answer.bootstrapping, 'the key state of a bootstrapping replica is never merged')
+    invariant(!this.isOver, 'a late answer does not change the result')
+    if (answer.keyState && !answer.same) this.#keyState = union(this.#keyState, answer.keyState, this.#params.conflict)
+    this.#keyState = unlessOutdated(this.#keyState, this.#evictedUpTo)
+    if (!this.#mustIncludeLeft.isEmpty) this.#mustIncludeLeft = this.#mustIncludeLeft.intersect(answer.missing)
+    if (answer.resyncing) this.#resyncing++
+  }
+
+  /**
+   * A fallback counts towards R only if the merged state has a live version, because hints cannot prove that a key is
+   * absent. Until a fallback has answered, the state need not be looked at.
+   */
+  #isLive(): boolean {
+    return this.#fallbackAnswered && this.#params.isLive(this.#keyState)
+  }
+
+  #note(event: ReadEvent<RefusalReason>): void {
+    this.#tally = tallyRead(this.#tally, event)
+  }
+
+  /** Answers that arrive from now on are late. */
+  #close(): void {
+    if (!this.#tally.closed) this.#note(DEADLINE)
+  }
+
+  #endIfDecided(): void {
+    const live = this.#isLive()
+    // If no further answer will come, the round is judged as at its deadline.
+    if (this.open === 0) this.#close()
+    if (this.#tally.closed) return this.#finish(readVerdict(this.#tally, live))
+
+    // The verdict is pending while the primaries in flight can complete the quorum, and need not be computed.
+    const missing = repliesMissing(this.#tally, live)
+    const primariesMaySuffice = missing > 0 && missing <= this.open && this.#fallbacksAsked === 0
+    if (primariesMaySuffice) return
+    const verdict = readVerdict(this.#tally, live)
+    const action = whileInFlight(this.#state, verdict.state, this.#mustIncludeLeft.isEmpty, this.#overlapMissing > 0)
+    if (action === 'finish') this.#finish(verdict)
+  }
+
+  #finish(verdict: ReadVerdict<RefusalReason>): void {
+    invariant(verdict.state !== 'pending', 'a read round ends only when it is decided')
+    invariant(
+      unlessOutdated(this.#keyState, this.#evictedUpTo) === this.#keyState,
+      'no version is returned if a primary may have evicted a later one',
+    )
+    invariant(
+      verdict.counts.primaries <= this.#primaryAnswers.length,
+      'every primary that counts towards R has been merged',
+    )
+    this.#close()
+    this.end()
+    let knownTime = this.#primaryAnswers[0]?.answer.time ?? 0
+    let latestTime = 0
+    for (const { answer } of this.#primaryAnswers) {
+      knownTime = Math.min(knownTime, answer.time)
+      latestTime = Math.max(latestTime, answer.time)
+    }
+    this.#resolve({
+      verdict,
+      keyState: this.#keyState,
+      evictedUpTo: this.#evictedUpTo,
+      contextReached: this.#mustIncludeLeft.isEmpty,
+      primaries: this.#primaryAnswers,
+      mayMissWrites: this.#overlapMissing > 0,
+      knownTime,
+      latestTime,
+      tally: this.#tally,
+    })
+  }
+
+  // ── a replica is slow or silent ───────────────────────────────────────────────────────────────────────────────────
+
+  protected hedge(): void {
+    this.#state = 'hedged'
+    this.#noteSilent()
+    this.#askEveryPrimary()
+    if (this.open === 0) return
+    // A primary is slow or down, so ask one fallback for each primary that has not answered.
+    for (let missing = this.#params.primaries.length - this.#primaryAnswers.length; missing > 0; missing--) {
+      const fallback = this.#nextFallback()
+      if (fallback === undefined) break
+      this.#offer(fallback, 'fallback')
+    }
+  }
+
+  protected expire(): void {
+    this.#noteSilent()
+    this.#close()
+  }
+
+  #noteSilent(): void {
+    for (const { replica, state } of this.#tally.replicas) if (state === 'in-flight') this.#params.silent?.add(replica)
+  }
+
+  /** Asks the remaining primaries if the round could not end without a silent member. */
+  #passOverSilent(): void {
+    const { hedges } = this.fanOut
+    if (hedges === undefined || hedges.silent.size === 0) return
+    const stuck = this.#tally.replicas.filter(
+      ({ replica, state }) => state === 'in-flight' && hedges.silent.has(replica),
+    )
+    if (this.open - stuck.length >= this.#answersNeeded('primary')) return
+    const unasked = this.#params.primaries.slice(this.#primariesAsked)
+    if (unasked.some((primary) => hedges.isHeard(primary)) && hedges.tryHedge()) this.#askEveryPrimary()
+  }
+}
+
+/** What a round would have found if no fallback had held a hint. */
+export function mergeOfPrimaries(
+  { primaries, evictedUpTo }: ReadRoundResult,
+  conflict: Conflict,
+  mustInclude: DotSet | null,
+): Pick<ReadRoundResult, 'keyState' | 'contextReached'> {
+  let keyState = EMPTY_KEY_STATE
+  let uncovered = mustInclude ?? NOTHING_MISSING
+  for (const { answer } of primaries) {
+    if (answer.keyState) keyState = union(keyState, answer.keyState, conflict)
+    uncovered = uncovered.intersect(answer.missing)
+  }
+  return { keyState: unlessOutdated(keyState, evictedUpTo), contextReached: uncovered.isEmpty }
+}
+
+/** The empty key state if a primary may have evicted a later version. */
+function unlessOutdated(keyState: KeyState, evictedUpTo: HybridTime): KeyState {
+  return evictedUpTo > 0 && greatestTimestamp(keyState.versions) <= evictedUpTo ? EMPTY_KEY_STATE : keyState
+}
+
+/** Skips the merge for the first key state, unless it has token tombstones, which may make the merge drop a version. */
+function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
+  return a === EMPTY_KEY_STATE && b.tokenTombstones.length === 0 ? b : mergeKeyStates(a, b, conflict)
+}
+
+/** For an explanation. A fallback of a read stands in for no particular primary. */
+function standsInFor(role: ReadRole): string | null {
+  return role === 'fallback' ? 'home' : null
+}
+
+function explain(answer: ReadAnswer): string {
+  if (answer.type === 'refused') return `refused:${answer.reason}`
+  if (answer.type !== 'answered') return answer.type
+  if (answer.bootstrapping) return 'filling'
+  if (answer.keyState === null) return 'empty'
+  return answer.same ? 'same' : 'answered'
+}

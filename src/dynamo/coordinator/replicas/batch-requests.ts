@@ -1,0 +1,80 @@
+// Builds the messages that carry several reads or writes to a replica (protocol/batch-messages.ts).
+
+import { ByteWriter } from '../../../core/bytes.ts'
+import type { Dot } from '../../../core/causality/dot.ts'
+import { encodeKeyState, type KeyState } from '../../../core/causality/key-state.ts'
+import { valueLengthOf } from '../../../core/causality/value-ref.ts'
+import type { Content } from '../../../core/causality/version.ts'
+import type { ReadBatchRequest, WriteBatchRequest } from '../../../support/protocol/batch-messages.ts'
+import type { ConfigVersion } from '../../replica/replica-service.ts'
+import { expectedDigest, type OutgoingWrite, type ReplicaRead } from './replica-answers.ts'
+
+const scratch = new ByteWriter()
+
+/** `isExtended` says whether the member supports `batchExtension`. */
+export function readBatchOf(
+  reads: readonly ReplicaRead[],
+  configVersion: ConfigVersion,
+  isExtended: boolean,
+  ofVotes: boolean,
+): ReadBatchRequest {
+  scratch.begin()
+  const expectDigests = reads.map(({ expect }) => {
+    // A state of one version is named by its dot, which is cheaper than its digest.
+    const dot = isExtended ? onlyDotOf(expect?.keyState) : undefined
+    scratch.varint(dot?.counter ?? 0)
+    if (dot) scratch.actor(dot.actor)
+    return dot || expect === null ? null : expectedDigest(expect)
+  })
+  const extension = isExtended ? { traces: tracesOf(reads), expectDots: scratch.take(), ofVotes } : undefined
+  return { type: 'read-batch', ...namesOf(reads, configVersion), expectDigests, extension }
+}
+
+function onlyDotOf(keyState: KeyState | null | undefined): Dot | undefined {
+  if (keyState?.versions.length !== 1 || keyState.tokenTombstones.length > 0) return undefined
+  return keyState.versions[0]?.dot
+}
+
+export function writeBatchOf(
+  writes: readonly OutgoingWrite[],
+  configVersion: ConfigVersion,
+  isExtended: boolean,
+): WriteBatchRequest {
+  return {
+    type: 'write-batch',
+    ...namesOf(writes, configVersion),
+    durable: writes.some(({ durable }) => durable),
+    keyStates: writes.map((write) => (write.encoded ??= encodeKeyState(write.keyState))),
+    extension: isExtended ? { traces: tracesOf(writes) } : undefined,
+  }
+}
+
+function namesOf(
+  questions: readonly (ReplicaRead | OutgoingWrite)[],
+  { membersDigest, settingsVersion }: ConfigVersion,
+): Pick<ReadBatchRequest, 'bucket' | 'keys' | 'partitions' | keyof ConfigVersion> {
+  const keys = questions.map(({ name }) => name.key)
+  const partitions = questions.map(({ name }) => name.partition)
+  return { bucket: questions[0]?.name.bucket ?? '', membersDigest, settingsVersion, keys, partitions }
+}
+
+/** The `traceparent` values whose sampled flag is set. The replica starts a span for each. */
+export function tracesOf(questions: readonly { readonly trace?: string | null }[]): string[] {
+  const traces: string[] = []
+  for (const { trace } of questions) if (trace && /^..-.{32}-.{16}-.[13579bdf]/.test(trace)) traces.push(trace)
+  return traces
+}
+
+export function roughBytesOf({ name, keyState: { versions, seen, tokenTombstones } }: OutgoingWrite): number {
+  let bytes = name.key.length + 32 * (versions.length + seen.intervalCount + tokenTombstones.length)
+  for (const { content } of versions) if (content !== null) bytes += contentBytesOf(content)
+  return bytes
+}
+
+export function contentBytesOf(content: Content): number {
+  const { contentType, meta } = content
+  return meta.reduce(
+    (sum, [name, value]) => sum + name.length + value.length,
+    valueLengthOf(content) + contentType.length,
+  )
+}

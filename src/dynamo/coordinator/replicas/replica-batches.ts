@@ -1,0 +1,127 @@
+// Collects the requests of one kind that go to a member in one turn of the event loop, and sends them as one batch. A
+// batch costs one frame, checksum, timeout and wait for the member's fsync, whatever its size. Links send nothing
+// before the end of the turn anyway, so collecting adds no delay.
+//
+// Invariant: every request gets exactly one answer, and it could have got the same answer without batching. In any
+// unusual case (a refusal, a stale member table, a bootstrapping replica), the request is sent again on its own.
+
+import { invariant } from '../../../errors.ts'
+import type { FeatureSupport, MessageOrFeature } from '../../../support/protocol/feature-support.ts'
+import type { Schedule } from '../../link/outbox.ts'
+import { BATCH_KEYS_MAX } from '../../../support/protocol/batch-messages.ts'
+import { FAILED, type Loss } from './replica-answers.ts'
+
+export interface Batching {
+  readonly schedule: Schedule
+  /** Fewer requests than this are sent alone. */
+  readonly keysMin: number
+  readonly featureLevels: Pick<FeatureSupport, 'supports'>
+  readonly monotonic: () => number
+}
+
+/** A request that waits for the end of the turn. */
+export interface Queued<Question, Answer> {
+  readonly question: Question
+  readonly deadlineAt: number
+  done(answer: Answer | Loss, member: string): void
+}
+
+/** How requests of one kind are sent, alone or in a batch. */
+export interface BatchKind<Question, Answer> {
+  /** What a member must support to be sent a batch. */
+  readonly needs: MessageOrFeature
+  /** Overrides `Batching.keysMin`. */
+  readonly keysMin?: number
+  sendAlone(member: string, request: Queued<Question, Answer>): void
+  /** `done` gets an answer for each question, or null where that one must be sent alone. */
+  sendAll(
+    member: string,
+    questions: readonly Question[],
+    budgetMs: number,
+    done: (answers: readonly (Answer | Loss | null)[] | Loss) => void,
+  ): void
+}
+
+/** A batch uses the latest deadline of its requests, so a deadline may differ from the first by at most this. */
+const DEADLINES_APART_MS_MAX = 50
+/** A larger request gains nothing from a batch. */
+const REQUEST_BYTES_MAX = 16 << 10
+/** A batch of this size takes no more requests, so that the link need not send it in parts. */
+const BATCH_BYTES_MAX = 64 << 10
+
+interface PeerBatch<Request> {
+  readonly member: string
+  readonly group: string
+  /** The deadline of its first request. */
+  readonly deadlineAt: number
+  readonly requests: Request[]
+  bytes: number
+}
+
+export class ReplicaBatches<Question, Answer> {
+  readonly #batching: Batching
+  readonly #kind: BatchKind<Question, Answer>
+  #batches: PeerBatch<Queued<Question, Answer>>[] = []
+
+  constructor(batching: Batching, kind: BatchKind<Question, Answer>) {
+    this.#batching = batching
+    this.#kind = kind
+  }
+
+  /** The member that the first request of this turn goes to. */
+  get firstMember(): string | undefined {
+    return this.#batches[0]?.member
+  }
+
+  /** Only requests of the same `group`, such as a bucket, travel together. `bytes` is the request's rough size. */
+  add(member: string, group: string, bytes: number, request: Queued<Question, Answer>): void {
+    if (bytes > REQUEST_BYTES_MAX) return this.#kind.sendAlone(member, request)
+    const { deadlineAt } = request
+    for (let at = this.#batches.length - 1; at >= 0; at--) {
+      const batch = this.#batches[at] as PeerBatch<Queued<Question, Answer>>
+      if (batch.member !== member || batch.group !== group) continue
+      if (Math.abs(batch.deadlineAt - deadlineAt) > DEADLINES_APART_MS_MAX) continue
+      if (batch.requests.length >= BATCH_KEYS_MAX || batch.bytes >= BATCH_BYTES_MAX) break
+      batch.bytes += bytes
+      batch.requests.push(request)
+      return
+    }
+    this.#batches.push({ member, group, deadlineAt, requests: [request], bytes })
+    if (this.#batches.length === 1) this.#batching.schedule(this.#flush)
+  }
+
+  readonly #flush = (): void => {
+    const batches = this.#batches
+    this.#batches = []
+    const now = this.#batching.monotonic()
+    for (const batch of batches) this.#send(batch, now)
+  }
+
+  #send({ member, requests }: PeerBatch<Queued<Question, Answer>>, now: number): void {
+    invariant(requests.length <= BATCH_KEYS_MAX, 'a batch has no more keys than a peer accepts')
+    const kind = this.#kind
+    const { featureLevels } = this.#batching
+    const keysMin = kind.keysMin ?? this.#batching.keysMin
+    const isWorthBatch = requests.length >= keysMin && featureLevels.supports(member, kind.needs)
+    if (!isWorthBatch || requests.some((one) => one.deadlineAt <= now)) {
+      for (const request of requests) kind.sendAlone(member, request)
+      return
+    }
+    const budgetMs = requests.reduce((latest, { deadlineAt }) => Math.max(latest, deadlineAt), now) - now
+    const questions = requests.map(({ question }) => question)
+    kind.sendAll(member, questions, budgetMs, (answers) => {
+      if ('type' in answers) return failAll(requests, answers, member)
+      // A reply with the wrong number of results says nothing about any request.
+      if (answers.length !== requests.length) return failAll(requests, FAILED, member)
+      requests.forEach((request, at) => {
+        const answer = answers[at] ?? null
+        if (answer === null) kind.sendAlone(member, request)
+        else request.done(answer, member)
+      })
+    })
+  }
+}
+
+function failAll<Question, Answer>(requests: readonly Queued<Question, Answer>[], loss: Loss, member: string): void {
+  for (const request of requests) request.done(loss, member)
+}

@@ -1,0 +1,198 @@
+// The coordinator's only way to a replica. It chooses how a request travels. Most join a batch (`replica-batches.ts`,
+// `batch-kinds.ts`), and the others go alone (`single-requests.ts`). Either way, a request to another member ends in
+// `call`, which synchronizes the member table or bucket settings after a refusal for stale ones, and counts a reply
+// from a replaced storage as a failure.
+//
+// Answers are delivered by callback, because a promise per replica costs more than the request itself. Every outcome,
+// including an error, is delivered as an answer.
+
+import type { HybridTime } from '../../../core/causality/hybrid-clock.ts'
+import { NOT_FINALIZED } from '../../../core/membership/cluster-view.ts'
+import type { Peers, RequestOptions } from '../../link/peers.ts'
+import type { AtomicReply, AtomicRequest } from '../../../support/protocol/batch-messages.ts'
+import type { RefusalReason, ReplyOf, Request } from '../../../support/protocol/messages.ts'
+import type { ConfigVersion, Reader, ReaderOptions } from '../../replica/replica-service.ts'
+import type { Refused } from '../../replica/replica.ts'
+import { atomicKind, readKind, voteKind, writeKind } from './batch-kinds.ts'
+import { roughBytesOf } from './batch-requests.ts'
+import { EarlyHedges } from './early-hedges.ts'
+import { FullReplicas } from './full-replicas.ts'
+import {
+  failWith,
+  type Loss,
+  lossOf,
+  type OutgoingWrite,
+  type ReadAnswer,
+  type ReplicaRead,
+  SETTINGS_NOT_FINAL,
+  type WriteAnswer,
+} from './replica-answers.ts'
+import { type Batching, type Queued, ReplicaBatches } from './replica-batches.ts'
+import { type Caller, type SendingDeps, SingleRequests } from './single-requests.ts'
+
+/** Synchronizes the member table or bucket settings with a peer. Implemented in `cluster`. */
+export interface TableSync {
+  sync(member: string, what: 'members' | 'settings', correction: Uint8Array | null, budgetMs: number): Promise<void>
+}
+
+export interface ReplicasDeps extends Batching, SendingDeps {
+  readonly peers: Peers
+  readonly corrections: TableSync
+}
+
+export interface AtomicQuestion {
+  readonly request: AtomicRequest
+  readonly trace: string | null
+}
+
+export type PendingWrite = Queued<OutgoingWrite, WriteAnswer>
+
+const TOO_LARGE_FOR_BATCH = Infinity
+
+export class Replicas implements Caller {
+  readonly full: FullReplicas = new FullReplicas(
+    () => this.#deps.clusterView().self,
+    () => this.#deps.service.isFull,
+  )
+  /** Whether this turn's reads ask all primaries; see `read/read-targets.ts`. */
+  readsAskAll = false
+  readonly hedges: EarlyHedges
+  readonly #deps: ReplicasDeps
+  readonly #singles: SingleRequests
+  readonly #reads: ReplicaBatches<ReplicaRead, ReadAnswer>
+  readonly #votes: ReplicaBatches<ReplicaRead, ReadAnswer>
+  readonly #writes: ReplicaBatches<OutgoingWrite, WriteAnswer>
+  readonly #atomic: ReplicaBatches<AtomicQuestion, AtomicReply>
+  #lastConfigVersion: ConfigVersion | null = null
+
+  constructor(deps: ReplicasDeps) {
+    this.#deps = deps
+    this.hedges = new EarlyHedges(deps.peers)
+    this.#singles = new SingleRequests(deps, this)
+    this.#reads = new ReplicaBatches(deps, readKind(deps, this, this.#singles))
+    this.#votes = new ReplicaBatches(deps, voteKind(deps, this))
+    this.#writes = new ReplicaBatches(deps, writeKind(deps, this, this.#singles))
+    this.#atomic = new ReplicaBatches(deps, atomicKind(deps, this))
+  }
+
+  /** The peer that this turn's first read asks. Later ones prefer it, so that they make one batch. */
+  get preferredReader(): string | undefined {
+    return this.#reads.firstMember ?? this.#votes.firstMember
+  }
+
+  reachable(member: string): boolean {
+    return member === this.#deps.clusterView().self || this.#deps.peers.reachable(member)
+  }
+
+  /** See `Peers.slow`. */
+  get slow(): ReadonlySet<string> {
+    return this.#deps.peers.slow
+  }
+
+  /** See `Peers.declaredSlow`. */
+  get declaredSlow(): ReadonlySet<string> {
+    return this.#deps.peers.declaredSlow
+  }
+
+  onChange(listener: () => void): () => void {
+    return this.#deps.peers.onChange(listener)
+  }
+
+  /**
+   * Merges the key state at `member`, or stores it there as a hint for `hintFor`. `done` runs once, possibly
+   * synchronously.
+   */
+  write(member: string, hintFor: string | null, request: PendingWrite): void {
+    const write = request.question
+    const fitsBatch = hintFor === null && write.intent === 'client' && !write.mergedAway && !write.relaxesLimits
+    if (fitsBatch) this.#writes.add(member, write.name.bucket, roughBytesOf(write), request)
+    else this.#singles.write(member, write, hintFor, request.deadlineAt, (answer) => request.done(answer, member))
+  }
+
+  /** Reads the key state from `member`. `done` runs once, possibly synchronously. */
+  read(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
+    if (member === this.#deps.clusterView().self) this.#singles.readHere(question, deadlineAt, done)
+    else if (question.fallback || question.mustInclude) this.#singles.readFrom(member, question, deadlineAt, done)
+    else this.#reads.add(member, question.name.bucket, question.name.key.length, { question, deadlineAt, done })
+  }
+
+  /** Sends a plain read to a peer, batched with this turn's other reads. Returns false if the peer cannot be asked. */
+  queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>, ofVotes: boolean): boolean {
+    if (!this.#deps.peers.reachable(member)) return false
+    if (ofVotes && !this.#deps.featureLevels.supports(member, 'batchExtension')) return false
+    const { bucket, key } = read.question.name
+    const batches = ofVotes ? this.#votes : this.#reads
+    batches.add(member, bucket, key.length, read)
+    return true
+  }
+
+  /** See `ReplicaService.reader`. */
+  localReader(bucket: string, options: ReaderOptions): Reader | null {
+    const configVersion = this.configVersionOf(bucket)
+    return configVersion && this.#deps.service.reader(bucket, configVersion, options)
+  }
+
+  /**
+   * Sends a request of an atomic bucket, without a retry. It shares a frame with those of the same `group`, and the
+   * reply waits for all of them. With a `group` of null it travels alone.
+   */
+  queueAtomic<R extends AtomicRequest>(
+    member: string,
+    group: string | null,
+    bytes: number,
+    queued: Queued<AtomicQuestion & { readonly request: R }, ReplyOf[R['type']]>,
+  ): void {
+    if (queued.question.request.settingsVersion === NOT_FINALIZED) queued.done(SETTINGS_NOT_FINAL, member)
+    else if (group === null) this.#atomic.add(member, '', TOO_LARGE_FOR_BATCH, queued)
+    else this.#atomic.add(member, group, bytes, queued)
+  }
+
+  /** Sends one request to another member, without a retry. `done` runs once, possibly synchronously. */
+  call<R extends Request>(
+    member: string,
+    request: R,
+    options: RequestOptions,
+    done: (answer: ReplyOf[R['type']] | Loss, time?: HybridTime) => void,
+  ): void {
+    this.#deps.peers.ask(member, request, options, (answer) => {
+      if (answer instanceof Error) return done(lossOf(answer))
+      const { reply, storage, time } = answer
+      // Handle refusals before the storage check: a member with a new storage announces it in its refusal.
+      if (reply.type === 'refused') return this.#correct(member, reply, options.budgetMs, done)
+      if (storage !== this.#deps.clusterView().storageOf(member)) return done({ type: 'failed' })
+      done(reply, time)
+    })
+  }
+
+  /** `call`, with a promise for the answer. */
+  request<R extends Request>(member: string, request: R, options: RequestOptions): Promise<ReplyOf[R['type']] | Loss> {
+    return new Promise((resolve) => this.call(member, request, options, resolve))
+  }
+
+  /** Reports a refusal, after synchronizing the member table or bucket settings if a mismatch caused it. */
+  #correct(
+    member: string,
+    { reason, correction }: { readonly reason: RefusalReason; readonly correction: Uint8Array | null },
+    budgetMs: number,
+    take: (answer: Loss) => void,
+  ): void {
+    const refused: Refused = { type: 'refused', reason }
+    if (reason !== 'stale-members' && reason !== 'stale-settings') return take(refused)
+    const what = reason === 'stale-members' ? 'members' : 'settings'
+    const corrected = this.#deps.corrections.sync(member, what, correction, budgetMs)
+    void corrected.then(() => take(refused), failWith(take))
+  }
+
+  /**
+   * Returns the same object while the members and settings are unchanged, or null while the bucket is being finalized.
+   */
+  configVersionOf(bucket: string): ConfigVersion | null {
+    const { membersDigest, settingsOf } = this.#deps.clusterView()
+    const settingsVersion = settingsOf(bucket).version
+    if (settingsVersion === NOT_FINALIZED) return null
+    const last = this.#lastConfigVersion
+    if (last?.membersDigest === membersDigest && last.settingsVersion === settingsVersion) return last
+    this.#lastConfigVersion = { membersDigest, settingsVersion }
+    return this.#lastConfigVersion
+  }
+}

@@ -1,0 +1,225 @@
+// Sends one read or write to one replica without a batch: to the local one through `ReplicaService`, to a remote one
+// over its link. After a refusal for a stale member table or bucket settings, which `Replicas.call` has synchronized by
+// then, it asks again.
+//
+// Hints, repairs and reads with a context always travel this way. So does a client's write if it is large, has no
+// others to share a batch with, or was left out of its batch.
+
+import { encodeDotSet } from '../../../core/causality/dot-set-bytes.ts'
+import type { HybridTime } from '../../../core/causality/hybrid-clock.ts'
+import { splitKeyState } from '../../../core/causality/key-state.ts'
+import type { ClusterView } from '../../../core/membership/cluster-view.ts'
+import type { ReadRequest, WriteRequest } from '../../../support/protocol/key-messages.ts'
+import type { ReplyOf, Request } from '../../../support/protocol/messages.ts'
+import type { RequestOptions } from '../../link/peers.ts'
+import type { ConfigVersion, ReplicaService } from '../../replica/replica-service.ts'
+import {
+  expectedDigest,
+  failWith,
+  isStale,
+  localReadAnswer,
+  type Loss,
+  NOT_SENT,
+  orLoss,
+  type OutgoingWrite,
+  type ReadAnswer,
+  remoteReadAnswer,
+  remoteWriteAnswer,
+  type ReplicaRead,
+  SETTINGS_NOT_FINAL,
+  type WriteAnswer,
+} from './replica-answers.ts'
+import type { Batching } from './replica-batches.ts'
+
+export interface SendingDeps extends Pick<Batching, 'featureLevels' | 'monotonic'> {
+  readonly clusterView: () => ClusterView
+  readonly service: ReplicaService
+  readonly hybridNow: () => HybridTime
+}
+
+/** The part of `Replicas` on which single requests and batches are built. */
+export interface Caller {
+  call<R extends Request>(
+    member: string,
+    request: R,
+    options: RequestOptions,
+    done: (answer: ReplyOf[R['type']] | Loss, time?: HybridTime) => void,
+  ): void
+  configVersionOf(bucket: string): ConfigVersion | null
+}
+
+// One retry is normally enough after a sync. The others cover several changes that race.
+const ATTEMPTS_MAX = 4
+
+export class SingleRequests {
+  readonly #deps: SendingDeps
+  readonly #caller: Caller
+  #lastWrite: {
+    readonly write: OutgoingWrite
+    readonly configVersion: ConfigVersion
+    readonly request: WriteRequest
+  } | null = null
+
+  constructor(deps: SendingDeps, caller: Caller) {
+    this.#deps = deps
+    this.#caller = caller
+  }
+
+  write(
+    member: string,
+    write: OutgoingWrite,
+    hintFor: string | null,
+    deadlineAt: number,
+    done: (answer: WriteAnswer) => void,
+  ): void {
+    this.#withRetries(write.name.bucket, deadlineAt, done, (configVersion, budgetMs, take) =>
+      member === this.#deps.clusterView().self
+        ? this.#writeLocal(write, hintFor, configVersion, budgetMs, take)
+        : this.#writeRemote(member, write, hintFor, configVersion, budgetMs, take),
+    )
+  }
+
+  #writeLocal(
+    write: OutgoingWrite,
+    hintFor: string | null,
+    configVersion: ConfigVersion,
+    leftMs: number,
+    take: (answer: WriteAnswer) => void,
+  ): void {
+    const { name, keyState, intent, durable, mergedAway, relaxesLimits } = write
+    // A client's write waits for the local fsync without a limit, because a node keeps no hints for itself.
+    const budgetMs = intent === 'client' ? Infinity : leftMs
+    if (hintFor !== null) {
+      void this.#deps.service
+        .hint(name, keyState, configVersion, hintFor, { intent, durable, budgetMs, relaxesLimits })
+        .then(take, failWith(take))
+      return
+    }
+    const { self } = this.#deps.clusterView()
+    const result = orLoss(() =>
+      this.#deps.service.write(self, name, keyState, configVersion, {
+        intent,
+        durable,
+        budgetMs,
+        mergedAway,
+        relaxesLimits,
+      }),
+    )
+    if (result instanceof Promise) void result.then(take, failWith(take))
+    else take(result)
+  }
+
+  #writeRemote(
+    member: string,
+    write: OutgoingWrite,
+    hintFor: string | null,
+    configVersion: ConfigVersion,
+    budgetMs: number,
+    take: (answer: WriteAnswer) => void,
+  ): void {
+    const plain = this.#writeRequest(write, hintFor, configVersion)
+    const relaxesLimits = write.relaxesLimits && this.#deps.featureLevels.supports(member, 'relaxedLimits')
+    const request: WriteRequest = relaxesLimits ? { ...plain, relaxesLimits: true } : plain
+    this.#caller.call(member, request, { budgetMs, trace: write.trace ?? null }, (reply) =>
+      take(reply.type === 'write' ? orLoss(() => remoteWriteAnswer(write, reply)) : reply),
+    )
+  }
+
+  /** Reuses the request object when the same write goes to several members, so that the links encode it only once. */
+  #writeRequest(write: OutgoingWrite, hintFor: string | null, configVersion: ConfigVersion): WriteRequest {
+    const last = this.#lastWrite
+    if (last?.write === write && last.configVersion === configVersion && last.request.hintFor === hintFor)
+      return last.request
+    const { name, keyState, intent, durable, mergedAway } = write
+    const { partition, bucket, key } = name
+    const { membersDigest, settingsVersion } = configVersion
+    const plain: WriteRequest = {
+      type: 'write',
+      bucket,
+      key,
+      partition,
+      intent,
+      keyState: splitKeyState(keyState),
+      hintFor,
+      durable,
+      membersDigest,
+      settingsVersion,
+    }
+    const request = mergedAway?.isEmpty === false ? { ...plain, mergedAway: encodeDotSet(mergedAway) } : plain
+    this.#lastWrite = { write, configVersion, request }
+    return request
+  }
+
+  /** Reads this node's own copy, or its hints. */
+  readHere(question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
+    const budgetMs = deadlineAt - this.#deps.monotonic()
+    const configVersion = this.#caller.configVersionOf(question.name.bucket)
+    if (budgetMs <= 0) done(NOT_SENT)
+    else if (configVersion === null) done(SETTINGS_NOT_FINAL)
+    else this.#readLocal(question, configVersion, budgetMs, done)
+  }
+
+  readFrom(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
+    this.#withRetries(question.name.bucket, deadlineAt, done, (configVersion, budgetMs, take) =>
+      this.#readRemote(member, question, configVersion, budgetMs, take),
+    )
+  }
+
+  #readLocal(
+    question: ReplicaRead,
+    configVersion: ConfigVersion,
+    budgetMs: number,
+    take: (answer: ReadAnswer) => void,
+  ): void {
+    const { name, fallback, mustInclude = null } = question
+    const time = this.#deps.hybridNow()
+    const localRead = fallback
+      ? this.#deps.service.readHints(name, configVersion, mustInclude, budgetMs)
+      : this.#deps.service.localRead(name, configVersion, mustInclude, budgetMs)
+    if (localRead instanceof Promise) void localRead.then((late) => take(localReadAnswer(late, time)), failWith(take))
+    else take(localReadAnswer(localRead, time))
+  }
+
+  #readRemote(
+    member: string,
+    question: ReplicaRead,
+    configVersion: ConfigVersion,
+    budgetMs: number,
+    take: (answer: ReadAnswer) => void,
+  ): void {
+    const { name, fallback = false, expect, mustInclude = null, trace = null } = question
+    const request: ReadRequest = {
+      type: 'read',
+      bucket: name.bucket,
+      key: name.key,
+      partition: name.partition,
+      expectDigest: expect && expectedDigest(expect),
+      mustInclude: mustInclude && encodeDotSet(mustInclude),
+      fallback,
+      membersDigest: configVersion.membersDigest,
+      settingsVersion: configVersion.settingsVersion,
+      ...(question.ownCopyOnly && { ownCopyOnly: true }),
+    }
+    this.#caller.call(member, request, { budgetMs, trace, time: this.#deps.hybridNow() }, (reply, time = 0) =>
+      take(reply.type === 'read' ? orLoss(() => remoteReadAnswer(expect, reply, time)) : reply),
+    )
+  }
+
+  /** Calls `ask`, and retries while the peer refuses because of a stale member table or bucket settings. */
+  #withRetries<A extends WriteAnswer | ReadAnswer>(
+    bucket: string,
+    deadlineAt: number,
+    done: (answer: A | Loss) => void,
+    ask: (configVersion: ConfigVersion, budgetMs: number, take: (answer: A | Loss) => void) => void,
+    attempt: number = 1,
+  ): void {
+    const budgetMs = deadlineAt - this.#deps.monotonic()
+    if (budgetMs <= 0) return done(attempt === 1 ? NOT_SENT : { type: 'refused', reason: 'stale-members' })
+    const configVersion = this.#caller.configVersionOf(bucket)
+    if (configVersion === null) return done(SETTINGS_NOT_FINAL)
+    ask(configVersion, budgetMs, (answer) => {
+      if (attempt < ATTEMPTS_MAX && isStale(answer)) this.#withRetries(bucket, deadlineAt, done, ask, attempt + 1)
+      else done(answer)
+    })
+  }
+}

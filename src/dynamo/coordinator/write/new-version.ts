@@ -1,0 +1,261 @@
+// Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry,
+// and in `lww` buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
+
+import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../../core/causality/attempts.ts'
+import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
+import { sameDot } from '../../../core/causality/dot.ts'
+import { type HybridTime, msFromHybrid, timestampAfter } from '../../../core/causality/hybrid-clock.ts'
+import { compareByTimestamp, type Content, type AttemptToken, type Version } from '../../../core/causality/version.ts'
+import { holds, type KeyState, writeKeyState } from '../../../core/causality/key-state.ts'
+import { policyOf } from '../../../core/causality/merge-policy.ts'
+import type { PartitionId } from '../../../core/ring/partition.ts'
+import { answerContext, fits, isSmall } from '../answers.ts'
+import { invariant } from '../../../errors.ts'
+import type { PutOptions } from '../operations.ts'
+import { defaultLifetimeMs, type KeyPlan } from '../plan.ts'
+import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
+import type { Known } from '../read/read-primaries.ts'
+import type { ReadResult } from '../read/quorum-read.ts'
+import {
+  checkOrder,
+  followFutureContext,
+  isInFuture,
+  isProvenLatest,
+  latestKnown,
+  type PreparedContext,
+  replicateIfInFuture,
+  type TimestampDeps,
+} from './timestamps.ts'
+import { withUnknownOutcome } from './round-result.ts'
+import { type WriteAttempt, type StartedRequest, write, type QuorumWriteResult } from './quorum-write.ts'
+
+export interface VersionDraft {
+  /** Null for a tombstone. */
+  readonly content: Content | null
+  readonly context: CausalContext
+  readonly token: AttemptToken | null
+  /** When the request arrived. This time orders the write, however long its preliminary read took. */
+  readonly arrivedAt: HybridTime
+  /** Null: the version never expires. */
+  readonly lifetimeMs: number | null
+  /** The read that preceded the write, if there was one. */
+  readonly read: ReadResult | null
+}
+
+export interface WrittenVersion extends QuorumWriteResult {
+  /** The last attempt that was sent, and the context that it was written under. */
+  readonly attempt: WriteAttempt
+  readonly context: CausalContext
+  /**
+   * The write must not be reported as strict, whichever replicas acknowledged it: it may have lost to an earlier strict
+   * write, or may not supersede every version that it should.
+   */
+  readonly isUnproven: boolean
+}
+
+/** The last instant that a `Date` can represent. */
+const EXPIRES_AT_MAX_MS = 8_640_000_000_000_000
+/** A write that took longer than this is reissued only if it lost to a timestamp in the future. */
+const REISSUE_MS_MAX = 1000
+
+export function writeNewVersion(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: StartedRequest,
+  draft: VersionDraft,
+): Promise<WrittenVersion | 'context-too-large'> {
+  const { plan } = started
+  const { read } = draft
+  const isLww = policyOf(plan.settings).ordersByTimestamp
+  const context = isLww && read ? withTimestampAtLeast(draft.context, latestKnown(read)) : draft.context
+  const isFuture = context !== EMPTY_CONTEXT && isInFuture(deps, latestTimestampIn(context))
+  if (!isFuture) return allocateAndWrite(deps, reach, started, draft, context, null)
+  // Only skewed clocks lead here.
+  return followFutureContext(deps, reach, plan, context).then((skew) =>
+    allocateAndWrite(deps, reach, started, draft, skew.context, skew),
+  )
+}
+
+/**
+ * `context` is the draft's, with its timestamp adjusted for `lww` or for clock skew. `skew` is null unless that
+ * timestamp was in the future.
+ */
+function allocateAndWrite(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: StartedRequest,
+  draft: VersionDraft,
+  context: CausalContext,
+  skew: PreparedContext | null,
+): Promise<WrittenVersion | 'context-too-large'> {
+  const { name, settings } = started.plan
+  const { read } = draft
+
+  // 1. Make the version. Refuse it if the context, with the new dot, would be too large to return.
+  const attempt = allocate(deps, name.partition, draft, context, skew?.predecessor)
+  if (isTooLargeWith(context, attempt.version)) {
+    deps.dotAllocator.abandon(name.partition, attempt.version.dot)
+    return Promise.resolve('context-too-large')
+  }
+
+  // 2. Write it to W replicas.
+  const sentAt = deps.clock.monotonic()
+  return write(deps, reach, started, attempt).then(({ result, effectivePlan, hadLiveValue }) => {
+    const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven: mayLackVersion(read, skew) }
+
+    // 3. In `lww`, make sure that it has not lost to an earlier write.
+    if (orderOfWrite(settings, written, read, skew) !== 'may-have-lost') return written
+    return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
+  })
+}
+
+function isTooLargeWith(context: CausalContext, version: Version): boolean {
+  return !isSmall(context) && !fits(answerContext(context, version, null))
+}
+
+/** Whether the write's context may lack a version that the write should supersede. */
+function mayLackVersion(read: ReadResult | null, skew: PreparedContext | null): boolean {
+  return read?.mayMissWrites === true || skew?.mayLeaveDuplicate === true
+}
+
+/** What is known, without asking again, about the place of a write's timestamp among those of earlier writes. */
+export function orderOfWrite(
+  settings: KeyPlan['settings'],
+  { result, effectivePlan }: QuorumWriteResult,
+  read: ReadResult | null,
+  skew: PreparedContext | null,
+): 'unordered' | 'failed' | 'follows-strict-read' | 'proven-latest' | 'may-have-lost' {
+  if (!policyOf(settings).ordersByTimestamp) return 'unordered'
+  if (result.verdict.state === 'lost') return 'failed'
+  // A strict read saw every earlier strict write, and the timestamp is above them unless it was adjusted for skew.
+  if (read?.guarantee === 'strict' && skew === null) return 'follows-strict-read'
+  return isProvenLatest(effectivePlan, result) ? 'proven-latest' : 'may-have-lost'
+}
+
+/** Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. */
+function allocate(
+  deps: TimestampDeps,
+  partition: PartitionId,
+  draft: VersionDraft,
+  context: CausalContext,
+  predecessor: KeyState | undefined,
+): WriteAttempt {
+  const { content, token } = draft
+  const timestamp = timestampOf(deps, draft, context)
+  const dot = deps.dotAllocator.next(partition)
+  const version: Version = { dot, timestamp, expiresAtMs: expiryOf(draft), token, content }
+  const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
+  return { version, keyState, intent: 'client', predecessor }
+}
+
+/** The write's arrival time, unless that is not later than what it supersedes. */
+function timestampOf(deps: TimestampDeps, { arrivedAt, token }: VersionDraft, context: CausalContext): HybridTime {
+  const { clock, clockBoundMs, hybrid } = deps
+  const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
+  return isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
+}
+
+/** The lifetime counts from the clock, not from the timestamp, which may be far in the future. */
+function expiryOf({ arrivedAt, lifetimeMs }: VersionDraft): number | null {
+  return lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
+}
+
+/** Null if the version never expires. */
+export function lifetimeOf(
+  { random }: TimestampDeps,
+  settings: KeyPlan['settings'],
+  { ttlMs, expiresAtMs }: Pick<PutOptions, 'ttlMs' | 'expiresAtMs'>,
+  arrivedAt: HybridTime,
+): number | null {
+  if (expiresAtMs !== undefined) return expiresAtMs - msFromHybrid(arrivedAt)
+  return ttlMs === undefined ? defaultLifetimeMs(settings, random) : ttlMs
+}
+
+/**
+ * Replicates an earlier attempt of an idempotent write to a quorum. In `lww`, an attempt that is no longer the latest
+ * version may have been overwritten, or may have lost to an earlier write without being reissued. No replica knows
+ * which.
+ */
+export async function writeAgain(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: StartedRequest,
+  attempt: WriteAttempt,
+  context: CausalContext,
+): Promise<WrittenVersion> {
+  invariant(attempt.intent === 'repair', 'an earlier attempt is resent as a repair, so its dot is never abandoned')
+  const again = await write(deps, reach, started, attempt)
+  const isLatest =
+    holds(attempt.keyState.versions, attempt.version.dot) && isProvenLatest(again.effectivePlan, again.result)
+  return { ...again, attempt, context, isUnproven: policyOf(started.plan.settings).ordersByTimestamp && !isLatest }
+}
+
+/** Reads what the `lww` write may have lost to, and if it did, writes it once more with a greater timestamp. */
+async function reissueIfLost(
+  deps: TimestampDeps,
+  reach: QuorumReachability,
+  started: StartedRequest,
+  draft: VersionDraft,
+  first: WrittenVersion,
+  sentAt: number,
+): Promise<WrittenVersion> {
+  const { plan } = started
+  const { version, keyState: sent } = first.attempt
+  const known = await checkOrder(deps, plan, first.result)
+  const { keyState, isConclusive } = known
+  const isUnproven = first.isUnproven || !isConclusive
+  if (!hasLost(first, known)) return { ...first, isUnproven }
+  // Another attempt may have been acknowledged, and later writes may have followed it, so this one is not reissued.
+  if (hasOtherAttempt(keyState, version)) {
+    const winner = keyState.versions.find((other) => areDuplicateAttempts(other, version))
+    if (winner === undefined) return { ...first, isUnproven: true }
+    // The winning attempt may be on a single replica, so replicate it to a quorum.
+    const again = await writeAgain(deps, reach, started, { version: winner, keyState, intent: 'repair' }, first.context)
+    return { ...again, hadLiveValue: first.hadLiveValue }
+  }
+  const predecessor = await replicateIfInFuture(deps, reach, plan, known)
+  // During a delay, this write or its retry may have been read and overwritten. Reissuing it would apply it twice.
+  const isSlow = deps.clock.monotonic() - sentAt > REISSUE_MS_MAX && !isInFuture(deps, latestKnown(known))
+  if (isSlow || deps.pauses.endedSince(sentAt)) return { ...first, isUnproven: true }
+  // The second attempt supersedes the first, wherever that was stored.
+  const context = withTimestampAtLeast(
+    { ...first.context, seen: sent.seen },
+    Math.max(version.timestamp, latestKnown(known)),
+  )
+  const attempt = allocate(deps, plan.name.partition, draft, context, predecessor)
+  const { result, effectivePlan } = await write(deps, reach, started, attempt)
+  // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
+  return {
+    result: result.verdict.state === 'lost' ? withUnknownOutcome(result) : result,
+    effectivePlan,
+    hadLiveValue: first.hadLiveValue,
+    attempt,
+    context,
+    isUnproven,
+  }
+}
+
+/** Whether a replica has rejected the write, holds a later version, or may have evicted one. */
+function hasLost({ attempt: { version }, result }: WrittenVersion, known: Known): boolean {
+  if (result.written.some(({ refused }) => refused.length > 0)) return true
+  if (known.keyState.versions.some((other) => compareByTimestamp(other, version) > 0)) return true
+  return known.evictedUpTo >= version.timestamp
+}
+
+/**
+ * A token tombstone outlives the purge of its version, so it can be later than every version that the context has seen.
+ */
+function latestTimestampIn({ timestamp, tokenTombstones }: CausalContext): HybridTime {
+  return tokenTombstones.reduce((latest, tombstone) => Math.max(latest, tombstone.timestamp), timestamp)
+}
+
+function hasOtherAttempt({ versions, tokenTombstones }: KeyState, version: Version): boolean {
+  const use = tokenUseOf(version)
+  if (use === null) return false
+  const uses = [...tokenTombstonesOf(versions, false), ...tokenTombstones]
+  return uses.some((other) => isRetryOf(use, other) && !sameDot(other.dot, version.dot))
+}
+
+function withTimestampAtLeast(context: CausalContext, timestamp: HybridTime): CausalContext {
+  return timestamp > context.timestamp ? { ...context, timestamp } : context
+}

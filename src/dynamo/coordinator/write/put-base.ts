@@ -1,0 +1,227 @@
+// Finds the base of a PUT: either the context that the new version supersedes, or an earlier attempt of the same write.
+// The key is read for that if the PUT has a precondition, an idempotency key, or `latest` in place of a context.
+// `latest` asks to supersede whatever the key holds.
+//
+// Invariant: an attempt never supersedes another attempt of the same write.
+
+import {
+  TOKEN_TOMBSTONES_MAX,
+  type TokenTombstone,
+  tokenExpiry,
+  isRetryOf,
+  tokenUseOf,
+  writesOf,
+} from '../../../core/causality/attempts.ts'
+import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
+import type { DotSet } from '../../../core/causality/dot-set.ts'
+import { type HybridTime, msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
+import type { IdempotencyToken, AttemptToken, Version } from '../../../core/causality/version.ts'
+import { EMPTY_KEY_STATE, type KeyState } from '../../../core/causality/key-state.ts'
+import { entityTag } from '../../../core/causality/key-state-digest.ts'
+import { contextOf, preconditionFails, readReceipt, shown } from '../answers.ts'
+import type { ExpiryRecorder } from '../read/expiry-recorder.ts'
+import { diagnosticsOf, type Explanation } from '../explanation.ts'
+import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './paused-writes.ts'
+import { idempotencyTokenOf } from './idempotency.ts'
+import type { Failure, PutOptions } from '../operations.ts'
+import { baseReadPlan, byPrimaries, withHalfTimeout, type KeyPlan } from '../plan.ts'
+import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
+import {
+  type ReadUnderSettings,
+  readUnderCurrentSettings,
+  type ReadingDeps,
+  type ReadResult,
+} from '../read/quorum-read.ts'
+import type { WriteAttempt, StartedRequest } from './quorum-write.ts'
+
+export interface PutBase {
+  /** Holds the plan under which the base was read. The write uses the same plan. */
+  readonly started: StartedRequest
+  readonly context: CausalContext
+  /** An earlier attempt of this write, if one was found. It only needs to be replicated to a quorum. */
+  readonly attempt: WriteAttempt | null
+  readonly token: AttemptToken | null
+  /** Null if the key was not read first. */
+  readonly read: ReadResult | null
+}
+
+/** The base of a PUT that supersedes what the client's context has seen, or null if the key must be read first. */
+export function givenBase(started: StartedRequest, options: PutOptions): PutBase | null {
+  const { context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
+  if (context === 'latest' || precondition !== undefined || idempotencyKey !== undefined) return null
+  return { started, context, attempt: null, token: null, read: null }
+}
+
+export async function readBase(
+  deps: HeldUpDeps,
+  started: StartedRequest,
+  options: PutOptions,
+  reach: QuorumReachability,
+  expiries: Pick<ExpiryRecorder, 'record'>,
+): Promise<PutBase | Failure> {
+  const { bucket, key, content, idempotencyKey } = options
+  const idempotencyToken =
+    idempotencyKey === undefined ? null : idempotencyTokenOf(bucket, key, idempotencyKey, content)
+  const base = await findBase(deps, started, options, idempotencyToken, reach, expiries)
+  if ('type' in base) return base
+  const isNewIdempotentWrite = idempotencyToken !== null && base.attempt === null
+  if (!isNewIdempotentWrite || heldSince(deps.pauses, options) === null) return base
+
+  // A pause may have delayed the write, and its client may have retried it elsewhere meanwhile (`paused-writes.ts`).
+  const { plan } = base.started
+  const fresh = await reread(deps, reach, plan, [options])
+  const keyState = fresh?.found.keyState ?? EMPTY_KEY_STATE
+  const earlier = attemptOf(keyState, { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) })
+  if (fresh && earlier === 'mismatch') return { type: 'idempotency-mismatch', receipt: readReceipt(plan, fresh.found) }
+  if (earlier && earlier !== 'mismatch')
+    return baseForRetry(base.started, keyState, earlier, clientContextOf(options.context))
+  const timesMs = keyState.tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp))
+  const window = { timesMs, lengthMax: TOKEN_TOMBSTONES_MAX, endsWithValue: false }
+  return mayRepeat(deps, plan, options, fresh, () => window) ? heldUpRefusal(plan) : base
+}
+
+function clientContextOf(given: PutOptions['context']): CausalContext {
+  return given === 'latest' || given === undefined ? EMPTY_CONTEXT : given
+}
+
+async function findBase(
+  deps: ReadingDeps,
+  { plan: first, explanation }: StartedRequest,
+  { context: given, precondition }: PutOptions,
+  idempotencyToken: IdempotencyToken | null,
+  reach: QuorumReachability,
+  expiries: Pick<ExpiryRecorder, 'record'>,
+): Promise<PutBase | Failure> {
+  const context = clientContextOf(given)
+  const asked = idempotencyToken && { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) }
+  // The write then supersedes what the read finds, instead of the client's context.
+  const supersedesRead = given === 'latest' || precondition !== undefined
+  // To find an earlier attempt, the read must reach replicas that know everything in the client's context.
+  const mustInclude = asked && !supersedesRead && !context.seen.isEmpty ? context.seen : null
+  // If the client's context shows an earlier attempt of this write, the read must succeed before another attempt is
+  // made.
+  const isRetry = asked !== null && context.tokenTombstones.some((seen) => isRetryOf(asked, seen))
+  const mustSucceed = supersedesRead || isRetry
+  const readPlanOf = (plan: KeyPlan): KeyPlan =>
+    baseReadPlan(supersedesRead ? byPrimaries(plan) : plan, deps.clock.monotonic())
+  const { plan, found } = mustSucceed
+    ? await readUnderCurrentSettings(deps, reach, first, readPlanOf, mustInclude, explanation)
+    : await readCurrent(deps, reach, first, mustInclude, explanation)
+  const started = { plan, explanation }
+  if (found.type !== 'read')
+    return mustSucceed ? maybeApplied(found, asked) : baseForNewAttempt(started, context, idempotencyToken, null)
+  const { keyState } = found
+  const earlier = asked && attemptOf(keyState, asked)
+  if (earlier === 'mismatch')
+    return { type: 'idempotency-mismatch', ...diagnosticsOf(readReceipt(plan, found), explanation) }
+  if (earlier) return baseForRetry(started, keyState, earlier, context)
+  const versions = shown(found)
+  if (preconditionFails(precondition, versions, keyState.versions)) {
+    const etag = versions.length ? entityTag(versions) : null
+    const recorded = await expiries.record(plan, found)
+    return { type: 'precondition-failed', etag, ...diagnosticsOf(readReceipt(plan, recorded), explanation) }
+  }
+  return baseForNewAttempt(started, supersedesRead ? contextOf(keyState) : context, idempotencyToken, found)
+}
+
+/** An idempotent write may have an earlier attempt that the failed read could not find, so its outcome is `unknown`. */
+function maybeApplied(failure: Failure, asked: TokenInRequest | null): Failure {
+  return asked !== null && failure.type === 'quorum-not-met' ? { ...failure, outcome: 'unknown' } : failure
+}
+
+/**
+ * A best-effort read that lowers its requirements step by step, because any one replica may know of an earlier attempt.
+ * If it fails, the write still proceeds: replicas deduplicate attempts by their idempotency token.
+ */
+export async function readCurrent(
+  deps: ReadingDeps,
+  reach: QuorumReachability,
+  first: KeyPlan,
+  mustInclude: DotSet | null,
+  explanation: Explanation | null,
+): Promise<ReadUnderSettings & { readonly includesContext: boolean }> {
+  // Wait for the links that the write needs anyway, but not for a read quorum.
+  await reach.enoughToWrite(first)
+  const readPlanOf = (plan: KeyPlan): KeyPlan => withHalfTimeout(plan, deps.clock.monotonic())
+  let last = await readUnderCurrentSettings(deps, null, first, readPlanOf, mustInclude, explanation)
+  if (last.found.type === 'read') return { ...last, includesContext: true }
+  if (last.found.type === 'context-not-reached')
+    last = await readUnderCurrentSettings(deps, null, last.plan, readPlanOf, null, explanation)
+  // Try all reachable replicas, then any single one. Each try may use half of the remaining time, so there are only
+  // two.
+  const most = reach.count(byPrimaries(last.plan), last.plan.r - 1)
+  for (const r of new Set([Math.max(1, most), 1])) {
+    if (last.found.type === 'read') break
+    // N may have fallen since `r` was chosen.
+    const withLowerR = (plan: KeyPlan): KeyPlan => ({ ...readPlanOf(plan), r: Math.min(r, plan.n) })
+    last = await readUnderCurrentSettings(deps, null, last.plan, withLowerR, null, explanation)
+  }
+  return { ...last, includesContext: false }
+}
+
+/** The base for a new attempt. Its token records what the read found, however few replicas answered. */
+function baseForNewAttempt(
+  started: StartedRequest,
+  context: CausalContext,
+  idempotencyToken: IdempotencyToken | null,
+  read: ReadResult | null,
+): PutBase {
+  const token = idempotencyToken && {
+    ...idempotencyToken,
+    contextTimestamp: Math.max(
+      context.timestamp,
+      earlierUseExpiry(read?.keyState ?? EMPTY_KEY_STATE, idempotencyToken),
+    ),
+    replaces: read !== null && shown(read).length > 0,
+  }
+  return { started, context, attempt: null, token, read }
+}
+
+/** The base for a retry whose earlier attempt `earlier` was found. */
+function baseForRetry(started: StartedRequest, keyState: KeyState, earlier: Version, context: CausalContext): PutBase {
+  // The key state may not list the dot of a purged version, which remains only in the partition clocks.
+  const seen = keyState.seen.clone()
+  seen.add(earlier.dot)
+  const attempt: WriteAttempt = { version: earlier, keyState: { ...keyState, seen }, intent: 'repair' }
+  return { started, context, attempt, token: earlier.token, read: null }
+}
+
+/** An idempotency token with the time at which it was used. */
+interface TokenInRequest extends IdempotencyToken {
+  readonly timestamp: HybridTime
+}
+
+/**
+ * Finds an earlier attempt of this write: the earliest one that is still stored, or else the token tombstone of the
+ * earliest one that was superseded or expired. Returns 'mismatch' if the idempotency key was used with a different
+ * body.
+ */
+function attemptOf(keyState: KeyState, asked: TokenInRequest): Version | 'mismatch' | null {
+  const isAttempt = (used: TokenInRequest | null): boolean => used !== null && isRetryOf(asked, used)
+  const living = writesOf(keyState.versions).flatMap(({ write, attempts }) =>
+    attempts.map((attempt) => ({ ...attempt, expiresAtMs: write.expiresAtMs })),
+  )
+  const duplicates = living
+    .filter((version) => isAttempt(tokenUseOf(version)))
+    .sort((a, b) => a.timestamp - b.timestamp)
+  const dead = keyState.tokenTombstones.filter(isAttempt).sort((a, b) => a.timestamp - b.timestamp)
+  if (duplicates.length + dead.length === 0) return null
+  const duplicate = duplicates.find(({ token }) => token?.fingerprint === asked.fingerprint)
+  const remains = dead.find(({ fingerprint }) => fingerprint === asked.fingerprint)
+  if (duplicate) return duplicate
+  return remains ? versionFromTombstone(remains) : 'mismatch'
+}
+
+/**
+ * When the last earlier use of this idempotency key expires. A token with this context timestamp is not confused with
+ * those writes' attempts.
+ */
+function earlierUseExpiry({ versions, tokenTombstones }: KeyState, { id }: IdempotencyToken): HybridTime {
+  const earlier = [...versions.map(tokenUseOf), ...tokenTombstones].filter((used) => used?.id === id)
+  return Math.max(0, ...earlier.map((used) => (used ? tokenExpiry(used) : 0)))
+}
+
+/** Reconstructs a version, without its content, from its token tombstone. */
+function versionFromTombstone({ id, fingerprint, replaces, dot, timestamp }: TokenTombstone): Version {
+  return { dot, timestamp, expiresAtMs: null, token: { id, fingerprint, contextTimestamp: 0, replaces }, content: null }
+}
