@@ -363,7 +363,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'read-error-becomes-not-found',
     guarantee: 'G13, G1',
-    edits: [edit('dynamo/storage/wal-reader.ts', 'of reader.unreadable)', 'of [])')],
+    edits: [edit('dynamo/storage/wal/wal-reader.ts', 'of reader.unreadable)', 'of [])')],
   },
   {
     name: 'failed-answer-becomes-not-found',
@@ -381,12 +381,12 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G13, G1',
     edits: [
       edit(
-        'dynamo/storage/wal-reader.ts',
+        'dynamo/storage/wal/wal-reader.ts',
         '      isFirstFrame = false\n',
         '      if (tailOffset >= 0) return\n      isFirstFrame = false\n',
       ),
       edit(
-        'dynamo/storage/wal-reader.ts',
+        'dynamo/storage/wal/wal-reader.ts',
         '      tailOffset = gap.offset\n',
         '      if (tailOffset < 0) tailOffset = gap.offset\n',
       ),
@@ -395,7 +395,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'gap-in-the-log-overlooked',
     guarantee: 'G13, G1',
-    edits: [edit('dynamo/storage/wal-reader.ts', 'position.nextBatch > 0 && batch > position.nextBatch', 'false')],
+    edits: [edit('dynamo/storage/wal/wal-reader.ts', 'position.nextBatch > 0 && batch > position.nextBatch', 'false')],
   },
   {
     name: 'read-ignores-its-context',
@@ -605,7 +605,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('failed-sync'),
     edits: [
       edit(
-        'dynamo/storage/segments.ts',
+        'dynamo/storage/wal/segments.ts',
         '    return this.#file.append(chunks)\n',
         '    return this.#file.append(chunks).catch((error) => (error.code === "EIO" ? this.#file.sync() : Promise.reject(error)))\n',
       ),
@@ -615,8 +615,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'directory-not-synced-after-rename',
     guarantee: 'G1',
     edits: [
-      edit('dynamo/storage/checkpoint.ts', '  await work.disk.syncDirectory()\n', ''),
-      edit('dynamo/storage/manifest.ts', '  await disk.syncDirectory()\n', ''),
+      edit('dynamo/storage/checkpoints/checkpoint-writer.ts', '  await work.disk.syncDirectory()\n', ''),
+      edit('dynamo/storage/wal/manifest.ts', '  await disk.syncDirectory()\n', ''),
     ],
   },
   {
@@ -624,11 +624,11 @@ export const MUTANTS: readonly Mutant[] = [
     guarantee: 'G1',
     edits: [
       edit(
-        'dynamo/storage/segments.ts',
+        'dynamo/storage/wal/segments.ts',
         '    await disk.syncDirectory()\n    await writeManifest',
         '    await writeManifest',
       ),
-      edit('dynamo/storage/manifest.ts', '  await disk.syncDirectory()\n', ''),
+      edit('dynamo/storage/wal/manifest.ts', '  await disk.syncDirectory()\n', ''),
     ],
   },
   {

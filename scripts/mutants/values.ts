@@ -8,7 +8,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     guarantee: 'G21',
     edits: [
       edit(
-        'dynamo/storage/value-files.ts',
+        'dynamo/storage/values/value-files.ts',
         'await opened.sync()\n      refer(file.number, offset)',
         'refer(file.number, offset)\n      await opened.sync()',
       ),
@@ -19,7 +19,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     guarantee: 'G21',
     edits: [
       edit(
-        'dynamo/storage/value-mover.ts',
+        'dynamo/storage/values/value-mover.ts',
         'sameDot(version.dot, dot) && isAt(version, from))',
         '(from === null ? sameDot(version.dot, dot) && isAt(version, from) : isAt(version, from) || (record.versions.length === 1 && isAt(version, refOf(version)))))',
       ),
@@ -30,7 +30,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
     guarantee: 'G21',
     edits: [
       edit(
-        'dynamo/storage/value-files.ts',
+        'dynamo/storage/values/value-files.ts',
         ' > 0 || file.pins > 0) continue',
         ' > 0 || (file.pins > 0 && !file.isSealed)) continue',
       ),
@@ -39,7 +39,7 @@ export const VALUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'value-file-removed-before-wal-sync',
     guarantee: 'G21',
-    edits: [edit('dynamo/storage/value-files.ts', 'if (file.deadAt > wal.syncedLsn) continue', '')],
+    edits: [edit('dynamo/storage/values/value-files.ts', 'if (file.deadAt > wal.syncedLsn) continue', '')],
   },
   {
     name: 'sync-omits-lost-value',

@@ -1,7 +1,7 @@
 // Counts the actual effects of faults on disks and the network, and the work on value files. A fault alone proves little: a full disk that no node
 // wrote to tested nothing.
 
-import type { ValueStats } from '../dynamo/storage/value-store.ts'
+import type { ValueStats } from '../dynamo/storage/values/value-store.ts'
 import { storagesSince } from './holdings.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import type { DiskCounters } from './simulated-disk.ts'

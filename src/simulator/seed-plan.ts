@@ -12,7 +12,7 @@ import {
   type NodeTimings,
 } from '../server/node/options.ts'
 import type { Pools } from '../server/service/admission.ts'
-import type { ValueLimits } from '../dynamo/storage/value-store.ts'
+import type { ValueLimits } from '../dynamo/storage/values/value-store.ts'
 import { SeededRandom } from './seeded-random.ts'
 
 /**

@@ -6,7 +6,7 @@ import { decodeRecord } from '../core/causality/record-encoding.ts'
 import { refOf, type ValueRef, withValue } from '../core/causality/value-ref.ts'
 import type { Version } from '../core/causality/version.ts'
 import type { KeyName } from '../core/ring/partition.ts'
-import { valuesName } from '../dynamo/storage/file-header.ts'
+import { valuesName } from '../dynamo/storage/format/file-header.ts'
 import type { Storage } from '../dynamo/storage/storage.ts'
 import type { SimulatedDisk } from './simulated-disk.ts'
 

@@ -2,7 +2,7 @@
 // small that a run of a few hundred writes fills, compacts and removes dozens of value files.
 
 import { type BucketSettings, placeOfValues } from '../core/membership/bucket-settings.ts'
-import type { ValueLimits } from '../dynamo/storage/value-store.ts'
+import type { ValueLimits } from '../dynamo/storage/values/value-store.ts'
 import { type PlannedBucket, type SeedPlan, VALUE_DAMAGE_KINDS, VALUE_KINDS } from './seed-plan.ts'
 import { SeededRandom } from './seeded-random.ts'
 

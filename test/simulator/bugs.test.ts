@@ -9,7 +9,7 @@ import { runSeed } from '../../src/simulator/run.ts'
 import { SimulatedCluster } from '../../src/simulator/simulated-cluster.ts'
 import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
 import { Storage } from '../../src/dynamo/storage/storage.ts'
-import { ValueSpiller } from '../../src/dynamo/storage/value-spiller.ts'
+import { ValueSpiller } from '../../src/dynamo/storage/values/value-spiller.ts'
 
 const breakSilently = (): Promise<void> => Promise.try(() => invariant(false, 'planted')).catch(() => {})
 

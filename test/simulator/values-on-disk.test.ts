@@ -9,7 +9,7 @@ import { recordAt } from '../../src/simulator/holdings.ts'
 import { runSeed, type SeedResult, type Stage } from '../../src/simulator/run.ts'
 import { basePlanOf, type SeedPlan } from '../../src/simulator/seed-plan.ts'
 import type { Host } from '../../src/simulator/simulated-cluster.ts'
-import { valuesName } from '../../src/dynamo/storage/file-header.ts'
+import { valuesName } from '../../src/dynamo/storage/format/file-header.ts'
 
 const BUCKET = { name: 'b', settings: { ...DEFAULT_BUCKET, values: 'disk' }, keys: ['k0', 'k1', 'k2'] } as const
 const PLAN: SeedPlan = {

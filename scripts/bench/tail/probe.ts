@@ -4,8 +4,8 @@
 import { FileDisk } from '../../../src/server/io/file-disk.ts'
 import { AntiEntropy } from '../../../src/dynamo/repair/anti-entropy.ts'
 import { TombstoneGc } from '../../../src/dynamo/repair/tombstone-gc.ts'
-import { Checkpoints } from '../../../src/dynamo/storage/checkpoints.ts'
-import { Segments } from '../../../src/dynamo/storage/segments.ts'
+import { CheckpointScheduler } from '../../../src/dynamo/storage/checkpoints/checkpoint-scheduler.ts'
+import { Segments } from '../../../src/dynamo/storage/wal/segments.ts'
 import { machineMs, type Period, type Work } from './periods.ts'
 
 const ended: Period[] = []
@@ -41,7 +41,7 @@ function during(work: Work, promise: unknown): void {
 
 after(TombstoneGc.prototype, 'pass', ({ result }) => during('tombstone GC', result))
 after(AntiEntropy.prototype, 'round', ({ result }) => during('anti-entropy', result))
-after(Checkpoints.prototype, 'consider', ({ self }) => note('checkpoints', self.isBusy))
+after(CheckpointScheduler.prototype, 'consider', ({ self }) => note('checkpoints', self.isBusy))
 after(FileDisk.prototype, 'open', ({ args: [, mode] }) => mode === 'create-log' && note('WAL rotation', true))
 after(Segments.prototype, 'switchTo', () => note('WAL rotation', false))
 

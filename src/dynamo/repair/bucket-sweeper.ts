@@ -7,7 +7,7 @@
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
 import { invariant } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
-import { SIFTED } from '../storage/memtable.ts'
+import { SIFTED } from '../storage/memtable/memtable.ts'
 import type { SetAside } from './set-aside.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { CLEANUP_SHARE_MIN, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'

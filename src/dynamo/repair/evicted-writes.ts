@@ -19,7 +19,7 @@ import type { CacheBucket } from '../replica/eviction/cache-bucket.ts'
 import type { Evictor } from '../replica/eviction/evictor.ts'
 import { type EvictionMark, hasReceived } from '../replica/eviction/marks.ts'
 import type { Replica } from '../replica/replica.ts'
-import { SIFTED } from '../storage/memtable.ts'
+import { SIFTED } from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 

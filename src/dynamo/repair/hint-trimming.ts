@@ -13,7 +13,7 @@ import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'
 import { contentBytesOf, withExpiryMarkers } from '../../core/data-types/expiry.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
-import type { StoredHint } from '../storage/entries.ts'
+import type { StoredHint } from '../storage/format/entries.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 

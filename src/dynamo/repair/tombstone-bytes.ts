@@ -3,8 +3,8 @@
 
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { bringsValue } from '../replica/write-limits.ts'
-import { INDEX_BYTES_PER_KEY } from '../storage/index-page.ts'
-import type { Memtable } from '../storage/memtable.ts'
+import { INDEX_BYTES_PER_KEY } from '../storage/memtable/index-page.ts'
+import type { Memtable } from '../storage/memtable/memtable.ts'
 
 const SAMPLE = { partitions: 16, recordsEach: 16 }
 

@@ -8,8 +8,8 @@ import { isReferenced } from '../../core/causality/value-ref.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import { race } from '../../errors.ts'
-import { isValueOf } from '../storage/value-files.ts'
-import type { Fetched, Located } from '../storage/value-reader.ts'
+import { isValueOf } from '../storage/values/value-files.ts'
+import type { Fetched, Located } from '../storage/values/value-reader.ts'
 
 export interface ValueFetchDeps {
   readonly clusterView: () => ClusterView | null

@@ -23,7 +23,12 @@ import type {
   ChangesReply,
   ChangesRequest,
 } from '../../support/protocol/watch-messages.ts'
-import { comparePositions, type MemtableEntry, type RecordTest, type ScanPosition } from '../storage/memtable.ts'
+import {
+  comparePositions,
+  type MemtableEntry,
+  type RecordTest,
+  type ScanPosition,
+} from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
 import { type ListDeps, refusalOf } from './list.ts'
 import type { PurgeFloors } from './purge-floors.ts'

@@ -6,8 +6,8 @@
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
 import { type PartitionId, replicationOf } from '../../core/ring/partition.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
-import type { Memtable, RecordTest } from '../storage/memtable.ts'
-import { SortedKeys } from '../storage/sorted-keys.ts'
+import type { Memtable, RecordTest } from '../storage/memtable/memtable.ts'
+import { SortedKeys } from '../storage/memtable/sorted-keys.ts'
 
 interface Index {
   readonly keys: SortedKeys

@@ -31,8 +31,8 @@ import {
   type MemtableEntry,
   type RecordTest,
   type ScanPosition,
-} from '../storage/memtable.ts'
-import type { SortedKeys } from '../storage/sorted-keys.ts'
+} from '../storage/memtable/memtable.ts'
+import type { SortedKeys } from '../storage/memtable/sorted-keys.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import { KeyCounter } from './key-counter.ts'
 import type { KeyIndexes } from './key-indexes.ts'

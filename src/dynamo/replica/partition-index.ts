@@ -11,7 +11,7 @@ import { LEAVES, MerkleTree } from '../../core/merkle/merkle-tree.ts'
 import { type HashRange, type KeyHash, leafOfHash, rangeOfLeaf } from '../../core/ring/key-hash.ts'
 import { type PartitionId, partitionOf } from '../../core/ring/partition.ts'
 import { PartitionMap } from '../../core/ring/partition-map.ts'
-import { comparePositions, type Memtable, type MemtableEntry, type ScanPosition } from '../storage/memtable.ts'
+import { comparePositions, type Memtable, type MemtableEntry, type ScanPosition } from '../storage/memtable/memtable.ts'
 import { DueLeaves } from './due-leaves.ts'
 
 type Digest = ReturnType<typeof keyDigest>

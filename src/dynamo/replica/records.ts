@@ -22,7 +22,7 @@ import { type Conflict, holds, type KeyState } from '../../core/causality/key-st
 import { keyHash } from '../../core/ring/key-hash.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
-import type { MemtableEntry } from '../storage/memtable.ts'
+import type { MemtableEntry } from '../storage/memtable/memtable.ts'
 import type { Lsn, Storage } from '../storage/storage.ts'
 import type { CacheBucket } from './eviction/cache-bucket.ts'
 import type { Evictor } from './eviction/evictor.ts'

@@ -4,18 +4,18 @@
 import { named } from '../../core/name-list.ts'
 import { QuorateError } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
-import type { Checkpoints } from './checkpoints.ts'
-import { MANIFEST, numberOf, plainNameOf, QUARANTINE, TEMPORARY } from './file-header.ts'
-import type { MeteredDisk } from './metered-disk.ts'
-import { isNoSpace } from './no-space.ts'
-import type { ValueStore } from './value-store.ts'
-import type { WriteAheadLog } from './wal.ts'
+import type { CheckpointScheduler } from './checkpoints/checkpoint-scheduler.ts'
+import { MANIFEST, numberOf, plainNameOf, QUARANTINE, TEMPORARY } from './format/file-header.ts'
+import type { MeteredDisk } from './space/metered-disk.ts'
+import { isNoSpace } from './space/no-space.ts'
+import type { ValueStore } from './values/value-store.ts'
+import type { WriteAheadLog } from './wal/wal.ts'
 
 export interface FileCompactionOptions {
   readonly clock: Clock
   readonly disk: MeteredDisk
   readonly wal: WriteAheadLog
-  readonly checkpoints: Checkpoints
+  readonly checkpoints: CheckpointScheduler
   readonly values: ValueStore
 }
 

@@ -17,7 +17,7 @@ import {
 } from '../../core/causality/key-state.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
-import type { Lsn, StoredHint } from './entries.ts'
+import type { Lsn, StoredHint } from './format/entries.ts'
 
 export interface Hint extends KeyName {
   readonly target: string

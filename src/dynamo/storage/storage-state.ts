@@ -11,11 +11,11 @@ import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.
 import { unstrip } from '../../core/causality/record-pruning.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { PartitionMap } from '../../core/ring/partition-map.ts'
-import { ClocksAtLoss } from './clocks-at-loss.ts'
-import type { Entry, Lsn } from './entries.ts'
-import type { EntryTarget } from './entry-reader.ts'
+import { ClocksAtLoss } from './recovery/clocks-at-loss.ts'
+import type { Entry, Lsn } from './format/entries.ts'
+import type { EntryTarget } from './format/entry-reader.ts'
 import type { HintStore } from './hint-store.ts'
-import { PackedMemtable } from './packed-memtable.ts'
+import { PackedMemtable } from './memtable/packed-memtable.ts'
 
 const CLOCK_BYTES = { actor: ACTOR_BYTES + 2, interval: 4 }
 

@@ -1,11 +1,11 @@
 // What a storage reports about itself, for metrics and for operators. An in-memory storage reports 0 for everything
 // about files.
 
-import type { Capacity, CapacityMetrics } from './capacity.ts'
-import type { FileWriters } from './storage-space.ts'
+import type { Capacity, CapacityMetrics } from './space/capacity.ts'
+import type { FileWriters } from './space/storage-space.ts'
 import type { StorageState } from './storage-state.ts'
-import { NO_VALUE_STATS, type ValueStats } from './value-store.ts'
-import { EMPTY_STATS, type WalStats } from './wal.ts'
+import { NO_VALUE_STATS, type ValueStats } from './values/value-store.ts'
+import { EMPTY_STATS, type WalStats } from './wal/wal.ts'
 
 export interface StorageStats extends WalStats {
   readonly keys: number

@@ -14,8 +14,8 @@ import type { Clock } from '../../support/ports/clock.ts'
 import type { Disk } from '../../support/ports/disk.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
-import { Checkpoints } from './checkpoints.ts'
-import { DiskBudget } from './disk-budget.ts'
+import { CheckpointScheduler } from './checkpoints/checkpoint-scheduler.ts'
+import { DiskBudget } from './space/disk-budget.ts'
 import {
   checkDots,
   encodeCatalogEntry,
@@ -26,26 +26,26 @@ import {
   encodeRecordEntry,
   type EntrySink,
   type Lsn,
-} from './entries.ts'
+} from './format/entries.ts'
 import { FileCompaction } from './file-compaction.ts'
-import { newKeys } from './file-header.ts'
+import { newKeys } from './format/file-header.ts'
 import { HintStore } from './hint-store.ts'
-import { WriteAheadLog } from './wal.ts'
-import { GarbageAllowance } from './garbage-allowance.ts'
-import { MemoryBudget, type ProcessMemory } from './memory-budget.ts'
-import type { Memtable, MemtableEntry } from './memtable.ts'
-import { MeteredDisk } from './metered-disk.ts'
-import { recover, type Recovered } from './recovery.ts'
-import { cleanUp } from './recovery-cleanup.ts'
-import { rereadListsIn } from './reread-lists.ts'
-import { Capacity } from './capacity.ts'
-import { type FileWriters, PENDING_BYTES_MAX, StorageSpace } from './storage-space.ts'
+import { WriteAheadLog } from './wal/wal.ts'
+import { GarbageAllowance } from './space/garbage-allowance.ts'
+import { MemoryBudget, type ProcessMemory } from './space/memory-budget.ts'
+import type { Memtable, MemtableEntry } from './memtable/memtable.ts'
+import { MeteredDisk } from './space/metered-disk.ts'
+import { recover, type Recovered } from './recovery/recovery.ts'
+import { cleanUp } from './recovery/recovery-cleanup.ts'
+import { rereadListsIn } from './recovery/reread-lists.ts'
+import { Capacity } from './space/capacity.ts'
+import { type FileWriters, PENDING_BYTES_MAX, StorageSpace } from './space/storage-space.ts'
 import { StorageState } from './storage-state.ts'
 import { StorageStatus } from './storage-status.ts'
-import type { Recourse } from './value-reader.ts'
-import { DEFAULT_VALUE_LIMITS, type ValueLimits, ValueStore } from './value-store.ts'
+import type { Recourse } from './values/value-reader.ts'
+import { DEFAULT_VALUE_LIMITS, type ValueLimits, ValueStore } from './values/value-store.ts'
 
-export type { Lsn } from './entries.ts'
+export type { Lsn } from './format/entries.ts'
 
 export interface StorageOptions extends Partial<ValueLimits> {
   /** Null for an in-memory storage, in which every change counts as synced immediately and `durable` is false. */
@@ -134,7 +134,7 @@ export class Storage {
   compaction: FileCompaction | null = null
   values: ValueStore | null = null
   #wal: WriteAheadLog | null = null
-  #checkpoints: Checkpoints | null = null
+  #checkpoints: CheckpointScheduler | null = null
   #memoryLsn: Lsn = 0
   #closing: Promise<void> | null = null
   readonly #capacity: Capacity
@@ -256,7 +256,7 @@ export class Storage {
     } catch (error) {
       throw asStorageError(error, 'cannot open the WAL')
     }
-    storage.#checkpoints = new Checkpoints({
+    storage.#checkpoints = new CheckpointScheduler({
       disk,
       clock,
       state,
@@ -363,7 +363,7 @@ export class Storage {
 
   /**
    * The clock that supplies the causal context of a record last written at `lsn`. It is `clock`, the current one,
-   * except after corruption (see `clocks-at-loss.ts`).
+   * except after corruption (see `recovery/clocks-at-loss.ts`).
    */
   clockFor(partition: PartitionId, lsn: Lsn, clock: DotSet): DotSet {
     return this.#state.clockFor(partition, lsn, clock)

@@ -27,7 +27,7 @@ import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { BootstrapState } from '../../dynamo/replica/bootstrap-state.ts'
 import type { Refused, Replica } from '../../dynamo/replica/replica.ts'
 import type { ReplicaService } from '../../dynamo/replica/replica-service.ts'
-import type { MemtableEntry } from '../../dynamo/storage/memtable.ts'
+import type { MemtableEntry } from '../../dynamo/storage/memtable/memtable.ts'
 import type { Lsn, Storage } from '../../dynamo/storage/storage.ts'
 import type { Ballots } from './ballots.ts'
 

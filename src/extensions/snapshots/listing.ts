@@ -15,7 +15,7 @@ import { keyHash } from '../../core/ring/key-hash.ts'
 import { ListingCursors } from '../../dynamo/coordinator/listing/listing-cursor.ts'
 import type { ListOptions, ListOutcome, SnapshotFailure, SnapshotValue } from '../../dynamo/coordinator/operations.ts'
 import { comparePositions, partitionAt, startOf } from '../../dynamo/coordinator/listing/scan-order.ts'
-import type { Memtable } from '../../dynamo/storage/memtable.ts'
+import type { Memtable } from '../../dynamo/storage/memtable/memtable.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { ListPosition } from '../../support/protocol/listing-messages.ts'
 import type {

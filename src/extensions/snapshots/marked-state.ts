@@ -14,7 +14,7 @@ import {
   type RecordTest,
   type ScanPosition,
   SIFTED,
-} from '../../dynamo/storage/memtable.ts'
+} from '../../dynamo/storage/memtable/memtable.ts'
 import type { MarkedRecord } from '../../support/protocol/snapshot-messages.ts'
 import { heldIn } from '../atomic/acceptor.ts'
 

@@ -9,7 +9,7 @@ import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { partitionId } from '../../core/ring/partition.ts'
 import { partitionAt, startOf } from '../../dynamo/coordinator/listing/scan-order.ts'
 import { RECORDS_PER_TURN } from '../../dynamo/replica/list.ts'
-import type { ScanPosition } from '../../dynamo/storage/memtable.ts'
+import type { ScanPosition } from '../../dynamo/storage/memtable/memtable.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { ListPosition } from '../../support/protocol/listing-messages.ts'
 import type {

@@ -14,7 +14,7 @@ const PRIVATE_DIRECTORY_MODE = 0o700
 const GROUP_AND_OTHERS = 0o077
 const STICKY = 0o1000
 
-/** The names that the storage module writes (`storage/file-header.ts`), and those of `repair/set-aside.ts`. */
+/** The names that the storage module writes (`storage/format/file-header.ts`), and those of `repair/set-aside.ts`. */
 const DATA_FILE =
   /^(?:quarantine-|damage-in-)?(?:manifest|(?:log|checkpoint|values|reread)-\d{8,15}|set-aside-.*\.jsonl)(?:\.tmp|\.\d+)?$/
 /** Lock sockets, the directories of the node's further processes, and what the root of a volume holds. */

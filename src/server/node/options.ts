@@ -10,8 +10,8 @@ import type { Clock } from '../../support/ports/clock.ts'
 import type { Disk } from '../../support/ports/disk.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Transport } from '../../support/ports/transport.ts'
-import { PENDING_BYTES_MAX } from '../../dynamo/storage/storage-space.ts'
-import { DEFAULT_VALUE_LIMITS } from '../../dynamo/storage/value-store.ts'
+import { PENDING_BYTES_MAX } from '../../dynamo/storage/space/storage-space.ts'
+import { DEFAULT_VALUE_LIMITS } from '../../dynamo/storage/values/value-store.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import type { Tracer } from '../../support/telemetry/tracer.ts'
 import type { TrafficMeter } from '../../support/telemetry/traffic.ts'
@@ -86,7 +86,7 @@ export interface NodeOptions {
   readonly processCpuMs?: () => number
   /** Forces a garbage collection. Called occasionally when memory is at its limit although data has been freed. */
   readonly collectGarbage?: () => void
-  /** Sets how much garbage may gather between major collections (`storage/garbage-allowance.ts`). */
+  /** Sets how much garbage may gather between major collections (`storage/space/garbage-allowance.ts`). */
   readonly allowGarbage?: (bytes: number, heapBytes: number) => void
 
   readonly limits: NodeLimits

@@ -1,4 +1,5 @@
-// Reads files again that an earlier start could not read (`storage/reread-lists.ts`), before the node has any link.
+// Reads files again that an earlier start could not read (`storage/recovery/reread-lists.ts`), before the node has any
+// link.
 //
 // Old files would bring back whatever was deleted and purged since. So they are merged only into the partitions that have
 // been bootstrapping or lost ever since, where nothing is purged. After several failed starts the newest files go first,
@@ -17,8 +18,8 @@ import { LossTable } from '../../dynamo/cluster/loss-table.ts'
 import { decodeStoredTable, TABLE as MEMBER_TABLE, ringOf } from '../../dynamo/cluster/membership.ts'
 import { BootstrapState } from '../../dynamo/replica/bootstrap-state.ts'
 import { mergeReread } from '../../dynamo/replica/reread-merge.ts'
-import type { MemtableEntry } from '../../dynamo/storage/memtable.ts'
-import { removeRereadLists, reread } from '../../dynamo/storage/reread-lists.ts'
+import type { MemtableEntry } from '../../dynamo/storage/memtable/memtable.ts'
+import { removeRereadLists, reread } from '../../dynamo/storage/recovery/reread-lists.ts'
 import { HintStore } from '../../dynamo/storage/hint-store.ts'
 import { Storage } from '../../dynamo/storage/storage.ts'
 import { StorageState } from '../../dynamo/storage/storage-state.ts'

@@ -1,7 +1,7 @@
 // Checks G14: queues, hints, partition clocks and open descriptors stay within bounds throughout a run.
 
-import { numberOf } from '../../dynamo/storage/file-header.ts'
-import { DEFAULT_VALUE_LIMITS } from '../../dynamo/storage/value-store.ts'
+import { numberOf } from '../../dynamo/storage/format/file-header.ts'
+import { DEFAULT_VALUE_LIMITS } from '../../dynamo/storage/values/value-store.ts'
 import type { World } from '../world.ts'
 
 /** The nodes' own limit on what waits for a disk. A seed writes too little to reach the default. */

@@ -2,7 +2,7 @@
 // corruption or lose nothing. Corruption can be mistaken for a torn tail only in the newest WAL segment. Injected
 // faults rarely hit that segment, so this check targets it in half of the seeds.
 
-import { numberOf } from '../../dynamo/storage/file-header.ts'
+import { numberOf } from '../../dynamo/storage/format/file-header.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
 import { recovered } from '../recovered.ts'
 import { SeededRandom } from '../seeded-random.ts'

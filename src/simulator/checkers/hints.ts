@@ -3,7 +3,7 @@
 
 import { formatDot } from '../../core/causality/dot.ts'
 import { decodeKeyState } from '../../core/causality/key-state.ts'
-import type { StoredHint } from '../../dynamo/storage/entries.ts'
+import type { StoredHint } from '../../dynamo/storage/format/entries.ts'
 import { primaryKnows, primariesOf, storageOf } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { isMovingSince, type World } from '../world.ts'

@@ -2,7 +2,7 @@
 // Otherwise a file system may persist the removal and lose the rename (Pillai et al.: All File Systems Are Not Created
 // Equal, OSDI 2014). Random power cuts would rarely hit that window of a few milliseconds.
 
-import { numberOf } from '../../dynamo/storage/file-header.ts'
+import { numberOf } from '../../dynamo/storage/format/file-header.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
 

@@ -5,7 +5,7 @@
 import type { Disk } from '../../support/ports/disk.ts'
 import { SILENT_LOGGER } from '../../support/telemetry/log.ts'
 import { Storage } from '../../dynamo/storage/storage.ts'
-import type { ValueLimits } from '../../dynamo/storage/value-store.ts'
+import type { ValueLimits } from '../../dynamo/storage/values/value-store.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { SimulatedDisk } from '../simulated-disk.ts'
 import { SimulatedProcess } from '../simulated-process.ts'

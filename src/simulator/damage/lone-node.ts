@@ -2,7 +2,7 @@
 // or made unreadable. It must either lose nothing, or refuse to start and change nothing until it has consent.
 
 import { isDeepStrictEqual } from 'node:util'
-import { numberOf } from '../../dynamo/storage/file-header.ts'
+import { numberOf } from '../../dynamo/storage/format/file-header.ts'
 import { invariant } from '../../errors.ts'
 import type { QuorateNode } from '../../server/node/node.ts'
 import { type Host, SimulatedCluster } from '../simulated-cluster.ts'

@@ -3,7 +3,7 @@
 // node may join. No key with a damaged replica may be reported as not found until the operator has accepted the loss.
 
 import type { GetOutcome } from '../../dynamo/coordinator/operations.ts'
-import { numberOf } from '../../dynamo/storage/file-header.ts'
+import { numberOf } from '../../dynamo/storage/format/file-header.ts'
 import { invariant } from '../../errors.ts'
 import type { QuorateNode } from '../../server/node/node.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'

@@ -2,7 +2,7 @@
 // operation. Faults on one disk can overlap. When one ends, it undoes only its own setting and restarts the host if
 // that is down.
 
-import { SPACE_RETRY_MS } from '../../dynamo/storage/wal.ts'
+import { SPACE_RETRY_MS } from '../../dynamo/storage/wal/wal.ts'
 import type { FaultKind } from '../seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { type DiskFaults, NO_DISK_FAULTS } from '../simulated-disk.ts'

@@ -4,7 +4,7 @@
 import { formatDot } from '../../core/causality/dot.ts'
 import { refOf, type ValueRef } from '../../core/causality/value-ref.ts'
 import { reportIfBug } from '../../errors.ts'
-import { valuesName } from '../../dynamo/storage/file-header.ts'
+import { valuesName } from '../../dynamo/storage/format/file-header.ts'
 import { storageOf } from '../holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { bytesAt, versionsIn } from '../stored-values.ts'

@@ -25,15 +25,16 @@ export interface NodeLoad {
 const GIB = 2 ** 30
 /** Memory reserved for the operating system and its page cache. */
 const SYSTEM = { bytes: GIB, shareMax: 1 / 4 }
-/** Headroom that `storage/memory-budget.ts` keeps free for requests in progress. */
+/** Headroom that `storage/space/memory-budget.ts` keeps free for requests in progress. */
 const SLACK = { bytes: 20 * 2 ** 20, share: 0.05 }
 /** Memory for hints, in addition to the data (`--hint-bytes-max`). */
 export const HINT_BYTES_MAX: number = 256 * 2 ** 20
 /**
- * Record references have 32 bits (`storage/arena.ts`). Values of `valueBytesMax` or more are stored outside the arena.
+ * Record references have 32 bits (`storage/memtable/arena.ts`). Values of `valueBytesMax` or more are stored outside
+ * the arena.
  */
 const ADDRESSABLE = { bytes: 16 * GIB, valueBytesMax: 64 * 1024 }
-/** Kept free by `storage/disk-budget.ts`. */
+/** Kept free by `storage/space/disk-budget.ts`. */
 const DISK_RESERVE_BYTES = 48 * 2 ** 20
 /** A node runs one event loop. Closer to a full core, requests start to queue. */
 const CORES_MAX = 0.7

@@ -6,7 +6,7 @@ import { partitionId } from '../../../src/core/ring/partition.ts'
 import type { ListPosition, ScanReply, ScanRequest } from '../../../src/support/protocol/listing-messages.ts'
 import { KeyIndexes } from '../../../src/dynamo/replica/key-indexes.ts'
 import { type ListDeps, listKeys, RECORDS_PER_TURN } from '../../../src/dynamo/replica/list.ts'
-import type { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
+import type { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
 import { A, memoryPrimaries, PARTITIONS, STILL_CLOCK, TURNING_CLOCK, version, write } from './memory-primary.ts'
 
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partitionId(partition, 3))

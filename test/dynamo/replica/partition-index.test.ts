@@ -5,7 +5,7 @@ import { EMPTY_RECORD, type KeyRecord } from '../../../src/core/causality/record
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { PartitionIndexes } from '../../../src/dynamo/replica/partition-index.ts'
 import { keyHash } from '../../../src/core/ring/key-hash.ts'
-import { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
+import { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
 
 const PARTITION = 3
 

@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { Arena, type Ref } from '../../../src/dynamo/storage/arena.ts'
-import { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
+import { Arena, type Ref } from '../../../src/dynamo/storage/memtable/arena.ts'
+import { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
 
 const SIZES = [12, 160, 4096, 70_000, 300_000]
 

@@ -2,9 +2,9 @@
 
 import { describe, expect, test } from 'vitest'
 import type { Clock } from '../../../src/support/ports/clock.ts'
-import { DiskBudget, reserveOf } from '../../../src/dynamo/storage/disk-budget.ts'
-import { MemoryBudget } from '../../../src/dynamo/storage/memory-budget.ts'
-import { MeteredDisk } from '../../../src/dynamo/storage/metered-disk.ts'
+import { DiskBudget, reserveOf } from '../../../src/dynamo/storage/space/disk-budget.ts'
+import { MemoryBudget } from '../../../src/dynamo/storage/space/memory-budget.ts'
+import { MeteredDisk } from '../../../src/dynamo/storage/space/metered-disk.ts'
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { CrashDisk } from './crash-disk.ts'
 

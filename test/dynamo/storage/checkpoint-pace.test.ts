@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { CheckpointPace } from '../../../src/dynamo/storage/checkpoint-pace.ts'
+import { CheckpointPace } from '../../../src/dynamo/storage/checkpoints/checkpoint-pace.ts'
 
 const MIB = 1 << 20
 

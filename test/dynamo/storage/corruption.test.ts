@@ -4,7 +4,7 @@
 
 import { whole } from '../../../src/core/bytes.ts'
 import { describe, expect, it } from 'vitest'
-import { HEADER_BYTES } from '../../../src/dynamo/storage/file-header.ts'
+import { HEADER_BYTES } from '../../../src/dynamo/storage/format/file-header.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage, keyStateOf } from './fixture.ts'

@@ -4,7 +4,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { HEADER_BYTES } from '../../../src/dynamo/storage/file-header.ts'
+import { HEADER_BYTES } from '../../../src/dynamo/storage/format/file-header.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { contentOf, openStorage } from './fixture.ts'

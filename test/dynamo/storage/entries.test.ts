@@ -5,9 +5,9 @@ import type { Dot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { decodeDotSet } from '../../../src/core/causality/dot-set-bytes.ts'
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
-import { encodeRecordEntry, type Entry } from '../../../src/dynamo/storage/entries.ts'
-import { EntryReader } from '../../../src/dynamo/storage/entry-reader.ts'
-import { FRAME_HEADER_BYTES, FrameBuilder } from '../../../src/dynamo/storage/frames.ts'
+import { encodeRecordEntry, type Entry } from '../../../src/dynamo/storage/format/entries.ts'
+import { EntryReader } from '../../../src/dynamo/storage/format/entry-reader.ts'
+import { FRAME_HEADER_BYTES, FrameBuilder } from '../../../src/dynamo/storage/format/frames.ts'
 import { ACTOR, OTHER_ACTOR } from './fixture.ts'
 
 /** A record with a single version, whose dot `ownDotOf` can read. */

@@ -1,8 +1,8 @@
 // What happens when the arena runs out of segment numbers or memory.
 import { expect, it, vi } from 'vitest'
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
-import { Arena } from '../../../src/dynamo/storage/arena.ts'
-import { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
+import { Arena } from '../../../src/dynamo/storage/memtable/arena.ts'
+import { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
 import { ACTOR, openStorage, keyStateOf } from './fixture.ts'
 
 const record = (counter: number): Buffer =>

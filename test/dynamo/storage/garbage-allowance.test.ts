@@ -1,7 +1,7 @@
 // Garbage gets memory only while large values are stored, and only what the budget can spare.
 
 import { expect, test } from 'vitest'
-import { GarbageAllowance } from '../../../src/dynamo/storage/garbage-allowance.ts'
+import { GarbageAllowance } from '../../../src/dynamo/storage/space/garbage-allowance.ts'
 
 const MIB = 1 << 20
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { PartitionTable } from '../../../src/dynamo/storage/partition-table.ts'
+import { PartitionTable } from '../../../src/dynamo/storage/memtable/partition-table.ts'
 
 interface Step {
   readonly hash: number

@@ -10,9 +10,9 @@ vi.mock('../../../src/core/ring/key-hash.ts', async (original) => ({
   keyHashOfBytes: (_: string, key: Uint8Array) => ({ hi: 5, lo: Buffer.from(key).toString().length }),
 }))
 
-import { isKey } from '../../../src/dynamo/storage/item.ts'
-import type { MemtableEntry } from '../../../src/dynamo/storage/memtable.ts'
-import { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
+import { isKey } from '../../../src/dynamo/storage/memtable/item.ts'
+import type { MemtableEntry } from '../../../src/dynamo/storage/memtable/memtable.ts'
+import { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
 
 const KEY = 'é'
 const MOJIBAKE = Buffer.from(KEY).toString('latin1')

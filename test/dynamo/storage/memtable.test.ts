@@ -5,10 +5,10 @@ import { compareHash64 } from '../../../src/core/hash64.ts'
 import { keyHash } from '../../../src/core/ring/key-hash.ts'
 import { partitionId } from '../../../src/core/ring/partition.ts'
 import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { LABELS } from '../../../src/dynamo/storage/index-page.ts'
-import { itemBytes } from '../../../src/dynamo/storage/item.ts'
-import type { MemtableEntry, RecordTest } from '../../../src/dynamo/storage/memtable.ts'
-import { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
+import { LABELS } from '../../../src/dynamo/storage/memtable/index-page.ts'
+import { itemBytes } from '../../../src/dynamo/storage/memtable/item.ts'
+import type { MemtableEntry, RecordTest } from '../../../src/dynamo/storage/memtable/memtable.ts'
+import { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
 
 type Change = { readonly bucket: string; readonly key: string; readonly size: number | null }
 

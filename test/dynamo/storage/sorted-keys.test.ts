@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { keyOf } from '../../../scripts/harness/load/key-space.ts'
 import { compareUtf8 } from '../../../src/core/bytes.ts'
-import { SortedKeys } from '../../../src/dynamo/storage/sorted-keys.ts'
+import { SortedKeys } from '../../../src/dynamo/storage/memtable/sorted-keys.ts'
 
 const text = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'é', '\uffff', '😀'), maxLength: 4 })
 const key = fc.tuple(text, fc.constantFrom(1, 200, 1000)).map(([start, length]) => start + 'x'.repeat(length))

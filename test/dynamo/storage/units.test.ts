@@ -8,7 +8,7 @@ import {
   layersOf,
   NOTHING,
   UNITS_END,
-} from '../../../src/dynamo/storage/units.ts'
+} from '../../../src/dynamo/storage/checkpoints/units.ts'
 
 const COVERAGE: fc.Arbitrary<Coverage> = fc
   .tuple(fc.nat(12), fc.integer({ min: 1, max: 12 }), fc.boolean(), fc.nat(50))

@@ -8,10 +8,10 @@ import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
 import { NO_DISK_FAULTS, SimulatedDisk } from '../../../src/simulator/simulated-disk.ts'
 import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
 import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
-import { encodeCatalogEntry } from '../../../src/dynamo/storage/entries.ts'
-import { newKeys } from '../../../src/dynamo/storage/file-header.ts'
-import { GroupCommit } from '../../../src/dynamo/storage/group-commit.ts'
-import { DEFERRED_MS_MAX, SPACE_RETRY_MS, WriteAheadLog } from '../../../src/dynamo/storage/wal.ts'
+import { encodeCatalogEntry } from '../../../src/dynamo/storage/format/entries.ts'
+import { newKeys } from '../../../src/dynamo/storage/format/file-header.ts'
+import { GroupCommit } from '../../../src/dynamo/storage/wal/group-commit.ts'
+import { DEFERRED_MS_MAX, SPACE_RETRY_MS, WriteAheadLog } from '../../../src/dynamo/storage/wal/wal.ts'
 
 async function startWal() {
   const time = new VirtualTime()

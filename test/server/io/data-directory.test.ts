@@ -24,7 +24,7 @@ import {
   QUARANTINE,
   segmentName,
   TEMPORARY,
-} from '../../../src/dynamo/storage/file-header.ts'
+} from '../../../src/dynamo/storage/format/file-header.ts'
 import { openStorage } from '../../dynamo/storage/fixture.ts'
 
 const NOBODY = 65_534

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import type { Disk } from '../../../src/support/ports/disk.ts'
 import { checkRemoval } from '../../../src/simulator/checkers/removals.ts'
 import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { checkpointName, MANIFEST, segmentName, TEMPORARY } from '../../../src/dynamo/storage/file-header.ts'
+import { checkpointName, MANIFEST, segmentName, TEMPORARY } from '../../../src/dynamo/storage/format/file-header.ts'
 import { Scene } from './scene.ts'
 
 const [OLD, NEW] = [checkpointName(1), checkpointName(2)]

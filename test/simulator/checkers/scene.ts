@@ -27,7 +27,7 @@ import { Stability } from '../../../src/simulator/stability.ts'
 import { valueFor } from '../../../src/simulator/values.ts'
 import { type Violation, Violations } from '../../../src/simulator/violation.ts'
 import type { World } from '../../../src/simulator/world.ts'
-import { PackedMemtable } from '../../../src/dynamo/storage/packed-memtable.ts'
+import { PackedMemtable } from '../../../src/dynamo/storage/memtable/packed-memtable.ts'
 import { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 

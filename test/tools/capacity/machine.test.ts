@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { HINT_BYTES_MAX, limitsOf, processBudget } from '../../../src/tools/capacity/machine.ts'
 import { READ_ALL_RATE } from '../../../src/tools/capacity/traffic.ts'
 import { DEFAULT_REPAIR_OPTIONS, DEFAULT_LIMITS } from '../../../src/server/node/options.ts'
-import { MemoryBudget } from '../../../src/dynamo/storage/memory-budget.ts'
+import { MemoryBudget } from '../../../src/dynamo/storage/space/memory-budget.ts'
 import { COST_MODEL, GIB, QUESTION } from './example.ts'
 
 const machineOf = (memoryBytes: number) => ({ ...QUESTION.machine, memoryBytes })

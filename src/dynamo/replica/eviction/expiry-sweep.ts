@@ -9,7 +9,7 @@ import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { expiryOf } from '../../../core/causality/steady-record.ts'
 import { EVERY_HASH } from '../../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../../core/ring/partition.ts'
-import { type Memtable, type MemtableEntry, SIFTED } from '../../storage/memtable.ts'
+import { type Memtable, type MemtableEntry, SIFTED } from '../../storage/memtable/memtable.ts'
 
 /** A tombstone stays at least this long unless memory is needed: the longest lease, and a margin for clock skew. */
 const TOMBSTONE_KEPT_MS = 65_000

@@ -7,7 +7,7 @@
 import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { isReferenced, valueLengthOf } from '../../../core/causality/value-ref.ts'
 import { placeOfValues } from '../../../core/membership/bucket-settings.ts'
-import { DEFAULT_VALUE_LIMITS } from '../../../dynamo/storage/value-store.ts'
+import { DEFAULT_VALUE_LIMITS } from '../../../dynamo/storage/values/value-store.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 

@@ -2,7 +2,7 @@
 // need no room in memory.
 
 import type { AbsenceReply } from '../../../support/protocol/removal-messages.ts'
-import type { DiskMetrics } from '../../../dynamo/storage/disk-budget.ts'
+import type { DiskMetrics } from '../../../dynamo/storage/space/disk-budget.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import { movableBytesOf } from './movable-bytes.ts'
 import type { NodeOptions } from '../options.ts'

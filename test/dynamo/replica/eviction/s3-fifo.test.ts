@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { keyHash } from '../../../../src/core/ring/key-hash.ts'
 import { S3Fifo } from '../../../../src/dynamo/replica/eviction/s3-fifo.ts'
-import { PackedMemtable } from '../../../../src/dynamo/storage/packed-memtable.ts'
+import { PackedMemtable } from '../../../../src/dynamo/storage/memtable/packed-memtable.ts'
 
 const PARTITION = 3
 const hashOf = (key: string): number => keyHash('b', key).hi

@@ -5,7 +5,7 @@ import { isExpiryMarker } from '../../../../src/core/causality/expiry-marker.ts'
 import { refOf } from '../../../../src/core/causality/value-ref.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { versionsIn } from '../../../../src/simulator/stored-values.ts'
-import { valuesName } from '../../../../src/dynamo/storage/file-header.ts'
+import { valuesName } from '../../../../src/dynamo/storage/format/file-header.ts'
 import { Scenario } from './scenario.ts'
 
 test('a damaged value becomes an expiry marker like its other copies, and does not count as unreadable', async () => {

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { partitionId } from '../../../../src/core/ring/partition.ts'
 import type { ListOptions, ListOutcome } from '../../../../src/dynamo/coordinator/operations.ts'
-import type { PackedMemtable } from '../../../../src/dynamo/storage/packed-memtable.ts'
+import type { PackedMemtable } from '../../../../src/dynamo/storage/memtable/packed-memtable.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 

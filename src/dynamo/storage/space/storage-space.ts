@@ -1,0 +1,185 @@
+// The storage's policy for disk space and memory, as its writers see it: whether a change fits, and when a writer must
+// wait so that the WAL, the checkpoints or the value files can catch up. `Storage` applies every change that it is
+// given, so a writer asks here first. `disk-budget.ts` and `memory-budget.ts` do the accounting.
+
+import type { Clock } from '../../../support/ports/clock.ts'
+import type { Capacity } from './capacity.ts'
+import type { CheckpointScheduler } from '../checkpoints/checkpoint-scheduler.ts'
+import type { DiskBudget } from './disk-budget.ts'
+import { INDEX_BYTES_PER_KEY } from '../memtable/index-page.ts'
+import type { MemoryBudget } from './memory-budget.ts'
+import type { StorageState } from '../storage-state.ts'
+import type { ValueStore } from '../values/value-store.ts'
+import type { WriteAheadLog } from '../wal/wal.ts'
+
+/** What a removal may add to a record or hint, for its causal context and its idempotency token. */
+export const REMOVAL_BYTES_MAX = 1024
+
+/** What a change has no room in. */
+export type Shortage = 'disk' | 'memory'
+
+/** The memory allocated per byte of live items, including their share of dead items. */
+const ALLOCATED_PER_BYTE = 1.1
+/** Eviction keeps the data below this, which leaves a margin in the arena's address space. */
+const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
+
+/** The default of `StorageOptions.pendingBytesMax`. */
+export const PENDING_BYTES_MAX: number = 128 << 20
+/** At this share of that limit, the writers that can wait do so. */
+const BACKLOGGED_SHARE = 1 / 16
+/** Deletes and repair go on in a full storage, up to this share of that limit. */
+const QUEUE_FULL_SHARE = 1.25
+
+/** The parts of a storage that write files. Each is null in an in-memory storage, and until `Storage.open` starts it. */
+export interface FileWriters {
+  readonly wal: () => WriteAheadLog | null
+  readonly checkpoints: () => CheckpointScheduler | null
+  readonly values: () => ValueStore | null
+}
+
+export interface StorageSpaceOptions {
+  readonly clock: Clock
+  readonly state: StorageState
+  readonly capacity: Capacity
+  readonly memory: MemoryBudget
+  /** Null for an in-memory storage. */
+  readonly disk: DiskBudget | null
+  readonly writers: FileWriters
+  readonly pendingBytesMax: number
+}
+
+export class StorageSpace {
+  readonly #clock: Clock
+  readonly #state: StorageState
+  readonly #capacity: Capacity
+  readonly #memory: MemoryBudget
+  readonly #disk: DiskBudget | null
+  readonly #writers: FileWriters
+  readonly #pendingBytesMax: number
+
+  constructor(options: StorageSpaceOptions) {
+    this.#clock = options.clock
+    this.#state = options.state
+    this.#capacity = options.capacity
+    this.#memory = options.memory
+    this.#disk = options.disk
+    this.#writers = options.writers
+    this.#pendingBytesMax = options.pendingBytesMax
+  }
+
+  /** Whether new data must be refused: a budget is used up, or the disk is full or does not keep up. */
+  get isFull(): boolean {
+    return this.#capacity.check()
+  }
+
+  /** See `MemoryBudget.freeBytes`. */
+  get freeMemoryBytes(): number {
+    return this.#memory.freeBytes
+  }
+
+  /** See `MemoryBudget.hasRoomForRepair`. */
+  hasMemoryForRepair(tombstoneBytes: number = 0): boolean {
+    const { memtable, hints } = this.#state
+    if (memtable.addressesUsed >= 1) return false
+    return this.#memory.hasRoomForRepair(this.#clock.monotonic(), hints.bytes, tombstoneBytes)
+  }
+
+  /** The most new data that the disk can take. Unlike `isFull` it binds every writer, repair included. */
+  get diskRoomBytes(): number {
+    return this.#disk?.roomBytes ?? Infinity
+  }
+
+  /**
+   * Whether the disk can take a record or hint that holds `bytes` of values in place of `heldBytes`, which is null if
+   * it frees nothing. Values in files count for neither. A delete that frees something needs no room.
+   */
+  fitsOnDisk(bytes: number, heldBytes: number | null, isRemoval: boolean, isSynced: boolean = false): boolean {
+    const disk = this.#disk
+    if (disk === null) return true
+    if (this.isQueueFull) return false
+    disk.refresh(this.#clock.monotonic())
+    if (bytes <= disk.roomBytes) return true
+
+    // From here on, the change would take space from the reserve.
+    const freesSomething = heldBytes !== null
+    if (freesSomething && bytes === 0) return true
+    const allowedGrowth = isRemoval ? REMOVAL_BYTES_MAX : 0
+    const addsData = bytes >= (heldBytes ?? 0) + allowedGrowth
+    if (addsData) {
+      disk.noteRefused(bytes)
+      return false
+    }
+    if (freesSomething && bytes < REMOVAL_BYTES_MAX) return true
+    return disk.hasRoomForRemoval(bytes, isSynced)
+  }
+
+  /** Whether checkpoints need all that is left of the reserve. */
+  get isReserveSpent(): boolean {
+    const isCheckpointing = this.#writers.checkpoints()?.isBusy === true
+    if (!isCheckpointing || this.#disk === null) return false
+    // The removals of a sync may go deepest into the reserve.
+    const isSynced = true
+    return !this.#disk.hasRoomForRemoval(0, isSynced)
+  }
+
+  /** Null unless changes outrun the checkpoints of a nearly full disk. Writers should then wait for the promise. */
+  get checkpointLag(): Promise<void> | null {
+    return this.#writers.checkpoints()?.lag ?? null
+  }
+
+  /** Null unless values arrive faster than they move to disk. Writers should then wait for the promise. */
+  get spillLag(): Promise<void> | null {
+    return this.#writers.values()?.spiller.lag ?? null
+  }
+
+  /** Whether the WAL lags so far that even writes without an fsync must wait, or they would fill its queue. */
+  get isBacklogged(): boolean {
+    return this.#pendingBytes > BACKLOGGED_SHARE * this.#pendingBytesMax
+  }
+
+  /** Whether so much waits for the disk that no record or hint may change, not even by a delete. */
+  get isQueueFull(): boolean {
+    return this.#pendingBytes > QUEUE_FULL_SHARE * this.#pendingBytesMax
+  }
+
+  get #pendingBytes(): number {
+    return this.#writers.wal()?.pendingBytes ?? 0
+  }
+
+  /** Work that removes records in bulk waits here between its slices, so that its WAL entries cannot fill the disk. */
+  async reclaimed(): Promise<void> {
+    const wal = this.#writers.wal()
+    if (wal && this.diskRoomBytes < 0) await wal.synced(wal.lastLsn)
+    while (this.checkpointLag) await this.checkpointLag
+  }
+
+  /** Call after removing much data. Starts the checkpoints that give its disk space back, if they would free enough. */
+  reclaimDisk(): void {
+    this.#writers.checkpoints()?.reclaim()
+  }
+
+  /**
+   * How much the data in memory may grow before eviction has to make room; negative if it is too large already. It
+   * follows the live data, since allocated memory shrinks only some time after a removal.
+   */
+  get spareBytes(): number {
+    return this.targetBytes - this.liveBytes
+  }
+
+  /** The size below which eviction and spilling keep `liveBytes`. */
+  get targetBytes(): number {
+    return Math.min(this.#memory.dataBytesTarget, EVICTABLE_BYTES_MAX)
+  }
+
+  /** The memory that the live data takes. Where the process's memory is sampled, hints count as its overhead. */
+  get liveBytes(): number {
+    const { memtable, hints } = this.#state
+    if (!this.#memory.isSampled) return memtable.totalBytes + hints.bytes
+    return memtable.totalBytes * ALLOCATED_PER_BYTE + memtable.totalKeys * INDEX_BYTES_PER_KEY
+  }
+
+  /** While `canEvict` holds, memory does not make the storage full, and the caller must keep `spareBytes` positive. */
+  allowEviction(canEvict: () => boolean): void {
+    this.#memory.canEvict = canEvict
+  }
+}
