@@ -6,7 +6,7 @@ import type { MemberTable } from '../../src/core/membership/member-table.ts'
 import { effectiveQuorum } from '../../src/core/quorum/level.ts'
 import { type PartitionId, partitionId } from '../../src/core/ring/partition.ts'
 import type { Ring } from '../../src/core/ring/ring.ts'
-import { ringOf } from '../../src/dynamo/cluster/membership.ts'
+import { ringOf } from '../../src/dynamo/cluster/members/membership.ts'
 import { bitsOf, bucketWith, namesIn, type Node, PARTITIONS, type State, type Write } from './state.ts'
 
 const { n: N } = bucketWith('quorum')

@@ -4,29 +4,41 @@ import { edit, type Edit, type Mutant } from './mutant.ts'
 
 const EDITS: Readonly<Record<string, Edit | readonly Edit[]>> = {
   'majority-of-members': edit(
-    'dynamo/cluster/bucket-peers.ts',
+    'dynamo/cluster/buckets/bucket-peers.ts',
     'isCoverWithout(ring, settings, absent)',
     '2 * absent.length < ring.members.length',
   ),
-  'creation-keeps-generation': edit('dynamo/cluster/bucket-registry.ts', 'base.generation + 1', 'base.generation'),
+  'creation-keeps-generation': edit(
+    'dynamo/cluster/buckets/bucket-registry.ts',
+    'base.generation + 1',
+    'base.generation',
+  ),
   'creation-does-not-pause': edit(
-    'dynamo/cluster/bucket-promises.ts',
+    'dynamo/cluster/buckets/bucket-promises.ts',
     '&& pausesBucket(promise)',
     '&& !promise.rollover',
   ),
-  'deletion-without-promises': edit('dynamo/cluster/bucket-deletion.ts', '  if (isRollover) {', '  if (false) {'),
-  'answers-before-cover-has-it': edit('dynamo/cluster/bucket-deletion.ts', 'await peers.spreadTable(absent)', 'absent'),
+  'deletion-without-promises': edit(
+    'dynamo/cluster/buckets/bucket-deletion.ts',
+    '  if (isRollover) {',
+    '  if (false) {',
+  ),
+  'answers-before-cover-has-it': edit(
+    'dynamo/cluster/buckets/bucket-deletion.ts',
+    'await peers.spreadTable(absent)',
+    'absent',
+  ),
   'any-revision-releases': edit(
-    'dynamo/cluster/bucket-promises.ts',
+    'dynamo/cluster/buckets/bucket-promises.ts',
     'generation > rollover.base.generation',
     'generation > rollover.base.generation || revision > rollover.base.revision',
   ),
   'recovery-asks-a-cover': edit(
-    'dynamo/cluster/bucket-voter.ts',
+    'dynamo/cluster/buckets/bucket-voter.ts',
     'rollover?.voters.every((voter) => heard.includes(voter)) === true',
     '(!!rollover && peers.isCoverWithout(rollover.base.settings, [by, ...witnesses.filter((_, i) => !answers[i])]))',
   ),
-  'creation-sets-nothing-aside': edit('dynamo/cluster/bucket-catalog.ts', 'if (!isCreation ||', 'if (true ||'),
+  'creation-sets-nothing-aside': edit('dynamo/cluster/buckets/bucket-catalog.ts', 'if (!isCreation ||', 'if (true ||'),
   'creation-drops-hints': edit('dynamo/repair/set-aside.ts', 'if (own === bucket) hinted', 'if (false) hinted'),
 }
 

@@ -646,7 +646,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'deletion-acknowledged-early',
     guarantee: 'G17',
     needs: fault('bucket-deletion'),
-    edits: [edit('dynamo/cluster/bucket-peers.ts', 'next.length > 0;', 'next.length < 0;')],
+    edits: [edit('dynamo/cluster/buckets/bucket-peers.ts', 'next.length > 0;', 'next.length < 0;')],
   },
   {
     name: 'hints-outlive-their-bucket',

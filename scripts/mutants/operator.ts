@@ -9,24 +9,24 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'old-copy-is-not-marked',
     guarantee: 'G4',
-    edits: [edit('dynamo/cluster/disk-history.ts', 'if (id !== null)', 'if (false)')],
+    edits: [edit('dynamo/cluster/disks/disk-history.ts', 'if (id !== null)', 'if (false)')],
   },
   {
     name: 'verdict-is-not-stored',
     guarantee: 'G4',
-    edits: [edit('dynamo/cluster/disk-watermarks.ts', 'deps.storage.catalogNames(CATALOG_PREFIX)', '[]')],
+    edits: [edit('dynamo/cluster/disks/disk-watermarks.ts', 'deps.storage.catalogNames(CATALOG_PREFIX)', '[]')],
   },
   {
     name: 'verdict-is-not-told',
     guarantee: 'G4',
-    edits: [edit('dynamo/cluster/disk-verdict-gossip.ts', 'if (verdicts.length === 0) return', 'return')],
+    edits: [edit('dynamo/cluster/disks/disk-verdict-gossip.ts', 'if (verdicts.length === 0) return', 'return')],
   },
   {
     name: 'clock-orders-runs',
     guarantee: 'G4',
     edits: [
       edit(
-        'dynamo/cluster/disk-watermarks.ts',
+        'dynamo/cluster/disks/disk-watermarks.ts',
         'claim.endedRuns === undefined && watermark.number === UNNUMBERED && ',
         '',
       ),
@@ -51,7 +51,7 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
   {
     name: 'cut-off-node-creates-bucket',
     guarantee: 'G24',
-    edits: [edit('dynamo/cluster/bucket-registry.ts', '} else if (revision === 0) {', '} else if (false) {')],
+    edits: [edit('dynamo/cluster/buckets/bucket-registry.ts', '} else if (revision === 0) {', '} else if (false) {')],
   },
   {
     name: 'lowered-w-is-strict-at-once',
@@ -64,7 +64,7 @@ const MUTANTS: readonly Omit<Mutant, 'workload'>[] = [
     guarantee: 'G24',
     edits: [
       edit(
-        'dynamo/cluster/bucket-registry.ts',
+        'dynamo/cluster/buckets/bucket-registry.ts',
         "this.#deps.featureLevels.membersWithout('sameGenerationRollovers').length > 0",
         'true',
       ),

@@ -2,7 +2,7 @@
 // hello frames followed by garbage, and thousands of connections that never send a hello. Afterwards the node must
 // still serve and be connected to all its peers.
 
-import { encodeTable } from '../../../src/dynamo/cluster/tables.ts'
+import { encodeTable } from '../../../src/dynamo/cluster/members/table-encoding.ts'
 import { joinFrames, writeLength } from '../../../src/dynamo/link/framing.ts'
 import { encodeFrame } from '../../../src/support/protocol/codec.ts'
 import { type HelloFrame, LENGTH_BYTES, PROTOCOL_VERSION } from '../../../src/support/protocol/messages.ts'

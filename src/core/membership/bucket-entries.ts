@@ -27,7 +27,7 @@ export interface BucketEntry {
   readonly revision: number
   /**
    * Only with revision 0: a counter that rises each time the mode is reserved or the reservation is withdrawn
-   * (cluster/bucket-reservation.ts). While it is odd, `settings` has the reserved mode.
+   * (cluster/buckets/bucket-reservation.ts). While it is odd, `settings` has the reserved mode.
    */
   readonly reservation?: number
   /** Nodes below feature level 3 drop this. */

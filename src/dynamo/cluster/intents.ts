@@ -8,7 +8,7 @@ import { reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { IntentRequest } from '../../support/protocol/cluster-messages.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
-import type { BucketPeersDeps } from './bucket-peers.ts'
+import type { BucketPeersDeps } from './buckets/bucket-peers.ts'
 
 const KEPT_MS = 30_000
 

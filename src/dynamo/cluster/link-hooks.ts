@@ -7,9 +7,9 @@ import type { LocalHello } from '../link/settings.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import { PROTOCOL_VERSION } from '../../support/protocol/messages.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
-import { refusalOfOlderNode } from './admission.ts'
-import { claimIn } from './disk-watermarks.ts'
-import type { ClusterParts } from './parts.ts'
+import { refusalOfOlderNode } from './members/admission.ts'
+import { claimIn } from './disks/disk-watermarks.ts'
+import type { ClusterParts } from './cluster-parts.ts'
 
 export interface LinkHookDeps extends ClusterParts {
   /** The fields of the hello that are constant for this process. */

@@ -2,8 +2,8 @@
 // depends on them.
 
 import type { PeerRequests } from '../../support/protocol/peer-requests.ts'
-import type { ClusterParts } from './parts.ts'
-import { decodeTable } from './tables.ts'
+import type { ClusterParts } from './cluster-parts.ts'
+import { decodeTable } from './members/table-encoding.ts'
 
 export interface ReplicaCondition {
   /** Whether this storage still lacks data that its predecessor held. */

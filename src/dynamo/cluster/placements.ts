@@ -10,7 +10,7 @@ import { rememberPlacement } from '../../core/ring/placement.ts'
 import { QuorateError } from '../../errors.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { Peers } from '../link/peers.ts'
-import type { Membership } from './membership.ts'
+import type { Membership } from './members/membership.ts'
 
 export interface PlacementsDeps {
   readonly clock: Clock

@@ -121,7 +121,7 @@ export type PeerAdmission =
  * side proves the secret.
  */
 export interface ForeignPeers {
-  /** Whether such a peer may stop this node (`cluster/lost-cluster.ts`), and so must first prove the secret. */
+  /** Whether such a peer may stop this node (`cluster/members/lost-cluster.ts`), and so must first prove the secret. */
   readonly isUnestablished: boolean
   onAuthenticated(hello: HelloFrame): void
 }

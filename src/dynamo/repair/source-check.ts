@@ -1,5 +1,5 @@
 // Finds the partitions that a bootstrap is about to complete without an intact source, although one of their replicas
-// was damaged. They may lack keys, so they are recorded as lost (cluster/loss-table.ts).
+// was damaged. They may lack keys, so they are recorded as lost (cluster/disks/loss-table.ts).
 //
 // The damaged node cannot decide that alone. An empty or new replica may take its records and complete first, and would
 // then pass for an intact source. So every bootstrapping node checks while it knows of damage. Nor do the results of

@@ -1,5 +1,5 @@
-// Turns "not found" into an error for a key that may have been lost (cluster/loss-table.ts). It changes only what a
-// caller is told, so the engines treat such a key as absent, and writes and restores go on working.
+// Turns "not found" into an error for a key that may have been lost (cluster/disks/loss-table.ts). It changes only what
+// a caller is told, so the engines treat such a key as absent, and writes and restores go on working.
 
 import { isReading, type StepResult } from '../../core/atomic/steps.ts'
 import type { Call, Method, OutcomeOf } from '../../dynamo/coordinator/calls.ts'

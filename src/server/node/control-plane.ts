@@ -2,30 +2,30 @@
 // built in dependency order; the calls that go the other way are registered at the end.
 
 import { FEATURE_LEVEL } from '../../core/feature-levels.ts'
-import { BucketRegistry } from '../../dynamo/cluster/bucket-registry.ts'
+import { BucketRegistry } from '../../dynamo/cluster/buckets/bucket-registry.ts'
 import { bucketDefaults } from '../../dynamo/cluster/cluster-view.ts'
-import type { ClusterParts } from '../../dynamo/cluster/parts.ts'
-import { MissedRollovers } from '../../dynamo/cluster/missed-rollovers.ts'
-import { PushPullSync } from '../../dynamo/cluster/push-pull-sync.ts'
-import { applyPardon, DiskHistory } from '../../dynamo/cluster/disk-history.ts'
-import { claimIn, DiskWatermarks, forgetDiskVerdictOn } from '../../dynamo/cluster/disk-watermarks.ts'
+import type { ClusterParts } from '../../dynamo/cluster/cluster-parts.ts'
+import { MissedRollovers } from '../../dynamo/cluster/buckets/missed-rollovers.ts'
+import { PushPullSync } from '../../dynamo/cluster/gossip/push-pull-sync.ts'
+import { applyPardon, DiskHistory } from '../../dynamo/cluster/disks/disk-history.ts'
+import { claimIn, DiskWatermarks, forgetDiskVerdictOn } from '../../dynamo/cluster/disks/disk-watermarks.ts'
 import { FeatureLevels } from '../../dynamo/cluster/feature-levels.ts'
-import { Gossip } from '../../dynamo/cluster/gossip.ts'
+import { Gossip } from '../../dynamo/cluster/gossip/gossip.ts'
 import { Intents } from '../../dynamo/cluster/intents.ts'
 import { attachToLinks } from '../../dynamo/cluster/link-hooks.ts'
-import { LossGossip } from '../../dynamo/cluster/loss-gossip.ts'
-import { LostCluster } from '../../dynamo/cluster/lost-cluster.ts'
-import { Membership } from '../../dynamo/cluster/membership.ts'
-import { MembershipChanges } from '../../dynamo/cluster/membership-changes.ts'
-import { PeerClocks } from '../../dynamo/cluster/peer-clocks.ts'
+import { LossGossip } from '../../dynamo/cluster/disks/loss-gossip.ts'
+import { LostCluster } from '../../dynamo/cluster/members/lost-cluster.ts'
+import { Membership } from '../../dynamo/cluster/members/membership.ts'
+import { MembershipChanges } from '../../dynamo/cluster/members/membership-changes.ts'
+import { PeerClocks } from '../../dynamo/cluster/clocks/peer-clocks.ts'
 import { registerClusterHandlers } from '../../dynamo/cluster/peer-handlers.ts'
 import { Placements } from '../../dynamo/cluster/placements.ts'
-import { Reachability } from '../../dynamo/cluster/reachability.ts'
-import { RefusedJoin } from '../../dynamo/cluster/refused-join.ts'
-import { RemovedMembers } from '../../dynamo/cluster/removed-members.ts'
-import { Returns } from '../../dynamo/cluster/returns.ts'
-import { newIdentity, rebuildIdOf } from '../../dynamo/cluster/storage-identity.ts'
-import { DiskVerdictGossip } from '../../dynamo/cluster/disk-verdict-gossip.ts'
+import { Reachability } from '../../dynamo/cluster/gossip/reachability.ts'
+import { RefusedJoin } from '../../dynamo/cluster/members/refused-join.ts'
+import { RemovedMembers } from '../../dynamo/cluster/members/removed-members.ts'
+import { ReturningMembers } from '../../dynamo/cluster/members/returning-members.ts'
+import { newIdentity, rebuildIdOf } from '../../dynamo/cluster/disks/storage-identity.ts'
+import { DiskVerdictGossip } from '../../dynamo/cluster/disks/disk-verdict-gossip.ts'
 import { type BucketSettings, DEFAULT_BUCKET, externalSettings } from '../../core/membership/bucket-settings.ts'
 import { FailureDetector } from '../../core/membership/failure-detector.ts'
 import type { MemberTable } from '../../core/membership/member-table.ts'
@@ -310,7 +310,7 @@ function buildTableExchange(
     debounceMs: heartbeatMs / 50,
     holdMs: heartbeatMs * 10,
   })
-  const returns = new Returns({ self, peers: links, membership, background, budgetMs: failureTimeoutMs })
+  const returns = new ReturningMembers({ self, peers: links, membership, background, budgetMs: failureTimeoutMs })
   const removedMembers = new RemovedMembers({
     self,
     storage,

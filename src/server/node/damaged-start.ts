@@ -3,8 +3,8 @@
 
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import { decodeBucketTable } from '../../core/membership/bucket-entries.ts'
-import { CATALOG as BUCKET_TABLE } from '../../dynamo/cluster/bucket-catalog.ts'
-import { decodeStoredTable, TABLE as MEMBER_TABLE } from '../../dynamo/cluster/membership.ts'
+import { CATALOG as BUCKET_TABLE } from '../../dynamo/cluster/buckets/bucket-catalog.ts'
+import { decodeStoredTable, TABLE as MEMBER_TABLE } from '../../dynamo/cluster/members/membership.ts'
 import { UNREADABLE } from '../../dynamo/storage/format/file-header.ts'
 import type { Damage } from '../../dynamo/storage/storage.ts'
 import { QuorateError } from '../../errors.ts'

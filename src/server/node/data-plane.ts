@@ -4,7 +4,7 @@
 import { HotKeys, KEYS_PER_MEMBER_MAX } from '../../extensions/cache/hot-keys.ts'
 import { LeaseTable } from '../../extensions/cache/lease-table.ts'
 import { Leases } from '../../extensions/cache/leases.ts'
-import { ActorNames } from '../../dynamo/cluster/actor-names.ts'
+import { ActorNames } from '../../dynamo/cluster/members/actor-names.ts'
 import { type Coordinator, coordinatorOf } from '../../dynamo/coordinator/calls.ts'
 import { DotAllocator } from '../../dynamo/coordinator/write/dot-allocator.ts'
 import { SharedFanOuts } from '../../dynamo/coordinator/replicas/fan-out.ts'

@@ -4,7 +4,7 @@
 import type { AtomicCoordinator } from '../../extensions/atomic/atomic-coordinator.ts'
 import type { HotKeys } from '../../extensions/cache/hot-keys.ts'
 import type { Leases } from '../../extensions/cache/leases.ts'
-import type { BucketRegistry } from '../../dynamo/cluster/bucket-registry.ts'
+import type { BucketRegistry } from '../../dynamo/cluster/buckets/bucket-registry.ts'
 import { RequestBatch } from '../../dynamo/coordinator/request-batch.ts'
 import {
   type Call,

@@ -2,7 +2,7 @@
 //
 // Nothing records that an unconfigured bucket has keys, so the members are asked. A bucket with keys is configured as
 // `siblings`, which it already is, so that its later writes need not ask again. An empty one is created as by an operator,
-// and the two-phase commit of that (cluster/bucket-finalizer.ts) decides between concurrent first writes.
+// and the two-phase commit of that (cluster/buckets/bucket-finalizer.ts) decides between concurrent first writes.
 
 import { bucketDefaults } from '../../dynamo/cluster/cluster-view.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'

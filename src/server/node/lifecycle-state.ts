@@ -1,7 +1,7 @@
 // The part of a node's lifecycle that its layers use: the clocks and counters that exist before any layer is built, and
 // whether the node is serving. `lifecycle.ts` implements it and builds the layers, so they cannot import that file.
 
-import type { ClockWatch } from '../../dynamo/cluster/clock-watch.ts'
+import type { ClockWatch } from '../../dynamo/cluster/clocks/clock-watch.ts'
 import type { Pauses } from '../../dynamo/coordinator/write/pauses.ts'
 import type { HybridClock } from '../../core/causality/hybrid-clock.ts'
 import type { QuorateError } from '../../errors.ts'

@@ -4,8 +4,8 @@
 // Invariant: no client is served before the storage is recovered, the cluster is known, and the clock has passed any
 // time that this node may have reported before it restarted.
 
-import { ClockWatch } from '../../dynamo/cluster/clock-watch.ts'
-import { TIME_AHEAD_BOUNDS } from '../../dynamo/cluster/peer-clocks.ts'
+import { ClockWatch } from '../../dynamo/cluster/clocks/clock-watch.ts'
+import { TIME_AHEAD_BOUNDS } from '../../dynamo/cluster/clocks/peer-clocks.ts'
 import { Pauses } from '../../dynamo/coordinator/write/pauses.ts'
 import { HybridClock } from '../../core/causality/hybrid-clock.ts'
 import { nodeNameOf } from '../../core/ring/hosts.ts'
@@ -111,7 +111,7 @@ export class NodeLifecycle implements LifecycleState {
     membership.load()
     await components.links.start()
 
-    // Become a member, unless this node is one already (cluster/cluster-entry.ts).
+    // Become a member, unless this node is one already (cluster/members/cluster-entry.ts).
     await membership.entry?.start()
     let lastLogged: string | null = null
     let hasPlacements = false

@@ -3,8 +3,8 @@
 // the operations on buckets and members: it checks that the node is serving and that all members support the feature,
 // and then calls the component that does the work.
 
-import type { BucketPrecondition } from '../../dynamo/cluster/bucket-catalog.ts'
-import type { DeletionOptions } from '../../dynamo/cluster/bucket-deletion.ts'
+import type { BucketPrecondition } from '../../dynamo/cluster/buckets/bucket-catalog.ts'
+import type { DeletionOptions } from '../../dynamo/cluster/buckets/bucket-deletion.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
 import { type BucketSettings, changesNothing, newestFeatureIn } from '../../core/membership/bucket-settings.ts'

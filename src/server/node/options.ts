@@ -3,7 +3,7 @@
 
 import type { Programs } from '../../extensions/key-commands/serial-batch.ts'
 import type { SentinelRequest, ScriptRequest } from '../../support/protocol/redis-messages.ts'
-import type { ReservedMode } from '../../dynamo/cluster/bucket-reservation.ts'
+import type { ReservedMode } from '../../dynamo/cluster/buckets/bucket-reservation.ts'
 import type { Schedule } from '../../dynamo/link/outbox.ts'
 import { DEFAULT_LINK_SETTINGS } from '../../dynamo/link/settings.ts'
 import type { Clock } from '../../support/ports/clock.ts'
@@ -47,7 +47,7 @@ export interface NodeOptions {
   readonly acceptLoss?: readonly string[]
   /** Feed cursors that were issued under another epoch have expired. Absent: 0. */
   readonly feedEpoch?: number
-  /** The marks of an old copy that the operator lifts (`cluster/disk-history.ts`). */
+  /** The marks of an old copy that the operator lifts (`cluster/disks/disk-history.ts`). */
   readonly pardon?: readonly string[]
   /** Removes a host that no member has reached for `afterMs`, if at least `hostsMin` hosts remain. Absent: never. */
   readonly autoRemoval?: { readonly afterMs: number; readonly hostsMin: number }

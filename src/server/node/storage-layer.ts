@@ -1,9 +1,9 @@
 // Builds the first layer of a node: the recovered storage and the local replica on top of it.
 
 import { ClusterViewCache } from '../../dynamo/cluster/cluster-view.ts'
-import { endLastRun } from '../../dynamo/cluster/disk-history.ts'
-import { LossTable } from '../../dynamo/cluster/loss-table.ts'
-import { identityOf, rebuildIdOf } from '../../dynamo/cluster/storage-identity.ts'
+import { endLastRun } from '../../dynamo/cluster/disks/disk-history.ts'
+import { LossTable } from '../../dynamo/cluster/disks/loss-table.ts'
+import { identityOf, rebuildIdOf } from '../../dynamo/cluster/disks/storage-identity.ts'
 import { WritesInProgress } from '../../dynamo/coordinator/write/writes-in-progress.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { RunPosition } from '../../support/protocol/history-messages.ts'

@@ -2,13 +2,13 @@
 
 import { BINARY, BOOLEAN, INTEGER, LABEL, listOf, type Message, NAME, nullable, OPTIONAL_FLAG } from './layout.ts'
 
-/** Push/pull sync of the member table, as encoded by cluster/tables.ts. */
+/** Push/pull sync of the member table, as encoded by cluster/members/table-encoding.ts. */
 export const MEMBERS = {
   request: { table: BINARY },
   reply: { table: BINARY },
 }
 
-/** Push/pull sync of the bucket settings, or a step in finalizing a bucket (cluster/bucket-messages.ts). */
+/** Push/pull sync of the bucket settings, or a step in finalizing a bucket (cluster/buckets/bucket-messages.ts). */
 export const SETTINGS = {
   request: { settings: BINARY },
   reply: { settings: BINARY },

@@ -1,4 +1,4 @@
-// What members tell each other in order to detect old copies of a data directory (cluster/disk-watermarks.ts).
+// What members tell each other in order to detect old copies of a data directory (cluster/disks/disk-watermarks.ts).
 
 import { LABEL_BYTES_MAX } from './fields.ts'
 import { AMOUNT, BOOLEAN, INTEGER, listOf, NAME, type ObjectOf, textOf, tuple, type ValueOf } from './layout.ts'

@@ -1,4 +1,4 @@
-// What members tell each other about damage that no replica could repair (cluster/loss-table.ts).
+// What members tell each other about damage that no replica could repair (cluster/disks/loss-table.ts).
 
 import { LABEL_BYTES_MAX } from './fields.ts'
 import { BINARY, BOOLEAN, listOf, NAME, SAFE_INTEGER, textOf, tuple, type ValueOf } from './layout.ts'

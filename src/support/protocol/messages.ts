@@ -40,7 +40,7 @@ export interface HelloFrame {
   readonly clusterId: string | null
   readonly clusterName: string
   readonly nonce: Uint8Array
-  /** The encoded member table or formation view (cluster/tables.ts). */
+  /** The encoded member table or formation view (cluster/members/table-encoding.ts). */
   readonly table: Uint8Array
   /** The sender's software version, for operators. Null or absent if it reports none. */
   readonly software?: string | null
@@ -52,7 +52,7 @@ export interface HelloFrame {
   readonly encryptsLinks?: boolean
   /** Whether the sender serves HTTPS at `clientAddress`. Absent: false. */
   readonly clientTls?: boolean
-  /** The earlier runs of the sender's data directory (cluster/disk-history.ts). Absent below feature level 4. */
+  /** The earlier runs of the sender's data directory (cluster/disks/disk-history.ts). Absent below feature level 4. */
   readonly endedRuns?: readonly RunPosition[]
 }
 
@@ -95,7 +95,7 @@ export interface HeartbeatFrame {
   readonly settingsDigest: string
   /** The last durable LSN of the sender's WAL. */
   readonly synced: number
-  /** Rumors and a member table delta (cluster/gossip-bytes.ts). Absent if there is nothing new. */
+  /** Rumors and a member table delta (cluster/gossip/gossip-bytes.ts). Absent if there is nothing new. */
   readonly gossip?: Uint8Array
   /** Bits that say which end of the link is slow (link/slow-members.ts). Absent if neither is. Needs feature level 3. */
   readonly slowness?: number

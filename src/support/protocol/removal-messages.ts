@@ -69,7 +69,7 @@ export const CANCEL = {
   reply: {},
 }
 
-/** Asks for the receiver's notes on the removals in progress (cluster/removed-members.ts). */
+/** Asks for the receiver's notes on the removals in progress (cluster/members/removed-members.ts). */
 export const REMOVAL_NOTES = {
   request: {},
   reply: { notes: listOf(textOf(LABEL_BYTES_MAX, 1)) },
@@ -80,7 +80,7 @@ const W = oneOf<Level>(['one', 'quorum', 'all', ...COUNTS])
 const WRITE_QUORUM = tuple({ n: oneOf(COUNTS), w: W })
 export type WriteQuorum = ValueOf<typeof WRITE_QUORUM>
 
-/** Asks for the lower values of `w` that a removal must still count (cluster/raised-quorums.ts). */
+/** Asks for the lower values of `w` that a removal must still count (cluster/buckets/raised-quorums.ts). */
 export const LOWER_QUORUMS = {
   request: {},
   reply: { quorums: listOf(WRITE_QUORUM) },

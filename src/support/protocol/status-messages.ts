@@ -79,7 +79,9 @@ export const STALLS = {
 
 const NAMES = listOf(tuple({ actor: HASH, member: NAME, number: INTEGER }))
 
-/** Tells the receiver the names of some of the sender's actors, and asks for others (cluster/actor-names.ts). */
+/**
+ * Tells the receiver the names of some of the sender's actors, and asks for others (cluster/members/actor-names.ts).
+ */
 export const ACTOR_NAMES = {
   request: { announced: NAMES, wanted: listOf(HASH) },
   /** Those of the wanted names that the receiver knows. */

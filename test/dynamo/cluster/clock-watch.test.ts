@@ -1,7 +1,7 @@
 // One wrong clock must not be blamed on the other nodes, either by readiness or by the metric that alerts use.
 
 import { describe, expect, it } from 'vitest'
-import { ClockWatch } from '../../../src/dynamo/cluster/clock-watch.ts'
+import { ClockWatch } from '../../../src/dynamo/cluster/clocks/clock-watch.ts'
 
 const BOUND_MS = 500
 const MEMBERS = ['self', 'self.p2', 'node-0', 'node-0.p2', 'node-1']

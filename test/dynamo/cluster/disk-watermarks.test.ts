@@ -2,8 +2,8 @@
 // `old-copies.test.ts` cover directories with one.
 
 import { describe, expect, test } from 'vitest'
-import { endLastRun } from '../../../src/dynamo/cluster/disk-history.ts'
-import { type DiskClaim, DiskWatermarks } from '../../../src/dynamo/cluster/disk-watermarks.ts'
+import { endLastRun } from '../../../src/dynamo/cluster/disks/disk-history.ts'
+import { type DiskClaim, DiskWatermarks } from '../../../src/dynamo/cluster/disks/disk-watermarks.ts'
 
 /** A later run has a greater name, unless a clock was wrong. */
 const older = (run: string, recovered: number): DiskClaim => ({

@@ -7,7 +7,7 @@ import {
   NEWS_BYTES_MAX,
   packNews,
   unpackNews,
-} from '../../../src/dynamo/cluster/gossip-bytes.ts'
+} from '../../../src/dynamo/cluster/gossip/gossip-bytes.ts'
 import { MalformedBytes } from '../../../src/core/bytes.ts'
 import { MemberTable } from '../../../src/core/membership/member-table.ts'
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { ClusterView } from '../../../src/core/membership/cluster-view.ts'
 import { partitionId } from '../../../src/core/ring/partition.ts'
 import { Ring } from '../../../src/core/ring/ring.ts'
-import { LossTable, partitionsOf, SETTLED_LOSSES_MAX } from '../../../src/dynamo/cluster/loss-table.ts'
+import { LossTable, partitionsOf, SETTLED_LOSSES_MAX } from '../../../src/dynamo/cluster/disks/loss-table.ts'
 
 const PARTITION = partitionId(3, 1)
 

@@ -1,7 +1,7 @@
 // How long a node tolerates refusals because its name is taken, and what restarts that period.
 
 import { expect, test } from 'vitest'
-import { PersistentRefusal } from '../../../src/dynamo/cluster/persistent-refusal.ts'
+import { PersistentRefusal } from '../../../src/dynamo/cluster/members/persistent-refusal.ts'
 
 const SILENCE_MS = 1000
 

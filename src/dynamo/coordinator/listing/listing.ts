@@ -33,7 +33,7 @@ export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHer
   /** The number of records that this node has of a bucket. */
   readonly recordsHere: (bucket: string) => number
   readonly getAtomic: (options: GetOptions) => Promise<GetOutcome>
-  /** Whether the partition has an open loss (`cluster/loss-table.ts`). */
+  /** Whether the partition has an open loss (`cluster/disks/loss-table.ts`). */
   readonly isLost: (partition: PartitionId) => boolean
 }
 

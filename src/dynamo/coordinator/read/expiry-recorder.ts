@@ -24,7 +24,7 @@ import { isNotApplied } from '../write/round-result.ts'
 import { write, type WritingDeps } from '../write/quorum-write.ts'
 
 export interface ExpiryRecorderDeps extends WritingDeps {
-  /** Whether other nodes support this node's clock (`cluster/clock-watch.ts`). */
+  /** Whether other nodes support this node's clock (`cluster/clocks/clock-watch.ts`). */
   readonly isClockConfirmed: () => boolean
 }
 

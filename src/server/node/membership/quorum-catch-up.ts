@@ -1,6 +1,6 @@
-// Ends the time in which a bucket's lower `w` still counts (cluster/raised-quorums.ts). First every member must have the
-// higher one, so that no further write is acknowledged under the lower. Then every member must sync with all others, which
-// gives the earlier writes all their copies.
+// Ends the time in which a bucket's lower `w` still counts (cluster/buckets/raised-quorums.ts). First every member must
+// have the higher one, so that no further write is acknowledged under the lower. Then every member must sync with all
+// others, which gives the earlier writes all their copies.
 
 import type { Components } from '../components.ts'
 import type { NodeOptions } from '../options.ts'

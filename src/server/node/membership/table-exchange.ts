@@ -1,7 +1,7 @@
 // Exchanges member tables at once instead of waiting for gossip, so that a command can report what the members know.
 
 import type { Transitions } from '../../../core/membership/transitions.ts'
-import { decodeTable } from '../../../dynamo/cluster/tables.ts'
+import { decodeTable } from '../../../dynamo/cluster/members/table-encoding.ts'
 import type { Components } from '../components.ts'
 import type { NodeOptions } from '../options.ts'
 import { poll } from '../status/poll.ts'

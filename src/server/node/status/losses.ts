@@ -1,7 +1,7 @@
-// Describes the losses that the operator has not accepted yet (cluster/loss-table.ts).
+// Describes the losses that the operator has not accepted yet (cluster/disks/loss-table.ts).
 
 import { replicationOf } from '../../../core/ring/partition.ts'
-import { partitionsOf } from '../../../dynamo/cluster/loss-table.ts'
+import { partitionsOf } from '../../../dynamo/cluster/disks/loss-table.ts'
 import type { Loss } from '../../../support/protocol/loss-messages.ts'
 import type { LossStatus } from '../../../support/schemas/status.ts'
 

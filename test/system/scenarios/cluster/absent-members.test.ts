@@ -1,7 +1,7 @@
 // Creating, clearing and deleting a bucket while members are absent (G24).
 
 import { expect, test } from 'vitest'
-import { encodeProposal, NOTHING_PROPOSED, RELEASE } from '../../../../src/dynamo/cluster/bucket-messages.ts'
+import { encodeProposal, NOTHING_PROPOSED, RELEASE } from '../../../../src/dynamo/cluster/buckets/bucket-messages.ts'
 import { PRESETS } from '../../../../src/core/membership/bucket-settings.ts'
 import type { NodeApi } from '../../../../src/server/node/api.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'

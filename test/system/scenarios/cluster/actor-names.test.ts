@@ -3,7 +3,7 @@
 import { expect, test, vi } from 'vitest'
 import { type CausalContext, sealContext } from '../../../../src/core/causality/context-token.ts'
 import { formatDot } from '../../../../src/core/causality/dot.ts'
-import { ACTOR_NAMES_MAX, NAME_LOOKUP_MS, NAME_WAIT_MS } from '../../../../src/dynamo/cluster/actor-names.ts'
+import { ACTOR_NAMES_MAX, NAME_LOOKUP_MS, NAME_WAIT_MS } from '../../../../src/dynamo/cluster/members/actor-names.ts'
 import { readableClock } from '../../../../src/server/http/readable-clock.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { levelRequiredFor } from '../../../../src/support/protocol/feature-support.ts'

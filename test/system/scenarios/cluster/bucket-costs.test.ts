@@ -3,7 +3,7 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { LEVEL_OF } from '../../../../src/core/feature-levels.ts'
 import { DEFAULT_BUCKET } from '../../../../src/core/membership/bucket-settings.ts'
-import { CHANGES, encodeTableMessage } from '../../../../src/dynamo/cluster/bucket-messages.ts'
+import { CHANGES, encodeTableMessage } from '../../../../src/dynamo/cluster/buckets/bucket-messages.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from './atomic-helpers.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'

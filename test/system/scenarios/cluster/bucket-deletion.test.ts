@@ -1,8 +1,8 @@
 // Deleting a bucket (G17): its keys never appear in a later bucket of that name, whatever is still on its way.
 
 import { expect, test } from 'vitest'
-import { DELETED_NAMES_MAX } from '../../../../src/dynamo/cluster/bucket-deletion.ts'
-import { TABLE } from '../../../../src/dynamo/cluster/bucket-messages.ts'
+import { DELETED_NAMES_MAX } from '../../../../src/dynamo/cluster/buckets/bucket-deletion.ts'
+import { TABLE } from '../../../../src/dynamo/cluster/buckets/bucket-messages.ts'
 import { GENERATION_MAX } from '../../../../src/core/bucket-generation.ts'
 import { type BucketEntry, encodeBucketTable } from '../../../../src/core/membership/bucket-entries.ts'
 import { type BucketSettings, DEFAULT_BUCKET } from '../../../../src/core/membership/bucket-settings.ts'

@@ -1,7 +1,7 @@
 // What a first write makes of a bucket under `--new-buckets`, with members dead, cut off and outdated.
 
 import { expect, test } from 'vitest'
-import { TABLE } from '../../../../src/dynamo/cluster/bucket-messages.ts'
+import { TABLE } from '../../../../src/dynamo/cluster/buckets/bucket-messages.ts'
 import { encodeBucketTable } from '../../../../src/core/membership/bucket-entries.ts'
 import type { FirstWriteOutcome, NewBucketMode } from '../../../../src/server/node/api.ts'
 import { CREATED_BUCKETS_MAX } from '../../../../src/server/node/first-writes.ts'

@@ -2,7 +2,7 @@
 // clusters.
 
 import { describe, expect, test } from 'vitest'
-import { ESTABLISHED_AFTER_MS } from '../../../../src/dynamo/cluster/lost-cluster.ts'
+import { ESTABLISHED_AFTER_MS } from '../../../../src/dynamo/cluster/members/lost-cluster.ts'
 import type { NodeOptions } from '../../../../src/server/node/options.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'

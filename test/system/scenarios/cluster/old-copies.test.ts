@@ -1,7 +1,7 @@
 // Once a member has seen that a data directory is an old copy, no restart and no clock admits it.
 
 import { expect, test } from 'vitest'
-import { RUNS_MAX } from '../../../../src/dynamo/cluster/disk-history.ts'
+import { RUNS_MAX } from '../../../../src/dynamo/cluster/disks/disk-history.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { configure, nodeOf, Scenario } from './scenario.ts'
 

@@ -1,0 +1,281 @@
+// This node's copy of the bucket table: each bucket's generation and settings, kept in the storage catalog and merged
+// with the tables of peers.
+//
+// Invariant: a bucket's generation never decreases, so a generation that is deleted here stays deleted.
+
+import { parseStoredName, storedNameOf } from '../../../core/bucket-generation.ts'
+import { LEVEL_OF } from '../../../core/feature-levels.ts'
+import { hash64, hexOf } from '../../../core/hash64.ts'
+import {
+  type BucketEntry,
+  type BucketTable,
+  decodeBucketTable,
+  encodeBucketTable,
+  isReserved,
+  withoutEdits,
+  withoutSettingsAbove,
+} from '../../../core/membership/bucket-entries.ts'
+import { mergeBucketTables } from '../../../core/membership/bucket-merge.ts'
+import { type BucketSettings, fixedSettingChanged } from '../../../core/membership/bucket-settings.ts'
+import { NOT_FINALIZED, type SettingsInForce } from '../../../core/membership/cluster-view.ts'
+import type { Storage } from '../../storage/storage.ts'
+import { TABLE } from './bucket-messages.ts'
+
+export interface BucketState {
+  readonly settings: BucketSettings
+  /** False if the bucket uses the cluster's default settings, apart from a reserved mode. */
+  readonly configured: boolean
+  /** The first write will configure the bucket with `settings` (`bucket-reservation.ts`). */
+  readonly reserved?: true
+}
+
+export type BucketPrecondition = (current: BucketState) => boolean
+
+/** The settings for a stored name (bucket plus generation), and the bucket's plain name. */
+interface Resolved extends SettingsInForce {
+  readonly bucket: string
+}
+
+type ChangeListener = (bucket: string, before: BucketEntry | undefined, after: BucketEntry) => void
+
+export const CATALOG = 'buckets'
+/** Followed by a stored name. */
+const LEFT_BEHIND = 'left-behind/'
+/** Clients can name any bucket, so the cache of resolved names is bounded. */
+const RESOLVED_MAX = 10_000
+/** A member that is further behind gets the whole table. */
+const RECENT_CHANGES_MAX = 256
+
+export class BucketCatalog {
+  readonly #storage: Storage
+  readonly #defaults: () => BucketSettings
+  readonly #resolved = new Map<string, Resolved>()
+  readonly #listeners: ChangeListener[] = []
+  readonly #leftBehind = new Set<string>()
+  /** The latest changes of entries, oldest first. Each has the digest of the table before it. */
+  #recent: readonly { readonly before: string; readonly bucket: string }[] = []
+  #table: BucketTable = new Map()
+  #configured: BucketTable = new Map()
+  #reserved: BucketTable = new Map()
+  #withEviction: ReadonlyMap<string, BucketSettings> = new Map()
+  #message: Buffer = Buffer.of(TABLE)
+  #digest = ''
+  #deletedNames = 0
+  #hasReceivedTable = false
+
+  constructor(storage: Storage, defaults: () => BucketSettings) {
+    this.#storage = storage
+    this.#defaults = defaults
+    const stored = storage.catalog(CATALOG)
+    this.#adopt(stored ? decodeBucketTable(stored) : new Map())
+    for (const key of storage.catalogNames(LEFT_BEHIND)) {
+      const name = key.slice(LEFT_BEHIND.length)
+      const { bucket, generation } = parseStoredName(name)
+      if (this.generationOf(bucket) === generation + 1) this.#leftBehind.add(name)
+    }
+  }
+
+  get digest(): string {
+    return this.#digest
+  }
+
+  /** The table as a peer message. */
+  get message(): Buffer {
+    return this.#message
+  }
+
+  /** Whether this is the digest of the present table, or of one whose later changes are all remembered. */
+  remembers(digest: string): boolean {
+    return digest === this.#digest || this.#recent.some(({ before }) => before === digest)
+  }
+
+  /** The entries that a table with this digest may lack; null if that table is not remembered. */
+  changesSince(digest: string): BucketTable | null {
+    if (!this.remembers(digest)) return null
+    const first = this.#recent.findIndex(({ before }) => before === digest)
+    const changed = new Set(first < 0 ? [] : this.#recent.slice(first).map(({ bucket }) => bucket))
+    // Tables with one digest may differ in their withdrawn reservations (`digestOf`).
+    return new Map(this.#table.entries().filter(([bucket, { reservation }]) => changed.has(bucket) || reservation))
+  }
+
+  /** The entries of the configured buckets, by name. */
+  get configured(): BucketTable {
+    return this.#configured
+  }
+
+  /** The entries of the buckets whose mode is reserved, by name. */
+  get reserved(): BucketTable {
+    return this.#reserved
+  }
+
+  /** The settings of the buckets with eviction, by stored name. The object is replaced when the table changes. */
+  get withEviction(): ReadonlyMap<string, BucketSettings> {
+    return this.#withEviction
+  }
+
+  /** The names of the buckets that are past their first generation. */
+  get rolledOver(): readonly string[] {
+    return [...this.#table].filter(([, { generation }]) => generation > 0).map(([bucket]) => bucket)
+  }
+
+  /** The stored names of the generations that a creation has ended while this node held keys (repair/set-aside.ts). */
+  get leftBehind(): ReadonlySet<string> {
+    return this.#leftBehind
+  }
+
+  forgetLeftBehind(stored: string): void {
+    if (this.#leftBehind.delete(stored)) this.#storage.setCatalog(LEFT_BEHIND + stored, null)
+  }
+
+  /** The number of names that have been deleted or cleared. */
+  get deletedNames(): number {
+    return this.#deletedNames
+  }
+
+  /**
+   * Whether a table has been merged since the start. Until then a node with a new storage knows only the default
+   * settings.
+   */
+  get hasReceivedTable(): boolean {
+    return this.#hasReceivedTable
+  }
+
+  /** The listener runs after the table has changed, once for each changed entry. */
+  onChange(listener: ChangeListener): void {
+    this.#listeners.push(listener)
+  }
+
+  entryOf(bucket: string): BucketEntry {
+    const entry = this.#table.get(bucket)
+    if (entry === undefined) return this.unconfigured(0)
+    const hasOwnSettings = entry.revision > 0 || Boolean(entry.reservation)
+    return hasOwnSettings ? entry : this.unconfigured(entry.generation)
+  }
+
+  /** The entry with which a generation begins. */
+  unconfigured(generation: number): BucketEntry {
+    return { settings: this.#defaults(), generation, revision: 0 }
+  }
+
+  stateOf(bucket: string): BucketState {
+    const entry = this.entryOf(bucket)
+    const { settings, revision } = entry
+    return isReserved(entry) ? { settings, configured: false, reserved: true } : { settings, configured: revision > 0 }
+  }
+
+  generationOf(bucket: string): number {
+    return this.#table.get(bucket)?.generation ?? 0
+  }
+
+  /** Whether this node has records or hints of the bucket's current generation. */
+  holdsKeys(bucket: string): boolean {
+    const stored = storedNameOf(bucket, this.generationOf(bucket))
+    return this.#storage.memtable.usageOf(stored).keys > 0 || this.#storage.hints.holdsBucket(stored)
+  }
+
+  resolve(stored: string): Resolved {
+    const known = this.#resolved.get(stored)
+    if (known) return known
+    const { bucket, generation } = parseStoredName(stored)
+    const entry = this.entryOf(bucket)
+    const resolved = {
+      bucket,
+      settings: entry.settings,
+      version: generation === entry.generation ? versionOf(bucket, entry) : NOT_FINALIZED,
+      isDeleted: generation < entry.generation,
+    }
+    if (this.#resolved.size < RESOLVED_MAX) this.#resolved.set(stored, resolved)
+    return resolved
+  }
+
+  /** Merges a peer's reply if it is a table. Throws `MalformedBytes`. */
+  mergeMessage(bytes: Uint8Array): void {
+    if (bytes[0] !== TABLE) return
+    if (this.#message.equals(bytes)) this.#hasReceivedTable = true
+    else this.#merge(decodeBucketTable(bytes.subarray(1)))
+  }
+
+  mergeEntry(bucket: string, entry: BucketEntry): void {
+    this.#merge(new Map([[bucket, entry]]))
+  }
+
+  /** Resolves once the table, and every other change made so far, is durable. */
+  synced(): Promise<void> {
+    return this.#storage.synced(this.#storage.lastLsn)
+  }
+
+  #merge(theirs: BucketTable): void {
+    this.#hasReceivedTable = true
+    const before = this.#table
+    const merged = mergeBucketTables(before, theirs)
+    const changed = [...merged].filter(([bucket, entry]) => entry !== before.get(bucket))
+    if (changed.length === 0) return
+    // These marks reach the WAL before the table, which would let the keys be removed.
+    for (const [bucket, entry] of changed) this.#markLeftBehind(bucket, entry)
+    this.#noteChanged(changed.map(([bucket]) => bucket))
+    this.#adopt(merged)
+    this.#storage.setCatalog(CATALOG, this.#message.subarray(1))
+    for (const [bucket, entry] of changed)
+      for (const listener of this.#listeners) listener(bucket, before.get(bucket), entry)
+  }
+
+  #noteChanged(buckets: readonly string[]): void {
+    const all = [...this.#recent, ...buckets.map((bucket) => ({ before: this.#digest, bucket }))]
+    // The changes of one merge are forgotten together.
+    const forgotten = all.at(-RECENT_CHANGES_MAX - 1)?.before
+    this.#recent = all.slice(all.findLastIndex(({ before }) => before === forgotten) + 1)
+  }
+
+  #markLeftBehind(bucket: string, after: BucketEntry): void {
+    const before = this.entryOf(bucket)
+    if (after.generation === before.generation) return
+    if (before.generation > 0) this.forgetLeftBehind(storedNameOf(bucket, before.generation - 1))
+    // A clear keeps the fixed settings, and a deletion leaves none. Of two rollovers, at least one was of those kinds.
+    const isCreation =
+      after.generation === before.generation + 1 &&
+      after.revision > 0 &&
+      fixedSettingChanged(before.settings, after.settings) !== undefined
+    if (!isCreation || fixedSettingChanged(before.settings, this.#defaults()) || !this.holdsKeys(bucket)) return
+    const stored = storedNameOf(bucket, before.generation)
+    this.#leftBehind.add(stored)
+    this.#storage.setCatalog(LEFT_BEHIND + stored, Buffer.alloc(0))
+  }
+
+  #adopt(table: BucketTable): void {
+    const bytes = encodeBucketTable(table)
+    this.#table = table
+    this.#configured = new Map([...table].filter(([, { revision }]) => revision > 0))
+    this.#reserved = new Map([...table].filter(([, entry]) => isReserved(entry)))
+    const evicting = [...this.#configured].filter(([, { settings }]) => settings.eviction)
+    this.#withEviction = new Map(
+      evicting.map(([name, entry]) => [storedNameOf(name, entry.generation), entry.settings]),
+    )
+    this.#deletedNames = [...table.values()].filter(wasDeleted).length
+    this.#message = Buffer.concat([Buffer.of(TABLE), bytes])
+    this.#digest = digestOf(table, bytes)
+    this.#resolved.clear()
+  }
+}
+
+/**
+ * `bytes` is the encoded table. Older nodes store a withdrawn reservation as a plain entry, so the digest is computed as
+ * they do. Otherwise every heartbeat would start a sync.
+ */
+function digestOf(table: BucketTable, bytes: Buffer): string {
+  const withdrawn = [...table].filter(([, entry]) => entry.reservation && !isReserved(entry))
+  const plain = withdrawn.map(([name, { reservation: _, ...entry }]) => [name, entry] as const)
+  const shared = plain.length === 0 ? bytes : encodeBucketTable(new Map([...table, ...plain]))
+  return hexOf(hash64(shared.toString('latin1')))
+}
+
+/** A configured bucket in generation 1 does not count, because it may only have been created with a member absent. */
+export function wasDeleted({ generation, revision }: BucketEntry): boolean {
+  return generation > (revision > 0 ? 1 : 0)
+}
+
+/** Ignores what is newer than the cache settings, so that a member that was rolled back still serves the bucket. */
+function versionOf(bucket: string, entry: BucketEntry): number {
+  if (entry.revision === 0 && !isReserved(entry)) return 0
+  const compared = withoutSettingsAbove(withoutEdits(entry), LEVEL_OF.bucketModes)
+  return hash64(encodeBucketTable(new Map([[bucket, compared]])).toString('latin1')).hi
+}

@@ -1,0 +1,180 @@
+// The recent runs of this node's data directory, by which peers tell it from an older copy (`disk-watermarks.ts`), and
+// the record that it is such a copy.
+//
+// A run enters the history only once it serves and has a peer. Starts that are refused, a clone that never serves, and
+// restarts without any peer therefore neither count as a divergence nor push earlier runs out of the history.
+//
+// A release below feature level 4 keeps no history, so peers know only how long it made the log. The first entry says
+// how far such releases may have written. A rollback to one of them moves that point.
+//
+// Invariants:
+// - A run reports no LSN before its entry in the history is durable.
+// - Once this node has been told that it is an old copy, it serves nothing, also after a restart on the same directory
+//   under the same cluster name, until the operator pardons it. No pardon is automatic, because members that admit the
+//   directory may only have restarted and forgotten its later writes.
+
+import { QuorateError, reportIfBug } from '../../../errors.ts'
+import type { RunPosition } from '../../../support/protocol/history-messages.ts'
+import { type Lsn, type Storage, tryToStore } from '../../storage/storage.ts'
+import { wasServedByEarlierRelease } from '../feature-levels.ts'
+
+/** A peer that has missed more runs than this cannot judge the directory, and admits it. */
+export const RUNS_MAX = 32
+
+/** Catalog entry: the runs as JSON, oldest first. The last has no LSN until the next start finds where it ended. */
+const RUNS = 'runs'
+/** With the cluster name, the catalog entry that marks an old copy. It holds the mark's id, or nothing. */
+const OLD_COPY_PREFIX = 'old-copy/'
+/** Before the id in a pardon that also overrules the peers. */
+const FORCE_PREFIX = 'force:'
+/** More runs than any copy of a directory can be ahead of it. */
+const RUNS_SKIPPED = 1_000_000
+
+type HistoryStorage = Pick<Storage, 'catalogText' | 'setCatalog' | 'lastLsn'>
+type StoredRun = Omit<RunPosition, 'lsn'> & { readonly lsn: number | null }
+
+/** The run number of a process that keeps no history. */
+export const UNNUMBERED = 0
+
+/** Stands for the runs without a history. It ends with the length that the log had when the history began. */
+const BEFORE_HISTORY: StoredRun = { number: UNNUMBERED, run: '0', lsn: null }
+
+export interface DiskHistoryDeps {
+  readonly storage: Storage
+  readonly endedRuns: readonly RunPosition[]
+  readonly self: string
+  /** As configured for this run. */
+  readonly clusterName: string
+  /** The incarnation of this process. */
+  readonly run: string
+  readonly isServingWithPeers: () => boolean
+  /** This run can report its LSN from now on. */
+  readonly onRecorded: () => void
+  readonly closeLinks: () => void
+  readonly onFatal: (error: QuorateError) => void
+}
+
+/**
+ * Records where the last run ended, and returns all earlier runs, oldest first. Call it before anything else writes to
+ * the storage.
+ */
+export function endLastRun(storage: HistoryStorage, self: string): readonly RunPosition[] {
+  const text = storage.catalogText(RUNS)
+  const stored = text === undefined ? [BEFORE_HISTORY] : (JSON.parse(text) as readonly StoredRun[])
+  const ended = stored.map((run) => ({ ...run, lsn: run.lsn ?? storage.lastLsn }))
+  if (stored.at(-1)?.lsn !== null) return ended
+  const mayFollowRollback = text !== undefined && wasServedByEarlierRelease(storage, self)
+  const runs = mayFollowRollback ? afterRollback(ended, storage.lastLsn) : ended
+  storeRuns(storage, runs)
+  return runs
+}
+
+/** Puts the end of a rollback first, where all releases look for it, and keeps the point at which the history began. */
+function afterRollback(runs: readonly RunPosition[], lsn: Lsn): readonly RunPosition[] {
+  const beginning = runs.findLastIndex(({ number }) => number === UNNUMBERED)
+  if (beginning < 0) return runs
+  return [{ ...BEFORE_HISTORY, lsn }, ...runs.slice(beginning)]
+}
+
+/** The runs that fit in the history. The entries for the runs without a history go first, and together. */
+function latestOf(runs: readonly StoredRun[]): readonly StoredRun[] {
+  const numbered = runs.filter(({ number }) => number !== UNNUMBERED)
+  return numbered.length < RUNS_MAX ? runs : numbered.slice(-RUNS_MAX)
+}
+
+/** Each refusal has its own id, so a pardon that is left in a unit file lifts no later mark. Null without a mark. */
+function markIdOf(storage: HistoryStorage, clusterName: string, endedRuns: readonly RunPosition[]): string | null {
+  const id = storage.catalogText(OLD_COPY_PREFIX + clusterName)
+  if (id === undefined) return null
+  return id === '' ? (endedRuns.at(-1) ?? BEFORE_HISTORY).run : id
+}
+
+/**
+ * Lifts the mark if one of the pardons names it, and returns the history to present from now on; otherwise null. Peers
+ * then judge the directory again. A forced pardon begins the history beyond all runs that they know, so they cannot.
+ */
+export function applyPardon(
+  storage: HistoryStorage,
+  clusterName: string,
+  endedRuns: readonly RunPosition[],
+  pardons: readonly string[],
+): readonly RunPosition[] | null {
+  const id = markIdOf(storage, clusterName, endedRuns)
+  if (id === null) return null
+  const isForced = pardons.includes(FORCE_PREFIX + id)
+  if (!isForced && !pardons.includes(id)) return null
+  const runs = isForced
+    ? endedRuns.slice(-1).map((last) => ({ ...last, number: last.number + RUNS_SKIPPED }))
+    : endedRuns
+  storeRuns(storage, runs)
+  storage.setCatalog(OLD_COPY_PREFIX + clusterName, null)
+  return runs
+}
+
+export class DiskHistory {
+  readonly #deps: DiskHistoryDeps
+  /** The LSN of this run's entry; null until it is written. */
+  #recordedAt: Lsn | null = null
+  #reason: string | null = null
+
+  constructor(deps: DiskHistoryDeps) {
+    this.#deps = deps
+  }
+
+  /** Why this node must not serve, and what to do; null unless it has been told that it is an old copy. */
+  get reason(): string | null {
+    return this.#reason
+  }
+
+  /** Throws `cluster` if an earlier start on this directory was told that it is an old copy. */
+  load(): void {
+    const { storage, clusterName, self, endedRuns } = this.#deps
+    const id = markIdOf(storage, clusterName, endedRuns)
+    if (id !== null) throw new QuorateError('cluster', explain(self, id))
+  }
+
+  /** The durable LSN that heartbeats report, or 0 while this run is not in the history. */
+  get reportedLsn(): Lsn {
+    const { syncedLsn } = this.#deps.storage
+    return this.#recordedAt !== null && syncedLsn >= this.#recordedAt ? syncedLsn : 0
+  }
+
+  /** Call when this node begins to serve, and whenever it gets a link. */
+  recordRunIfDue(): void {
+    const { storage, endedRuns, run, isServingWithPeers, onRecorded } = this.#deps
+    if (this.#recordedAt !== null || !isServingWithPeers()) return
+    const number = (endedRuns.at(-1)?.number ?? 0) + 1
+    tryToStore(() => {
+      this.#recordedAt = storeRuns(storage, latestOf([...endedRuns, { number, run, lsn: null }]))
+      storage.synced(this.#recordedAt).then(onRecorded, reportIfBug)
+    })
+  }
+
+  /** Stops serving at once, marks the directory, and then stops the node. */
+  stopAsOldCopy(): void {
+    const { storage, self, clusterName, run, closeLinks, onFatal } = this.#deps
+    if (this.#reason !== null) return
+    const reason = explain(self, run)
+    this.#reason = reason
+    closeLinks()
+    const mark = async (): Promise<void> =>
+      storage.synced(storage.setCatalog(OLD_COPY_PREFIX + clusterName, Buffer.from(run)))
+    // The node exits even if the disk fails to keep the mark.
+    void mark()
+      .catch(reportIfBug)
+      .then(() => onFatal(new QuorateError('cluster', reason)))
+  }
+}
+
+function storeRuns(storage: HistoryStorage, runs: readonly StoredRun[]): Lsn {
+  return storage.setCatalog(RUNS, Buffer.from(JSON.stringify(runs)))
+}
+
+function explain(name: string, markId: string): string {
+  return (
+    `this data directory is an older copy of that of ${name}: another member has seen later writes from it. ` +
+    `Move it aside and keep it, then start ${name} with an empty directory, and it will be rebuilt. ` +
+    'To restore the whole cluster instead, stop all nodes, and restore this directory again together with all the others. ' +
+    `If this is the true directory, stop any nodes that run on copies of the cluster's volumes, and start once with --pardon ${markId}`
+  )
+}

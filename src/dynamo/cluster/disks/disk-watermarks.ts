@@ -1,0 +1,163 @@
+// Detects a member that runs on an older copy of its disk, such as a restored image. It must be refused: it would
+// resurrect deleted values, and strict reads would miss writes that it acknowledged.
+//
+// The length of a log does not show that, because a copy's log grows with every start. So a member's *watermark* is the
+// last run of it that this node has seen, with the highest durable LSN that the run reported. A directory descends from
+// the watermark only if its history (`disk-history.ts`) has that run, ending no earlier. That needs no clock.
+//
+// Watermarks are kept in memory, so that a cluster whose nodes are all restored from disk images can start. But a
+// watermark that has refused a directory becomes a *verdict*. It is stored and told to all members, because a
+// supervisor may restore the same copy again, at a time when its first judge has restarted or is down.
+//
+// A node below feature level 4 has no history, and can be judged only by the length of its log.
+
+import { reportIfBug } from '../../../errors.ts'
+import { incarnationOf } from '../../link/handshake.ts'
+import type { DiskVerdict, RunPosition } from '../../../support/protocol/history-messages.ts'
+import type { HelloFrame } from '../../../support/protocol/messages.ts'
+import { type Storage, tryToStore } from '../../storage/storage.ts'
+import { UNNUMBERED } from './disk-history.ts'
+
+/** Followed by the member's name; the value is the verdict as JSON. */
+const CATALOG_PREFIX = 'disk-verdict/'
+
+/** What a process says about its data directory. */
+export interface DiskClaim {
+  readonly name: string
+  readonly storage: string
+  /** The incarnation of the process. */
+  readonly run: string
+  /** The length of the log at its start; null if it reports none. */
+  readonly recovered: number | null
+  /** Undefined if it keeps no history. */
+  readonly endedRuns: readonly RunPosition[] | undefined
+}
+
+interface DiskWatermark extends RunPosition {
+  readonly storage: string
+}
+
+export interface DiskWatermarksDeps {
+  readonly storage: Pick<Storage, 'catalogNames' | 'catalogText' | 'setCatalog' | 'synced'>
+  /** The member's current storage identity; undefined if it is not a member, or the members are not known yet. */
+  readonly storageOf: (member: string) => string | undefined
+  /** A verdict is new or has changed. */
+  readonly onVerdict: () => void
+}
+
+export class DiskWatermarks {
+  readonly #deps: DiskWatermarksDeps
+  readonly #watermarks = new Map<string, DiskWatermark>()
+  readonly #verdicts = new Map<string, DiskVerdict>()
+
+  constructor(deps: DiskWatermarksDeps) {
+    this.#deps = deps
+    for (const key of deps.storage.catalogNames(CATALOG_PREFIX)) {
+      const verdict = JSON.parse(deps.storage.catalogText(key) ?? '') as DiskVerdict
+      this.#verdicts.set(verdict.member, verdict)
+    }
+  }
+
+  /** The verdicts on the members' current storages. */
+  get verdicts(): readonly DiskVerdict[] {
+    return [...this.#verdicts.values()].filter(({ member, storage }) => this.#deps.storageOf(member) === storage)
+  }
+
+  /** Whether the directory is an old copy. If a watermark shows that, it becomes a verdict. */
+  refuses(claim: DiskClaim): boolean {
+    const watermark = this.#watermarks.get(claim.name)
+    const isBehind = watermark?.storage === claim.storage && isBehindWatermark(claim, watermark)
+    if (isBehind) this.adopt({ ...watermark, member: claim.name, isLengthTrusted: true, revision: 0 })
+    const verdict = this.#verdicts.get(claim.name)
+    if (verdict?.storage !== claim.storage) return isBehind
+    const isRefused = isBehind || isBehindVerdict(claim, verdict)
+    if (isRefused && claim.endedRuns === undefined) this.#trustLength(verdict, false)
+    return isRefused
+  }
+
+  #trustLength(verdict: DiskVerdict, isLengthTrusted: boolean): void {
+    if (verdict.isLengthTrusted !== isLengthTrusted)
+      this.adopt({ ...verdict, isLengthTrusted, revision: verdict.revision + 1 })
+  }
+
+  /** Records a verdict of this node or of a peer. Of two on one storage, the one that has seen more stays. */
+  adopt(verdict: DiskVerdict): void {
+    const { storage, storageOf, onVerdict } = this.#deps
+    const known = this.#verdicts.get(verdict.member)
+    if (storageOf(verdict.member) !== verdict.storage) return
+    if (known?.storage === verdict.storage && compareVerdicts(verdict, known) <= 0) return
+    this.#verdicts.set(verdict.member, verdict)
+    tryToStore(() => {
+      const lsn = storage.setCatalog(CATALOG_PREFIX + verdict.member, Buffer.from(JSON.stringify(verdict)))
+      storage.synced(lsn).catch(reportIfBug)
+    })
+    onVerdict()
+  }
+
+  /** Records an admitted peer. A process with a history counts only once it reports, because it may be a clone. */
+  meet({ name, storage, run, recovered, endedRuns }: DiskClaim): void {
+    const known = this.#watermarks.get(name)
+    if (known?.storage === storage && known.run === run) return
+    const last = endedRuns?.at(-1)
+    if (endedRuns === undefined) this.#watermarks.set(name, { storage, number: UNNUMBERED, run, lsn: recovered ?? 0 })
+    else if (last && last.number !== UNNUMBERED) this.#watermarks.set(name, { ...last, storage })
+  }
+
+  /** Records a durable LSN that an admitted process has reported; 0 stands for no report. */
+  note({ name, storage, run, endedRuns }: DiskClaim, lsn: number): void {
+    if (lsn === 0) return
+    const number = endedRuns ? (endedRuns.at(-1)?.number ?? 0) + 1 : UNNUMBERED
+    const known = this.#watermarks.get(name)
+    const isLater = known?.run === run ? lsn > known.lsn : number > (known?.number ?? UNNUMBERED)
+    if (known?.storage !== storage || isLater) this.#watermarks.set(name, { storage, number, run, lsn })
+    const verdict = this.#verdicts.get(name)
+    if (verdict?.storage === storage) this.#trustLength(verdict, true)
+  }
+}
+
+/** Call it before the verdicts are loaded. */
+export function forgetDiskVerdictOn(storage: DiskWatermarksDeps['storage'], member: string): void {
+  storage.setCatalog(CATALOG_PREFIX + member, null)
+}
+
+export function claimIn(hello: HelloFrame): DiskClaim {
+  const { name, storage, recovered = null, endedRuns } = hello
+  return { name, storage, run: incarnationOf(hello), recovered, endedRuns }
+}
+
+function isBehindWatermark(claim: DiskClaim, watermark: RunPosition): boolean {
+  // Between two processes without a history, only the clocks tell an original that reconnects from a copy.
+  const isOriginal = claim.endedRuns === undefined && watermark.number === UNNUMBERED && claim.run < watermark.run
+  if (isOriginal) return false
+  return isBehindByHistory(claim, watermark) ?? isShorter(claim, watermark)
+}
+
+function isBehindVerdict(claim: DiskClaim, verdict: DiskVerdict): boolean {
+  const byHistory = isBehindByHistory(claim, verdict)
+  if (byHistory !== null) return byHistory
+  // A copy whose log has grown looks like the true directory, so both are refused.
+  if (!verdict.isLengthTrusted) return true
+  const runs = claim.endedRuns ?? []
+  const [first] = runs
+  if (first?.number !== UNNUMBERED) return isShorter(claim, verdict)
+  // A directory cannot tell a rollback from an upgrade of a release with a history, so `first` may include what a copy
+  // has written since. The names of runs are in the order of their clocks, which can thus refuse but never admit.
+  const previous = runs.findLast(({ run }) => run < verdict.run) ?? first
+  return Math.min(first.lsn, previous.lsn) < verdict.lsn
+}
+
+/** Null if one of the two has no history. */
+function isBehindByHistory({ run, endedRuns }: DiskClaim, seen: RunPosition): boolean | null {
+  if (run === seen.run) return false
+  if (endedRuns === undefined || seen.number === UNNUMBERED) return null
+  const isForgotten = seen.number < (endedRuns[0]?.number ?? 0)
+  return !isForgotten && !endedRuns.some((ended) => ended.run === seen.run && ended.lsn >= seen.lsn)
+}
+
+function isShorter({ recovered }: DiskClaim, seen: RunPosition): boolean {
+  return recovered !== null && recovered < seen.lsn
+}
+
+function compareVerdicts(a: DiskVerdict, b: DiskVerdict): number {
+  return a.number - b.number || a.lsn - b.lsn || a.revision - b.revision
+}

@@ -1,0 +1,53 @@
+// Notices when a member that was taken for dead is up again, so that its replacement becomes a handover
+// (core/removal/replacements.ts). A link that is up does not show that, because it may only not have timed out yet.
+// So the member must answer a probe that was sent after this node knew of the request.
+
+import { membersTakenForDead, withoutLeftoverRemovals, withReturns } from '../../../core/removal/replacements.ts'
+import { reportIfBug } from '../../../errors.ts'
+import type { Peers } from '../../link/peers.ts'
+import type { Membership } from './membership.ts'
+
+export interface ReturnsDeps {
+  readonly self: string
+  readonly peers: Peers
+  readonly membership: Membership
+  readonly background: (work: Promise<void>) => void
+  readonly budgetMs: number
+}
+
+export class ReturningMembers {
+  readonly #deps: ReturnsDeps
+  readonly #probing = new Set<string>()
+
+  constructor(deps: ReturnsDeps) {
+    this.#deps = deps
+  }
+
+  /** Call when the member table changes or a link comes up, and periodically. */
+  check(): void {
+    const { membership, background } = this.#deps
+    const members = membership.table ? membersTakenForDead(membership.table) : []
+    if (members.length === 0) return
+    for (const member of members) background(this.#probe(member))
+    background(membership.update(withoutLeftoverRemovals))
+  }
+
+  async #probe(member: string): Promise<void> {
+    if (this.#probing.has(member)) return
+    this.#probing.add(member)
+    try {
+      if (await this.#answers(member))
+        await this.#deps.membership.update((table, by) => withReturns(table, by, [member]))
+    } finally {
+      this.#probing.delete(member)
+    }
+  }
+
+  async #answers(member: string): Promise<boolean> {
+    const { self, peers, budgetMs } = this.#deps
+    if (member === self) return true
+    if (!peers.reachable(member)) return false
+    const answer = await peers.request(member, { type: 'probe', member }, { budgetMs }).catch(reportIfBug)
+    return answer?.reply.type === 'probe'
+  }
+}
