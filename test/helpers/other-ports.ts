@@ -1,7 +1,7 @@
 // A node's ports that serve no HTTP API, for one test.
 
 import { onTestFinished } from 'vitest'
-import { NODE_EVENT_LOOP } from '../../src/server/http/overload.ts'
+import { NODE_EVENT_LOOP } from '../../src/server/http/guards/overload.ts'
 import { SocketTransport } from '../../src/server/io/socket-transport.ts'
 import { createRespServer } from '../../src/server/resp/server.ts'
 import { AccessControl } from '../../src/server/service/access-control.ts'

@@ -7,7 +7,7 @@ import { type Defaults, FIELD_NAMES } from '../../../src/server/http/batch/field
 import { requestFormat } from '../../../src/server/http/batch/formats.ts'
 import { type Entry, OPERATIONS, parseBatch } from '../../../src/server/http/batch/operations.ts'
 import { HTTP_LIMITS } from '../../../src/server/http/limits.ts'
-import { Refusal } from '../../../src/server/http/problems.ts'
+import { Refusal } from '../../../src/server/http/errors/problems.ts'
 import { ANONYMOUS } from '../../../src/server/service/access-control.ts'
 import { about, assertProperty, type Harness, harness } from '../harness.ts'
 import type { Draft } from '../input-builder.ts'

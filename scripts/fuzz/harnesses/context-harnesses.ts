@@ -14,7 +14,7 @@ import { decodeTokenTombstones } from '../../../src/core/causality/token-tombsto
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { ListingCursors } from '../../../src/dynamo/coordinator/listing/listing-cursor.ts'
 import type { ListPosition } from '../../../src/support/protocol/listing-messages.ts'
-import { judgeConditions, parseEntityTags } from '../../../src/server/http/conditions.ts'
+import { judgeConditions, parseEntityTags } from '../../../src/server/http/requests/conditions.ts'
 import { createSealer } from '../../../src/server/node/sealer.ts'
 import { about, type Harness, harness, assertProperty } from '../harness.ts'
 import { type Draft, InputBuilder } from '../input-builder.ts'

@@ -3,17 +3,23 @@
 import { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import fc from 'fast-check'
-import { areNames, isKeyTarget, keyPath, namesOfTarget, normalTarget } from '../../../src/server/http/key-target.ts'
+import {
+  areNames,
+  isKeyTarget,
+  keyPath,
+  namesOfTarget,
+  normalTarget,
+} from '../../../src/server/http/requests/key-target.ts'
 import { OPTIONS } from '../../../src/server/http/options.ts'
-import { Refusal } from '../../../src/server/http/problems.ts'
-import { refusalOfHead } from '../../../src/server/http/request-head.ts'
+import { Refusal } from '../../../src/server/http/errors/problems.ts'
+import { refusalOfHead } from '../../../src/server/http/guards/request-head.ts'
 import {
   prefersRepresentation,
   readLevel,
   readMeta,
   readOption,
   readPrecondition,
-} from '../../../src/server/http/request-headers.ts'
+} from '../../../src/server/http/requests/request-headers.ts'
 import { about, type Harness, harness, assertProperty } from '../harness.ts'
 import type { Draft } from '../input-builder.ts'
 import { fieldText, headText } from './context-harnesses.ts'

@@ -1,7 +1,7 @@
 // Parses the responses from one connection and checks them against the HTTP contract: each response is complete and has
 // a documented status, each error has a problem body, and no stray bytes follow the last response.
 
-import { PROBLEM_TYPE, PROBLEMS } from '../../../src/server/http/problems.ts'
+import { PROBLEM_TYPE, PROBLEMS } from '../../../src/server/http/errors/problems.ts'
 
 export interface Answers {
   readonly statuses: readonly number[]

@@ -1,5 +1,5 @@
-// The options of the operations on keys. Single requests (`request-headers.ts`), batches (`batch/fields.ts`) and the
-// OpenAPI document all take an option's names, type and limits from this table.
+// The options of the operations on keys. Single requests (`requests/request-headers.ts`), batches (`batch/fields.ts`)
+// and the OpenAPI document all take an option's names, type and limits from this table.
 
 import { type TProperties, Type } from 'typebox'
 import { CONFLICT_MODES } from '../../core/causality/merge-policy.ts'
@@ -26,7 +26,7 @@ import {
   token,
   word,
 } from './option-values.ts'
-import { parameterOf } from './parameters.ts'
+import { parameterOf } from './openapi/parameters.ts'
 
 /** `batch` and `transaction` stand for the headers and query of those requests, which their operations inherit. */
 const EXPIRING = ['put', 'touch', 'increment', 'update', 'batch', 'transaction'] as const

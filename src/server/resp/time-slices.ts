@@ -6,7 +6,8 @@
 // the rest waits in a queue. Other commands, heartbeats and peers' requests never enter that queue.
 //
 // Two kinds of work have slices of their own. A watchdog may end a slice of `program-queue.ts` at any point, which the
-// work here would not survive. `http/decoder.ts` counts only the time spent on decoding, and takes small bodies first.
+// work here would not survive. `http/requests/decoder.ts` counts only the time spent on decoding, and takes small
+// bodies first.
 
 import { LONG_SLICE_MS, REST_SHARE, SLICE_MS } from './limits.ts'
 

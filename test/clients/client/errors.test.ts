@@ -6,8 +6,8 @@ import { inClientTerms } from '../../../src/clients/client/advice.ts'
 import { CLIENT_ERROR_CODES, NODE_ERROR_CODES } from '../../../src/clients/client/error-codes.ts'
 import { QuorateError } from '../../../src/clients/client/index.ts'
 import { failureOf } from '../../../src/clients/client/operations.ts'
-import { problemOfBucketDeletion, problemOfFailure } from '../../../src/server/http/failures.ts'
-import { PROBLEMS } from '../../../src/server/http/problems.ts'
+import { problemOfBucketDeletion, problemOfFailure } from '../../../src/server/http/errors/failures.ts'
+import { PROBLEMS } from '../../../src/server/http/errors/problems.ts'
 import { serve } from './served-node.ts'
 
 const HTTP_TERMS = /\b(GET|PUT|POST|DELETE)\b|\/v1\/|quorate-|If-(None-)?Match|idempotency-key|Bearer|\{"|=true/i

@@ -2,7 +2,7 @@ import { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { readBody } from '../../../src/server/http/body.ts'
+import { readBody } from '../../../src/server/http/requests/body.ts'
 
 const BYTES_MAX = 3_000_000
 

@@ -7,7 +7,7 @@ import type { FastifyInstance } from 'fastify'
 import { afterAll, afterEach, beforeEach, expect, test } from 'vitest'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
-import { ANSWER_BYTES_MAX } from '../../../src/server/http/member-ports.ts'
+import { ANSWER_BYTES_MAX } from '../../../src/server/http/routes/member-ports.ts'
 import { startCluster, startNode } from './in-memory-node.ts'
 
 const READ = { method: 'GET', bucket: 'b', key: 'k' }

@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { percentileOf, windowOf } from '../../../scripts/harness/statistics.ts'
-import { watchEventLoop } from '../../../src/server/http/event-loop-watch.ts'
+import { watchEventLoop } from '../../../src/server/http/guards/event-loop-watch.ts'
 import type { LatencyHistogram } from '../../../src/support/telemetry/latency.ts'
 
 test('blocking the event loop is recorded as a delay of that length, less one interval', async () => {

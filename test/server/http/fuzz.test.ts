@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import fc from 'fast-check'
 import type { FastifyInstance } from 'fastify'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
-import { PROBLEMS } from '../../../src/server/http/problems.ts'
+import { PROBLEMS } from '../../../src/server/http/errors/problems.ts'
 import { headerName, method, oddText, path, query } from '../../../scripts/fuzz/http/requests.ts'
 import { startNode } from './in-memory-node.ts'
 

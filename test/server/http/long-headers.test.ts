@@ -1,8 +1,8 @@
 // Headers that are designed to cause regex backtracking must be parsed in linear time.
 
 import { describe, expect, it } from 'vitest'
-import { parseEntityTags } from '../../../src/server/http/conditions.ts'
-import { prefersRepresentation } from '../../../src/server/http/request-headers.ts'
+import { parseEntityTags } from '../../../src/server/http/requests/conditions.ts'
+import { prefersRepresentation } from '../../../src/server/http/requests/request-headers.ts'
 
 /** Far more than a header may have. A linear parser needs milliseconds for it, and a quadratic one runs into the timeout. */
 const LENGTH = 1 << 20

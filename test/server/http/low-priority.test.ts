@@ -8,7 +8,7 @@ import {
   SLICE_KEYS_MIN,
   TURN_MS_MAX,
 } from '../../../src/server/http/batch/low-priority.ts'
-import { NODE_EVENT_LOOP } from '../../../src/server/http/overload.ts'
+import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
 
 beforeEach(() => {
   vi.useFakeTimers()

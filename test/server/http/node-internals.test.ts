@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { answerHalfClosed, lingerOnClose, stopReading } from '../../../src/server/http/node-internals.ts'
+import { answerHalfClosed, lingerOnClose, stopReading } from '../../../src/server/http/connections/node-internals.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 
 const GET = 'GET / HTTP/1.1\r\nHost: x\r\n\r\n'

@@ -7,7 +7,7 @@ import { afterAll, describe, expect, test } from 'vitest'
 import { CONFLICT_MODES } from '../../../src/core/causality/merge-policy.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { HEADER_NAMES } from '../../../src/server/http/options.ts'
-import { PROBLEMS } from '../../../src/server/http/problems.ts'
+import { PROBLEMS } from '../../../src/server/http/errors/problems.ts'
 import { startCluster } from './in-memory-node.ts'
 
 interface Operation {

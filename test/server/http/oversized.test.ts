@@ -5,9 +5,9 @@ import fc from 'fast-check'
 import { pack } from 'msgpackr'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
-import { Decoder } from '../../../src/server/http/decoder.ts'
+import { Decoder } from '../../../src/server/http/requests/decoder.ts'
 import { DECODING_SLICE_MS, type HttpLimits } from '../../../src/server/http/limits.ts'
-import { readUpdateBody } from '../../../src/server/http/update.ts'
+import { readUpdateBody } from '../../../src/server/http/requests/update.ts'
 import { slowDown, startNode } from './in-memory-node.ts'
 
 async function serve(limits: Partial<HttpLimits> = {}) {

@@ -2,7 +2,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { SendPacer } from '../../../src/server/http/send-pacer.ts'
+import { SendPacer } from '../../../src/server/http/responses/send-pacer.ts'
 
 test('each turn starts about 2 MiB of large bodies, in order, and small ones do not wait', async () => {
   const pacer = new SendPacer()

@@ -3,7 +3,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { encodeHash } from '../../../src/core/atomic/collections.ts'
 import { QuorateError } from '../../../src/errors.ts'
-import { NODE_EVENT_LOOP } from '../../../src/server/http/overload.ts'
+import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
 import type { LocalCommand } from '../../../src/server/resp/commands/command.ts'
 import { COMMANDS } from '../../../src/server/resp/commands/table.ts'
 import {

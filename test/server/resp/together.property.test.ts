@@ -5,7 +5,7 @@
 
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { NODE_EVENT_LOOP } from '../../../src/server/http/overload.ts'
+import { NODE_EVENT_LOOP } from '../../../src/server/http/guards/overload.ts'
 import { DEFAULT_TIMINGS } from '../../../src/server/node/options.ts'
 import { CommitGroup } from '../../../src/server/resp/commit-group.ts'
 import { RedisPrograms } from '../../../src/server/resp/programs.ts'

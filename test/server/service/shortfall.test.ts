@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { emptyReceipt } from '../../../src/dynamo/coordinator/plan.ts'
-import { problemOfFailure } from '../../../src/server/http/failures.ts'
+import { problemOfFailure } from '../../../src/server/http/errors/failures.ts'
 import { errorOf } from '../../../src/server/resp/failures.ts'
 
 function failureOf(acknowledged: number, ...answers: string[]) {

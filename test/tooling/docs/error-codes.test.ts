@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { PROBLEMS } from '../../../src/server/http/problems.ts'
+import { PROBLEMS } from '../../../src/server/http/errors/problems.ts'
 
 test('the HTTP reference has every error code under its status, and no other', () => {
   const page = readFileSync(new URL('../../../docs/reference/http.md', import.meta.url), 'utf8')

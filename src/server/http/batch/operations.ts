@@ -4,12 +4,12 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { KvService } from '../../service/kv-service.ts'
 import type { RequestOf, ResultOf } from '../../service/methods.ts'
 import type { KeyRequest, GetResult } from '../../service/requests.ts'
-import { readAmount } from '../increment.ts'
-import { adviceOnQuorums, isNearMiss } from '../misspellings.ts'
+import { readAmount } from '../requests/increment.ts'
+import { adviceOnQuorums, isNearMiss } from '../guards/misspellings.ts'
 import { OPTIONS } from '../options.ts'
-import { Refusal } from '../problems.ts'
-import { readChanges, runUpdate, tooLong, UPDATE_BYTES_MAX } from '../update.ts'
-import { quoted } from '../wording.ts'
+import { Refusal } from '../errors/problems.ts'
+import { readChanges, runUpdate, tooLong, UPDATE_BYTES_MAX } from '../requests/update.ts'
+import { quoted } from '../errors/wording.ts'
 import {
   badField,
   type Defaults,

@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import { exceededLimit } from '../../../core/json-shape.ts'
 import { FIXED_BYTES_OF, LENGTH_BYTES_OF } from '../../../support/message-pack.ts'
-import { Refusal } from '../problems.ts'
+import { Refusal } from '../errors/problems.ts'
 import { BATCH_DEPTH_MAX, BATCH_ITEMS_MAX, BATCH_OPERATIONS_MAX } from './limits.ts'
 
 function tooDeep(): Refusal {

@@ -19,12 +19,12 @@ import type {
   TouchResult,
 } from '../../service/requests.ts'
 import { jsonInteger } from '../../../core/data-types/counter.ts'
-import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../conditions.ts'
-import type { Decoder } from '../decoder.ts'
-import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../failures.ts'
-import { type Problem, PROBLEMS } from '../problems.ts'
-import { readableClock } from '../readable-clock.ts'
-import { explainOf, formatReceipt, type Receipted } from '../receipt.ts'
+import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../requests/conditions.ts'
+import type { Decoder } from '../requests/decoder.ts'
+import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../errors/failures.ts'
+import { type Problem, PROBLEMS } from '../errors/problems.ts'
+import { readableClock } from '../responses/readable-clock.ts'
+import { explainOf, formatReceipt, type Receipted } from '../responses/receipt.ts'
 import {
   describeSiblings,
   describeVersion,
@@ -32,7 +32,7 @@ import {
   newestOf,
   onlyLive,
   withDots,
-} from '../version-reply.ts'
+} from '../responses/version-reply.ts'
 import type { PlainCalls } from './plain-calls.ts'
 import type { ResponseSpace } from './response-space.ts'
 import { UPDATED_VALUE_BYTES_MAX } from './limits.ts'

@@ -5,9 +5,9 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Aborted, Checked, Failure } from '../../../dynamo/coordinator/operations.ts'
 import { TRANSACTION_OPS_MAX } from '../../service/limits.ts'
 import type { OperationResult, TransactionOperation, TransactResult } from '../../service/requests.ts'
-import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../failures.ts'
-import { type Problem, Refusal, refusalOf } from '../problems.ts'
-import { quoted } from '../wording.ts'
+import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../errors/failures.ts'
+import { type Problem, Refusal, refusalOf } from '../errors/problems.ts'
+import { quoted } from '../errors/wording.ts'
 import {
   badField,
   type Defaults,

@@ -8,9 +8,9 @@ import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUE_BYTES_MAX } from '..
 import { GIVE_WAY_MS_MAX } from '../batch/low-priority.ts'
 import { OPERATIONS } from '../batch/operations.ts'
 import { BATCH_ONLY_FIELDS, TRANSACTION_OPERATIONS } from '../batch/transaction.ts'
-import { COMMON_PROBLEMS, headerDocs, problemDocs, withReceipts } from '../docs.ts'
+import { COMMON_PROBLEMS, headerDocs, problemDocs, withReceipts } from '../openapi/docs.ts'
 import { requestSchemas } from '../options.ts'
-import { BucketPath, OPERATION_FIELDS, SiblingJson, VERSION_FIELDS } from '../schemas.ts'
+import { BucketPath, OPERATION_FIELDS, SiblingJson, VERSION_FIELDS } from '../openapi/schemas.ts'
 
 const OperationJson = only({
   op: Type.Unsafe<string>({ type: 'string', enum: OPERATIONS.map(({ name }) => name) }),

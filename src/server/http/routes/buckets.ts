@@ -19,15 +19,15 @@ import { optional, text } from '../../../support/schemas/parts.ts'
 import { BucketSizeJson } from '../../../support/schemas/status.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
-import { refusalOfAccess } from '../authorization.ts'
-import { whyPreconditionFailed } from '../conditions.ts'
-import { headerDocs, jsonDoc } from '../docs.ts'
-import { problemOfBucket, problemOfBucketDeletion, throwIfRejected } from '../failures.ts'
-import { jsonRoutes, sendJson } from '../json-routes.ts'
+import { refusalOfAccess } from '../guards/authorization.ts'
+import { whyPreconditionFailed } from '../requests/conditions.ts'
+import { headerDocs, jsonDoc } from '../openapi/docs.ts'
+import { problemOfBucket, problemOfBucketDeletion, throwIfRejected } from '../errors/failures.ts'
+import { jsonRoutes, sendJson } from './json-routes.ts'
 import { parseDurationMs, parseLevel } from '../option-values.ts'
-import { flagParameter } from '../parameters.ts'
-import { type Problem, Refusal, sendProblem } from '../problems.ts'
-import { readFlag, readPrecondition } from '../request-headers.ts'
+import { flagParameter } from '../openapi/parameters.ts'
+import { type Problem, Refusal, sendProblem } from '../errors/problems.ts'
+import { readFlag, readPrecondition } from '../requests/request-headers.ts'
 import {
   BucketChangesJson,
   type BucketChangesShape,
@@ -35,8 +35,8 @@ import {
   BucketPath,
   BucketsJson,
   BucketsQuery,
-} from '../schemas.ts'
-import { quoted } from '../wording.ts'
+} from '../openapi/schemas.ts'
+import { quoted } from '../errors/wording.ts'
 
 const CONDITIONS = Type.Object({
   'if-match': optional(text('The ETag of the bucket’s settings, or `*` for any configured bucket.')),

@@ -25,11 +25,11 @@ import type { AccessControl } from '../../service/access-control.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { Principal } from '../../service/requests.ts'
 import { TRAFFIC_BOUNDS } from '../../../support/telemetry/traffic.ts'
-import { jsonDoc } from '../docs.ts'
-import { throwIfRejected } from '../failures.ts'
-import { jsonRoutes } from '../json-routes.ts'
-import type { KeyParams } from '../key-target.ts'
-import { KeyPath, RingQuery } from '../schemas.ts'
+import { jsonDoc } from '../openapi/docs.ts'
+import { throwIfRejected } from '../errors/failures.ts'
+import { jsonRoutes } from './json-routes.ts'
+import type { KeyParams } from '../requests/key-target.ts'
+import { KeyPath, RingQuery } from '../openapi/schemas.ts'
 
 const HOT_KEYS_DEFAULT = 20
 const HOT_KEYS_MAX = 500

@@ -12,13 +12,13 @@ import {
   problemDocs,
   type ResponseDoc,
   withReceipts,
-} from '../docs.ts'
-import { EVENT_STREAM_TYPE } from '../event-stream.ts'
+} from '../openapi/docs.ts'
+import { EVENT_STREAM_TYPE } from '../responses/event-stream.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { type OperationName, requestSchemas, schemasOf } from '../options.ts'
-import { parameterOf } from '../parameters.ts'
-import type { ProblemCode } from '../problems.ts'
-import { KeyPath, SiblingsJson, UPDATE_FIELDS, WatchQuery } from '../schemas.ts'
+import { parameterOf } from '../openapi/parameters.ts'
+import type { ProblemCode } from '../errors/problems.ts'
+import { KeyPath, SiblingsJson, UPDATE_FIELDS, WatchQuery } from '../openapi/schemas.ts'
 
 const KEY_PROBLEMS: readonly ProblemCode[] = [
   ...COMMON_PROBLEMS,

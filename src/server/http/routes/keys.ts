@@ -15,12 +15,12 @@ import type {
   RenewRequest,
   TouchRequest,
 } from '../../service/requests.ts'
-import type { BodyBudget } from '../body-budget.ts'
-import { EMPTY_BODY, readBody } from '../body.ts'
-import type { Decoder } from '../decoder.ts'
-import { refusalOfRejected, throwIfRejected } from '../failures.ts'
-import { arrivedBeforeDrain, callerOf, whileConnected } from '../incoming-request.ts'
-import { readIncrement } from '../increment.ts'
+import type { BodyBudget } from '../guards/body-budget.ts'
+import { EMPTY_BODY, readBody } from '../requests/body.ts'
+import type { Decoder } from '../requests/decoder.ts'
+import { refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
+import { arrivedBeforeDrain, callerOf, whileConnected } from '../connections/incoming-request.ts'
+import { readIncrement } from '../requests/increment.ts'
 import {
   clockOfOutcome,
   deleteResponse,
@@ -33,7 +33,7 @@ import {
   sendKeyResponse,
   touchResponse,
   updateResponse,
-} from '../key-responses.ts'
+} from '../responses/key-responses.ts'
 import {
   type HttpKeyRequest,
   INCREMENT_ROUTE,
@@ -42,12 +42,12 @@ import {
   LEASE_ROUTE,
   TOUCH_ROUTE,
   UPDATE_ROUTE,
-} from '../key-target.ts'
-import { refuseTrial } from '../narrowing.ts'
+} from '../requests/key-target.ts'
+import { refuseTrial } from '../guards/narrowing.ts'
 import { OPTIONS } from '../options.ts'
-import { Refusal } from '../problems.ts'
-import { bucketInPath, refuseOtherN } from '../replication-factor.ts'
-import type { ReadableClock } from '../readable-clock.ts'
+import { Refusal } from '../errors/problems.ts'
+import { bucketInPath, refuseOtherN } from '../guards/replication-factor.ts'
+import type { ReadableClock } from '../responses/readable-clock.ts'
 import {
   ageRetry,
   prefersRepresentation,
@@ -55,8 +55,8 @@ import {
   readMeta,
   readOption,
   readPrecondition,
-} from '../request-headers.ts'
-import { runUpdate, type UnparsedUpdate } from '../update.ts'
+} from '../requests/request-headers.ts'
+import { runUpdate, type UnparsedUpdate } from '../requests/update.ts'
 import {
   DELETE_SCHEMA,
   GET_SCHEMA,

@@ -5,10 +5,10 @@ import { Type } from 'typebox'
 import { CLOCK_BALLOT_MAX } from '../../../core/atomic/paxos.ts'
 import type { NodeApi, RevisionFloorOutcome } from '../../node/api.ts'
 import { count, only } from '../../../support/schemas/parts.ts'
-import { jsonDoc } from '../docs.ts'
-import { problemOfBucket } from '../failures.ts'
-import { jsonRoutes } from '../json-routes.ts'
-import { sendProblem } from '../problems.ts'
+import { jsonDoc } from '../openapi/docs.ts'
+import { problemOfBucket } from '../errors/failures.ts'
+import { jsonRoutes } from './json-routes.ts'
+import { sendProblem } from '../errors/problems.ts'
 
 const FloorJson = Type.Object({ floor: count() })
 const RaiseJson = only(

@@ -1,0 +1,101 @@
+// The class of the requests that Node's parser creates. It carries what the listening server knew when the request
+// arrived, and it keeps a body of tiny chunks from monopolizing the event loop.
+
+import { IncomingMessage, type ServerResponse } from 'node:http'
+import type { Caller } from '../../service/requests.ts'
+import { stopReading } from './node-internals.ts'
+import type { Refusal } from '../errors/problems.ts'
+
+/**
+ * A chunk costs microseconds even if it has one byte, and Node would parse 300,000 of those in one turn of the event
+ * loop.
+ */
+const CHUNKS_PER_TURN = 1024
+
+export class IncomingRequest extends IncomingMessage implements Caller {
+  /** Whether its headers arrived after the server began to drain. */
+  isLate = false
+  /** Set if the listening server has refused the request. The `onRequest` hook sends the response. */
+  refusal: Refusal | null = null
+  /** Whether the client waits for `100 Continue`. The `onRequest` hook sends it once the request is authorized. */
+  awaitsContinue = false
+  /** Whether it is subject to admission control. The `onRequest` hook sets it. */
+  isForService = false
+  /** Whether its connection waited too long to be read. */
+  isOverdue = false
+  /** How long its connection had been paused when it was read. A retry has aged by that much. */
+  pausedMs = 0
+  arrivedAt: number = performance.now()
+  operations = 0
+  #chunks = 0
+  #isYielding = false
+
+  get presence(): Caller['presence'] {
+    const { socket } = this
+    return socket.destroyed ? 'gone' : socket.readableEnded ? 'half-closed' : 'connected'
+  }
+
+  /** Whether it has the lowest urgency of RFC 9218. */
+  get hasLowPriority(): boolean {
+    const { priority } = this.headers
+    return typeof priority === 'string' && priority.split(',').some((member) => member.trim() === 'u=7')
+  }
+
+  /** Node's parser calls this with each chunk of the body, and with null at the end. */
+  override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
+    if (++this.#chunks % CHUNKS_PER_TURN === 0) this.#yieldTurn()
+    return super.push(chunk, encoding)
+  }
+
+  #yieldTurn(): void {
+    if (this.#isYielding || this.complete) return
+    const { socket } = this
+    this.#isYielding = true
+    const release = stopReading(socket)
+    setImmediate(() => {
+      this.#isYielding = false
+      release()
+      if (this.complete || this.readableLength < this.readableHighWaterMark) socket.resume()
+    })
+  }
+}
+
+/** A request made by fastify's `inject` has another class and is never late. */
+export function arrivedBeforeDrain(request: IncomingMessage): boolean {
+  return !(request instanceof IncomingRequest && request.isLate)
+}
+
+/**
+ * Calls `listener` once, when the client has gone or the response has ended. A client that has only closed its sending
+ * side looks gone, so a response should still be sent.
+ */
+export function whenGone({ socket }: IncomingMessage, response: ServerResponse, listener: () => void): void {
+  if (socket.destroyed || socket.readableEnded) return listener()
+  const onGone = (): void => {
+    socket.off('end', onGone)
+    response.off('close', onGone)
+    listener()
+  }
+  socket.on('end', onGone)
+  response.on('close', onGone)
+}
+
+/** Returns a signal that aborts when `whenGone` would call its listener. */
+export function whileConnected(request: IncomingMessage, response: ServerResponse): AbortSignal {
+  const controller = new AbortController()
+  whenGone(request, response, () => controller.abort())
+  return controller.signal
+}
+
+/** One write may answer thousands of long polls at once. Admission control must not treat that as overload. */
+export function exemptFromPacing(request: IncomingMessage): void {
+  if (request instanceof IncomingRequest) request.isForService = false
+}
+
+export function callerOf(request: IncomingMessage): IncomingRequest | undefined {
+  return request instanceof IncomingRequest ? request : undefined
+}
+
+export function refusalOnArrival(request: IncomingMessage): Refusal | null {
+  return request instanceof IncomingRequest ? request.refusal : null
+}

@@ -1,0 +1,186 @@
+// The listening server: binds the client port, limits connections, orders pipelined requests and drains at shutdown. It
+// answers no request itself; it passes each one to fastify.
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { TLSSocket } from 'node:tls'
+import type { FastifyBaseLogger } from 'fastify'
+import { formatAddress } from '../../../support/config/address.ts'
+import { invariant } from '../../../errors.ts'
+import { Admission } from '../../service/admission.ts'
+import { assembleHttpApp } from '../app.ts'
+import type { HttpAppOptions } from '../app-parts.ts'
+import { BATCH_BYTES_MAX } from '../batch/limits.ts'
+import { ConnectionLimit } from './connection-limit.ts'
+import { Connection, connectionOf, type Serve } from './connection.ts'
+import { closeAfter, Connections } from './connections.ts'
+import { tlsRequired, tooManyConnections } from '../errors/failures.ts'
+import { IncomingRequest } from './incoming-request.ts'
+import { isKeyTarget, normalTarget } from '../requests/key-target.ts'
+import { CHANGES_BODY_BYTES_MAX, SNAPSHOT_BODY_BYTES_MAX, HTTP_LIMITS, type HttpLimits } from '../limits.ts'
+import { listen, listenShared, resolveListenAddresses } from './listeners.ts'
+import { NODE_EVENT_LOOP } from '../guards/overload.ts'
+import { Refusal } from '../errors/problems.ts'
+import { BATCH_ROUTE } from '../routes/batch.ts'
+import { CHANGES_PATH } from '../routes/changes.ts'
+import { SNAPSHOTS_PATH } from '../routes/snapshots.ts'
+import { terminateTls, type TlsOptions } from './tls-termination.ts'
+import { quoted } from '../errors/wording.ts'
+
+export interface HttpServerOptions extends Pick<
+  HttpAppOptions,
+  'node' | 'logger' | 'limits' | 'access' | 'admission' | 'traffic' | 'redis' | 'newBuckets' | 'allowedOrigins'
+> {
+  readonly host: string
+  /** 0 picks a free port. */
+  readonly port: number
+
+  /**
+   * Names under which a browser may reach the node, besides `host`, `localhost` and IP addresses. Host is checked if
+   * the node listens on loopback only, or if this list is not empty.
+   */
+  readonly allowedHosts?: readonly string[]
+
+  /** Null or absent: plain HTTP. */
+  readonly tls?: TlsOptions | null
+}
+
+export interface HttpServer {
+  /** `http://host:port` or `https://host:port`. */
+  readonly address: string
+  readonly port: number
+  /** Also accepts clients on a port that the node's other processes listen on. */
+  share(port: number): Promise<void>
+  /** Leaves the shared port to the other processes. Its connections are closed after their next response. */
+  unshare(): void
+  /**
+   * Starts to drain: every further response closes its connection. Resolves with true when the connections that were
+   * open have closed, or with false after `withinMs`. New connections are still accepted, so that clients learn that
+   * the node is not ready.
+   */
+  finish(withinMs: number): Promise<boolean>
+  /** Drains for at most `withinMs`, then stops listening and closes the remaining connections. */
+  close(withinMs?: number): Promise<void>
+}
+
+export async function createHttpServer(options: HttpServerOptions): Promise<HttpServer> {
+  const { host, port, logger, allowedHosts = [], tls = null, admission = new Admission(NODE_EVENT_LOOP) } = options
+  const limits: HttpLimits = { ...HTTP_LIMITS, ...options.limits }
+  const addresses = await resolveListenAddresses(host)
+  const { app, bodies, refusalOf, endWatchers } = await assembleHttpApp({
+    ...options,
+    admission,
+    ownCertificate: () => tls?.certificate() ?? null,
+    allowedHosts: addresses.isLoopback || allowedHosts.length > 0 ? [host, ...allowedHosts] : null,
+  })
+  const connections = new Connections(app.server)
+  // TLS is attached after `connections`, which needs decrypted sockets, and before the limit, which counts handshakes.
+  const cutTls = tls === null ? null : terminateTls(app.server, tls, limits.headersTimeoutMs)
+  const requiresTls = tls !== null && !tls.allowsPlainHttp
+  const warnOfSurplus = rateLimitedWarning(logger, 'turning clients away: the connection limit is reached')
+  const limit = new ConnectionLimit(app.server, limits.connectionsMax, () =>
+    warnOfSurplus({ connectionsMax: limits.connectionsMax }),
+  )
+  let isDraining = false
+  let shared: { readonly port: number; readonly close: () => void } | null = null
+  let abandonedPort: number | null = null
+  const accept =
+    (serve: Serve) =>
+    (request: IncomingMessage, response: ServerResponse): void => {
+      invariant(request instanceof IncomingRequest, 'the server creates requests of its own class')
+      if (limit.isSurplus(request.socket)) {
+        closeAfter(response)
+        // /healthz is exempt, because an orchestrator restarts a node that fails its liveness probe.
+        if (request.url !== '/healthz') request.refusal = tooManyConnections(limits.connectionsMax)
+      }
+      if (requiresTls && !(request.socket instanceof TLSSocket)) {
+        closeAfter(response)
+        request.refusal = tlsRequired()
+      }
+      if (abandonedPort !== null && request.socket.localPort === abandonedPort) closeAfter(response)
+      // A pipelined request is late only if it arrives during the drain, not if it arrived earlier and is served then.
+      if (isDraining) {
+        closeAfter(response)
+        request.isLate = true
+      }
+      // Node would discard an unread body inside the parser, where `IncomingRequest` cannot pace its chunks.
+      if (request.headers['transfer-encoding'] !== undefined) response.prependListener('finish', () => request.resume())
+      const connection = connectionOf(request.socket) ?? new Connection(request.socket, admission)
+      connection.accept(request, response, serve)
+    }
+  const route: Serve = (request, response) => app.routing(request, response)
+  const continueAndRoute: Serve = (request, response) => {
+    // A client whose body would be refused is not asked to send it. Node then closes the connection after the response.
+    const length = Number(request.headers['content-length'] ?? 0)
+    const target = normalTarget(request.url ?? '/')
+    const isBatch = target.split('?', 1)[0] === BATCH_ROUTE
+    const exceedsBudget = !bodies.fits(length) && (isBatch || isKeyTarget(target))
+    const bytesMax = isBatch ? BATCH_BYTES_MAX : (ownBodyLimitOf(target) ?? limits.valueBytesMax)
+    if (length > bytesMax || exceedsBudget || refusalOf(request) !== null) closeAfter(response)
+    else request.awaitsContinue = true
+    route(request, response)
+  }
+  const refuseExpectation: Serve = (request, response) => {
+    const detail = `Expect must be 100-continue (got ${quoted(request.headers.expect)})`
+    request.refusal ??= new Refusal('expectation-failed', detail)
+    route(request, response)
+  }
+  app.server.removeAllListeners('request')
+  app.server.on('request', accept(route))
+  app.server.on('checkContinue', accept(continueAndRoute))
+  app.server.on('checkExpectation', accept(refuseExpectation))
+  const finish = (withinMs: number): Promise<boolean> => {
+    isDraining = true
+    const ended = connections.end(withinMs)
+    // End watchers after `connections.end`, so that their responses already carry `Connection: close`.
+    endWatchers()
+    return ended
+  }
+  const warnOfListener = rateLimitedWarning(logger, 'the client port could not accept connections')
+  const onListenerError = (err: unknown): void => warnOfListener({ err })
+  const listeners = await listen(app, addresses, port, onListenerError)
+  const unshare = (): void => {
+    if (shared === null) return
+    shared.close()
+    abandonedPort = shared.port
+    shared = null
+  }
+
+  return {
+    address: `${tls === null ? 'http' : 'https'}://${formatAddress(host, listeners.port)}`,
+    port: listeners.port,
+    share: async (sharedPort) => {
+      shared = { port: sharedPort, close: await listenShared(app, addresses, sharedPort, onListenerError) }
+    },
+    unshare,
+    finish,
+    close: async (withinMs = limits.requestTimeoutMs) => {
+      await finish(withinMs)
+      listeners.close()
+      unshare()
+      const closed = app.close()
+      connections.cut()
+      cutTls?.()
+      await closed
+    },
+  }
+}
+
+const WARNING_INTERVAL_MS = 60_000
+
+/** Logs the first occurrence, then at most one line per interval, with the count so far. */
+function rateLimitedWarning(logger: FastifyBaseLogger | null, message: string): (fields: object) => void {
+  let total = 0
+  let nextAtMs = 0
+  return (fields) => {
+    total++
+    if (performance.now() < nextAtMs) return
+    nextAtMs = performance.now() + WARNING_INTERVAL_MS
+    logger?.warn({ ...fields, total }, message)
+  }
+}
+
+/** The limit of a JSON body that does not depend on the size of values. */
+function ownBodyLimitOf(target: string): number | null {
+  if (target.startsWith(CHANGES_PATH)) return CHANGES_BODY_BYTES_MAX
+  return target.startsWith(SNAPSHOTS_PATH) ? SNAPSHOT_BODY_BYTES_MAX : null
+}

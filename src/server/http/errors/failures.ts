@@ -1,0 +1,536 @@
+// Maps outcomes and coded errors of the lower modules to problems. Retry-After is set only if nothing was applied.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import type { Failure, ListOutcome, UpgradeRequired, WrongBucketMode } from '../../../dynamo/coordinator/operations.ts'
+import type { BucketOutcome, CancelOutcome, DeleteBucketOutcome, MembersOutcome } from '../../node/api.ts'
+import { type ErrorCode, QuorateError } from '../../../errors.ts'
+import { OVERLOADED } from '../../service/admission.ts'
+import type { ChangesFailure, FirstWriteRefusal, LeaseResult, Rejected, RejectReason } from '../../service/requests.ts'
+import { shortfallOf } from '../../service/shortfall.ts'
+import { whyPreconditionFailed } from '../requests/conditions.ts'
+import { type Problem, type ProblemCode, Refusal, refusalOf } from './problems.ts'
+import { problemOfSnapshot } from './snapshot-failures.ts'
+import { bucketCommand, quoted } from './wording.ts'
+import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../../core/data-types/collection.ts'
+
+const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
+/** RFC 6750, section 3. */
+const CHALLENGE: Readonly<Record<string, string>> = { 'www-authenticate': 'Bearer realm="quorate"' }
+
+const REJECTIONS: Readonly<Record<RejectReason, ProblemCode>> = {
+  unauthenticated: 'unauthenticated',
+  forbidden: 'forbidden',
+  'bad-element': 'bad-body',
+  'bad-name': 'bad-key',
+  'name-too-long': 'key-too-long',
+  'not-ready': 'not-ready',
+  'deadline-passed': 'deadline-passed',
+  overloaded: 'overloaded',
+  'too-many-watchers': 'too-many-watchers',
+  'bad-option': 'bad-request',
+  'bad-context': 'bad-context',
+  'bad-lease-token': 'bad-lease-token',
+  'bad-metadata': 'bad-header',
+  'bad-encoding': 'unsupported-encoding',
+  'metadata-too-large': 'meta-too-large',
+  'value-too-large': 'value-too-large',
+  'new-bucket': 'no-such-bucket',
+}
+
+/** An error is expensive to create, and under overload most requests get this one. */
+const SHED = overloaded(OVERLOADED.detail)
+
+export const NO_ROOM: Refusal = overloaded(
+  'this node is already sending as many bytes of values as it can buffer; retry',
+)
+
+export function refusalOfRejected({ reason, detail, nowMs, firstWrite }: Rejected): Refusal {
+  if (reason === 'overloaded') return SHED
+  if (firstWrite !== undefined) return refusalOf(problemOfFirstWrite(firstWrite))
+  const code = REJECTIONS[reason]
+  if (reason === 'unauthenticated')
+    return new Refusal(code, `${detail}; send a valid one as "Authorization: Bearer <token>"`, { headers: CHALLENGE })
+  if (reason === 'forbidden') return new Refusal(code, `${detail}; GET /v1/whoami lists its scopes`)
+  if (reason === 'not-ready') return new Refusal(code, detail, notReady(detail))
+  if (reason === 'deadline-passed') return new Refusal(code, detail, { fields: { outcome: 'not-applied', nowMs } })
+  if (reason === 'too-many-watchers') return new Refusal(code, detail, { headers: RETRY })
+  if (reason === 'metadata-too-large') return new Refusal(code, `Quorate-Meta-*: ${detail}`)
+  if (reason !== 'bad-context') return new Refusal(code, detail)
+  return new Refusal(
+    code,
+    'Quorate-Context is altered, or belongs to another key or cluster; send the one from a response for this key unchanged (`latest` works on PUT and DELETE only)',
+  )
+}
+
+function problemOfFirstWrite({ bucket, suitable, outcome }: FirstWriteRefusal): Problem {
+  const create = (mode: string): string => `create it with: ${bucketCommand(bucket, `conflict=${mode}`)}`
+  if (outcome.type === 'no-such-bucket') {
+    const why =
+      outcome.limit === undefined
+        ? 'this node runs with --new-buckets refuse'
+        : `a write creates none once the cluster has ${outcome.limit} buckets`
+    const detail = `the bucket ${quoted(bucket)} does not exist, and ${why}; choose its mode, for example ${suitable}, and ${create(suitable)}`
+    return { code: 'no-such-bucket', detail }
+  }
+  if (outcome.type === 'other-mode') {
+    const detail = `the request expects conflict=siblings, but the bucket does not exist, and this node runs with --new-buckets ${outcome.mode}; ${create('siblings')}`
+    return { code: 'wrong-bucket-mode', detail, fields: { conflict: outcome.mode, configured: false } }
+  }
+  const problem: Problem =
+    outcome.type === 'timeout'
+      ? { code: 'members-unreachable', detail: 'the members did not answer in time', headers: RETRY }
+      : problemOfBucket(outcome)
+  const detail = `nothing was written, because the bucket is not configured yet: ${problem.detail}`
+  return { ...problem, detail, fields: { ...problem.fields, outcome: 'not-applied' } }
+}
+
+export function refusalOfWatcher(refusal: Rejected | WrongBucketMode): Refusal {
+  return refusal.type === 'rejected' ? refusalOfRejected(refusal) : refusalOf(wrongBucketMode(refusal))
+}
+
+export function throwIfRejected(rejected: Rejected | null): void {
+  if (rejected !== null) throw refusalOfRejected(rejected)
+}
+
+/** The failures whose problem has the same name and always the same detail. */
+const DETAILS = {
+  'context-not-reached': 'the reachable replicas have not seen all writes that Quorate-Context covers',
+  'too-many-siblings':
+    'this write would exceed the limit on siblings of one key; read the key, merge its siblings and write with their context',
+  'idempotency-mismatch': 'this Idempotency-Key was already used with another body; use a new one for a new write',
+  'context-too-large': 'the context that would result does not fit in 4 KiB; nothing was written',
+  'not-an-integer':
+    'the stored value is not the decimal text of a signed 64-bit integer, such as 42 or -7; nothing was written',
+  'integer-overflow': 'the sum would be outside -9223372036854775808 to 9223372036854775807; nothing was written',
+  'lease-lost':
+    'the key was written or deleted since the lease was granted, or another caller has taken the lease over; nothing was written. Read the key again',
+  'lease-unsupported':
+    'leases need a bucket with eviction; create one with {"preset": "cache"}, or read without a lease',
+}
+
+export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders): Problem {
+  switch (failure.type) {
+    case 'bad-quorum':
+      return { code: 'bad-quorum', detail: failure.detail }
+    case 'quorum-not-met': {
+      const { operation, required, replicas, outcome } = failure
+      const { counted: acknowledged, cause } = shortfallOf(failure)
+      const wanted = operation === 'read' ? 'answers' : 'acknowledgements'
+      const inReach = replicas.filter(({ answer }) => answer === 'not-asked').length
+      // If no replica was left to ask, the operation failed at once and did not time out.
+      const isLate = replicas.some(({ answer }) => answer === 'in-flight' || answer === 'failed')
+      const isRefused = replicas.some(({ answer }) => answer.startsWith('refused:') && answer !== 'refused:not-serving')
+      const others = isRefused ? 'the other replicas refused or are unreachable' : 'no other replica is reachable'
+      const came = isLate || inReach >= required ? 'came in time' : `were received; ${others}`
+      const fate =
+        operation === 'read' ? '' : outcome === 'unknown' ? '; the write may surface later' : '; nothing was written'
+      return {
+        code: 'quorum-not-met',
+        detail:
+          inReach > 0 && inReach < required && failure.acknowledged === 0 && outcome === 'not-applied'
+            ? `${required} ${wanted} are required, but only ${inReach} of ${replicas.length} replicas ${inReach === 1 ? 'is' : 'are'} reachable; nothing was sent`
+            : `${cause ?? `${acknowledged} of ${required} required ${wanted} ${came}`}${fate}`,
+        fields: { operation, required, acknowledged, replicas, outcome },
+        ...(outcome === 'not-applied' && { headers: RETRY }),
+      }
+    }
+    case 'precondition-failed':
+      return {
+        code: 'precondition-failed',
+        detail: whyPreconditionFailed(headers, 'key', failure.etag, true),
+        ...(failure.etag !== null && { headers: { etag: `"${failure.etag}"` } }),
+      }
+    case 'storage-full': {
+      const { outcome } = failure
+      const fate = outcome === 'unknown' ? '; the write may surface later' : ''
+      return {
+        code: 'storage-full',
+        detail: `too few replicas have capacity for this write; reads and deletes still work${fate}`,
+        fields: { outcome },
+      }
+    }
+    case 'touch-unsupported':
+      return {
+        code: 'touch-unsupported',
+        detail: `keys in a bucket with conflict=${failure.conflict} cannot be touched; ${INSTEAD_OF_TOUCH[failure.conflict] ?? 'send an update with the new TTL, such as {"remove": []}'}`,
+        fields: { conflict: failure.conflict },
+      }
+    case 'increment-unsupported':
+      return {
+        code: 'increment-unsupported',
+        detail: `keys in a bucket with conflict=${failure.conflict} cannot be incremented; use a bucket with conflict=counter or conflict=atomic`,
+        fields: { conflict: failure.conflict },
+      }
+    case 'put-unsupported':
+    case 'update-unsupported': {
+      const { type, conflict } = failure
+      const what = type === 'put-unsupported' ? 'a PUT' : 'this update'
+      const advice = HOW_TO_WRITE[conflict] ?? 'use PUT, or a bucket with conflict=set or conflict=map'
+      return {
+        code: type,
+        detail: `a bucket with conflict=${conflict} does not take ${what}; ${advice}`,
+        fields: { conflict },
+      }
+    }
+    case 'collection-too-large':
+      return {
+        code: 'collection-too-large',
+        detail: `the key would have ${failure.elements} entries and ${failure.bytes} bytes, and the limits are ${ELEMENTS_MAX} entries and ${COLLECTION_BYTES_MAX} bytes; nothing was written, so remove entries or spread them over several keys`,
+        fields: { elementsMax: ELEMENTS_MAX, bytesMax: COLLECTION_BYTES_MAX },
+      }
+    case 'value-lost':
+      if (failure.isAbsent)
+        return {
+          code: 'value-lost',
+          detail:
+            'the key is absent, but it may have been lost, because its partition had no intact replica after damage; restore a backup, and then run quorate repair --accept-loss',
+          fields: { outcome: 'not-applied', absent: true },
+        }
+      return {
+        code: 'value-lost',
+        detail:
+          'the value is damaged on the disk of every replica; overwrite the key with Quorate-Context: latest, delete it, or restore it from a backup',
+        fields: { outcome: 'not-applied' },
+      }
+    case 'retry-too-old':
+      return {
+        code: 'retry-too-old',
+        detail:
+          'the key may have forgotten the first attempt of this write, so it was not applied again; that attempt may have taken effect, or still may, even if a read does not show it',
+        fields: { outcome: 'unknown' },
+      }
+    case 'clock-ahead':
+      return {
+        code: 'clock-ahead',
+        detail: 'this write depends on a timestamp that is too far in the future; nothing was written',
+        headers: RETRY,
+      }
+    case 'not-serving':
+      return notReady(failure.detail)
+    case 'upgrade-required':
+      return upgradeRequired(failure)
+    case 'wrong-bucket-mode':
+      return wrongBucketMode(failure)
+    default:
+      return { code: failure.type, detail: DETAILS[failure.type] }
+  }
+}
+
+function wrongBucketMode({ expected, conflict, configured }: WrongBucketMode): Problem {
+  const found = configured
+    ? `has conflict=${conflict}; use another bucket`
+    : `is not configured, or was deleted, so it has conflict=${conflict}; create it with PUT /v1/buckets/{bucket}`
+  return {
+    code: 'wrong-bucket-mode',
+    detail: `the request expects conflict=${expected}, but the bucket ${found}`,
+    fields: { conflict, configured },
+  }
+}
+
+export function problemOfMiss(lease?: LeaseResult): Problem {
+  const code = 'not-found'
+  if (lease?.isNegative) return { code, detail: 'a lease holder has reported that the value does not exist' }
+  if (lease?.token !== undefined)
+    return { code, detail: 'the key has no live value; compute it and write it with the lease token' }
+  if (lease?.wait)
+    return {
+      code,
+      detail: 'the key has no live value yet, and its lease was not available; read it again',
+      headers: RETRY,
+    }
+  return { code, detail: 'the key has no live value' }
+}
+
+function upgradeRequired({ feature, members }: UpgradeRequired): Problem {
+  return {
+    code: 'upgrade-required',
+    detail: `${feature} needs a newer version of Quorate on every member; upgrade these first: ${members.join(', ')}`,
+    fields: { members },
+  }
+}
+
+export function problemOfListing(outcome: Exclude<ListOutcome, { readonly type: 'page' }>, bucket: string): Problem {
+  switch (outcome.type) {
+    case 'not-ordered':
+      return {
+        code: 'not-ordered',
+        detail: `order, start and end need a bucket with ordered=true; turn it on with: ${bucketCommand(bucket, 'ordered=true')}`,
+      }
+    case 'wrong-bucket-mode':
+      return wrongBucketMode(outcome)
+    case 'bad-cursor':
+      return {
+        code: 'bad-cursor',
+        detail:
+          'the cursor is altered, or comes from a listing of another bucket, prefix or order; send it unchanged with the same bucket, prefix and order',
+      }
+    case 'bad-quorum':
+      return { code: 'bad-quorum', detail: outcome.detail }
+    case 'quorum-not-met': {
+      const { partition, required, cursor } = outcome
+      const { counted: acknowledged, cause } = shortfallOf(outcome)
+      return {
+        code: 'quorum-not-met',
+        detail: `partition ${partition}: ${cause ?? `${acknowledged} of ${required} required answers came`}`,
+        fields: { operation: 'read', partition, required, acknowledged, cursor, outcome: 'not-applied' },
+        headers: RETRY,
+      }
+    }
+    case 'not-serving':
+      return notReady(outcome.detail)
+    case 'bad-snapshot':
+    case 'snapshot-expired':
+    case 'holders-unreachable':
+      return problemOfSnapshot(outcome)
+  }
+}
+
+export function problemOfChanges(failure: ChangesFailure, bucket: string): Problem {
+  switch (failure.type) {
+    case 'overloaded':
+      return overloaded('this node is busy with other consumers of change feeds; retry with the same cursor')
+    case 'no-feed':
+      return {
+        code: 'no-feed',
+        detail: `the bucket has no change feed; turn it on, with how long a consumer may be away: ${bucketCommand(bucket, 'changesSeconds=1d')}`,
+      }
+    case 'cursor-expired':
+      return {
+        code: 'cursor-expired',
+        detail:
+          'the cursor is older than the bucket’s changesSeconds, comes from another cluster, or the bucket was cleared or deleted; discard the copy and start again without a cursor',
+      }
+    case 'bad-cursor':
+      return {
+        code: 'bad-cursor',
+        detail:
+          'the cursor is altered, or comes from another bucket, prefix or shard; send it unchanged with the same bucket, prefix and shard',
+      }
+    case 'not-serving':
+      return notReady(failure.detail)
+    default: {
+      const problem = problemOfFailure(failure, {})
+      return 'key' in failure ? { ...problem, fields: { ...problem.fields, key: failure.key } } : problem
+    }
+  }
+}
+
+/** Each is followed by names of members. */
+const AWAITED = {
+  'members-unreachable': 'these members must acknowledge first',
+  'no-cover':
+    'this needs a quorum for every key of the bucket, also under a lower w that it had since the members last synced, so bring back or remove the members that are unreachable or rebuilding',
+  contended:
+    'another change of this bucket has not finished. Try again, and if that fails, bring back or remove every unreachable member. These members take part in the change',
+  unconfirmed: 'the bucket may have been created, so repeat the request. These members have not confirmed it',
+} as const
+
+export function problemOfBucket(
+  outcome: Exclude<BucketOutcome, { readonly type: 'ok' | 'precondition-failed' }>,
+): Problem {
+  switch (outcome.type) {
+    case 'bucket-fixed': {
+      const move =
+        outcome.property === 'n'
+          ? ' and move the keys there with "quorate mirror --bucket NAME --into NEW" (counters, sets and maps with "quorate restore --into")'
+          : ''
+      return {
+        code: 'bucket-fixed',
+        detail: `${outcome.property} cannot change once a bucket is configured or holds keys; use a new bucket${move}, or first delete this one with all its keys (DELETE /v1/buckets/{bucket}, or "quorate bucket NAME --delete")`,
+        fields: { property: outcome.property },
+      }
+    }
+    case 'contradictory':
+      return { code: 'bad-body', detail: outcome.detail }
+    case 'members-unreachable':
+    case 'no-cover':
+    case 'contended':
+    case 'unconfirmed':
+      return {
+        code: 'members-unreachable',
+        detail: `${AWAITED[outcome.type]}: ${outcome.members.join(', ')}`,
+        fields: { members: outcome.members },
+        headers: RETRY,
+      }
+    case 'upgrade-required':
+      return upgradeRequired(outcome)
+    case 'not-serving':
+      return notReady(outcome.detail)
+  }
+}
+
+export function problemOfBucketDeletion(
+  outcome: Exclude<DeleteBucketOutcome, { readonly type: 'deleted' | 'precondition-failed' }>,
+  what: 'deleting' | 'clearing',
+): Problem {
+  switch (outcome.type) {
+    case 'members-unreachable':
+      return {
+        code: 'members-unreachable',
+        detail: `${what} a bucket needs every member, and these did not answer: ${outcome.members.join(', ')}; nothing was deleted. To go ahead without them, add ?withoutAbsent=true (--without-absent on the command line)`,
+        fields: { members: outcome.members, outcome: 'not-applied' },
+        headers: RETRY,
+      }
+    case 'no-cover':
+    case 'contended':
+      return { ...problemOfBucket(outcome), fields: { members: outcome.members, outcome: 'not-applied' } }
+    case 'unconfirmed':
+      return {
+        code: 'members-unreachable',
+        detail: `${what} the bucket may have taken effect, but these members have not confirmed it and may serve the old keys until they are reachable again: ${outcome.members.join(', ')}`,
+        fields: { members: outcome.members, outcome: 'unknown' },
+      }
+    case 'deletion-limit':
+      return {
+        code: 'too-many-deletions',
+        detail:
+          outcome.of === 'names'
+            ? `a cluster remembers at most ${outcome.limit} deleted or cleared bucket names; those names can still be used, deleted and cleared again`
+            : `one bucket name has at most ${outcome.limit} generations, and each deletion or clear takes at least one; use another name`,
+        fields: { limit: outcome.limit },
+      }
+    default:
+      return problemOfBucket(outcome)
+  }
+}
+
+export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly type: 'ok' }>): Problem {
+  switch (outcome.type) {
+    case 'unknown-member':
+      return unknownMember(outcome.name)
+    case 'bad-change':
+      return {
+        code: 'bad-body',
+        detail: `the change of ${quoted(outcome.name)} is not valid: a member needs a valid name, zone and weight, and cannot replace itself`,
+      }
+    case 'quorum-at-risk':
+      return { code: outcome.type, detail: riskInWords(outcome), fields: { partitions: outcome.partitions } }
+    case 'replacement-begun':
+      return {
+        code: outcome.type,
+        detail: `an earlier replacement of ${outcome.name} has begun to move data, so it cannot be changed; let it finish, or remove its new node if that is gone for good; then start another node with --join`,
+      }
+    case 'upgrade-required':
+      return upgradeRequired(outcome)
+    case 'not-serving':
+      return notReady(outcome.detail)
+  }
+}
+
+function riskInWords(outcome: Extract<MembersOutcome, { readonly type: 'quorum-at-risk' }>): string {
+  const { partitions, stays, away, pending, returned, hasLowerW } = outcome
+  if (returned.length > 0)
+    return `this change would carry out the pending removal of ${returned.join(', ')}, which is up; the replacement becomes a handover once all members run 0.5.0 or later, so finish the upgrade, or send the request to another member`
+  const others = `, because they also lack ${away.join(', ')} (unreachable, rebuilding, resyncing or being removed)`
+  const lowerW = "; a bucket's earlier, lower w counts until all members have been up and have synced"
+  let risk = `${partitions} partitions would lose their quorum of primary replicas and could lose acknowledged writes`
+  if (away.length > 0) risk += others
+  if (hasLowerW === true) risk += lowerW
+  const why = stays === null ? risk : `too few members would be left without ${stays}`
+  return pending.length > 0
+    ? `this change would also carry out the pending removal of ${pending.join(', ')}, and ${why}; first cancel the replacement ("quorate cluster cancel ${pending[0]}"), or remove the member by force if it is gone for good`
+    : `${why}; to remove permanently failed members anyway, send "force": true (--force); at least one member must remain`
+}
+
+export function problemOfCancel(outcome: Exclude<CancelOutcome, { readonly type: 'cancelled' }>): Problem {
+  switch (outcome.type) {
+    case 'unknown-member':
+      return unknownMember(outcome.name)
+    case 'no-replacement':
+      return { code: outcome.type, detail: `${outcome.name} has no pending replacement, so there is nothing to cancel` }
+    case 'replacement-begun':
+      return {
+        code: outcome.type,
+        detail: `the replacement of ${outcome.name} has begun to move data, so it cannot be cancelled; when it has finished, ${outcome.name} can join again with an empty directory, after its old one is moved aside`,
+      }
+    case 'members-unreachable': {
+      const { members } = outcome
+      const fields = { members, outcome: outcome.outcome }
+      if (outcome.outcome === 'unknown') {
+        const detail = `the replacement may have been cancelled, but these members have not confirmed it: ${members.join(', ')}; GET /v1/cluster shows whether it is still pending`
+        return { code: outcome.type, detail, fields }
+      }
+      const detail = `cancelling a replacement needs all other members, and these did not answer: ${members.join(', ')}; nothing was cancelled`
+      return { code: outcome.type, detail, fields, headers: RETRY }
+    }
+    case 'upgrade-required':
+      return upgradeRequired(outcome)
+    case 'not-serving':
+      return notReady(outcome.detail)
+  }
+}
+
+export function unknownMember(name: string): Refusal {
+  return new Refusal(
+    'unknown-member',
+    `${quoted(name)} is not a member of this cluster; GET /v1/cluster lists the members`,
+  )
+}
+
+export function notReady(reason: string): Problem {
+  return { code: 'not-ready', detail: reason, fields: { reason }, headers: RETRY }
+}
+
+export function tooManyConnections(connectionsMax: number): Refusal {
+  const detail = `this node already serves its limit of ${connectionsMax} client connections, so the request was not carried out; retry, use another node, or close idle connections`
+  return new Refusal('too-many-connections', detail, { fields: { outcome: 'not-applied' }, headers: RETRY })
+}
+
+export function tlsRequired(): Refusal {
+  const detail = 'this node uses TLS, so the request was not carried out; use https:// instead of http:// in its URL'
+  return new Refusal('tls-required', detail, { fields: { outcome: 'not-applied' } })
+}
+
+export function bodyTooLarge(bytesMax: number): Refusal {
+  return new Refusal('value-too-large', `the body is longer than ${bytesMax} bytes, this node's --value-bytes-max`)
+}
+
+export function bodyBudgetExhausted(): Refusal {
+  const detail =
+    'this node is already receiving as many bytes of values as it can buffer; nothing was written, so retry'
+  return overloaded(detail)
+}
+
+export function overloaded(detail: string): Refusal {
+  return new Refusal('overloaded', detail, { fields: { outcome: 'not-applied' }, headers: RETRY })
+}
+
+const CODED: Readonly<Record<ErrorCode, ProblemCode>> = {
+  closed: 'not-ready',
+  unreachable: 'quorum-not-met',
+  timeout: 'quorum-not-met',
+  refused: 'quorum-not-met',
+  overloaded: 'overloaded',
+  protocol: 'internal',
+  'storage-failed': 'not-ready',
+  'storage-damaged': 'internal',
+  'storage-full': 'storage-full',
+  config: 'internal',
+  left: 'not-ready',
+  cluster: 'not-ready',
+}
+
+/**
+ * Null if the error is not an operational failure, which makes it a bug. Whether anything was applied is unknown here.
+ */
+export function problemOfError(error: unknown): Problem | null {
+  if (!(error instanceof QuorateError)) return null
+  const code = CODED[error.code]
+  if (code === 'quorum-not-met') return { code, detail: error.message, fields: { outcome: 'unknown' } }
+  return {
+    code,
+    detail: code === 'internal' ? 'see this node’s log' : error.message,
+    ...((code === 'overloaded' || code === 'not-ready') && { headers: RETRY }),
+  }
+}
+
+const HOW_TO_WRITE: Readonly<Record<string, string>> = {
+  counter: 'POST {"by": 1} to the key’s /increment',
+  set: 'POST {"add": […], "remove": […]} to the key’s /update',
+  map: 'POST {"set": {…}, "remove": […]} to the key’s /update',
+}
+
+const INSTEAD_OF_TOUCH: Readonly<Record<string, string>> = {
+  siblings: 'read the key and write it back with its context and the new TTL, or use a bucket with conflict=lww',
+  counter: 'a counter gets its TTL from the increment that creates it',
+}

@@ -1,0 +1,76 @@
+// The problems of snapshots: why none was taken, and why one cannot be read.
+
+import type { SnapshotFailure } from '../../../dynamo/coordinator/operations.ts'
+import type { EndCause } from '../../../support/protocol/snapshot-messages.ts'
+import type { NoSnapshot } from '../../node/api.ts'
+import type { TakeResult } from '../../service/snapshots.ts'
+import type { Problem } from './problems.ts'
+import { quoted } from './wording.ts'
+
+const RETRY: Readonly<Record<string, string>> = { 'retry-after': '1' }
+
+/** Each is followed by the members that are in the way, if there are any. */
+const OBSTACLES: Readonly<Record<NoSnapshot['obstacle'], string>> = {
+  'upgrade-required': 'snapshots need a newer version of Quorate on every member; upgrade these first',
+  'membership-change': 'a membership change is in progress; try again when it has finished',
+  'bucket-change': 'one of the buckets is being created, changed, cleared or deleted; try again',
+  'members-unreachable': 'a snapshot needs a majority of the replicas of every key, and these members are unreachable',
+  rebuilding: 'a snapshot needs a majority of complete replicas of every key, and these members are still rebuilding',
+  'too-slow': 'a snapshot needs a majority of the replicas of every key, and these members did not answer in time',
+  'too-many': 'too many snapshots are in use; delete those that you have read, and try again',
+  'too-frequent': 'snapshots are being requested too often, and each holds up writes for a moment; try again',
+}
+const NAMES_MEMBERS: ReadonlySet<NoSnapshot['obstacle']> = new Set([
+  'upgrade-required',
+  'members-unreachable',
+  'rebuilding',
+  'too-slow',
+])
+
+const END_CAUSES: Readonly<Record<EndCause, (member: string) => string>> = {
+  unknown: (member) => `it ended some time ago, or ${member} has restarted`,
+  released: () => 'it was deleted, or an earlier read found that it had ended',
+  unused: () => 'nobody read it for a minute, or for five seconds while other snapshots needed its place',
+  budget: (member) => `the records that changed after it exceeded --snapshot-bytes-max on ${member}`,
+  memory: (member) => `${member} needed its memory for writes`,
+  members: () => 'the members of the cluster have changed',
+  generation: () => 'one of its buckets was cleared or deleted',
+}
+
+export function problemOfNoSnapshot({ obstacle, members }: NoSnapshot): Problem {
+  const names = NAMES_MEMBERS.has(obstacle) ? `: ${members.join(', ')}` : ''
+  return { code: 'no-snapshot', detail: OBSTACLES[obstacle] + names, fields: { obstacle, members }, headers: RETRY }
+}
+
+export function problemOfOtherMode(refusal: Extract<TakeResult, { readonly type: 'wrong-bucket-mode' }>): Problem {
+  const { bucket, conflict, configured } = refusal
+  const found = configured ? `has conflict=${conflict}` : 'is not configured'
+  return {
+    code: 'wrong-bucket-mode',
+    detail: `only buckets with conflict=atomic have snapshots, and the bucket ${quoted(bucket)} ${found}`,
+    fields: { bucket, conflict, configured },
+  }
+}
+
+export function problemOfSnapshot(failure: SnapshotFailure): Problem {
+  switch (failure.type) {
+    case 'snapshot-expired': {
+      const cause = END_CAUSES[failure.cause](failure.member ?? 'a member')
+      return { code: 'snapshot-expired', detail: `the snapshot has ended: ${cause}; take a new one and start over` }
+    }
+    case 'holders-unreachable':
+      return {
+        code: 'members-unreachable',
+        detail: `a snapshot is read from all members that hold it, and these did not answer: ${failure.members.join(', ')}; retry, or take a new snapshot, which needs only a majority`,
+        fields: { members: failure.members },
+        headers: RETRY,
+      }
+    case 'bad-snapshot':
+      return { code: 'bad-snapshot', detail: BAD_SNAPSHOT[failure.cause] }
+  }
+}
+
+const BAD_SNAPSHOT = {
+  altered: 'the id of the snapshot is altered, or belongs to another cluster; send the one from POST /v1/snapshots',
+  'other-bucket': 'the snapshot does not include this bucket; name all buckets when you take it',
+}

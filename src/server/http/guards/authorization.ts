@@ -1,0 +1,98 @@
+// Applies the service's access control to HTTP. Each route declares what it requires in `config.permission`, and the
+// `onRequest` hook checks that before the body is read. A route that declares nothing requires `admin`.
+
+import type { FastifyRequest, RouteOptions } from 'fastify'
+import type { AccessControl } from '../../service/access-control.ts'
+import type { Principal } from '../../service/requests.ts'
+import type { Permission } from '../../service/scopes.ts'
+import { problemDocs } from '../openapi/docs.ts'
+import { refusalOfRejected } from '../errors/failures.ts'
+import type { Refusal } from '../errors/problems.ts'
+
+declare module 'fastify' {
+  interface FastifyContextConfig {
+    /**
+     * `read` and `write` apply to the route's `:bucket`. A route that spans buckets declares `authenticated`, and
+     * passes `request.principal` to `KvService` or filters its response with `AccessControl.allows`.
+     */
+    permission?: Permission
+    /** A token with only this lesser permission reaches the route's `preValidation` hook, which must respond. */
+    permissionWithoutChange?: Permission
+  }
+  interface FastifyRequest {
+    /** Pass it to `KvService` with every call. */
+    principal: Principal
+  }
+}
+
+const UNDECLARED: Permission = 'admin'
+
+/** Sets `request.principal`. Null if the request may go on. `required` replaces what the route declares. */
+export function refusalOfAccess(access: AccessControl, request: FastifyRequest, required?: Permission): Refusal | null {
+  request.principal = access.authenticate(access.isEnabled ? bearerToken(request.raw.headers.authorization) : null)
+  if (!access.isEnabled) return null
+  const { url, permission: declared } = routeOf(request)
+  const permission = required ?? declared
+  const bucket = parameter(request, 'bucket')
+  const lesser = required === undefined ? request.routeOptions.config.permissionWithoutChange : undefined
+  const allows = (one: Permission): boolean => access.allows(request.principal, one, bucket)
+  if (lesser !== undefined && allows(lesser) && !allows(permission)) return null
+  // Only admin calls and refusals are logged, so other calls skip building the description below.
+  if (permission !== 'admin' && allows(permission)) return null
+  const rejection = access.authorize(request.principal, permission, {
+    operation: `${request.method} ${url ?? '(no route)'}`,
+    bucket,
+    member: parameter(request, 'member'),
+    client: request.socket.remoteAddress,
+  })
+  return rejection === null ? null : refusalOfRejected(rejection)
+}
+
+/** A body may take long to arrive, so a route that does not pass through `KvService` is checked again after it. */
+export function refusalAfterBody(access: AccessControl, request: FastifyRequest): Refusal | null {
+  const isAllowed = access.allows(request.principal, routeOf(request).permission, parameter(request, 'bucket'))
+  return isAllowed ? null : refusalOfAccess(access, request, routeOf(request).permission)
+}
+
+function routeOf(request: FastifyRequest): { readonly url: string | undefined; readonly permission: Permission } {
+  const { config, url } = request.routeOptions
+  return { url, permission: url === undefined ? 'authenticated' : (config.permission ?? UNDECLARED) }
+}
+
+function parameter({ params }: FastifyRequest, name: string): string | undefined {
+  const value: unknown = typeof params === 'object' && params !== null ? Reflect.get(params, name) : undefined
+  return typeof value === 'string' ? value : undefined
+}
+
+/** RFC 6750, section 2.1. Null if the header is absent or has another scheme. */
+function bearerToken(header: string | undefined): string | null {
+  return header !== undefined && /^bearer /i.test(header) ? header.slice('bearer '.length).trimStart() : null
+}
+
+export const SECURITY_SCHEMES: Readonly<Record<string, { type: 'http'; scheme: string; description: string }>> = {
+  token: {
+    type: 'http',
+    scheme: 'bearer',
+    description:
+      'A token from `quorate token create`. Only a node that runs with `--auth-file` requires one. Each operation names the scope that it needs in `x-permission`: `read` or `write` on its bucket, `monitor`, `admin`, `authenticated` for any valid token, or `open` for none. `write` includes `read`, and `admin` includes every scope.',
+  },
+}
+
+/** Adds the route's permission, and the responses that follow from it, to its OpenAPI entry. */
+export function documentPermission(route: RouteOptions): void {
+  const permission = route.config?.permission
+  const { schema = {} } = route
+  const documented = { ...schema, ...(permission !== undefined && { 'x-permission': permission }) }
+  if (permission === 'open') {
+    route.schema = { ...documented, security: [] }
+    return
+  }
+  const refusals = problemDocs('unauthenticated', 'forbidden', 'cross-origin', 'host-not-allowed')
+  const declared = typeof schema.response === 'object' ? schema.response : null
+  const response: Record<string, { readonly headers?: object }> = { ...declared }
+  // On the routes of a key, all problem responses carry the same extra headers, so copy them from the 403.
+  const common = response['403']?.headers
+  for (const [status, doc] of Object.entries(refusals))
+    response[status] = { ...doc, headers: { ...common, ...doc.headers } }
+  route.schema = { ...documented, response, security: [{ token: [] }] }
+}

@@ -1,0 +1,143 @@
+// Refuses header and parameter names that look like ours but are not. Ignoring `Quorate-TLL` or `?prefx=` would report
+// success for a request that did something else than its sender meant. Unrelated names (cache busters, tracing) pass.
+
+import type { IncomingHttpHeaders } from 'node:http'
+import { editDistance } from '../../../support/config/nearest.ts'
+import { HEADER_NAMES } from '../options.ts'
+import { Refusal } from '../errors/problems.ts'
+import { bucketCommand, quoted } from '../errors/wording.ts'
+
+const REQUEST_HEADERS = HEADER_NAMES.filter((name) => /^quorate-(?!meta-)/.test(name)).map((name) =>
+  name.replace(/ttl|\b\w/g, (start) => start.toUpperCase()),
+)
+/** Accepted and ignored, so that a client may send a response's headers back with a changed value. */
+const RESPONSE_HEADERS = [
+  'Quorate-Receipt',
+  'Quorate-Siblings',
+  'Quorate-Version',
+  'Quorate-Revision',
+  'Quorate-Expires',
+  'Quorate-Explain',
+  'Quorate-Stale',
+  'Quorate-Negative',
+]
+const OUR_HEADERS = [...REQUEST_HEADERS, 'Quorate-Forwarded', ...RESPONSE_HEADERS]
+const KNOWN_HEADERS: ReadonlySet<string> = new Set(OUR_HEADERS.map((name) => name.toLowerCase()))
+/** Ignored beside the context or the receipt of their response. Otherwise their sender has taken them for a context. */
+const CLOCK_HEADERS = ['quorate-clock', 'quorate-dot']
+/** Standard headers to which users may add our prefix. */
+const STANDARD_HEADERS = ['Idempotency-Key', 'If-Match', 'If-None-Match', 'Prefer']
+
+const OUR_PREFIX = /^(?:x[-_])?quorate[-_]/i
+
+/** The names that other stores have for our parameters. */
+const SYNONYMS: ReadonlyMap<string, string> = new Map([
+  ['reverse', 'order'],
+  ['since', 'cursor'],
+])
+
+/** What other stores call N, and their one option for both R and W, as `letters` returns them. */
+const N_NAMES: ReadonlySet<string> = new Set(['n', 'nval', 'replicas', 'replicationfactor'])
+const CONSISTENCY_NAME = /^(?:read|write)?(?:consistency(?:level)?|quorum)$/
+
+const CONSISTENCY_ADVICE =
+  'choose the consistency of a read with Quorate-R or ?r=, and of a write with Quorate-W or ?w=. Each is one, quorum, all or a number of replicas'
+
+/** Bounds the work of comparing two names. */
+const COMPARED_CHARS_MAX = 40
+
+/** The first `Quorate-…` or `X-Quorate-…` header that is not one of ours, or null. */
+export function unknownHeader(headers: IncomingHttpHeaders): string | null {
+  for (const name in headers) {
+    const first = name.charCodeAt(0)
+    if ((first !== 0x71 && first !== 0x78) || KNOWN_HEADERS.has(name)) continue
+    if (CLOCK_HEADERS.includes(name) && ('quorate-context' in headers || 'quorate-receipt' in headers)) continue
+    if (OUR_PREFIX.test(name) && !name.startsWith('quorate-meta-')) return name
+  }
+  return null
+}
+
+/** The example has the N that was asked for, if that is a valid one. */
+export function adviceOnN(bucket: string = 'NAME', asked?: unknown): string {
+  const n = typeof asked === 'string' && /^(?:[1-9]|1[0-5])$/.test(asked) ? asked : '5'
+  return `N is a setting of the bucket, not of a request. Set it before the bucket's first write, with PUT /v1/buckets/{bucket} and the body {"n":${n}}, or with: ${bucketCommand(bucket, `n=${n}`)}`
+}
+
+/** For a name that asks for N or for a consistency level, the nearest spelling would mislead. Null for other names. */
+export function adviceOnQuorums(name: string): string | null {
+  if (N_NAMES.has(letters(name))) return adviceOnN()
+  return CONSISTENCY_NAME.test(letters(name)) ? CONSISTENCY_ADVICE : null
+}
+
+export function refusalOfUnknownHeader(name: string): Refusal {
+  const advice = adviceOnQuorums(name)
+  if (advice !== null)
+    return new Refusal('bad-header', `unknown header ${quoted(name)}; ${advice}`, { fields: { header: name } })
+  if (CLOCK_HEADERS.includes(name)) {
+    const detail = `the header ${quoted(name)} is only for reading; send the Quorate-Context of the same response instead`
+    return new Refusal('bad-header', detail, { fields: { header: name, nearest: 'Quorate-Context' } })
+  }
+  const metaName = /^meta(?:data)?(?:[-_](.{1,40}))?/.exec(name.replace(OUR_PREFIX, ''))
+  const nearest =
+    metaName === null
+      ? nearestName(name, [...OUR_HEADERS, ...STANDARD_HEADERS])
+      : `Quorate-Meta-${metaName[1] ?? '<name>'}`
+  const note = RESPONSE_HEADERS.includes(nearest) ? ', which has no effect in a request' : ''
+  const others =
+    note === '' && (metaName !== null || isNearMiss(name, nearest) || distance(name, nearest) <= 1)
+      ? ''
+      : `. The request headers are ${REQUEST_HEADERS.join(', ')} and Quorate-Meta-<name>`
+  const detail = `unknown header ${quoted(name)}; the nearest valid name is ${nearest}${note}${others}`
+  return new Refusal('bad-header', detail, { fields: { header: name, nearest } })
+}
+
+/** Refuses the first parameter that is meant as one that the route knows, and a snapshot that it cannot read. */
+export function refusalOfNearMiss(given: readonly string[], known: readonly string[]): Refusal | null {
+  if (given.includes('snapshot') && !known.includes('snapshot')) {
+    const detail = 'only a listing reads a snapshot; for one key, use GET /v1/kv/{bucket}?snapshot=ID&prefix=KEY'
+    return new Refusal('bad-query', detail, { fields: { parameter: 'snapshot' } })
+  }
+  for (const name of given) {
+    if (known.includes(name)) continue
+    if (known.includes('r') && letters(name) === 'consistency') {
+      const detail = `unknown query parameter ${quoted(name)}; ${CONSISTENCY_ADVICE}`
+      return new Refusal('bad-query', detail, { fields: { parameter: name } })
+    }
+    const nearest = known.find((one) => isNearMiss(name, one))
+    if (nearest === undefined) continue
+    const detail = `unknown query parameter ${quoted(name)}; did you mean ${nearest}?`
+    return new Refusal('bad-query', detail, { fields: { parameter: name, nearest } })
+  }
+  return null
+}
+
+/**
+ * Ignores case, word separators and our header prefix. A known name of four or more letters allows one edit; one of
+ * seven or more allows two if the first letter matches. Shorter names allow none, because they would match too many
+ * unrelated parameters. A synonym counts too.
+ */
+export function isNearMiss(given: string, known: string): boolean {
+  const a = letters(given)
+  const b = letters(known)
+  if (SYNONYMS.get(a) === b) return true
+  const editsMax = b.length < 4 ? 0 : b.length >= 7 && a[0] === b[0] ? 2 : 1
+  return Math.abs(a.length - b.length) <= editsMax && distance(a, b) <= editsMax
+}
+
+/** Returns the closest name, or the first of several equally close ones. `known` must not be empty. */
+function nearestName(given: string, known: readonly string[]): string {
+  return known.reduce((best, name) => (distance(given, name) < distance(given, best) ? name : best))
+}
+
+/** A name without its case, its word separators and our header prefix. */
+export function letters(name: string): string {
+  return name
+    .slice(0, COMPARED_CHARS_MAX)
+    .replace(OUR_PREFIX, '')
+    .replace(/(?<=[a-z])[-_](?=[a-z])|\[\]$/gi, '')
+    .toLowerCase()
+}
+
+function distance(first: string, second: string): number {
+  return editDistance(letters(first), letters(second), 1)
+}

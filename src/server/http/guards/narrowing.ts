@@ -1,0 +1,62 @@
+// Refuses a request that asks for only a part, or a trial, of a step that cannot be undone. Unknown parameters are
+// usually ignored, but ignoring `?prefix=` or `?dryRun=true` here would destroy what the sender meant to keep.
+
+import type { FastifySchema, preValidationHookHandler } from 'fastify'
+import { BOOLEAN } from '../option-values.ts'
+import { Refusal } from '../errors/problems.ts'
+import type { RequestSchema } from '../errors/schema-mismatch.ts'
+import { quoted } from '../errors/wording.ts'
+
+const NARROWING = /^(?:prefix|start|end|keys?|match|pattern|filter|limit|dryrun)$/
+const TRIAL = /^dryrun$/
+
+/** `advice` says what the route does, and what to use instead. A route honours the parameters in its schema. */
+export function refuseNarrowing(schema: FastifySchema, advice: string): preValidationHookHandler {
+  const honoured = Object.keys((schema.querystring as RequestSchema | undefined)?.properties ?? {})
+  const refusalOfQuery = (query: object): Refusal | undefined => {
+    const parameter = Object.keys(query).find((name) => isOneOf(NARROWING, name) && !honoured.includes(name))
+    return parameter === undefined ? undefined : refusalOfParameter(parameter, advice)
+  }
+  const refusalOfBody = (body: unknown): Refusal | undefined => {
+    // Some libraries encode an empty object as an empty list.
+    if (Array.isArray(body) && body.length > 0) return new Refusal('bad-body', detailOf('a list in the body', advice))
+    const field = namesIn(body).find((name) => isOneOf(NARROWING, name))
+    if (field === undefined) return undefined
+    return new Refusal('bad-body', detailOf(`the field ${quoted(field)}`, advice))
+  }
+  return function checkNarrowing({ query, body }, _reply, done) {
+    done(refusalOfQuery(query as object) ?? refusalOfBody(body))
+  }
+}
+
+/** For a step on one key, which has no parts. `dryRun=false` asks for what the route does, so it passes. */
+export function refuseTrial(advice: string): preValidationHookHandler {
+  return function checkTrial({ query }, _reply, done) {
+    for (const [parameter, value] of Object.entries(query as object)) {
+      if (isOneOf(TRIAL, parameter) && BOOLEAN.parse(String(value)) !== false)
+        return done(refusalOfParameter(parameter, advice))
+    }
+    done()
+  }
+}
+
+function refusalOfParameter(parameter: string, advice: string): Refusal {
+  const detail = detailOf(`the query parameter ${quoted(parameter)}`, advice)
+  return new Refusal('bad-query', detail, { fields: { parameter } })
+}
+
+function detailOf(what: string, advice: string): string {
+  return `this route does not take ${what}, so nothing was changed; ${advice}`
+}
+
+/** Ignores case and word separators. Each part of a name such as `keys[0]` or `where[prefix]` counts. */
+function isOneOf(names: RegExp, name: string): boolean {
+  const parts = name.toLowerCase().split('[')
+  return parts.some((part) => names.test(part.replace(/[^a-z0-9]/g, '')))
+}
+
+/** The names at every depth, which `JSON_BODY_LIMITS` bounds. */
+function namesIn(json: unknown): string[] {
+  if (typeof json !== 'object' || json === null) return []
+  return [...Object.keys(json), ...Object.values(json).flatMap(namesIn)]
+}

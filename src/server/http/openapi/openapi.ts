@@ -1,0 +1,62 @@
+// Builds the OpenAPI document from the routes' schemas. The generator is a fastify plugin that must be registered before
+// the routes, and most nodes are never asked for the document. So the routes are only recorded at the start, and the
+// first request declares them again on an application that never listens.
+
+import type { FastifyInstance, RouteOptions } from 'fastify'
+import { SECURITY_SCHEMES } from '../guards/authorization.ts'
+import { addBodyExamples } from './body-examples.ts'
+import { withParameterTypes } from './parameters.ts'
+import { ProblemJson } from './schemas.ts'
+import { validatingFastify } from '../requests/validation.ts'
+
+/** Call before the first route is added. The returned function resolves with the document as one line of JSON. */
+export function openApiDocument(app: FastifyInstance, version: string): () => Promise<Buffer> {
+  const routes: RouteOptions[] = []
+  app.addHook('onRoute', (route) => void routes.push(route))
+  let document: Promise<Buffer> | null = null
+  return () => (document ??= describe(routes, version))
+}
+
+async function describe(routes: readonly RouteOptions[], version: string): Promise<Buffer> {
+  const { default: swagger } = await import('@fastify/swagger')
+  // The recorded routes include those for HEAD.
+  const app = validatingFastify({ exposeHeadRoutes: false })
+  await app.register(swagger, {
+    openapi: {
+      openapi: '3.1.0',
+      info: {
+        title: 'Quorate',
+        version,
+        description:
+          'A leaderless, Dynamo-style quorum key-value store. Errors are RFC 9457 problem details. Responses under /v1 carry `Cache-Control: no-store`.',
+        license: { name: 'MIT', identifier: 'MIT' },
+      },
+      servers: [{ url: '/', description: 'The node that serves this document. Every node serves the whole API.' }],
+      components: { securitySchemes: SECURITY_SCHEMES },
+      // Each route states its own requirement.
+      security: [],
+    },
+    transformObject: (document) => {
+      if ('swaggerObject' in document) return document.swaggerObject
+      addBodyExamples(document.openapiObject.paths ?? {})
+      putPathParametersFirst(document.openapiObject.paths ?? {})
+      return document.openapiObject
+    },
+    refResolver: {
+      buildLocalReference: (json, _base, _fragment, i) =>
+        typeof json['$id'] === 'string' ? json['$id'] : `schema-${i}`,
+    },
+  })
+  app.addSchema(ProblemJson)
+  for (const { method, url, schema = {}, config = {}, handler } of routes)
+    app.route({ method, url, schema: withParameterTypes(schema), config, handler })
+  await app.ready()
+  return Buffer.from(`${JSON.stringify(app.swagger())}\n`)
+}
+
+/** The others keep their order, which is that of the arguments in some generated clients. */
+function putPathParametersFirst(paths: object): void {
+  const items = Object.values(paths) as readonly Record<string, { readonly parameters?: { readonly in: string }[] }>[]
+  for (const { parameters } of items.flatMap((item) => Object.values(item)))
+    parameters?.sort((a, b) => Number(b.in === 'path') - Number(a.in === 'path'))
+}

@@ -1,0 +1,351 @@
+// TypeBox schemas of JSON bodies, queries and paths. They validate requests and make up the OpenAPI document. No
+// request body allows unknown properties.
+
+import { type Static, type TSchema, Type } from 'typebox'
+import { COMBINED_WRITES_MAX } from '../../../core/combined-writes.ts'
+import { CONFLICT_MODES } from '../../../core/causality/merge-policy.ts'
+import {
+  type BucketSettings,
+  CHANGES_SECONDS_MAX,
+  DURABILITIES,
+  type Preset,
+  PRESETS,
+  VALUE_PLACES,
+} from '../../../core/membership/bucket-settings.ts'
+import {
+  optional,
+  text,
+  flag,
+  number,
+  integer,
+  texts,
+  listOf,
+  rows,
+  orNull,
+  oneOf,
+  only,
+} from '../../../support/schemas/parts.ts'
+import {
+  BUCKET_BYTES_MAX,
+  CHANGES_LIMIT_MAX,
+  CURSOR_CHARS_MAX,
+  KEY_BYTES_MAX,
+  LIST_LIMIT_DEFAULT,
+  LIST_LIMIT_MAX,
+  LOCAL_CACHE_MS_MAX,
+  MAX_BYTES_MIN,
+  SHARDS_MAX,
+  TTL_SECONDS_MAX,
+} from '../../service/limits.ts'
+import { PAGE_BYTES_MAX, WAIT_MS_MAX, WATCH_WAIT_MS } from '../limits.ts'
+import { FIELD_SCHEMAS, schemasOf } from '../options.ts'
+import { flagParameter, parameterOf } from './parameters.ts'
+import { PROBLEMS } from '../errors/problems.ts'
+
+const LevelJson = Type.Union([
+  Type.Integer({ minimum: 1, maximum: 15 }),
+  Type.Literal('one'),
+  Type.Literal('quorum'),
+  Type.Literal('all'),
+])
+
+export const BucketJson = only({
+  n: Type.Integer({
+    minimum: 1,
+    maximum: 15,
+    description: 'The replication factor. It cannot change once it is configured or the bucket holds keys.',
+  }),
+  r: LevelJson,
+  w: LevelJson,
+  sloppy: flag('Whether fallbacks may replace unreachable primary replicas (sloppy quorum).'),
+  conflict: oneOf(
+    CONFLICT_MODES,
+    'How concurrent writes are resolved: kept as siblings, last write wins, ordered by a majority of the primary replicas (`atomic`, which is linearizable), or merged as a `counter`, `set` or `map`. Fixed under the same conditions as `n`.',
+  ),
+  durability: oneOf(
+    DURABILITIES,
+    'Whether a write waits until it is on disk (`durable`) or only until it is in memory. Fixed under the same conditions as `n`.',
+  ),
+  ttlSeconds: orNull(Type.Number({ exclusiveMinimum: 0, maximum: TTL_SECONDS_MAX })),
+  ttlJitter: Type.Number({ minimum: 0, maximum: 1 }),
+  eviction: optional(
+    flag(
+      'Whether values are evicted when memory runs short, instead of writes being refused. Needs `lww`. Fixed under the same conditions as `n`. This and the next four settings are shown only if one of them is in use.',
+    ),
+  ),
+  maxBytes: optional(
+    orNull(
+      Type.Integer({ minimum: MAX_BYTES_MIN, maximum: Number.MAX_SAFE_INTEGER }),
+      'The memory budget of an eviction bucket on each node. With `null`, it uses what other buckets leave.',
+    ),
+  ),
+  staleWhileRevalidateSeconds: optional(
+    Type.Number({
+      minimum: 0,
+      maximum: TTL_SECONDS_MAX,
+      description: 'How long after its expiry a value may be served to lease reads. Needs `eviction`.',
+    }),
+  ),
+  negativeTtlSeconds: optional(
+    Type.Number({
+      minimum: 0,
+      maximum: TTL_SECONDS_MAX,
+      description: 'How long a DELETE with a lease token records that the key does not exist. Needs `eviction`.',
+    }),
+  ),
+  localCacheMs: optional(
+    Type.Integer({
+      minimum: 0,
+      maximum: LOCAL_CACHE_MS_MAX,
+      description: 'How old a hot key’s R=1 answer from the coordinator’s memory may be; 0 turns that off.',
+    }),
+  ),
+  values: optional(
+    oneOf(
+      VALUE_PLACES,
+      'When values move from memory to disk: `auto` (the default, which is not shown) when the node would otherwise soon refuse writes, `disk` soon after they are written, `memory` never. Applies to durable `siblings` and `lww` buckets without eviction.',
+    ),
+  ),
+  ordered: optional(flag('Whether keys can be listed in byte order and by range. Shown only if it is true.')),
+  changesSeconds: optional(
+    Type.Number({
+      minimum: 0,
+      maximum: CHANGES_SECONDS_MAX,
+      description:
+        'How long a consumer of the change feed may be away. With 0 (the default, which is not shown) there is no feed. Not with `eviction`.',
+    }),
+  ),
+} satisfies Record<keyof BucketSettings, TSchema>)
+
+const bucketChanges = Type.Partial(BucketJson, { additionalProperties: false })
+
+const preset = oneOf(
+  Object.keys(PRESETS),
+  'A starting point, which the other properties override. `sessions`: siblings, durable, quorum reads and writes. `cache`: lww, memory durability, eviction, r=1 and a TTL jitter of 0.1.',
+)
+
+export type BucketChangesShape = Partial<BucketSettings> & {
+  readonly preset?: Preset
+  readonly mode?: BucketSettings['conflict']
+}
+
+export const BucketChangesJson = only({
+  preset: optional(preset),
+  ...bucketChanges.properties,
+  mode: optional(oneOf(CONFLICT_MODES, 'Another name for `conflict`. If both are given, the two must agree.')),
+})
+
+// Fails to compile if the schema and the `BucketSettings` type disagree.
+void ((changes: Static<typeof bucketChanges>): Partial<BucketSettings> => changes)
+
+export const BucketsJson = Type.Object({
+  buckets: rows({ name: text(), configured: flag(), settings: BucketJson }),
+  more: optional(flag('With `all`: whether unconfigured buckets after the first 10,000 were left out.')),
+  partial: optional(flag('With `salvage`: whether some partition has no complete replica within reach.')),
+})
+
+const salvage = flagParameter(
+  '`true` needs no quorum, and returns what the reachable replicas hold, which may be stale or never committed.',
+)
+
+export const BucketsQuery = Type.Object({
+  salvage,
+  all: flagParameter('`true` also lists the unconfigured buckets that hold keys on any member.'),
+})
+
+const bucketName = text(`1–${BUCKET_BYTES_MAX} bytes of UTF-8, percent-encoded; not "." or "..".`)
+
+export const BucketPath = Type.Object({ bucket: bucketName })
+
+export const KeyPath = Type.Object({
+  bucket: bucketName,
+  key: text(`1–${KEY_BYTES_MAX} bytes of UTF-8, percent-encoded (a / is %2F); not "." or "..".`),
+})
+
+export const UPDATE_FIELDS = {
+  add: optional(texts('In a `set` bucket: the elements to add.')),
+  set: optional(Type.Record(text(), Type.Unknown(), { description: 'In a `map` bucket: the fields to set.' })),
+  remove: optional(texts('The elements or fields to remove.')),
+}
+
+const numberOrText = (description: string): TSchema => optional(Type.Union([number(), text()], { description }))
+
+/** The fields of all operations of a batch, besides `op`. One that does not apply to an operation has no effect on it. */
+export const OPERATION_FIELDS = {
+  bucket: text(`1–${BUCKET_BYTES_MAX} bytes of UTF-8, not percent-encoded.`),
+  key: text(`1–${KEY_BYTES_MAX} bytes of UTF-8, not percent-encoded.`),
+  ...FIELD_SCHEMAS,
+  text: optional(text('The value, stored as UTF-8. A put has exactly one of `text`, `json`, `base64` and `bytes`.')),
+  json: optional(Type.Unknown({ description: 'The value of a put: any JSON, also null, stored as its text.' })),
+  base64: optional(text('The value in base64.')),
+  bytes: optional(Type.String({ format: 'binary', description: 'MessagePack only: the value.' })),
+  contentType: optional(text('Default: `application/json` with `json`, and otherwise `application/octet-stream`.')),
+  expiresAt: numberOrText('Instead of `ttl`: a future time, in RFC 3339 format or in milliseconds since 1970.'),
+  by: numberOrText('Of an increment: a signed 64-bit integer, as a string beyond 2^53. Default: 1.'),
+  combines: optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: COMBINED_WRITES_MAX,
+      description:
+        'How many of a client’s writes this put, increment or update stands for. In an atomic bucket, each takes a revision.',
+    }),
+  ),
+  ...UPDATE_FIELDS,
+}
+
+const waitOf = (byDefault: string): string =>
+  `How long to wait for a change: seconds, or a number with a unit (\`30s\`); at most ${WAIT_MS_MAX / 1000} s. Default: ${byDefault}. A stream ignores it.`
+
+export const WatchQuery = Type.Object({
+  after: optional(text('The ETag that the client has, or `none` for no value. Without it, the answer comes at once.')),
+  wait: parameterOf(Type.Union([number(), text()]), waitOf(`${WATCH_WAIT_MS / 1000} s`)),
+  ...schemasOf('watch', 'parameter'),
+})
+
+const prefix = optional(text(`Only keys that begin with this: at most ${KEY_BYTES_MAX} bytes of UTF-8.`))
+const FEED_CURSOR = 'The cursor of the last page. Without one the feed starts with all keys, and `now` skips them.'
+const feedOptions = {
+  prefix,
+  shard: optional(text(`One of at most ${SHARDS_MAX} disjoint parts of the bucket, counted from 0, as in \`3/16\`.`)),
+  limit: optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: CHANGES_LIMIT_MAX,
+      description: `The maximum number of changes in a page. Default: ${CHANGES_LIMIT_MAX}.`,
+    }),
+  ),
+}
+
+export const ChangesQuery = Type.Object({
+  skipLost: flagParameter('`true` names the keys with a lost value in `lost` instead of failing. Not for streams.'),
+  cursor: optional(text(FEED_CURSOR)),
+  ...feedOptions,
+  wait: parameterOf(Type.Union([number(), text()]), waitOf('0')),
+  ...schemasOf('changes', 'parameter'),
+})
+
+export const ChangesBody = only({
+  cursor: optional(orNull(text(), FEED_CURSOR)),
+  ...feedOptions,
+  wait: optional(Type.Union([number(), text()], { description: waitOf('0') })),
+})
+
+export const ListQuery = Type.Object({
+  prefix,
+  order: optional(oneOf(['asc', 'desc'], 'Lists keys in byte order. With `start` or `end`, the default is `asc`.')),
+  start: optional(text('Only this key and greater ones, whatever the order.')),
+  end: optional(text('Only keys that are less than this one, whatever the order. Empty means no bound.')),
+  limit: optional(
+    Type.Integer({
+      minimum: 1,
+      maximum: LIST_LIMIT_MAX,
+      default: LIST_LIMIT_DEFAULT,
+      description: 'The maximum number of keys in a page.',
+    }),
+  ),
+  cursor: optional(
+    Type.String({
+      maxLength: CURSOR_CHARS_MAX,
+      description: 'The cursor from the previous page. The bucket, prefix and order must be the same.',
+    }),
+  ),
+  ...schemasOf('list', 'parameter'),
+  values: flagParameter('`true` adds `items`, the keys with their values. With `snapshot`, that is the default.'),
+  snapshot: optional(text('The id of a snapshot. The page then has the keys and values as of that snapshot.')),
+  salvage,
+})
+
+export const RingQuery = Type.Object({ n: optional(Type.Integer({ minimum: 1, maximum: 15 })) })
+
+/** The fields that describe one version. */
+export const VERSION_FIELDS = {
+  version: text(),
+  dot: optional(text('With `explain`: the version’s writer and counter, such as `node-1:1`.')),
+  contentType: text(),
+  contentEncoding: optional(text('How the value is encoded, if it was stored so.')),
+  lastModified: Type.String({ format: 'date-time' }),
+  expires: optional(Type.String({ format: 'date-time' })),
+  meta: Type.Record(text(), text()),
+  metaBase64: optional(
+    Type.Record(text(), text(), { description: 'The bytes of those values of `meta` that are not valid UTF-8.' }),
+  ),
+  text: optional(text('The value, if it is valid UTF-8.')),
+  base64: optional(text('The value in base64, if it is not valid UTF-8.')),
+}
+
+export const SiblingJson = Type.Object({ ...VERSION_FIELDS, href: text() })
+
+export const SiblingsJson = Type.Object({
+  context: orNull(text(), 'A write with this context supersedes all of the siblings.'),
+  siblings: listOf(SiblingJson),
+})
+
+const ITEM_FIELDS = {
+  key: text(),
+  context: text(),
+  etag: text(),
+  revision: optional(integer('In atomic buckets.')),
+  siblings: listOf(SiblingJson),
+}
+
+export const ChangesJson = Type.Object({
+  changes: listOf(
+    Type.Union([
+      Type.Object({ ...ITEM_FIELDS, context: orNull(text(), 'Null if it would exceed 4 KiB.') }),
+      Type.Object({ key: text(), deleted: Type.Literal(true) }),
+    ]),
+  ),
+  lost: optional(listOf(text('With `skipLost`: a changed key whose value is lost.'))),
+  cursor: text('Where the next request goes on. Keep it even if there are no changes.'),
+  more: flag('False if the consumer has caught up.'),
+})
+
+export const PageJson = Type.Object({
+  keys: texts(),
+  cursor: orNull(text()),
+  more: flag('A page may be short, even empty, while this is true.'),
+  resyncing: optional(flag('The page relies on a replica that may have lost writes in a crash.')),
+  partial: optional(flag('With `salvage`: whether the page covers a partition of which no complete replica answered.')),
+  snapshot: optional(flag('The page comes from a snapshot.')),
+  items: optional(
+    rows(
+      ITEM_FIELDS,
+      `With \`values\`: one item for each of \`keys\`. The page ends before the item that would take it beyond ${PAGE_BYTES_MAX} bytes, but always holds the first.`,
+    ),
+  ),
+})
+
+export const DevLinksJson = only(
+  {
+    cut: optional(
+      // An array instead of a tuple, because TypeBox's tuple syntax is not valid in OpenAPI 3.1.
+      Type.Array(Type.Array(text(), { minItems: 2, maxItems: 2, description: 'Two members.' }), {
+        maxItems: 10_000,
+      }),
+    ),
+    delayMs: optional(Type.Number({ minimum: 0, maximum: 60_000 })),
+    dropRate: optional(Type.Number({ minimum: 0, maximum: 1 })),
+  },
+  { description: 'Replaces all link faults. An omitted property means no cuts, no delay or no loss.' },
+)
+
+export const LinksSetJson = Type.Object({
+  cut: listOf(Type.Array(text(), { minItems: 2, maxItems: 2 })),
+  delayMs: number(),
+  dropRate: number(),
+  unreached: texts('The members that did not confirm the change.'),
+})
+
+export const ProblemJson = Type.Object(
+  {
+    type: text('urn:quorate:error:<code>'),
+    title: text(),
+    status: integer(),
+    detail: text(),
+    code: Type.Unsafe<string>({ type: 'string', enum: Object.keys(PROBLEMS) }),
+    index: optional(integer('In a transaction: the position of the operation that failed, counted from 0.')),
+  },
+  { $id: 'Problem', additionalProperties: true, description: 'RFC 9457 problem details.' },
+)
+
+export const FreeJson = Type.Object({}, { additionalProperties: true })

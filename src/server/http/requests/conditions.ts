@@ -1,0 +1,161 @@
+// Conditional requests (RFC 9110, section 13): parses entity tags and dates, and evaluates preconditions. A malformed
+// tag list is an error, while a malformed date is ignored (section 13.1.3).
+
+import type { IncomingHttpHeaders } from 'node:http'
+import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
+import { quoted } from '../errors/wording.ts'
+
+export interface EntityTag {
+  readonly weak: boolean
+  readonly tag: string
+}
+
+// Whitespace can match in only one way. Otherwise a long run of it before an invalid tag would cause quadratic
+// backtracking.
+const TAG = /[\t ]*(?:(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[\t ]*)?(?:,|$)/y
+
+/** `*`, the tags in order, or null when malformed. Empty list members are skipped (section 5.6.1.2). */
+export function parseEntityTags(text: string): readonly EntityTag[] | '*' | null {
+  if (text.trim() === '*') return '*'
+  const tags: EntityTag[] = []
+  TAG.lastIndex = 0
+  while (TAG.lastIndex < text.length) {
+    const match = TAG.exec(text)
+    if (match === null) return null
+    if (match[2] !== undefined) tags.push({ weak: match[1] !== undefined, tag: match[2] })
+  }
+  return tags.length > 0 ? tags : null
+}
+
+export const ENTITY_TAGS_WANTED = '* or entity tags in double quotes, as in the ETag header'
+
+/** Builds the error detail for a request whose If-Match or If-None-Match is known to be malformed. */
+export function whyMalformed(headers: IncomingHttpHeaders): string {
+  const name = parseEntityTags(headers['if-match'] ?? '*') === null ? 'if-match' : 'if-none-match'
+  return `${name} must be ${ENTITY_TAGS_WANTED} (got ${quoted(headers[name])})`
+}
+
+const ABSENT = { key: 'the key has no live value', bucket: 'the bucket is not configured' }
+const PRESENT = { key: 'the key already has a value', bucket: 'the bucket is already configured' }
+
+/** Why a request's preconditions failed. `etag` is the current one; null if the key or bucket does not exist. */
+export function whyPreconditionFailed(
+  headers: IncomingHttpHeaders,
+  subject: 'key' | 'bucket',
+  etag: string | null,
+  isWrite: boolean,
+): string {
+  const tags = parseEntityTags(headers['if-match'] ?? '')
+  if (tags === null) {
+    return isWrite
+      ? `If-None-Match: * failed: ${PRESENT[subject]}`
+      : `the ${subject} may have changed after the date in If-Unmodified-Since; If-Match is exact`
+  }
+  if (isWrite && headers['if-none-match'] !== undefined)
+    return 'If-Match and If-None-Match: * cannot both hold; send only one of them'
+  if (etag === null || tags === '*') return `If-Match failed: ${ABSENT[subject]}`
+  if (tags.every(({ weak }) => weak) || tags.some(({ weak, tag }) => weak && tag === etag))
+    return 'If-Match has a weak entity tag (W/"…"), which never matches. A compressing proxy may have added the W/; send the tag without it'
+  return `If-Match does not name the current ETag of the ${subject}; read it again and retry`
+}
+
+const IMF = /^[A-Z][a-z]{2}, \d{2} [A-Z][a-z]{2} \d{4} \d{2}:\d{2}:\d{2} GMT$/
+const RFC_850 = /^[A-Z][a-z]{5,8}, \d{2}-[A-Z][a-z]{2}-\d{2} \d{2}:\d{2}:\d{2} GMT$/
+const ASCTIME = /^[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d \d{2}:\d{2}:\d{2} \d{4}$/
+
+/** Milliseconds since the epoch, or null. */
+function parseHttpDate(text: string): number | null {
+  const standard = IMF.test(text) || RFC_850.test(text) ? text : ASCTIME.test(text) ? `${text} GMT` : null
+  if (standard === null) return null
+  const ms = Date.parse(standard)
+  return Number.isNaN(ms) ? null : ms
+}
+
+const DATES_MAX = 1024
+const dates = new Map<number, string>()
+
+/** Caches the text by second, because formatting a date costs more than all other headers of a read. */
+export function formatHttpDate(ms: number): string {
+  const second = Math.floor(ms / 1000)
+  let text = dates.get(second)
+  if (text === undefined) {
+    text = new Date(second * 1000).toUTCString()
+    if (dates.size >= DATES_MAX) dates.clear()
+    dates.set(second, text)
+  }
+  return text
+}
+
+/** The current validators of a resource (RFC 9110, section 8.8). */
+export interface Validators {
+  readonly etag: string
+  /** Maps the entity tags of duplicate write attempts to the canonical tag. */
+  readonly aliases?: ReadonlyMap<string, string> | undefined
+  readonly lastModifiedMs: number
+  /** Whether the resource is known not to have changed after the second of this HTTP date. */
+  readonly isUnchangedSince: (dateMs: number) => boolean
+}
+
+/**
+ * `Last-Modified` is the time of the latest write that is shown, and a key can change without a later write. An expiry
+ * may uncover an older sibling, so there the date must be the value's own. A counter, set or map changes when an earlier
+ * write arrives late or expires, and its date then stays the same.
+ */
+export function isUnchangedSince(
+  dateMs: number,
+  mode: BucketSettings['conflict'],
+  modifiedMs: number,
+  nowMs: number,
+): boolean {
+  if (dateMs > nowMs) return true
+  const shownDateMs = Math.floor(modifiedMs / 1000) * 1000
+  switch (mode) {
+    case 'lww':
+    case 'atomic':
+      return shownDateMs <= dateMs
+    case 'siblings':
+      return shownDateMs === dateMs
+    case 'counter':
+    case 'set':
+    case 'map':
+      return false
+  }
+}
+
+export function isNamed({ etag, aliases }: Validators, tag: string): boolean {
+  return tag === etag || aliases?.get(tag) === etag
+}
+
+/**
+ * Both `not-modified` results mean 304. With `not-modified`, an entity tag matched, so the client has exactly the
+ * current version. With `not-modified-since`, only a date or `*` matched, so the client's version is unknown.
+ */
+export type ConditionResult = 'send' | 'not-modified' | 'not-modified-since' | 'precondition-failed' | 'malformed'
+
+/**
+ * Evaluates the preconditions of a GET or HEAD that would otherwise get a 200, in the order of RFC 9110, section
+ * 13.2.2.
+ */
+export function judgeConditions(headers: IncomingHttpHeaders, validators: Validators): ConditionResult {
+  const ifMatch = headers['if-match']
+  const ifNoneMatch = headers['if-none-match']
+  if (ifMatch !== undefined) {
+    const tags = parseEntityTags(ifMatch)
+    if (tags === null) return 'malformed'
+    if (tags !== '*' && !tags.some((t) => !t.weak && isNamed(validators, t.tag))) return 'precondition-failed'
+  } else if (headers['if-unmodified-since'] !== undefined) {
+    const date = parseHttpDate(headers['if-unmodified-since'])
+    if (date !== null && !validators.isUnchangedSince(date)) return 'precondition-failed'
+  }
+  if (ifNoneMatch !== undefined) {
+    const tags = parseEntityTags(ifNoneMatch)
+    if (tags === null) return 'malformed'
+    if (tags === '*') return 'not-modified-since'
+    return tags.some((t) => isNamed(validators, t.tag)) ? 'not-modified' : 'send'
+  }
+  if (headers['if-modified-since'] !== undefined) {
+    const date = parseHttpDate(headers['if-modified-since'])
+    if (date !== null && validators.isUnchangedSince(date)) return 'not-modified-since'
+  }
+  return 'send'
+}

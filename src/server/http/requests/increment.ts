@@ -1,0 +1,63 @@
+// The amount and the sum of an increment in JSON. Both are signed 64-bit integers, and a JSON number is exact only up
+// to 2^53, so larger ones are strings of digits.
+
+import { isInt64, parseInt64 } from '../../../core/atomic/steps.ts'
+import { badField, isFields } from '../batch/fields.ts'
+import { Refusal } from '../errors/problems.ts'
+import { quoted } from '../errors/wording.ts'
+
+const BODY_BYTES_MAX = 1024
+const RANGE = 'a whole number from -9223372036854775808 to 9223372036854775807'
+const WANTED = `${RANGE}, as a string of digits beyond 2^53`
+
+/** Throws a `Refusal`. An absent amount is 1. */
+export function readAmount(by: unknown): bigint {
+  if (by === undefined) return 1n
+  if (typeof by === 'number' && Number.isSafeInteger(by)) return BigInt(by)
+  const amount = typeof by === 'string' ? parseInt64(by) : typeof by === 'bigint' && isInt64(by) ? by : null
+  if (amount === null) throw badField('by', WANTED, typeof by === 'bigint' ? String(by) : by)
+  return amount
+}
+
+/** The amount of a single request, from its body or from `?by=`. Throws a `Refusal`. */
+export function readIncrement(body: Buffer, inQuery: string | undefined): bigint {
+  const inBody = amountInBody(body)
+  if (inQuery === undefined) return readAmount(inBody)
+  const amount = parseInt64(inQuery)
+  if (amount === null)
+    throw badParameter(`by must be ${RANGE}, without a plus sign or leading zeros (got ${quoted(inQuery)})`)
+  const bodyAmount = inBody === undefined ? amount : readAmount(inBody)
+  if (bodyAmount === amount) return amount
+  throw badParameter(`the query parameter by (${amount}) contradicts the body's (${bodyAmount}); send only one of them`)
+}
+
+function badParameter(detail: string): Refusal {
+  return new Refusal('bad-query', detail, { fields: { parameter: 'by' } })
+}
+
+/** Reads `{"by": n}` whatever its Content-Type, as `curl -d` calls everything a form. */
+function amountInBody(body: Buffer): unknown {
+  if (body.length === 0) return undefined
+  const text = body.toString('utf8', 0, BODY_BYTES_MAX)
+  const fields = body.length > BODY_BYTES_MAX ? undefined : parseJson(text)
+  if (!isFields(fields))
+    throw new Refusal('bad-body', `the body must be a JSON object such as {"by": 1}, or empty (got ${quoted(text)})`)
+  const unknown = Object.keys(fields).find((name) => name !== 'by')
+  if (unknown !== undefined) {
+    const detail = `unknown property ${quoted(unknown)}; the only property is by`
+    throw new Refusal('unknown-property', detail, { fields: { properties: [unknown] } })
+  }
+  const { by } = fields
+  // The parser has rounded a large number, but its digits are still in the text.
+  const digits =
+    typeof by === 'number' && !Number.isSafeInteger(by) ? /^\s*\{\s*"by"\s*:\s*(-?\d+)\s*\}/.exec(text) : null
+  return digits?.[1] ?? by
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text.replace(/^\uFEFF/, ''))
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,154 @@
+// The body of an update of a set or a map, from a request of its own or from the fields of a batch operation.
+
+import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../../core/data-types/collection.ts'
+import { exceededLimit } from '../../../core/json-shape.ts'
+import type { KvService } from '../../service/kv-service.ts'
+import type { UpdateRequest, UpdateResult } from '../../service/requests.ts'
+import { badField, type Fields, isFields } from '../batch/fields.ts'
+import { type Decoder, heapBytesOf } from './decoder.ts'
+import { Refusal } from '../errors/problems.ts'
+import { quoted } from '../errors/wording.ts'
+
+export type Changes = Pick<UpdateRequest, 'add' | 'set' | 'remove'>
+
+/** An update whose changes are still JSON text. */
+export type UnparsedUpdate = Omit<UpdateRequest, keyof Changes> & { readonly body: Uint8Array }
+
+const NAMES = ['add', 'set', 'remove']
+const EXAMPLES = '{"add": ["a"], "remove": ["b"]} for a set, or {"set": {"a": 1}, "remove": ["b"]} for a map'
+const DEPTH_MAX = 64
+/** Enough for twice the largest collection, even if every byte is sent as a six-character JSON escape. */
+export const UPDATE_BYTES_MAX: number = 3 << 20
+/** Enough to replace a collection that concurrent writes have taken well beyond its limit. */
+const NAMES_MAX = 5 * ELEMENTS_MAX
+/** The densest JSON, `[],[],…`, has 175,000 items in the bytes of the largest collection. */
+const ITEMS_MAX = 200_000
+const LIMITS = {
+  depth: DEPTH_MAX + 2,
+  items: ITEMS_MAX,
+  secondLevelItems: NAMES_MAX,
+  nestedBytes: COLLECTION_BYTES_MAX,
+}
+
+/** Rejects with a `Refusal` if the body is not valid. */
+export async function runUpdate(
+  service: KvService,
+  decoder: Decoder,
+  { body, ...request }: UnparsedUpdate,
+): Promise<UpdateResult> {
+  const { principal, bucket, key, caller, arrivedBeforeDrain } = request
+  const rejection =
+    service.access.authorize(principal, 'write', { operation: 'update', bucket }) ??
+    service.admit(bucket, key, arrivedBeforeDrain)
+  if (rejection !== null) return rejection
+  const changes = await decoder.run(body.length, caller, () => readUpdateBody(body))
+  return decoder.holding(heapBytesOf(changes), () => service.call('update', { ...request, ...changes }))
+}
+
+/** Reads JSON whatever its Content-Type, as `curl -d` calls everything a form. Throws a `Refusal`. */
+export function readUpdateBody(body: Uint8Array): Changes {
+  if (body.length > UPDATE_BYTES_MAX) throw tooLong(UPDATE_BYTES_MAX)
+  const exceeded = exceededLimit(body, LIMITS)
+  if (exceeded === 'depth') throw new Refusal('bad-body', `the value of a field is nested more than ${DEPTH_MAX} deep`)
+  if (exceeded !== null) throw tooManyItems()
+  const numbers: string[] = []
+  const fields = parseJson(body, numbers)
+  if (!isFields(fields)) throw badBody()
+  const unknown = Object.keys(fields).find((name) => !NAMES.includes(name))
+  if (unknown === undefined) return readChanges(fields, UPDATE_BYTES_MAX, (index) => numbers[index] ?? '')
+  const detail = `unknown property ${quoted(unknown)}; the properties are ${NAMES.join(', ')}`
+  throw new Refusal('unknown-property', detail, { fields: { properties: [unknown.slice(0, 80)] } })
+}
+
+/**
+ * Throws a `Refusal`, as soon as the names and values exceed `bytesMax`. The caller has bounded the depth of the fields.
+ * `digitsOf` gives the text of a number in them.
+ */
+export function readChanges(
+  { add, set, remove }: Fields,
+  bytesMax: number,
+  digitsOf: (number: number) => string = String,
+): Changes {
+  const shown = (value: unknown): unknown => (typeof value === 'number' ? Number(digitsOf(value)) : value)
+  let bytes = 0
+  const counted = (text: string, length = Buffer.byteLength(text)): string => {
+    if ((bytes += length) > bytesMax) throw tooLong(bytesMax)
+    return text
+  }
+  const readStrings = (name: string, list: unknown): readonly string[] => {
+    if (!Array.isArray(list)) throw badField(name, 'an array of strings', shown(list))
+    return list.map((item: unknown) => {
+      if (typeof item !== 'string') throw badField(`each item of ${name}`, 'a string', shown(item))
+      return counted(item)
+    })
+  }
+  const jsonOf = (value: unknown): string => {
+    // Escapes can make a string six times as long, so one that is too long already is refused without them.
+    if (typeof value === 'string') return counted(value.length > bytesMax ? value : JSON.stringify(value))
+    const isNumber = typeof value === 'number' && Number.isFinite(value)
+    if (isNumber || value === null || typeof value === 'boolean' || typeof value === 'bigint') {
+      const text = isNumber ? digitsOf(value) : String(value)
+      return counted(text, text.length)
+    }
+    if (Array.isArray(value)) return counted(`[${value.map(jsonOf).join()}]`, value.length + 1)
+    // MessagePack can carry values that JSON cannot. They are refused instead of being changed.
+    if (!isFields(value)) throw badField('the value of a field', 'JSON', value)
+    const members = Object.keys(value).map((name) => `${jsonOf(name)}:${jsonOf(value[name])}`)
+    return counted(`{${members.join()}}`, 2 * members.length + 1)
+  }
+
+  if (add === undefined && set === undefined && remove === undefined) throw badBody()
+  if (set !== undefined && !isFields(set)) throw badField('set', 'an object of fields and their values', shown(set))
+  const names = Object.keys(set ?? {})
+  if (names.length + lengthOf(add) + lengthOf(remove) > NAMES_MAX) throw tooManyItems()
+  return {
+    add: add === undefined ? undefined : readStrings('add', add),
+    set: set && names.map((name) => [counted(name), jsonOf(set[name])]),
+    remove: remove === undefined ? [] : readStrings('remove', remove),
+  }
+}
+
+function lengthOf(list: unknown): number {
+  return Array.isArray(list) ? list.length : 0
+}
+
+function badBody(): Refusal {
+  return new Refusal('bad-body', `an update must be a JSON object in UTF-8 such as ${EXAMPLES}`)
+}
+
+export function tooLong(bytesMax: number): Refusal {
+  return new Refusal('value-too-large', `the body of an update has at most ${bytesMax} bytes`)
+}
+
+function tooManyItems(): Refusal {
+  const detail = `the update is too large: it may name ${NAMES_MAX} entries and have ${ITEMS_MAX} array elements and object members, and a key holds at most ${ELEMENTS_MAX} entries and ${COLLECTION_BYTES_MAX} bytes; nothing was written, so spread them over several keys`
+  const fields = { elementsMax: ELEMENTS_MAX, bytesMax: COLLECTION_BYTES_MAX }
+  return new Refusal('collection-too-large', detail, { fields })
+}
+
+/** A string may be unterminated, which keeps the scan linear. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\[^][^"\\]*)*"?|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/g
+
+/**
+ * A double would round long numbers, so each number is replaced by the index of its text in `numbers`. A reviver could
+ * get that text too, but takes several times as long. Returns undefined if the body is not JSON.
+ */
+function parseJson(body: Uint8Array, numbers: string[]): unknown {
+  try {
+    const text = new TextDecoder('utf-8', { fatal: true }).decode(body)
+    const pieces: string[] = []
+    let copied = 0
+    let tokens = 0
+    for (const { 0: token, index } of text.matchAll(STRING_OR_NUMBER)) {
+      // In valid JSON, an item has at most a name and a value.
+      if (++tokens > 2 * ITEMS_MAX || numbers.length > ITEMS_MAX) return undefined
+      if (token.startsWith('"')) continue
+      // The spaces keep a malformed number, such as 01, from becoming a valid one.
+      pieces.push(`${text.slice(copied, index)} ${numbers.push(token) - 1} `)
+      copied = index + token.length
+    }
+    return JSON.parse(pieces.join('') + text.slice(copied))
+  } catch {
+    return undefined
+  }
+}

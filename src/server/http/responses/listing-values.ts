@@ -1,0 +1,139 @@
+// Adds the values to a page of keys. Each key is read like a GET, a few at a time and in the order of the page. A page
+// from a snapshot brings its values along.
+//
+// Invariant: the page ends before the first key that it cannot hold, because of its size, the deadline or a failed
+// read, and its cursor is then the position after the key before. So no key is skipped, and every page makes progress
+// or is an error.
+
+import type { KvService } from '../../service/kv-service.ts'
+import { OPERATION_TIMEOUT_MS } from '../../service/limits.ts'
+import type { GetResult, ItemState, ListRequest, PageResult } from '../../service/requests.ts'
+import { endingInList } from '../batch/formats.ts'
+import type { BatchScheduler } from '../batch/scheduler.ts'
+import { NO_ROOM, problemOfFailure, refusalOfRejected } from '../errors/failures.ts'
+import { itemJson } from './items.ts'
+import { PAGE_BYTES_MAX } from '../limits.ts'
+import type { Problem } from '../errors/problems.ts'
+
+export interface ListingValuesDeps {
+  readonly service: KvService
+  readonly scheduler: BatchScheduler
+  /** Takes bytes from the node's budget for unsent responses. */
+  readonly reserve: (bytes: number) => boolean
+}
+
+/** An encoded item, `gone` if the key has lost its value since it was listed, or why it could not be read. */
+type Read = Buffer | 'gone' | Problem
+
+/** Nothing is known about the size of the values yet, and a page holds only a few large ones. */
+const WINDOW_INITIAL = 4
+
+/** `page` must have `cursors`. `beganAtMs` is when the request began, by `performance.now()`. Returns the JSON body. */
+export async function pageWithValues(
+  deps: ListingValuesDeps,
+  request: ListRequest,
+  page: PageResult,
+  beganAtMs: number,
+): Promise<Buffer | Problem> {
+  const { keys, found } = page
+  const reads = found ? encodeFound(deps, request.bucket, keys, found) : await readAll(deps, request, keys, beganAtMs)
+  return bodyOf(request, page, reads)
+}
+
+/** The fields that say how a page was read. */
+export function flagsOf({ resyncing, partial, found }: PageResult): Record<string, boolean | undefined> {
+  return { resyncing, partial, snapshot: found && true }
+}
+
+/** Stops at the first item that does not fit. */
+function encodeFound(
+  { reserve }: ListingValuesDeps,
+  bucket: string,
+  keys: readonly string[],
+  found: readonly ItemState[],
+): readonly Read[] {
+  const reads: Read[] = []
+  let bytes = 0
+  for (const [index, state] of found.entries()) {
+    if (bytes >= PAGE_BYTES_MAX) break
+    const item = Buffer.from(itemJson(bucket, keys[index] as string, state))
+    if (!reserve(item.length)) return [...reads, NO_ROOM]
+    reads.push(item)
+    bytes += item.length
+  }
+  return reads
+}
+
+/** A key that was not read, because the page ends before it, has no entry. */
+async function readAll(
+  { service, scheduler, reserve }: ListingValuesDeps,
+  request: ListRequest,
+  keys: readonly string[],
+  beganAtMs: number,
+): Promise<readonly (Read | undefined)[]> {
+  const { principal, caller, bucket, r, trace, expectConflict, timeoutMs = OPERATION_TIMEOUT_MS } = request
+  const reads: (Read | undefined)[] = []
+  let bytesRead = 0
+  let hasFailed = false
+  const run = async ({ key, index }: { readonly key: string; readonly index: number }): Promise<void> => {
+    const leftMs = beganAtMs + timeoutMs - performance.now()
+    if (index > 0 && (hasFailed || bytesRead >= PAGE_BYTES_MAX || leftMs <= 0)) return
+    // Listing the keys may have used up the time, and the page must still make progress.
+    const readMs = Math.ceil(Math.max(leftMs, timeoutMs / 4))
+    // The read is not sloppy: a fallback might report that the key has no value, and the key would be skipped.
+    const options = {
+      principal,
+      caller,
+      bucket,
+      key,
+      r,
+      sloppy: false,
+      timeoutMs: readMs,
+      trace,
+      expectConflict,
+      salvage: request.salvage,
+      arrivedBeforeDrain: true,
+    }
+    let read = itemOf(bucket, key, await service.call('get', options))
+    if (Buffer.isBuffer(read) && !reserve(read.length)) read = NO_ROOM
+    if (Buffer.isBuffer(read)) bytesRead += read.length
+    else if (read !== 'gone') hasFailed = true
+    reads[index] = read
+  }
+  const chains = keys.map((key, index) => [{ key, index }])
+  await scheduler.run({ chains, run, bytesRead: () => bytesRead, windowInitial: WINDOW_INITIAL })
+  return reads
+}
+
+function bodyOf(request: ListRequest, page: PageResult, reads: readonly (Read | undefined)[]): Buffer | Problem {
+  const { partial } = page
+  const flags = flagsOf(page)
+  const keys: string[] = []
+  const items: Buffer[] = []
+  let bytes = 0
+  for (const [index, key] of page.keys.entries()) {
+    const read = reads[index]
+    if (read === 'gone') continue
+    if (Buffer.isBuffer(read) && (items.length === 0 || bytes + read.length <= PAGE_BYTES_MAX)) {
+      keys.push(key)
+      items.push(read)
+      bytes += read.length
+    } else if (index === 0 && read !== undefined && !Buffer.isBuffer(read)) {
+      const position = { key, cursor: request.cursor ?? '', cursorAfterKey: page.cursors?.[0], partial }
+      return { ...read, fields: { ...read.fields, ...position } }
+    } else return encodePage({ keys, cursor: page.cursors?.[index - 1], more: true, ...flags }, items)
+  }
+  return encodePage({ keys, cursor: page.cursor, more: page.more, ...flags }, items)
+}
+
+function itemOf(bucket: string, key: string, outcome: GetResult): Read {
+  // A key that was listed a moment ago has been deleted, and not lost.
+  if (outcome.type === 'not-found' || (outcome.type === 'value-lost' && outcome.isAbsent)) return 'gone'
+  if (outcome.type === 'rejected') return refusalOfRejected(outcome)
+  if (outcome.type !== 'found') return problemOfFailure(outcome, {})
+  return Buffer.from(itemJson(bucket, key, outcome))
+}
+
+function encodePage(fields: object, items: readonly Buffer[]): Buffer {
+  return endingInList(`${JSON.stringify(fields).slice(0, -1)},"items":[`, items)
+}
