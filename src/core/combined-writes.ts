@@ -1,6 +1,7 @@
 // A client may send several of its waiting writes of one key as one: the last of some puts, the sum of some increments, or
-// all fields of some updates (`client/combined-writes.ts`). A node then does not see the states in between, one of which
-// might have exceeded a limit. So it refuses a combined write near a limit, and the client sends the parts one by one.
+// all fields of some updates (`client/keys/combined-writes.ts`). A node then does not see the states in between, one of
+// which might have exceeded a limit. So it refuses a combined write near a limit, and the client sends the parts one by
+// one.
 
 /** How many writes one may combine. */
 export const COMBINED_WRITES_MAX = 256

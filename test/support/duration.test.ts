@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { ttlMsOf } from '../../src/clients/client/arguments.ts'
-import { canonicalSettings } from '../../src/clients/client/settings.ts'
+import { canonicalSettings } from '../../src/clients/client/buckets/settings.ts'
 import { parseDurationMs } from '../../src/server/http/option-values.ts'
 import { parseDuration } from '../../src/support/config/units.ts'
 import { ttl } from '../../src/tools/cli/flag-values.ts'

@@ -6,8 +6,8 @@
 // bucket keeps its mode, so there the adapter detects a deletion by the ETag of the settings instead.
 
 import { checkOptions, CLIENT_OPTIONS, invalid } from '../client/arguments.ts'
-import { isConflict, QuorateError } from '../client/errors.ts'
-import { bucketPath } from '../client/http.ts'
+import { isConflict, QuorateError } from '../client/errors/errors.ts'
+import { bucketPath } from '../client/requests/http.ts'
 import {
   AuthError,
   type Bucket,

@@ -8,7 +8,7 @@
 // that the context covers.
 
 import { type Deferred, deferred } from '../client/deferred.ts'
-import { isConflict } from '../client/errors.ts'
+import { isConflict } from '../client/errors/errors.ts'
 import type { Codec, WriteResult } from '../client/index.ts'
 import { Connection, type ConnectionOptions, ttlOf } from './connection.ts'
 import {

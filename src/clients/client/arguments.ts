@@ -2,10 +2,10 @@
 
 import { inspect } from 'node:util'
 import { durationMsOf } from '../../support/duration.ts'
-import type { KnownErrorCode } from './error-codes.ts'
-import { InvalidRequestError } from './errors.ts'
-import { prefixOf } from './http.ts'
-import type { CallOptions, ClientOptions, Duration } from './types.ts'
+import type { KnownErrorCode } from './errors/error-codes.ts'
+import { InvalidRequestError } from './errors/errors.ts'
+import { prefixOf } from './requests/http.ts'
+import type { CallOptions, ClientOptions, Duration } from './api/types.ts'
 
 export const CLIENT_OPTIONS: readonly string[] = [
   'token',

@@ -4,7 +4,7 @@
 // its next step; a write that is in flight is awaited, so that later calls for the key do not overtake it.
 
 import { onAbort } from './abort.ts'
-import type { Endpoint } from './endpoint.ts'
+import type { Endpoint } from './routing/endpoint.ts'
 import {
   AbortError,
   type Attempt,
@@ -14,12 +14,12 @@ import {
   type QuorateError,
   TimeoutError,
   UnavailableError,
-} from './errors.ts'
-import { noClusterAdvice } from './no-cluster.ts'
+} from './errors/errors.ts'
+import { noClusterAdvice } from './errors/no-cluster.ts'
 import type { Failure } from './operations.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
-import { lacksToken, TOKEN_IS_LATE } from './token-source.ts'
-import type { Topology } from './topology.ts'
+import { lacksToken, TOKEN_IS_LATE } from './requests/token-source.ts'
+import type { Topology } from './routing/topology.ts'
 
 export interface CallSpec {
   /** Names the call in error messages. */

@@ -1,6 +1,6 @@
 // Creates clients, and implements the calls that concern no single key.
 
-import type { Client } from './api.ts'
+import type { Client } from './api/client-api.ts'
 import {
   baseUrlsOf,
   checkDispatcher,
@@ -12,12 +12,12 @@ import {
   invalid,
   shown,
 } from './arguments.ts'
-import { bucketSettings, createBucket, deleteBucket, listBuckets } from './bucket-admin.ts'
-import type { Bucket } from './bucket-api.ts'
-import { BucketHandle } from './bucket.ts'
+import { bucketSettings, createBucket, deleteBucket, listBuckets } from './buckets/bucket-admin.ts'
+import type { Bucket } from './api/bucket-api.ts'
+import { BucketHandle } from './buckets/bucket.ts'
 import type { Call } from './call.ts'
-import { Computations } from './computations.ts'
-import type { Endpoint } from './endpoint.ts'
+import { Computations } from './leases/computations.ts'
+import type { Endpoint } from './routing/endpoint.ts'
 import {
   decodeHeader,
   encodeHeader,
@@ -26,14 +26,14 @@ import {
   type HttpResponse,
   prefixOf,
   queryText,
-} from './http.ts'
-import { Locks } from './locks.ts'
-import { noClusterAdvice } from './no-cluster.ts'
-import { type AnyOpenOptions, BucketOpening, type Opener } from './opening.ts'
-import { withRetries } from './retry.ts'
+} from './requests/http.ts'
+import { Locks } from './leases/locks.ts'
+import { noClusterAdvice } from './errors/no-cluster.ts'
+import { type AnyOpenOptions, BucketOpening, type Opener } from './buckets/opening.ts'
+import { withRetries } from './routing/retry.ts'
 import { Session } from './session.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
-import { lacksToken, TOKEN_RULE, trimmedToken } from './token-source.ts'
+import { lacksToken, TOKEN_RULE, trimmedToken } from './requests/token-source.ts'
 import type {
   BucketChanges,
   BucketInfo,
@@ -47,7 +47,7 @@ import type {
   NodeResponse,
   RequestOptions,
   WaitOptions,
-} from './types.ts'
+} from './api/types.ts'
 
 const REQUEST = ['node', 'query', 'headers', 'headerEncoding', 'body', 'timeout', 'signal']
 /** How long `connect` waits for the other members after the first has answered. Later probes end in the background. */

@@ -1,9 +1,9 @@
 // The entry point `quorate/client`.
 
-export type { Client } from './api.ts'
-export type { Bucket, Lock, Transaction } from './bucket-api.ts'
+export type { Client } from './api/client-api.ts'
+export type { Bucket, Lock, Transaction } from './api/bucket-api.ts'
 export { connect, createClient } from './client.ts'
-export type { ErrorCode, KnownErrorCode } from './error-codes.ts'
+export type { ErrorCode, KnownErrorCode } from './errors/error-codes.ts'
 export {
   AbortError,
   type Attempt,
@@ -19,6 +19,6 @@ export {
   StorageFullError,
   TimeoutError,
   UnavailableError,
-} from './errors.ts'
-export type * from './handles.ts'
-export type * from './types.ts'
+} from './errors/errors.ts'
+export type * from './api/handles.ts'
+export type * from './api/types.ts'

@@ -1,7 +1,7 @@
 // One operation on a key and its result, independent of whether it travels alone or in a batch.
 
-import type { Outcome } from './errors.ts'
-import type { BucketSettings, Level, Receipt, Sibling } from './types.ts'
+import type { Outcome } from './errors/errors.ts'
+import type { BucketSettings, Level, Receipt, Sibling } from './api/types.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
 

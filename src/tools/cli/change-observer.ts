@@ -2,7 +2,7 @@
 // out of the cluster: its silence could mean that it has left or that it has crashed, so the remaining members are asked.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { fingerprintOf } from '../../clients/client/probes.ts'
+import { fingerprintOf } from '../../clients/client/routing/probes.ts'
 import { expectJson, failure, hasOutageStatus, isFromNode } from '../command/answers.ts'
 import { CommandError, NoAnswerError } from '../command/exit-status.ts'
 import { type JsonObject, objectsAt, textAt } from '../command/json-object.ts'

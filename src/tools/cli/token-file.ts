@@ -4,7 +4,7 @@
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { trimmedToken } from '../../clients/client/token-source.ts'
+import { trimmedToken } from '../../clients/client/requests/token-source.ts'
 import type { Credentials } from '../command/credentials.ts'
 import { UsageError } from '../command/exit-status.ts'
 import { escapeText, quote } from '../command/text.ts'

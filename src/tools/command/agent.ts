@@ -5,18 +5,18 @@ import { setMaxListeners } from 'node:events'
 import type { PeerCertificate } from 'node:tls'
 import { setFlagsFromString } from 'node:v8'
 import { Agent, buildConnector, type Dispatcher, Pool, ProxyAgent } from 'undici'
-import { checkNames } from '../../clients/client/certificate-names.ts'
-import { messageOf } from '../../clients/client/errors.ts'
-import { hostOf } from '../../clients/client/http.ts'
-import { NOT_TLS, UNTRUSTED } from '../../clients/client/tls-failures.ts'
+import { checkNames } from '../../clients/client/transport/certificate-names.ts'
+import { messageOf } from '../../clients/client/errors/errors.ts'
+import { hostOf } from '../../clients/client/requests/http.ts'
+import { NOT_TLS, UNTRUSTED } from '../../clients/client/errors/tls-failures.ts'
 import {
   CONNECT_TIMEOUT_MS,
   connectTimeoutError,
   errorOf,
   HEADER_BYTES_MAX,
   IDLE_MS_MAX,
-} from '../../clients/client/transport.ts'
-import type { ClientOptions } from '../../clients/client/types.ts'
+} from '../../clients/client/transport/transport.ts'
+import type { ClientOptions } from '../../clients/client/api/types.ts'
 import { codeOf } from '../../errors.ts'
 import { type Credentials, type HttpProxy, PROXY_UNREACHABLE } from './credentials.ts'
 

@@ -1,9 +1,14 @@
 // Parses a node's responses (JSON bodies, RFC 9457 problem details, RFC 9651 receipts) and maps failures to exit
 // statuses.
 
-import { GATEWAY_STATUSES, headerOf, type HttpResponse, PROBLEM_TYPE_PREFIX } from '../../clients/client/http.ts'
-import type { NodeResponse } from '../../clients/client/types.ts'
-import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from '../../clients/client/wrong-port.ts'
+import {
+  GATEWAY_STATUSES,
+  headerOf,
+  type HttpResponse,
+  PROBLEM_TYPE_PREFIX,
+} from '../../clients/client/requests/http.ts'
+import type { NodeResponse } from '../../clients/client/api/types.ts'
+import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from '../../clients/client/errors/wrong-port.ts'
 import { CommandError, EXIT } from './exit-status.ts'
 import { textAt, jsonObject, objectsAt, parseJson, type JsonObject } from './json-object.ts'
 import { escapeText, quote } from './text.ts'

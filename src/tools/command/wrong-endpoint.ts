@@ -1,6 +1,6 @@
 // Explains why no HTTP response came from an address that should be the client port of a node.
 
-import { isTlsFailure, NOT_TLS, UNTRUSTED } from '../../clients/client/tls-failures.ts'
+import { isTlsFailure, NOT_TLS, UNTRUSTED } from '../../clients/client/errors/tls-failures.ts'
 import { codeOf, messageOf } from '../../errors.ts'
 import { PROXY_UNREACHABLE } from './credentials.ts'
 import { escapeText } from './text.ts'

@@ -1,12 +1,12 @@
 // Reads and writes many keys of one bucket, within one attempt. The client's `sendBatch` carries the operations, and
 // its `sendSingle` those that a batch cannot carry or whose node has no batches.
 
-import { sendBatch } from '../../clients/client/batch-request.ts'
-import type { Channel } from '../../clients/client/endpoint.ts'
-import { encodeHeader } from '../../clients/client/http.ts'
+import { sendBatch } from '../../clients/client/requests/batch-request.ts'
+import type { Channel } from '../../clients/client/routing/endpoint.ts'
+import { encodeHeader } from '../../clients/client/requests/http.ts'
 import type { Failure, Operation, Result, StoredSibling, Success } from '../../clients/client/operations.ts'
-import { BATCH_BYTES_MAX, estimatedBytes } from '../../clients/client/sender.ts'
-import { sendSingle, siblingsIn } from '../../clients/client/single-request.ts'
+import { BATCH_BYTES_MAX, estimatedBytes } from '../../clients/client/requests/sender.ts'
+import { sendSingle, siblingsIn } from '../../clients/client/requests/single-request.ts'
 import type { Answer } from '../command/answers.ts'
 import { textOfHeader } from '../command/header-text.ts'
 import { jsonObject, type JsonObject, objectsAt, textAt } from '../command/json-object.ts'

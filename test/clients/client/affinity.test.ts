@@ -1,8 +1,8 @@
 // A client keeps its calls on one node, but neither all clients on the same one, nor one client for long.
 
 import { expect, test } from 'vitest'
-import { Affinity } from '../../../src/clients/client/affinity.ts'
-import { Endpoint } from '../../../src/clients/client/endpoint.ts'
+import { Affinity } from '../../../src/clients/client/routing/affinity.ts'
+import { Endpoint } from '../../../src/clients/client/routing/endpoint.ts'
 
 const nodes = [1, 2, 3].map((port) => new Endpoint(`http://127.0.0.1:${port}`, true, {}))
 

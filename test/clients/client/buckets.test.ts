@@ -6,7 +6,12 @@ import { releaseOf, releases } from '../../../scripts/release/releases.ts'
 import { Cluster } from '../../../scripts/harness/cluster.ts'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { type BucketChanges, type Client, connect } from '../../../src/clients/client/index.ts'
-import { DEFAULT_SETTINGS, FIXED, SETTING_NAMES, SETTINGS_BY_PRESET } from '../../../src/clients/client/settings.ts'
+import {
+  DEFAULT_SETTINGS,
+  FIXED,
+  SETTING_NAMES,
+  SETTINGS_BY_PRESET,
+} from '../../../src/clients/client/buckets/settings.ts'
 import { DEFAULT_BUCKET, FIXED_SETTINGS, PRESETS } from '../../../src/core/membership/bucket-settings.ts'
 import { startCluster } from '../../../src/tools/testing/index.ts'
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import type { Call } from '../../../src/clients/client/call.ts'
-import { afterConflict, LONG_BACKOFF, SHORT_BACKOFF } from '../../../src/clients/client/conflict-backoff.ts'
+import { afterConflict, LONG_BACKOFF, SHORT_BACKOFF } from '../../../src/clients/client/keys/conflict-backoff.ts'
 import { clock } from '../../../src/clients/client/time.ts'
 
 beforeEach(() => void vi.spyOn(Math, 'random').mockReturnValue(1))

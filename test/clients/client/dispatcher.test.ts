@@ -290,7 +290,8 @@ test.each<[ClientOptions, string | RegExp]>([
 })
 
 test('no file of the client imports undici, so its types need none', () => {
-  const importing = readdirSync(CLIENT).filter((file) => /['"]undici/.test(readFileSync(join(CLIENT, file), 'utf8')))
+  const files = readdirSync(CLIENT, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'))
+  const importing = files.filter((file) => /['"]undici/.test(readFileSync(join(CLIENT, file), 'utf8')))
   expect(importing).toEqual([])
 })
 

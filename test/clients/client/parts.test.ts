@@ -2,11 +2,11 @@
 
 import fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
-import { sendBatch } from '../../../src/clients/client/batch-request.ts'
-import { ContextMemory, keyId } from '../../../src/clients/client/context-memory.ts'
-import { NodeClock } from '../../../src/clients/client/node-clock.ts'
-import { NOT_SENT } from '../../../src/clients/client/retry.ts'
-import { ringOf } from '../../../src/clients/client/ring.ts'
+import { sendBatch } from '../../../src/clients/client/requests/batch-request.ts'
+import { ContextMemory, keyId } from '../../../src/clients/client/keys/context-memory.ts'
+import { NodeClock } from '../../../src/clients/client/requests/node-clock.ts'
+import { NOT_SENT } from '../../../src/clients/client/routing/retry.ts'
+import { ringOf } from '../../../src/clients/client/routing/ring.ts'
 import { keyHash, partitionOfHash } from '../../../src/core/ring/key-hash.ts'
 
 vi.setConfig({ testTimeout: 60_000 })

@@ -1,11 +1,11 @@
 // The client avoids a slow or silent node, and returns to it once it has recovered.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { Endpoint } from '../../../src/clients/client/endpoint.ts'
-import { Hedges } from '../../../src/clients/client/hedges.ts'
+import { Endpoint } from '../../../src/clients/client/routing/endpoint.ts'
+import { Hedges } from '../../../src/clients/client/routing/hedges.ts'
 import { type Client, type ClientOptions, connect } from '../../../src/clients/client/index.ts'
-import { Pace } from '../../../src/clients/client/pace.ts'
-import { Silence } from '../../../src/clients/client/silence.ts'
+import { Pace } from '../../../src/clients/client/routing/pace.ts'
+import { Silence } from '../../../src/clients/client/routing/silence.ts'
 import { type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
 

@@ -6,7 +6,7 @@
 import { inspect } from 'node:util'
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import * as combining from '../../../src/clients/client/combined-writes.ts'
+import * as combining from '../../../src/clients/client/keys/combined-writes.ts'
 import {
   type Bucket,
   type Client,

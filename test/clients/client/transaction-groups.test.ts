@@ -9,8 +9,8 @@ import {
   type Transaction,
   type TransactionOptions,
 } from '../../../src/clients/client/index.ts'
-import { Member } from '../../../src/clients/client/transaction-group.ts'
-import { Lanes } from '../../../src/clients/client/transaction-lanes.ts'
+import { Member } from '../../../src/clients/client/transactions/transaction-group.ts'
+import { Lanes } from '../../../src/clients/client/transactions/transaction-lanes.ts'
 import { startNode, StoppedClock } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
 import { type Answer, problem, RECEIPT, stubNode, success } from './stub-node.ts'

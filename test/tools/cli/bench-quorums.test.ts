@@ -1,7 +1,7 @@
 // Where `quorate bench --quorums` sends its requests, and what it counts as stale.
 
 import { expect, onTestFinished, test } from 'vitest'
-import { fingerprintOf } from '../../../src/clients/client/probes.ts'
+import { fingerprintOf } from '../../../src/clients/client/routing/probes.ts'
 import type { QuorumResult } from '../../../src/tools/cli/bench/quorum-load.ts'
 import { type FakeNode, fakeNode, problem, type Ran, type Reply, runCli, saying, type Seen } from './fake-node.ts'
 

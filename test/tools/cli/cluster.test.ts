@@ -1,7 +1,7 @@
 // `quorate cluster` and its subcommands: the requests that they send, their warnings, and when `--wait` ends.
 
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
-import { fingerprintOf } from '../../../src/clients/client/probes.ts'
+import { fingerprintOf } from '../../../src/clients/client/routing/probes.ts'
 import { type FakeNode, fakeNode, problem, type Reply, runCli, saying } from './fake-node.ts'
 
 let node: FakeNode | null = null

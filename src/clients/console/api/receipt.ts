@@ -1,7 +1,7 @@
 // Parses the Quorate-Receipt and Quorate-Explain headers. Their strings are member names, versions and fixed words, none
 // of which contains a quote, comma or semicolon.
 
-import type { Receipt as FullReceipt } from '../../client/types.ts'
+import type { Receipt as FullReceipt } from '../../client/api/types.ts'
 
 export interface Receipt extends Pick<FullReceipt, 'n' | 'required' | 'replied' | 'hinted' | 'durable' | 'node'> {
   readonly guarantee: string

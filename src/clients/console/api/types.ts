@@ -1,8 +1,8 @@
 // The public JSON responses that the console reads, under short names.
 
-import type { BucketSettings } from '../../client/types.ts'
+import type { BucketSettings } from '../../client/api/types.ts'
 
-export type { BucketInfo as Bucket, BucketSettings as Settings, Level } from '../../client/types.ts'
+export type { BucketInfo as Bucket, BucketSettings as Settings, Level } from '../../client/api/types.ts'
 export type {
   ClusterEvent,
   ClusterStatus as Cluster,

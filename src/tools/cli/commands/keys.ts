@@ -44,7 +44,7 @@ export function register(command: Command, io: CommandIo): void {
         let left = flags.limit ?? Number.POSITIVE_INFINITY
         let count = 0
         let hasWarned = false
-        const { ORDER_IGNORED, orderCheck } = await import('../../../clients/client/listing.ts')
+        const { ORDER_IGNORED, orderCheck } = await import('../../../clients/client/buckets/listing.ts')
         const isInOrder = orderCheck({ order, start, end })
         for (;;) {
           const query = { prefix, order, start, end, limit: Math.min(left, PAGE_KEYS_MAX), cursor }

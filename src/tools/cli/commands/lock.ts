@@ -2,7 +2,7 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import { lockTtlWarning } from '../../../clients/client/arguments.ts'
-import { messageOf } from '../../../clients/client/errors.ts'
+import { messageOf } from '../../../clients/client/errors/errors.ts'
 import { InvalidRequestError, type Lock, QuorateError } from '../../../clients/client/index.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { escapeText } from '../../command/text.ts'

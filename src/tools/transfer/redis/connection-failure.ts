@@ -1,7 +1,7 @@
 // Explains why a connection to a Redis has failed, and what to do about that cause.
 
 import type { PeerCertificate } from 'node:tls'
-import { NOT_TLS, UNTRUSTED } from '../../../clients/client/tls-failures.ts'
+import { NOT_TLS, UNTRUSTED } from '../../../clients/client/errors/tls-failures.ts'
 import { escapeText, quote } from '../../command/text.ts'
 import { codeOf } from '../../../errors.ts'
 import { reasonOf } from '../../../server/io/system-error.ts'

@@ -1,0 +1,406 @@
+// The options and results of the client's calls. `client-api.ts` and `bucket-api.ts` have the calls themselves.
+
+/** A number of replicas. */
+export type Level = number | 'one' | 'quorum' | 'all'
+
+/** A number in the option's own unit, or text with units: `500ms`, `60s`, `5m`, `1h30m`, `7d`, `2w`. */
+export type Duration = number | string
+
+export interface ClientOptions {
+  /**
+   * Sent as `Authorization: Bearer`, without the white space around it. A function is called before the first request,
+   * and again after a 401, once for all waiting calls. They go on if it returns another token.
+   */
+  readonly token?: string | (() => string | PromiseLike<string>) | undefined
+  /** PEM certificates to trust for `https` URLs, instead of Node's own. */
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
+  /** A host name to accept in a node's certificate, besides the hosts of the given URLs. */
+  readonly tlsName?: string | undefined
+  /** Carries the requests instead of `node:http`. The caller closes it, and gives it the TLS options instead of `ca` and `tlsName`. */
+  readonly dispatcher?: Dispatcher | undefined
+  /** The default time limit of a call, retries included. A number is milliseconds. Default: 10 s. */
+  readonly timeout?: Duration | undefined
+  /** With `false`, the client uses only the given URLs and never asks for members or the ring. */
+  readonly discover?: boolean | undefined
+  /** With `false`, every call is a request of its own. */
+  readonly batch?: boolean | undefined
+  /** The memory for the contexts that give read-your-writes and monotonic reads. Default: 16 MiB. */
+  readonly contextBytesMax?: number | undefined
+  /** With `false`, there is no process warning about a bucket, such as that of a lossy `update`, or from `connect`. */
+  readonly warnings?: boolean | undefined
+}
+
+/** A `Dispatcher` of undici 6, 7 or 8, such as an `Agent` or a `ProxyAgent`. */
+export interface Dispatcher {
+  dispatch(options: object, handler: object): unknown
+}
+
+export interface WaitOptions {
+  /** The time limit of the call, retries included. A number is milliseconds. */
+  readonly timeout?: Duration | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface CallOptions extends WaitOptions {
+  readonly r?: Level | undefined
+  readonly w?: Level | undefined
+  readonly sloppy?: boolean | undefined
+}
+
+export interface GetOptions extends CallOptions {
+  /** The result must include this context, for example one from another process. Null asks for nothing. */
+  readonly context?: string | null | undefined
+}
+
+/** What is stored beside a value. */
+export interface ValueOptions extends CallOptions {
+  /** A number is seconds. Null or `none` stores the value without expiry, whatever the bucket's default. */
+  readonly ttl?: Duration | null | undefined
+  /** A date or milliseconds since 1970, instead of `ttl`. Null means no expiry. */
+  readonly expiresAt?: Date | number | null | undefined
+  /** Names are case-insensitive and are read back in lower case. */
+  readonly meta?: Readonly<Record<string, string>> | undefined
+  /** Default: the codec's. */
+  readonly contentType?: string | undefined
+  /** Labels bytes that are already encoded. The client does not compress or decompress. */
+  readonly contentEncoding?: string | undefined
+}
+
+export interface UpdateOptions extends ValueOptions {
+  /** A key that has a value keeps its expiry, or stays without one. `ttl` and `expiresAt` then apply only to a new key. */
+  readonly keepTtl?: boolean | undefined
+  /** The key keeps its metadata, and `meta` is added to that. */
+  readonly keepMeta?: boolean | undefined
+}
+
+/** The options of an increment, and of a change to a set or map. An increment's expiry applies only if it creates the key. */
+export interface ChangeOptions extends CallOptions, Pick<ValueOptions, 'ttl' | 'expiresAt'> {
+  /** Calls with the same key count once. Default: a random one, which covers the call's own retries. */
+  readonly idempotencyKey?: string | undefined
+}
+
+export interface TransactionOptions extends WaitOptions {
+  /**
+   * Calls with the same key within 24 hours count once: after one has written, the others return a copy of its result and do
+   * not run their function. The result must be something that `structuredClone` can copy.
+   */
+  readonly idempotencyKey?: string | undefined
+}
+
+export type TransactionSetOptions = Omit<UpdateOptions, keyof CallOptions | 'keepMeta'>
+
+/** The expiry applies only if the increment creates the key. */
+export type TransactionIncrementOptions = Pick<ValueOptions, 'ttl' | 'expiresAt'>
+
+export interface RemoveOptions extends ChangeOptions {
+  /** Removes only what the read that returned this context saw. Default: what is stored now. */
+  readonly context?: string | undefined
+}
+
+/** `timeout` limits each request to the cluster. `signal` also ends the wait for a computation. */
+export interface ComputeOptions extends ValueOptions {
+  /**
+   * How long others wait if this process dies while it computes. The client renews the lease meanwhile. A number is seconds.
+   * Default: 5 s.
+   */
+  readonly lease?: Duration | undefined
+  /** Receives the errors that no caller sees: those of a background refresh, and of storing a computed value. */
+  readonly onError?: ((error: unknown) => void) | undefined
+}
+
+export interface SetOptions extends ValueOptions {
+  /**
+   * Replace only what this context covers, and keep anything else as siblings. Null is a blind write, which replaces
+   * nothing in a `siblings` bucket. Without this option, the write replaces whatever is stored.
+   */
+  readonly context?: string | null | undefined
+  /** Makes all writes with this key within 24 hours count as one. It costs a read and some space on the replicas. */
+  readonly idempotencyKey?: string | undefined
+  /** An entry's `etag`, `*` for any value, or null for no value. Exact in an atomic bucket, and best effort elsewhere. */
+  readonly ifMatch?: string | null | undefined
+  /** Write only if the key has no value. Exact in an atomic bucket, and best effort elsewhere. */
+  readonly ifNoneMatch?: '*' | undefined
+}
+
+export type SetEntry<T, Options = SetOptions> = readonly [key: string, value: T, options?: Options]
+
+export interface DeleteOptions extends CallOptions {
+  /** Delete only what this context covers. Without this option, the call deletes whatever is stored. */
+  readonly context?: string | undefined
+  readonly ifMatch?: string | null | undefined
+}
+
+export interface LockOptions extends CallOptions {
+  /**
+   * How long the lock outlasts a holder that dies, such as `'30s'`. A number is seconds, not milliseconds. Default: the
+   * handle's `ttl`, or else 30 s.
+   */
+  readonly ttl?: Duration | undefined
+  /** How long to wait for the lock. A number is milliseconds, and 0 tries once. Default: as long as the cluster answers. */
+  readonly timeout?: Duration | undefined
+}
+
+export interface ListOptions extends CallOptions {
+  readonly prefix?: string | undefined
+  /** The most keys to return in all. Default: no limit. */
+  readonly limit?: number | undefined
+  /** Keys per request, at most 1000, besides room for the records of transactions. `timeout` applies to each request. */
+  readonly pageSize?: number | undefined
+  /** Lists in the byte order of the keys' UTF-8. The bucket must be `ordered`. */
+  readonly order?: 'asc' | 'desc' | undefined
+  /** With `order`: the lowest key of the range, in either direction. */
+  readonly start?: string | undefined
+  /** With `order`: the range has only keys below this one, in either direction. */
+  readonly end?: string | undefined
+}
+
+/** `timeout` applies to each page of keys. `r` and `w` can only raise the quorums. */
+export interface DeletePrefixOptions extends Omit<CallOptions, 'sloppy'> {
+  /** Only counts the keys. */
+  readonly dryRun?: boolean | undefined
+  /** Gets the number of keys so far, after each page. */
+  readonly onProgress?: ((deleted: number) => void) | undefined
+}
+
+export interface KeysOptions extends ListOptions {
+  /** Lists what any reachable replica holds, which may be stale. It fails if some keys have no replica in reach. */
+  readonly salvage?: boolean | undefined
+}
+
+export interface PageOptions extends ListOptions {
+  /** The most entries of the page. Default: 100. */
+  readonly limit?: number | undefined
+  /** The cursor of the previous page, which had the same prefix, order and range. */
+  readonly cursor?: string | null | undefined
+}
+
+export interface FollowOptions {
+  /** Ends the iteration, without an error. */
+  readonly signal?: AbortSignal | undefined
+  /** How long an idle request waits at a node: at most 60 s, by default 20 s. A number is seconds. */
+  readonly wait?: Duration | undefined
+  /** How much longer than `wait` a request may take, retries included, before `onError` is called. */
+  readonly timeout?: Duration | undefined
+  /** Called while no node can answer. The iteration keeps trying, unless this function throws. */
+  readonly onError?: ((error: Error) => void) | undefined
+}
+
+export interface WatchOptions extends FollowOptions {
+  /** The `etag` of an entry that the caller has. The first entry then comes once the key differs from it. */
+  readonly after?: string | null | undefined
+}
+
+export interface ChangesOptions extends FollowOptions {
+  /** The cursor of the last page that was processed. Without one the feed starts with all keys; `'now'` skips them. */
+  readonly cursor?: string | null | undefined
+  readonly prefix?: string | undefined
+  /** This consumer's share of the keys, from `'0/4'` to `'3/4'` for four consumers. */
+  readonly shard?: string | undefined
+  /** Changes per page, at most 1000. */
+  readonly pageSize?: number | undefined
+}
+
+export interface Codec<T> {
+  /** Default: `application/octet-stream`. */
+  readonly contentType?: string | undefined
+  /** A string is stored as UTF-8. */
+  encode(value: T): Uint8Array | string
+  decode(bytes: Uint8Array, stored: Omit<Sibling<unknown>, 'value'>): T
+}
+
+export type CodecName = 'json' | 'text' | 'bytes' | 'msgpack'
+
+/** Resolves concurrent values. It gets two or more distinct values, oldest first. */
+export type Merge<T> = (values: T[]) => T
+
+/** `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the bucket's calls. */
+export interface BucketOptions<T> extends Omit<CallOptions, 'signal'> {
+  /** Default: `json`. */
+  readonly codec?: CodecName | Codec<T> | undefined
+  /** Default: the newest value wins. */
+  readonly merge?: Merge<T> | undefined
+  /** Writes fail with `wrong-bucket-mode`, and change nothing, unless the bucket has this mode. */
+  readonly expectConflict?: BucketSettings['conflict'] | undefined
+  readonly ttl?: Duration | null | undefined
+}
+
+/** How a node carried out an operation. */
+export interface Receipt {
+  /** Set if the node answered from its local cache: the age of the answer in milliseconds. */
+  readonly cached?: number
+  readonly n: number
+  readonly required: number
+  readonly replied: number
+  readonly hinted: number
+  readonly durable: number
+  readonly guarantee: 'strict' | 'sloppy' | 'eventual' | 'linearizable' | (string & {})
+  /** The coordinator's name. */
+  readonly node: string
+  readonly ring: number
+  /** On a delete: how many values it replaced. */
+  readonly superseded?: number
+}
+
+/** One stored value of a key. */
+export interface Sibling<T> {
+  readonly value: T
+  readonly version: string
+  /** When it was written. A key's only value may have this rounded down to the second. */
+  readonly timestamp: Date
+  readonly contentType: string
+  readonly contentEncoding: string | null
+  readonly meta: Readonly<Record<string, string>>
+  readonly expiresAt: Date | null
+}
+
+export interface Entry<T> {
+  readonly key: string
+  /** The merged value, or undefined if the key has none. */
+  readonly value: T | undefined
+  /** The distinct stored values, oldest first. Empty if the key has none. */
+  readonly siblings: readonly Sibling<T>[]
+  /** Covers exactly these siblings; pass it to `set` or `delete` to replace them. */
+  readonly context: string | null
+  /** Without quotes. */
+  readonly etag: string | null
+  /** In an atomic bucket, a number that grows with every write of the key. Null elsewhere, and without a value. */
+  readonly revision: number | null
+  /** When the last sibling expires. */
+  readonly expiresAt: Date | null
+  /** The newest sibling's. */
+  readonly meta: Readonly<Record<string, string>>
+  readonly receipt: Receipt
+}
+
+/** An entry of a listing, which always has a value. */
+export interface ListedEntry<T> extends Omit<Entry<T>, 'value' | 'receipt' | 'etag' | 'revision'> {
+  readonly value: T
+}
+
+export interface Page<T> {
+  /** As many as the limit, except on the last page. */
+  readonly entries: ListedEntry<T>[]
+  /** Continues after this page, through any client. Null on the last page, which may be empty. */
+  readonly cursor: string | null
+}
+
+/** The latest state of a key that has changed. */
+export type Change<T> =
+  | (ListedEntry<T> & { readonly deleted: false })
+  | { readonly key: string; readonly deleted: true; readonly value?: undefined }
+
+export interface ChangePage<T> {
+  readonly changes: readonly Change<T>[]
+  /** Continues after this page, through any node. An empty page has a newer one too. */
+  readonly cursor: string
+  /** False once the consumer has caught up. */
+  readonly more: boolean
+}
+
+export interface WriteResult {
+  /** Covers this write and what it replaced. */
+  readonly context: string | null
+  readonly version: string | null
+  /** Without quotes. Null if the key has several values. */
+  readonly etag: string | null
+  /** Null outside atomic buckets. */
+  readonly revision: number | null
+  /** Whether the key had no value. */
+  readonly created: boolean
+  /** How many values the key has now, as far as the replicas that answered know. */
+  readonly siblings: number
+  readonly receipt: Receipt
+}
+
+export type ChangeResult = Pick<WriteResult, 'context' | 'receipt'>
+
+/** The elements of a set, or the names of a map's fields. */
+export type Names = readonly string[] | ReadonlySet<string>
+
+export interface BucketSettings {
+  readonly n: number
+  readonly r: Level
+  readonly w: Level
+  readonly sloppy: boolean
+  readonly conflict: 'siblings' | 'lww' | 'atomic' | 'counter' | 'set' | 'map'
+  readonly durability: 'durable' | 'memory'
+  readonly ttlSeconds: number | null
+  readonly ttlJitter: number
+  readonly eviction?: boolean
+  readonly maxBytes?: number | null
+  readonly staleWhileRevalidateSeconds?: number
+  readonly negativeTtlSeconds?: number
+  readonly localCacheMs?: number
+  /** When values move to disk. A node leaves it out while it is `'auto'`, which moves them once memory runs short. */
+  readonly values?: 'auto' | 'disk' | 'memory'
+  /** Whether keys can be listed in byte order and by range. A node leaves it out while it is false. */
+  readonly ordered?: boolean
+  /** How long a consumer of the change feed may be away. A node leaves it out while it is 0, which means no feed. */
+  readonly changesSeconds?: number
+}
+
+export interface BucketChanges extends Partial<
+  Omit<
+    BucketSettings,
+    'ttlSeconds' | 'maxBytes' | 'staleWhileRevalidateSeconds' | 'negativeTtlSeconds' | 'localCacheMs' | 'changesSeconds'
+  >
+> {
+  /** Settings to start from. */
+  readonly preset?: 'sessions' | 'cache' | 'locks'
+  /** The default TTL, such as `'10m'`; another name for `ttlSeconds`. */
+  readonly ttl?: Duration | null
+  readonly ttlSeconds?: Duration | null
+  readonly maxBytes?: number | string | null
+  readonly staleWhileRevalidateSeconds?: Duration
+  readonly negativeTtlSeconds?: Duration
+  readonly localCacheMs?: Duration
+  readonly changesSeconds?: Duration
+}
+
+export interface CreateBucketOptions extends WaitOptions {
+  /** Leaves the settings of an existing bucket as they are. Those that are fixed must still match. */
+  readonly keepExisting?: boolean | undefined
+}
+
+export interface DeleteBucketOptions extends WaitOptions {
+  /** Goes ahead while every key has a quorum. Absent members drop what they hold when they return. */
+  readonly withoutAbsent?: boolean | undefined
+}
+
+export interface BucketInfo {
+  readonly name: string
+  readonly settings: BucketSettings
+  /** False for a bucket that holds keys under the cluster's default settings. */
+  readonly configured: boolean
+}
+
+export interface ListBucketsOptions extends WaitOptions {
+  /** Also list buckets that hold keys but were never configured. */
+  readonly all?: boolean | undefined
+}
+
+export type Method = 'GET' | 'HEAD' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
+
+export interface RequestOptions {
+  /** One of the given URLs, or a member's name. Default: any node that is in reach. */
+  readonly node?: string | undefined
+  readonly query?: Readonly<Record<string, string | number | boolean | undefined>> | undefined
+  readonly headers?: Readonly<Record<string, string | undefined>> | undefined
+  /** How header values are sent and read. With `latin1`, each character is one byte. Default: `utf8`. */
+  readonly headerEncoding?: 'utf8' | 'latin1' | undefined
+  readonly body?: Uint8Array | string | undefined
+  /** A number is milliseconds; 0 means no limit. */
+  readonly timeout?: Duration | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface NodeResponse {
+  /** The URL of the node that answered. */
+  readonly url: string
+  readonly status: number
+  /** Names are in lower case, and repeated headers are joined with commas. */
+  readonly headers: Readonly<Record<string, string | undefined>>
+  readonly body: Uint8Array
+  text(): string
+  json(): unknown
+}

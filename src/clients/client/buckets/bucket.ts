@@ -1,0 +1,669 @@
+// A typed handle on one bucket. It checks arguments, turns each call into an operation in the key's queue, and decodes
+// the result.
+
+import type { Bucket, Lock, Transaction } from '../api/bucket-api.ts'
+import {
+  beforeWrite,
+  checkFlag,
+  checkName,
+  checkOptions,
+  checkQuorum,
+  invalid,
+  leaseMsOf,
+  lockTtlMsOf,
+  lockTtlWarning,
+  shown,
+  shownKey,
+  timeoutMsOf,
+  tokenOf,
+  ttlMsOf,
+  waitMsOf,
+} from '../arguments.ts'
+import { type BeforeClear, clearBucket } from './bucket-admin.ts'
+import type { Call } from '../call.ts'
+import { updateCombiner, watchingStamps } from '../keys/combined-updates.ts'
+import { writeCombiner } from '../keys/combined-writes.ts'
+import type { Computations } from '../leases/computations.ts'
+import { keyId } from '../keys/context-memory.ts'
+import { amountOf, fieldsOf, namesOf, updateContent } from '../values/data-types.ts'
+import { QuorateError } from '../errors/errors.ts'
+import { endable, followFeed, followKey } from './following.ts'
+import { keptExpiry } from '../keys/kept-expiry.ts'
+import { change as sendChange, create, read, replace, write } from '../keys/key-operations.ts'
+import type { Combinable, Compute, Lead, UpdateRun } from '../keys/key-queues.ts'
+import { pages, untilAborted } from './listing.ts'
+import type { Locks } from '../leases/locks.ts'
+import { isRecord, type Operation, type Success } from '../operations.ts'
+import { PrefixDeletion } from './prefix-deletion.ts'
+import type { Session } from '../session.ts'
+import { unquoted } from '../requests/single-request.ts'
+import { recordKeyOf } from '../transactions/transaction-record.ts'
+import type { TransactionBucket } from '../transactions/transaction-run.ts'
+import { transact } from '../transactions/transaction.ts'
+import type {
+  BucketOptions,
+  CallOptions,
+  Change,
+  ChangeOptions,
+  ChangePage,
+  ChangeResult,
+  ChangesOptions,
+  ComputeOptions,
+  DeleteBucketOptions,
+  DeleteOptions,
+  DeletePrefixOptions,
+  Duration,
+  Entry,
+  GetOptions,
+  KeysOptions,
+  ListedEntry,
+  ListOptions,
+  LockOptions,
+  Names,
+  Page,
+  PageOptions,
+  RemoveOptions,
+  SetEntry,
+  SetOptions,
+  TransactionOptions,
+  UpdateOptions,
+  ValueOptions,
+  WatchOptions,
+  WriteResult,
+} from '../api/types.ts'
+import { update } from '../keys/update.ts'
+import { expiryOf, Values } from '../values/values.ts'
+import { usersKeyOf } from '../keys/write-numbers.ts'
+
+const WAIT = ['timeout', 'signal']
+const CALL = ['r', 'w', 'sloppy', ...WAIT]
+const EXPIRY = ['ttl', 'expiresAt']
+const STORED = [...EXPIRY, 'meta', 'contentType', 'contentEncoding']
+const VALUE = [...STORED, ...CALL]
+const UPDATE = [...VALUE, 'keepTtl', 'keepMeta']
+const COMPUTE = [...VALUE, 'lease', 'onError']
+const GET = ['context', ...CALL]
+const SET = [...VALUE, 'context', 'idempotencyKey', 'ifMatch', 'ifNoneMatch']
+const DELETE = ['context', 'ifMatch', ...CALL]
+const DELETE_PREFIX = ['dryRun', 'onProgress', 'r', 'w', ...WAIT]
+const TRANSACTION = ['idempotencyKey', ...WAIT]
+const TRANSACTION_SET = ['keepTtl', ...STORED]
+const LOCK = ['ttl', ...CALL]
+const CHANGE = ['ttl', 'expiresAt', 'idempotencyKey', ...CALL]
+const REMOVE = ['context', ...CHANGE]
+const LIST = ['prefix', 'limit', 'pageSize', 'order', 'start', 'end', ...CALL]
+const PAGE = ['cursor', ...LIST]
+const FOLLOW = ['wait', 'onError', 'timeout', 'signal']
+const WATCH = ['after', ...FOLLOW]
+const CHANGES = ['cursor', 'prefix', 'shard', 'pageSize', ...FOLLOW]
+const MODES = ['siblings', 'lww', 'atomic', 'counter', 'set', 'map']
+const BUCKET = ['codec', 'merge', 'expectConflict', 'ttl', 'r', 'w', 'sloppy', 'timeout']
+
+const LEASE_DEFAULT = '5s'
+const LOCK_TTL_DEFAULT = '30s'
+const PAGE_LIMIT_DEFAULT = 100
+
+/** Keys of a page whose values must be fetched are read this many at a time, because the values may be large. */
+const FETCH_GROUP_SIZE = 100
+
+export class BucketHandle<T> implements Bucket<T> {
+  readonly name: string
+  readonly #session: Session
+  readonly #computations: Computations
+  readonly #locks: Locks
+  readonly #defaults: BucketOptions<T>
+  readonly #values: Values<T>
+  readonly #beforeClear: BeforeClear | undefined
+  readonly #combineWrites: Lead
+  readonly #combineUpdates: Lead
+
+  constructor(
+    session: Session,
+    computations: Computations,
+    locks: Locks,
+    name: string,
+    options: BucketOptions<T>,
+    beforeClear?: BeforeClear,
+  ) {
+    checkName('bucket', name)
+    checkOptions(options, BUCKET)
+    checkQuorum(options)
+    if (options.timeout !== undefined) timeoutMsOf(options.timeout)
+    if (options.ttl !== undefined) ttlMsOf(options.ttl)
+    if (options.expectConflict !== undefined && !MODES.includes(options.expectConflict))
+      throw invalid(`expectConflict must be one of: ${MODES.join(', ')} (got ${shown(options.expectConflict)})`)
+    this.name = name
+    this.#session = session
+    this.#computations = computations
+    this.#locks = locks
+    this.#defaults = { ...options }
+    this.#values = new Values(name, options, session.warnings)
+    this.#beforeClear = beforeClear
+    this.#combineWrites = writeCombiner(session)
+    this.#combineUpdates = updateCombiner(session)
+  }
+
+  async get(key: string, options: GetOptions = {}): Promise<T | undefined> {
+    return this.#values.value(key, (await this.#read(key, options)).values)
+  }
+
+  async getEntry(key: string, options: GetOptions = {}): Promise<Entry<T>> {
+    return this.#entryOf(key, await this.#read(key, options))
+  }
+
+  async has(key: string, options: GetOptions = {}): Promise<boolean> {
+    return (await this.#read(key, options)).values.length > 0
+  }
+
+  async getMany(keys: Iterable<string>, options: CallOptions = {}): Promise<(T | undefined)[]> {
+    checkOptions(options, CALL)
+    return this.#session.inGroups(keysOf('getMany', keys), (key) => this.get(key, options))
+  }
+
+  getOrCompute(key: string, compute: (key: string) => T | PromiseLike<T>, options?: ComputeOptions): Promise<T>
+  async getOrCompute(
+    key: string,
+    compute: (key: string) => T | undefined | PromiseLike<T | undefined>,
+    options: ComputeOptions = {},
+  ): Promise<T | undefined> {
+    const put = this.#valueOperation('put', key, options, COMPUTE)
+    const { lease = LEASE_DEFAULT, timeout = this.#defaults.timeout, signal, onError } = options
+    if (typeof compute !== 'function') throw invalid(`getOrCompute takes a function (got ${shown(compute)})`)
+    if (onError !== undefined && typeof onError !== 'function')
+      throw invalid(`onError must be a function (got ${shown(onError)})`)
+    this.#session.checkCall(() => `getOrCompute of ${shownKey(this.name, key)}`, false, signal)
+    const values = await this.#computations.run({
+      get: { ...this.#operation('get', key, options, COMPUTE), leaseMs: leaseMsOf(lease) },
+      put,
+      compute: async () => {
+        const value = await compute(key)
+        return value === undefined ? undefined : this.#values.encode(key, value, options)
+      },
+      timeoutMs: timeout === undefined ? undefined : timeoutMsOf(timeout),
+      signal,
+      onError,
+    })
+    return this.#values.value(key, values)
+  }
+
+  async set(key: string, value: T, options: SetOptions = {}): Promise<WriteResult> {
+    return beforeWrite(() => this.#prepareSet(key, value, options))()
+  }
+
+  async setMany(
+    entries: Iterable<SetEntry<T>> | Readonly<Record<string, T>>,
+    options: SetOptions = {},
+  ): Promise<WriteResult[]> {
+    // Every entry is checked and encoded before any is sent.
+    const writes = beforeWrite(() => {
+      checkOptions(options, SET)
+      if (typeof entries !== 'object' || entries === null) throw invalid(`${PAIRS} (got ${shown(entries)})`)
+      return (Symbol.iterator in entries ? [...entries] : Object.entries(entries)).map((entry) => {
+        if (!isPair(entry)) throw invalid(`${PAIRS} (got the entry ${shown(entry)})`)
+        const [key, value, own] = entry
+        const hasExpiry = own?.ttl !== undefined || own?.expiresAt !== undefined
+        const common = hasExpiry ? { ...options, ttl: undefined, expiresAt: undefined } : options
+        return this.#prepareSet(key, value, { ...common, ...own })
+      })
+    })
+    return this.#writeAll(writes)
+  }
+
+  async #writeAll<R>(writes: readonly (() => Promise<R>)[]): Promise<R[]> {
+    let hasWritten = false
+    try {
+      return await this.#session.inGroups(writes, async (send) => {
+        const result = await send().catch((error: unknown) => {
+          hasWritten ||= error instanceof QuorateError && error.outcome === 'unknown'
+          throw error
+        })
+        hasWritten = true
+        return result
+      })
+    } catch (error) {
+      // `not-applied` must be true of the whole call.
+      throw hasWritten && error instanceof QuorateError ? Object.assign(error, { outcome: 'unknown' }) : error
+    }
+  }
+
+  async update(
+    key: string,
+    change: (value: T | undefined, entry: Entry<T>) => T | PromiseLike<T>,
+    options: UpdateOptions = {},
+  ): Promise<T> {
+    const put = beforeWrite(() => {
+      if (typeof change !== 'function') throw invalid(`update takes a function (got ${shown(change)})`)
+      const operation = this.#valueOperation('put', key, options, UPDATE)
+      checkFlag('keepTtl', options.keepTtl)
+      checkFlag('keepMeta', options.keepMeta)
+      return operation
+    })
+    const hasMerge = this.#defaults.merge !== undefined
+    const session = this.#session
+    const id = keyId(this.name, key)
+    let next: T | undefined
+    const compute: Compute = async (call, found, earlierWrites) => {
+      const entry = this.#entryOf(key, found)
+      let needsStored = false
+      const given = earlierWrites === undefined ? entry : watchingStamps(entry, () => (needsStored = true))
+      try {
+        next = await session.queues.whileInCallback(id, call, () => change(entry.value, given), earlierWrites)
+      } catch (error) {
+        if (!needsStored) throw error
+      }
+      if (needsStored) return null
+      return beforeWrite(() => {
+        if (next === undefined) throw invalid('the function given to update must return the new value', 'bad-value')
+        const content = this.#values.encode(key, next, options)
+        const keepsTtl = options.keepTtl === true && found.values.length > 0
+        return {
+          ...put,
+          content: options.keepMeta === true ? { ...content, meta: { ...entry.meta, ...content.meta } } : content,
+          ...(keepsTtl && keptExpiry(entry.expiresAt)),
+        }
+      })
+    }
+    // The user's codec, and a function that declares the entry, may well use what only a node can tell.
+    const mayCombine = typeof this.#defaults.codec !== 'object' && change.length < 2
+    const operation = { ...put, isExpiryKept: options.keepTtl }
+    const get = this.#operation('get', key, options, UPDATE)
+    await this.#enqueue(
+      'update',
+      put,
+      options,
+      null,
+      (call, begun) => update(session, call, get, put, hasMerge, compute, begun),
+      mayCombine ? { operation, lead: this.#combineUpdates, compute } : undefined,
+    )
+    return next as T
+  }
+
+  async transaction<R>(body: (tx: Transaction<T>) => R | PromiseLike<R>, options: TransactionOptions = {}): Promise<R> {
+    const recordKey = beforeWrite(() => {
+      if (typeof body !== 'function') throw invalid(`transaction takes a function (got ${shown(body)})`)
+      checkOptions(options, TRANSACTION)
+      return options.idempotencyKey === undefined ? null : recordKeyOf(options.idempotencyKey)
+    })
+    const { timeout = this.#defaults.timeout, signal } = options
+    const describe = (): string => `transaction in bucket ${shown(this.name)}`
+    return this.#session.call(describe, true, { timeout, signal }, (call) =>
+      transact(this.#session, call, this.#inTransaction(), body, recordKey),
+    )
+  }
+
+  #inTransaction(): TransactionBucket<T> {
+    const session = this.#session
+    const bucket = this.name
+    const expiring = (key: string, options: ValueOptions, known: readonly string[]) => {
+      checkOptions(options, known)
+      return { bucket, key, ...this.#expiry(key, options) }
+    }
+    return {
+      name: bucket,
+      keysOf: (keys) => keysOf('getMany', keys),
+      read: (call, key) => {
+        const get: Operation = { op: 'get', bucket, key }
+        const job = { call, isWrite: false, shares: () => sharing(get), run: () => read(session, call, get) }
+        return session.queues.run(keyId(bucket, key), job)
+      },
+      decode: (key, stored) => this.#values.value(key, stored),
+      put: (key, value, options) => ({
+        op: 'put',
+        ...expiring(key, options, TRANSACTION_SET),
+        content: this.#values.encode(key, value, options),
+      }),
+      increment: (key, by, options) => ({ op: 'increment', ...expiring(key, options, EXPIRY), by: amountOf(by) }),
+      checkIncrement: this.#values.mayStoreFalseDigits
+        ? (key, stored) => this.#values.checkIncrement(key, stored)
+        : null,
+    }
+  }
+
+  async create(key: string, value: T, options: ValueOptions = {}): Promise<boolean> {
+    const put = beforeWrite(() => ({
+      ...this.#valueOperation('put', key, options, VALUE),
+      content: this.#values.encode(key, value, options),
+    }))
+    return (
+      (await this.#enqueue('create', put, options, null, (call) => create(this.#session, call, put, 'create'))) !== null
+    )
+  }
+
+  async lock(key: string, options: LockOptions = {}): Promise<Lock> {
+    const request = beforeWrite(() => {
+      this.#operation('put', key, options, LOCK)
+      const { ttl = this.#defaults.ttl ?? LOCK_TTL_DEFAULT, timeout, signal } = options
+      const ttlMs = lockTtlMsOf(ttl)
+      this.#locks.warnOnce(lockTtlWarning(ttl))
+      return { ttlMs, waitMs: timeout === undefined ? undefined : waitMsOf(timeout), signal }
+    })
+    return this.#locks.acquire({ ...request, bucket: this.name, key, timeout: this.#defaults.timeout })
+  }
+
+  async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
+    const operation = beforeWrite(() => ({
+      ...this.#operation('delete', key, options, DELETE),
+      // A node takes a delete without a context as `latest`, so null must not be read as "no context".
+      context: options.context === undefined ? undefined : tokenOf('context', options.context),
+      ...conditionOf(options),
+    }))
+    const result = await this.#enqueue('delete', operation, options, null, (call) =>
+      write(this.#session, call, operation),
+    )
+    return (result.receipt.superseded ?? 0) > 0
+  }
+
+  async deleteMany(keys: Iterable<string>, options: CallOptions = {}): Promise<boolean[]> {
+    // Every key is checked before any is deleted.
+    const writes = beforeWrite(() => {
+      checkOptions(options, CALL)
+      return keysOf('deleteMany', keys).map((key) => {
+        checkName('key', key)
+        return () => this.delete(key, options)
+      })
+    })
+    return this.#writeAll(writes)
+  }
+
+  async deletePrefix(prefix: string, options: DeletePrefixOptions = {}): Promise<number> {
+    beforeWrite(() => {
+      checkName('prefix', prefix)
+      if (prefix === '') throw invalid('the prefix cannot be empty; use clear to drop all keys')
+      checkOptions(options, DELETE_PREFIX)
+      checkQuorum(options)
+      checkFlag('dryRun', options.dryRun)
+      if (options.onProgress !== undefined && typeof options.onProgress !== 'function')
+        throw invalid(`onProgress must be a function (got ${shown(options.onProgress)})`)
+    })
+    const defaults = this.#defaults
+    const { r = defaults.r, w = defaults.w, timeout = defaults.timeout, signal, dryRun, onProgress } = options
+    const target = { bucket: this.name, prefix, expectConflict: defaults.expectConflict }
+    const job = { ...target, r, w, timeout, signal, dryRun, onProgress, deleteKey: this.delete.bind(this) }
+    try {
+      return await new PrefixDeletion(this.#session, job).run()
+    } finally {
+      if (!dryRun) {
+        this.#session.contexts.clear(this.name, prefix)
+        this.#computations.detachBucket(this.name, prefix)
+      }
+    }
+  }
+
+  clear(options: DeleteBucketOptions = {}): Promise<void> {
+    const cleared = clearBucket(this.#session, this.name, options, this.#defaults.timeout, this.#beforeClear)
+    return cleared.finally(() => this.#computations.detachBucket(this.name))
+  }
+
+  async touch(key: string, ttl: Duration | null, options: CallOptions = {}): Promise<boolean> {
+    const operation = beforeWrite(() => ({ ...this.#operation('touch', key, options, CALL), ttlMs: ttlMsOf(ttl) }))
+    const result = await this.#enqueue('touch', operation, options, null, (call) =>
+      write(this.#session, call, operation),
+    )
+    return result.status !== 404
+  }
+
+  increment(key: string, by?: number, options?: ChangeOptions): Promise<number>
+  increment(key: string, by: bigint, options?: ChangeOptions): Promise<bigint>
+  async increment(key: string, by: number | bigint = 1, options: ChangeOptions = {}): Promise<number | bigint> {
+    const { sum = 0 } = await this.#change('increment', key, options, CHANGE, () => ({ by: amountOf(by) }))
+    return typeof by === 'bigint' ? BigInt(sum) : sum
+  }
+
+  add(key: string, elements: Names, options: ChangeOptions = {}): Promise<ChangeResult> {
+    return this.#update(key, options, CHANGE, () => ({ add: namesOf('the elements', elements) }))
+  }
+
+  remove(key: string, elements: Names, options: RemoveOptions = {}): Promise<ChangeResult> {
+    return this.#update(key, options, REMOVE, () => ({ remove: namesOf('the elements', elements) }))
+  }
+
+  setFields(key: string, fields: object, options: ChangeOptions = {}): Promise<ChangeResult> {
+    return this.#update(key, options, CHANGE, () => ({ set: fieldsOf(fields) }))
+  }
+
+  removeFields(key: string, fields: Names, options: RemoveOptions = {}): Promise<ChangeResult> {
+    return this.#update(key, options, REMOVE, () => ({ remove: namesOf('the fields', fields) }))
+  }
+
+  async *keys(options: KeysOptions = {}): AsyncIterableIterator<string> {
+    const listing = this.#listOptions(options, [...LIST, 'salvage'])
+    let wanted = listing.limit ?? Infinity
+    for await (const { keys } of pages(this.#session, this.name, listing, false, () => wanted)) {
+      wanted -= keys.length
+      yield* untilAborted(keys, listing.signal)
+    }
+  }
+
+  async *entries(options: ListOptions = {}): AsyncIterableIterator<ListedEntry<T>> {
+    yield* this.#entries(this.#listOptions(options, LIST))
+  }
+
+  async page(options: PageOptions = {}): Promise<Page<T>> {
+    const { limit = PAGE_LIMIT_DEFAULT, ...listing } = this.#listOptions(options, PAGE)
+    const listed = this.#entries({ ...listing, limit })
+    const entries: ListedEntry<T>[] = []
+    for (;;) {
+      const next = await listed.next()
+      if (next.done === true) return { entries, cursor: next.value }
+      entries.push(next.value)
+    }
+  }
+
+  /** Returns the cursor after the last entry. */
+  async *#entries(listing: PageOptions): AsyncGenerator<ListedEntry<T>, string | null> {
+    const { r, timeout, signal } = listing
+    let wanted = listing.limit ?? Infinity
+    let last: string | null = null
+    for await (const { keys, items, cursor } of pages(this.#session, this.name, listing, true, () => wanted)) {
+      last = cursor
+      for (let at = 0; at < keys.length; at += FETCH_GROUP_SIZE) {
+        const group = await this.#session.inGroups(keys.slice(at, at + FETCH_GROUP_SIZE), async (key) => {
+          const { context, values } = items.get(key) ?? (await this.#read(key, { r, timeout, signal }))
+          return { key, context, values }
+        })
+        for (const { key, context, values } of untilAborted(group, signal)) {
+          const { value, ...rest } = this.#values.resolve(key, values)
+          if (value === undefined) continue
+          wanted--
+          yield { ...rest, value, context }
+        }
+      }
+    }
+    return last
+  }
+
+  watch(key: string, options: WatchOptions = {}): AsyncIterableIterator<Entry<T>> {
+    return endable((ended) => this.#watch(key, options, ended))
+  }
+
+  changes(options: ChangesOptions = {}): AsyncIterableIterator<ChangePage<T>> {
+    return endable((ended) => this.#changes(options, ended))
+  }
+
+  async *#watch(key: string, options: WatchOptions, ended: AbortController): AsyncGenerator<Entry<T>> {
+    checkName('key', key)
+    checkOptions(options, WATCH)
+    const { timeout = this.#defaults.timeout } = options
+    const after = options.after === null ? 'none' : etagOf(options.after, 'after')
+    for await (const found of followKey(this.#session, this.name, key, { ...options, after, timeout, ended }))
+      yield this.#entryOf(key, found)
+  }
+
+  async *#changes(options: ChangesOptions, ended: AbortController): AsyncGenerator<ChangePage<T>> {
+    checkOptions(options, CHANGES)
+    const { timeout = this.#defaults.timeout } = options
+    for await (const { keys, items, cursor, more } of followFeed(this.#session, this.name, {
+      ...options,
+      timeout,
+      ended,
+    })) {
+      const changes = keys.map((key): Change<T> => {
+        const item = items.get(key)
+        if (item === undefined) return { key, deleted: true }
+        const { value, ...rest } = this.#values.resolve(key, item.values)
+        return { ...rest, value: value as T, context: item.context, deleted: false }
+      })
+      yield { changes, cursor, more }
+    }
+  }
+
+  async #update(key: string, options: RemoveOptions, known: string[], changes: () => object): Promise<ChangeResult> {
+    const operand = (): Pick<Operation, 'content'> => ({ content: updateContent(changes(), this.#values.onLoss(key)) })
+    const { context, receipt } = await this.#change('update', key, options, known, operand)
+    return { context, receipt }
+  }
+
+  #change(
+    op: 'increment' | 'update',
+    key: string,
+    options: RemoveOptions,
+    known: readonly string[],
+    operand: () => Pick<Operation, 'by' | 'content'>,
+  ): Promise<Success> {
+    const operation = beforeWrite(() => ({
+      ...this.#valueOperation(op, key, options, known),
+      ...operand(),
+      context: options.context === undefined ? undefined : tokenOf('context', options.context),
+      idempotencyKey: usersKeyOf(options.idempotencyKey ?? undefined),
+      needsIdempotencyKey: true,
+    }))
+    const needsCheck =
+      op === 'increment' && this.#values.mayStoreFalseDigits && this.#defaults.expectConflict !== 'counter'
+    const isPlain = !needsCheck && (operation.context ?? operation.idempotencyKey) === undefined
+    const perform = async (call: Call): Promise<Success> => {
+      if (needsCheck) await this.#checkIncrement(call, key)
+      return sendChange(this.#session, call, operation)
+    }
+    const combinable = isPlain ? { operation, lead: this.#combineWrites } : undefined
+    return this.#enqueue(op, operation, options, null, perform, combinable)
+  }
+
+  /** Only an atomic key can hold both what a codec wrote and a sum. */
+  async #checkIncrement(call: Call, key: string): Promise<void> {
+    const { settings } = this.#session
+    await settings.prepare(this.name, call)
+    if (settings.known(this.name)?.isAtomic === false) return
+    const { values } = await read(this.#session, call, { op: 'get', bucket: this.name, key })
+    this.#values.checkIncrement(key, values)
+  }
+
+  #listOptions(options: PageOptions, known: readonly string[]): PageOptions & KeysOptions {
+    checkOptions(options, known)
+    checkQuorum(options)
+    const { limit = Infinity } = options
+    if (limit !== Infinity && !(Number.isInteger(limit) && limit >= 1))
+      throw invalid(`limit must be a whole number from 1 (got ${shown(limit)})`)
+    return { ...options, r: options.r ?? this.#defaults.r, timeout: options.timeout ?? this.#defaults.timeout }
+  }
+
+  #entryOf(key: string, { values, context, etag, revision, receipt }: Success): Entry<T> {
+    return { ...this.#values.resolve(key, values), context, etag, revision, receipt }
+  }
+
+  #read(key: string, options: GetOptions): Promise<Success> {
+    const operation = this.#operation('get', key, options, GET)
+    const { context } = options
+    const isExplicit = context !== undefined
+    if (isExplicit && context !== null) operation.context = tokenOf('context', context)
+    return this.#enqueue('get', operation, options, isExplicit ? null : () => sharing(operation), (call) =>
+      read(this.#session, call, operation, isExplicit),
+    )
+  }
+
+  /** Checks and encodes now, and returns the function that sends. */
+  #prepareSet(key: string, value: T, options: SetOptions): () => Promise<WriteResult> {
+    const base = this.#operation('put', key, options, SET)
+    const { context, idempotencyKey } = options
+    const { ifMatch, ifNoneMatch } = conditionOf(options)
+    const operation: Operation = {
+      ...base,
+      ...this.#expiry(key, options),
+      content: this.#values.encode(key, value, options),
+      context: context === undefined || context === null ? undefined : tokenOf('context', context),
+      idempotencyKey: usersKeyOf(idempotencyKey),
+      ifMatch,
+      ifNoneMatch,
+    }
+    const isPlain = context === undefined && (idempotencyKey ?? ifMatch ?? ifNoneMatch) === undefined
+    const perform = context === undefined ? replace : write
+    const shares = (): string | null =>
+      this.#session.settings.known(this.name)?.isAtomic === false ? sharing(operation) : null
+    return async () => {
+      let wasSent = false
+      const send = (call: Call): Promise<Success> => {
+        wasSent = true
+        return perform(this.#session, call, operation)
+      }
+      const combinable = isPlain && shares() === null ? { operation, lead: this.#combineWrites } : undefined
+      const result = await this.#enqueue('set', operation, options, isPlain ? shares : null, send, combinable)
+      const { version, etag, revision, status, siblings, receipt } = result
+      // A later `set` was sent in place of this one. Its context covers a value that this caller has not seen.
+      if (!wasSent && result.isDerived !== true)
+        return { context: null, version: null, etag: null, revision: null, created: false, siblings, receipt }
+      return { context: result.context, version, etag, revision, created: status === 201, siblings, receipt }
+    }
+  }
+
+  #operation(op: Operation['op'], key: string, options: CallOptions, known: readonly string[]): Operation {
+    checkName('key', key)
+    checkOptions(options, known)
+    checkQuorum(options)
+    const defaults = this.#defaults
+    const { r = defaults.r, w = defaults.w, sloppy = defaults.sloppy } = options
+    if (op === 'get') return { op, bucket: this.name, key, r, sloppy }
+    return { op, bucket: this.name, key, r, w, sloppy, expectConflict: defaults.expectConflict }
+  }
+
+  #valueOperation(op: Operation['op'], key: string, options: ValueOptions, known: readonly string[]): Operation {
+    return { ...this.#operation(op, key, options, known), ...this.#expiry(key, options) }
+  }
+
+  #expiry(key: string, options: ValueOptions): Pick<Operation, 'ttlMs' | 'expiresAtMs'> {
+    const expiry = expiryOf(options, this.#defaults.ttl)
+    if (expiry.expiresAtMs !== undefined) this.#session.warnings.checkExpiry(this.name, key, expiry.expiresAtMs)
+    return expiry
+  }
+
+  #enqueue<R>(
+    verb: string,
+    { op, key }: Operation,
+    { timeout = this.#defaults.timeout, signal }: CallOptions,
+    shares: (() => string | null) | null,
+    perform: (call: Call, begun?: UpdateRun) => Promise<R>,
+    combinable?: Combinable,
+  ): Promise<R> {
+    const describe = (): string => `${verb} of ${shownKey(this.name, key)}`
+    const isWrite = op !== 'get'
+    const id = keyId(this.name, key)
+    if (isWrite) this.#computations.detach(id)
+    return this.#session.call(describe, isWrite, { timeout, signal }, (call) =>
+      this.#session.queues.run(id, { call, isWrite, shares, combinable, run: (begun) => perform(call, begun) }),
+    )
+  }
+}
+
+function keysOf(verb: string, keys: Iterable<string>): string[] {
+  if (typeof keys !== 'string' && typeof keys?.[Symbol.iterator] === 'function') return [...keys]
+  throw invalid(`${verb} takes an array of keys (got ${shown(keys)})`)
+}
+
+const PAIRS = 'setMany takes [key, value] pairs, a Map or an object'
+
+function isPair<T>(entry: readonly [string, T, SetOptions?]): entry is readonly [string, T, SetOptions?] {
+  return Array.isArray(entry) && (entry[2] === undefined || isRecord(entry[2]))
+}
+
+function sharing({ op, r, w, sloppy }: Operation): string {
+  return (r ?? w ?? sloppy) === undefined ? op : `${op} ${r} ${w} ${sloppy}`
+}
+
+/** An entry without a value has a null `etag`, so a null `ifMatch` requires that the key still has none. */
+function conditionOf({ ifMatch, ifNoneMatch }: SetOptions): Pick<Operation, 'ifMatch' | 'ifNoneMatch'> {
+  if (ifNoneMatch !== undefined && ifNoneMatch !== '*')
+    throw invalid(`ifNoneMatch must be "*" (got ${shown(ifNoneMatch)})`)
+  return ifMatch === null ? { ifNoneMatch: '*' } : { ifMatch: etagOf(ifMatch), ifNoneMatch }
+}
+
+function etagOf(etag: string | undefined, name = 'ifMatch'): string | undefined {
+  return etag === undefined ? undefined : (unquoted(tokenOf(name, etag)) ?? undefined)
+}

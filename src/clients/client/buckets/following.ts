@@ -1,0 +1,204 @@
+// Follows a key or a bucket's feed by long polls. An ETag or a cursor means the same on every node, so each poll fails over
+// on its own. A poll has its own connection and bypasses the sender, so it takes no room from other calls.
+
+import { onAbort } from '../abort.ts'
+import { checkName, invalid, millisecondsOf, shown, shownKey, timeoutMsOf } from '../arguments.ts'
+import type { Endpoint } from '../routing/endpoint.ts'
+import { HiddenRecords } from './hidden-records.ts'
+import { feedRequest, jsonReplyOf } from '../requests/http.ts'
+import { itemsOf, type ListedPage } from './listing.ts'
+import { type Failure, isRecord, malformed, type Success } from '../operations.ts'
+import { type Attempts, withRetries } from '../routing/retry.ts'
+import type { Session } from '../session.ts'
+import { nodeTimeoutMs, sendSingle, UNCHANGED } from '../requests/single-request.ts'
+import { clearTimeout, clock, setTimeout } from '../time.ts'
+import type { ChangesOptions, FollowOptions, WaitOptions } from '../api/types.ts'
+
+/** The default is below the idle timeout of common proxies. */
+const WAIT_MS = { usual: 20_000, max: 60_000 }
+const RETRY_MS = 1000
+
+interface PollOptions extends WaitOptions {
+  readonly waitMs: number
+  /** The first failure ends the poll. */
+  readonly isSingle?: boolean
+}
+
+interface Poll<T> extends Pick<Attempts<T>, 'route'> {
+  readonly describe: () => string
+  /** The node may wait for `waitMs`, and then has `timeoutMs` to answer. */
+  send(endpoint: Endpoint, waitMs: number, timeoutMs: number, signal: AbortSignal): Promise<T | Failure>
+}
+
+function poll<T extends { readonly ok: true }>(session: Session, request: Poll<T>, options: PollOptions): Promise<T> {
+  const { waitMs, timeout, signal, isSingle } = options
+  const timeoutMs = timeout === undefined ? session.timeoutMs : timeoutMsOf(timeout)
+  return session.call(request.describe, false, { timeout: waitMs + timeoutMs, signal }, (call) => {
+    const stopListening = onAbort(session.closing.signal, () => call.abort())
+    return withRetries<T>(session.topology, call, {
+      route: request.route,
+      isWrite: false,
+      async send(endpoint, shareMs) {
+        const cancel = new AbortController()
+        call.onStop = () => cancel.abort()
+        const leftMs = Math.max(0, Math.floor(call.deadline - clock.now() - timeoutMs))
+        // Half of the time limit remains for other nodes if this one is silent.
+        const result = await request.send(endpoint, leftMs, Math.min(shareMs, Math.ceil(timeoutMs / 2)), cancel.signal)
+        call.throwIfStopped()
+        // A node that has no room for another watcher still serves other calls, so its breaker stays closed.
+        return 'fault' in result && result.fault === 'busy' ? { ...result, fault: 'cluster' } : result
+      },
+      onFailure: () => (isSingle ? 'fail' : undefined),
+    }).finally(stopListening)
+  })
+}
+
+/** Returns the key's state once its ETag differs from `after`, and at once without `after`. */
+export async function pollKey(
+  session: Session,
+  bucket: string,
+  key: string,
+  after: string | undefined,
+  options: PollOptions,
+): Promise<Success | 'unchanged'> {
+  const request: Poll<{ ok: true; found: Success | 'unchanged' }> = {
+    describe: () => `watch of ${shownKey(bucket, key)}`,
+    route: { bucket, key, n: session.settings.known(bucket)?.n },
+    async send(endpoint, waitMs, timeoutMs, signal) {
+      const found = await sendSingle(endpoint, { op: 'get', bucket, key, watch: { after, waitMs } }, timeoutMs, signal)
+      if (!found.ok) return found === UNCHANGED ? { ok: true, found: 'unchanged' } : found
+      return found.etag === null && found.values.length > 0 ? malformed('it has no ETag') : { ok: true, found }
+    },
+  }
+  return (await poll(session, request, options)).found
+}
+
+/**
+ * A generator queues `return` and `throw` behind a pending `next`, which an idle watch never resolves. Here they first
+ * abort the controller that `start` gets.
+ */
+export function endable<T>(start: (ended: AbortController) => AsyncGenerator<T>): AsyncGenerator<T> {
+  const ended = new AbortController()
+  const generator = start(ended)
+  for (const name of ['return', 'throw'] as const) {
+    const finish = generator[name].bind(generator)
+    generator[name] = (value: unknown) => {
+      ended.abort()
+      return finish(value)
+    }
+  }
+  return generator
+}
+
+type Endable<Options> = Options & { readonly ended: AbortController }
+
+/** Yields the results of `next`, and repeats it while the cluster is unavailable, until the caller or the client ends. */
+async function* follow<T>(
+  session: Session,
+  describe: () => string,
+  { wait = WAIT_MS.usual / 1000, timeout, signal: given, onError, ended }: Endable<FollowOptions>,
+  next: (options: PollOptions) => Promise<T | 'unchanged'>,
+): AsyncGenerator<T> {
+  const waitMs = Math.round(millisecondsOf(wait, 1000))
+  if (!(waitMs >= 1 && waitMs <= WAIT_MS.max))
+    throw invalid(`wait must be from 1ms to 60s, as seconds or a duration such as "20s" (got ${shown(wait)})`)
+  if (onError !== undefined && typeof onError !== 'function')
+    throw invalid(`onError must be a function (got ${shown(onError)})`)
+  session.checkCall(describe, false, given)
+  const { signal } = ended
+  const hasEnded = (): boolean => given?.aborted === true || signal.aborted || session.closing.signal.aborted
+  const stopListening = given && onAbort(given, () => ended.abort())
+  try {
+    while (!hasEnded()) {
+      const result = await next({ waitMs, timeout, signal }).catch(async (error: unknown) => {
+        if (hasEnded()) return 'unchanged' as const
+        if (!session.isOutage(error)) throw error
+        onError?.(error)
+        await pause(RETRY_MS * Math.random(), [session.closing.signal, signal])
+        return 'unchanged' as const
+      })
+      if (result !== 'unchanged' && !hasEnded()) yield result
+    }
+  } finally {
+    stopListening?.()
+  }
+}
+
+function pause(ms: number, signals: readonly AbortSignal[]): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      clearTimeout(timer)
+      for (const stop of stops) stop()
+      resolve()
+    }
+    const timer = setTimeout(wake, ms)
+    const stops = signals.map((signal) => onAbort(signal, wake))
+  })
+}
+
+export function followKey(
+  session: Session,
+  bucket: string,
+  key: string,
+  options: Endable<FollowOptions> & { readonly after: string | undefined },
+): AsyncGenerator<Success> {
+  let { after } = options
+  return follow(
+    session,
+    () => `watch of ${shownKey(bucket, key)}`,
+    options,
+    async (polling) => {
+      const found = await pollKey(session, bucket, key, after, polling)
+      const before = after
+      if (found !== 'unchanged') after = found.values.length === 0 ? 'none' : (found.etag ?? 'none')
+      return after === before ? 'unchanged' : found
+    },
+  )
+}
+
+/** A key without an item is deleted. */
+interface FeedPage extends ListedPage {
+  readonly cursor: string
+  readonly more: boolean
+}
+
+export function followFeed(
+  session: Session,
+  bucket: string,
+  options: Endable<ChangesOptions>,
+): AsyncGenerator<FeedPage> {
+  const { prefix, shard, pageSize: limit = 1000 } = options
+  if (prefix !== undefined) checkName('prefix', prefix)
+  const describe = (): string => `following the changes of bucket ${shown(bucket)}`
+  const path = `/v1/changes/${encodeURIComponent(bucket)}`
+  let cursor = options.cursor ?? undefined
+  // The first request does not wait, so that a consumer learns at once that it has caught up.
+  let isCaughtUp = false
+  const send: Poll<FeedPage & { ok: true }>['send'] = async (endpoint, waitMs, timeoutMs, signal) => {
+    const headers = { 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)) }
+    const request = feedRequest(path, { cursor, prefix, shard, limit }, waitMs, headers)
+    const reply = jsonReplyOf(await endpoint.send(request, waitMs + timeoutMs, signal))
+    if (!reply.ok) return reply
+    const { changes, cursor: next, more } = reply.json
+    if (!Array.isArray(changes) || !changes.every(isRecord) || typeof next !== 'string')
+      return malformed('it has no changes or no cursor')
+    const items = itemsOf(changes)
+    for (const { key, deleted, context } of changes) {
+      if (deleted === true || items.has(String(key))) continue
+      // Its siblings were too large for the page. The read must not be older than the item.
+      const since = typeof context === 'string' ? { context } : { r: 'all' as const }
+      const found = await sendSingle(endpoint, { op: 'get', bucket, key: String(key), ...since }, timeoutMs, signal)
+      if (!found.ok) return found
+      if (found.values.length > 0) items.set(String(key), found)
+    }
+    return { ok: true, keys: changes.map(({ key }) => String(key)), items, cursor: next, more: more === true }
+  }
+  const records = new HiddenRecords(session, bucket)
+  return follow(session, describe, options, async (polling) => {
+    const page = await poll(session, { describe, route: null, send }, isCaughtUp ? polling : { ...polling, waitMs: 0 })
+    const keys = await records.visibleKeys(page.keys, polling)
+    cursor = page.cursor
+    isCaughtUp = !page.more
+    return { ...page, keys }
+  })
+}

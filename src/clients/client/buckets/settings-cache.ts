@@ -1,0 +1,170 @@
+// Caches the bucket settings that decide how the client routes and writes. Without them a call goes to any node and
+// writes with `latest`, which is right in every bucket; only the retry of a write must wait for them (see
+// `keys/atomic.ts`).
+//
+// A deleted bucket shows the default settings, and its first write would make them permanent. So the cache keeps the last mode other
+// than the default, and writes expect that mode until a node reports that the bucket was created with another.
+
+import type { Call } from '../call.ts'
+import type { Endpoint } from '../routing/endpoint.ts'
+import { bucketPath, type JsonReply, jsonReplyOf } from '../requests/http.ts'
+import type { Failure, Fields, Mode } from '../operations.ts'
+import { clock } from '../time.ts'
+import type { Topology } from '../routing/topology.ts'
+
+const BUCKETS_MAX = 4096
+const FRESH_MS = 30_000
+const RETRY_MS = 1000
+const LOOKUP_TIMEOUT_MS = 3000
+/** The share of its timeout that a bucket's first call may spend waiting for the settings. */
+const WAIT_SHARE = 0.1
+
+export interface KnownSettings {
+  readonly n: number
+  /** The default R and W, as the node reports them. */
+  readonly r: unknown
+  readonly w: unknown
+  readonly isLww: boolean
+  readonly isAtomic: boolean
+  readonly evicts: boolean
+  readonly localCacheMs: number
+}
+
+interface Cached {
+  settings: KnownSettings | undefined
+  mode: Mode | undefined
+  lookUpAt: number
+  /** The header `Quorate-Combines`, or null without it. Undefined until a lookup begins. */
+  combines?: number | null
+  /** The first lookup, while it is in progress. */
+  first: Promise<void> | null
+}
+
+export class SettingsCache {
+  readonly #topology: Topology
+  readonly #buckets = new Map<string, Cached>()
+
+  constructor(topology: Topology) {
+    this.#topology = topology
+  }
+
+  known(bucket: string): KnownSettings | undefined {
+    return this.#buckets.get(bucket)?.settings
+  }
+
+  /** The mode that writes should expect. Undefined for `siblings`, which a deleted bucket has too. */
+  modeOf(bucket: string): Mode | undefined {
+    return this.#buckets.get(bucket)?.mode
+  }
+
+  /** Records the mode that a node's refusal reports for a recreated bucket. */
+  noteMode(bucket: string, mode: unknown): void {
+    const cached = this.#buckets.get(bucket)
+    if (cached === undefined) return
+    cached.mode = guarded(mode)
+    cached.lookUpAt = 0
+  }
+
+  /** Only a lookup tells, so this starts one if the settings came from elsewhere. */
+  combinedValueBytesMax(bucket: string): number | null {
+    const cached = this.#buckets.get(bucket)
+    if (cached !== undefined && cached.combines === undefined) void this.#lookUp(bucket, cached)
+    return cached?.combines ?? null
+  }
+
+  noteCombiningRefused(bucket: string): void {
+    const cached = this.#buckets.get(bucket)
+    if (cached !== undefined) cached.combines = null
+  }
+
+  /** Looks the settings up if that is due. Returns a promise only if the call should wait for them. */
+  prepare(bucket: string, call: Call): Promise<void> | null {
+    let cached = this.#buckets.get(bucket)
+    if (cached === undefined) {
+      const added = (cached = this.#add(bucket))
+      added.first = this.#lookUp(bucket, added).then(() => void (added.first = null))
+    } else if (clock.now() >= cached.lookUpAt) void this.#lookUp(bucket, cached)
+    return cached.first && call.pause(call.timeoutMs * WAIT_SHARE, [cached.first])
+  }
+
+  /** Takes the settings from a response, and resolves when the bucket's ring is loaded too. */
+  async learn(bucket: string, json: Fields): Promise<void> {
+    await this.#store(this.#add(bucket), json)
+  }
+
+  /** Asks one node now. Returns a failure only if another attempt or another token may cure it. */
+  async load(bucket: string, endpoint: Endpoint, timeoutMs: number): Promise<Failure | null> {
+    const reply = await ask(endpoint, bucket, timeoutMs)
+    if (reply.ok) void this.learn(bucket, reply.json)
+    return reply.ok || (reply.fault === 'request' && reply.code !== 'unauthenticated') ? null : reply
+  }
+
+  /** Records whether a receipt shows an atomic bucket, because the bucket may have been created or deleted since the lookup. */
+  noteAtomic(bucket: string, isAtomic: boolean): void {
+    const cached = this.#buckets.get(bucket)
+    if (cached?.settings === undefined || cached.settings.isAtomic === isAtomic) return
+    cached.settings = { ...cached.settings, isAtomic }
+    if (isAtomic) cached.mode = 'atomic'
+    cached.lookUpAt = 0
+  }
+
+  forget(bucket?: string): void {
+    if (bucket === undefined) this.#buckets.clear()
+    else this.#buckets.delete(bucket)
+  }
+
+  #add(bucket: string): Cached {
+    if (this.#buckets.size >= BUCKETS_MAX) this.#buckets.clear()
+    const cached = { settings: undefined, mode: this.modeOf(bucket), lookUpAt: 0, first: null }
+    this.#buckets.set(bucket, cached)
+    return cached
+  }
+
+  async #lookUp(bucket: string, cached: Cached): Promise<void> {
+    const topology = this.#topology
+    cached.lookUpAt = clock.now() + RETRY_MS
+    cached.combines ??= null
+    let endpoint = topology.choose(null, [], clock.now())
+    if (endpoint === null && topology.probes.length > 0) {
+      await Promise.race(topology.probes)
+      endpoint = topology.choose(null, [], clock.now())
+    }
+    if (endpoint === null) return
+    const reply = await ask(endpoint, bucket, LOOKUP_TIMEOUT_MS)
+    if (!reply.ok) return
+    cached.combines = Number(reply.headers['quorate-combines']) || null
+    await this.#store(cached, reply.json)
+  }
+
+  async #store(cached: Cached, { n, r, w, conflict, eviction, localCacheMs }: Fields): Promise<void> {
+    if (typeof n !== 'number') return
+    cached.settings = {
+      n,
+      r,
+      w,
+      isLww: conflict === 'lww',
+      isAtomic: conflict === 'atomic',
+      evicts: eviction === true,
+      localCacheMs: Number(localCacheMs ?? 0),
+    }
+    cached.mode = guarded(conflict) ?? cached.mode
+    cached.lookUpAt = clock.now() + FRESH_MS
+    await this.#topology.loadRing(n)
+  }
+}
+
+function guarded(mode: unknown): Mode | undefined {
+  return typeof mode === 'string' && mode !== 'siblings' ? (mode as Mode) : undefined
+}
+
+async function ask(endpoint: Endpoint, bucket: string, timeoutMs: number): Promise<JsonReply | Failure> {
+  return jsonReplyOf(await endpoint.send({ method: 'GET', path: bucketPath(bucket) }, timeoutMs))
+}
+
+export function isMajority(level: unknown, n: number): boolean {
+  return level === 'quorum' || level === 'all' || (typeof level === 'number' && 2 * level > n)
+}
+
+export function needsAllReplicas(level: unknown, n: number): boolean {
+  return n === 1 || level === 'all' || level === n || (level === 'quorum' && n === 2)
+}

@@ -1,0 +1,103 @@
+// Bucket settings as callers write them. The client imports nothing of the server, so a test pins these tables to its own.
+
+import { invalid, millisecondsOf, shown } from '../arguments.ts'
+import { ConflictError } from '../errors/errors.ts'
+import { type Fields, isRecord } from '../operations.ts'
+import type { BucketSettings } from '../api/types.ts'
+
+/** A node leaves some settings out of its answer while they have their defaults. */
+export const DEFAULT_SETTINGS: Required<BucketSettings> & Fields = {
+  n: 3,
+  r: 'quorum',
+  w: 'quorum',
+  sloppy: true,
+  conflict: 'siblings',
+  durability: 'durable',
+  ttlSeconds: null,
+  ttlJitter: 0,
+  eviction: false,
+  maxBytes: null,
+  staleWhileRevalidateSeconds: 0,
+  negativeTtlSeconds: 0,
+  localCacheMs: 0,
+  values: 'auto',
+  ordered: false,
+  changesSeconds: 0,
+}
+export const FIXED: readonly string[] = ['n', 'conflict', 'durability', 'eviction']
+const FREE = Object.keys(DEFAULT_SETTINGS).filter((name) => !FIXED.includes(name))
+export const SETTING_NAMES: readonly string[] = [...FIXED, ...FREE, 'preset']
+export const SETTINGS_BY_PRESET: ReadonlyMap<unknown, Fields> = new Map([
+  ['sessions', { conflict: 'siblings', durability: 'durable', r: 'quorum', w: 'quorum' }],
+  ['cache', { conflict: 'lww', durability: 'memory', eviction: true, r: 1, ttlJitter: 0.1 }],
+  ['locks', { conflict: 'atomic', durability: 'durable', r: 'quorum', w: 'quorum', sloppy: false }],
+])
+
+/** Converts the spellings of `quorate bucket` to those that every release reads. Nodes refuse what remains invalid. */
+export function canonicalSettings(given: unknown): Fields {
+  if (!isRecord(given)) throw invalid(`the settings must be an object (got ${shown(given)})`)
+  const entries = Object.entries(given).filter(([, value]) => value !== undefined)
+  return Object.fromEntries(
+    entries.map(([spelling, value]) => {
+      const plain = spelling.toLowerCase().replaceAll(/[-_ ]/g, '')
+      const name = plain === 'ttl' ? 'ttlSeconds' : SETTING_NAMES.find((known) => known.toLowerCase() === plain)
+      if (name === undefined) return [spelling, value]
+      return [name, typeof value === 'string' ? valueOf(name, value.trim().toLowerCase()) : value]
+    }),
+  )
+}
+
+function valueOf(name: string, text: string): unknown {
+  if (typeof DEFAULT_SETTINGS[name] === 'boolean')
+    return /^(true|\??1|yes|on)$/.test(text) || (/^(false|\??0|no|off)$/.test(text) ? false : text)
+  if (/^(\d+|\d*\.\d+)$/.test(text)) return Number(text)
+  const isNone = text === 'none' || text === 'null'
+  if (isNone && DEFAULT_SETTINGS[name] === null) return null
+  if (!/(Seconds|Ms)$/.test(name)) return text
+  const ms = isNone ? 0 : Math.round(millisecondsOf(text, 1))
+  if (Number.isNaN(ms)) return text
+  return name.endsWith('Ms') ? ms : ms / 1000
+}
+
+/** Validates settings as a node would. They are not sent, because the bucket already exists. */
+export function checkSettingNames(settings: Fields, existing: Fields): void {
+  const unknown = Object.keys(settings).find((name) => !SETTING_NAMES.includes(name) && !(name in existing))
+  if (unknown !== undefined)
+    throw invalid(`unknown setting ${shown(unknown)}; use any of: ttl, ${SETTING_NAMES.join(', ')}`, 'unknown-property')
+  const { preset } = settings
+  if (preset !== undefined && !SETTINGS_BY_PRESET.has(preset))
+    throw invalid(
+      `preset must be one of: ${[...SETTINGS_BY_PRESET.keys()].join(', ')} (got ${shown(preset)})`,
+      'bad-body',
+    )
+}
+
+/** Also refuses a fixed setting that differs from the bucket's. */
+export function checkAgainstExisting(bucket: string, settings: Fields, existing: Fields): void {
+  checkSettingNames(settings, existing)
+  const { preset } = settings
+  const wanted = { ...SETTINGS_BY_PRESET.get(preset), ...settings }
+  const actual = { ...DEFAULT_SETTINGS, ...existing }
+  const name = FIXED.find((one) => one in wanted && wanted[one] !== actual[one])
+  if (name === undefined) return
+  const found = `bucket ${shown(bucket)} has ${name}=${String(actual[name])}, not ${String(wanted[name])}`
+  const message = `${found}; that setting is fixed, so use another bucket or delete this one first`
+  throw new ConflictError('bucket-fixed', message, { outcome: 'not-applied' })
+}
+
+/** Describes each requested setting that the existing bucket does not have. */
+export function unappliedSettings({ preset, ...settings }: Fields, existing: Fields): string[] {
+  const actual = { ...DEFAULT_SETTINGS, ...existing }
+  return Object.entries({ ...SETTINGS_BY_PRESET.get(preset), ...settings })
+    .filter(([name, wanted]) => comparable(wanted) !== comparable(actual[name]))
+    .map(([name, wanted]) => `${name} at ${shown(actual[name])} instead of ${shown(wanted)}`)
+}
+
+/** Gives a level or a size its number. `4G` and `4GiB` are binary, and `4GB` is decimal. */
+function comparable(value: unknown): unknown {
+  if (value === 'one') return 1
+  const size = typeof value === 'string' ? /^([\d.]+) ?(?:([kmgtp])(i?b?)|b|bytes?)$/.exec(value) : null
+  if (size === null) return value
+  const [, amount, prefix, suffix] = size
+  return Math.round(Number(amount) * (suffix === 'b' ? 1000 : 1024) ** ' kmgtp'.indexOf(prefix ?? ' '))
+}

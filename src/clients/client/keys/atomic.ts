@@ -1,0 +1,83 @@
+// What the client adds in atomic buckets, where a write must take effect at most once: a second attempt of a plain write
+// could undo what another client wrote after the first.
+
+import type { Call } from '../call.ts'
+import type { Endpoint } from '../routing/endpoint.ts'
+import type { Failure, Operation, Success } from '../operations.ts'
+import type { SettingsCache } from '../buckets/settings-cache.ts'
+import { clock } from '../time.ts'
+import type { NumberedWrite, WriteNumbers } from './write-numbers.ts'
+
+export function isLinearizable({ receipt }: Success): boolean {
+  return receipt.guarantee === 'linearizable'
+}
+
+export class WriteAttempts {
+  readonly #settings: SettingsCache
+  readonly #numbers: WriteNumbers
+  readonly #call: Call
+  readonly #operation: Operation
+  #numbered: NumberedWrite | null = null
+  #firstAt = 0
+  #isRemembered = false
+
+  constructor(settings: SettingsCache, numbers: WriteNumbers, call: Call, operation: Operation) {
+    this.#settings = settings
+    this.#numbers = numbers
+    this.#call = call
+    this.#operation = operation
+  }
+
+  /** Whether an attempt without an idempotency key may have been applied, in a bucket whose mode is still unknown. */
+  get needsSettings(): boolean {
+    return this.#call.isInDoubt && this.#lacksKey && this.#settings.known(this.#operation.bucket) === undefined
+  }
+
+  get #lacksKey(): boolean {
+    return this.#operation.idempotencyKey === undefined && this.#operation.isRepeatable !== true
+  }
+
+  /** Asks the node that is to get the next attempt. Returns a failure if it does not say. */
+  loadSettings(endpoint: Endpoint, timeoutMs: number): Promise<Failure | null> {
+    return this.#settings.load(this.#operation.bucket, endpoint, timeoutMs)
+  }
+
+  /** Gives the operation its idempotency key and its age. Throws if another attempt would not be safe. */
+  prepare(): void {
+    const operation = this.#operation
+    // A bucket that only its first write makes atomic does not look atomic before that.
+    const isAtomic = operation.expectConflict === 'atomic' || this.#settings.known(operation.bucket)?.isAtomic === true
+    if (!this.#call.isInDoubt) {
+      if ((isAtomic || operation.needsIdempotencyKey === true) && this.#lacksKey) {
+        this.#numbered = this.#numbers.begin(operation.bucket, [operation.key])
+        operation.idempotencyKey = this.#numbered.idempotencyKey
+      }
+      this.#isRemembered = isAtomic && operation.idempotencyKey !== undefined
+      this.#firstAt = clock.now()
+    } else if (isAtomic && this.#lacksKey) throw this.#call.refused(NOT_REPEATABLE)
+    else if (operation.idempotencyKey !== undefined) operation.retryAgeMs = Math.ceil(clock.now() - this.#firstAt)
+  }
+
+  /** Call it after the last attempt. The key that this write was given is void from then on. */
+  end(): void {
+    if (this.#numbered === null) return
+    this.#numbered.end()
+    this.#operation.idempotencyKey = undefined
+    this.#operation.retryAgeMs = undefined
+  }
+
+  /** Returns whether the failure ends the write. */
+  isFinal({ code }: Failure): boolean {
+    // The key remembers a failed condition under the idempotency key, so no earlier attempt can apply any more.
+    if (code === 'precondition-failed' && this.#isRemembered) this.#call.isInDoubt = false
+    return code === 'retry-too-old'
+  }
+}
+
+const NOT_REPEATABLE: Failure = {
+  ok: false,
+  code: 'unavailable',
+  message: 'it was sent before the bucket was known to be atomic, so it has no idempotency key and cannot be retried',
+  outcome: 'unknown',
+  fault: 'request',
+}

@@ -1,0 +1,130 @@
+// Gives neighbouring `update`s of an atomic key one read and one compare-and-set. Their functions run in order, each on
+// the value that the one before it has returned, and the last value is sent as a combined write (`combined-writes.ts`).
+//
+// A function that throws, waits, or returns what cannot be combined ends the group. Its call goes on alone, and keeps the
+// outcome of that run only if the group commits, because only then has the key had the value that it saw.
+
+import { shownKey } from '../arguments.ts'
+import { isLinearizable } from './atomic.ts'
+import { atRevision, combined, optionsOf, type Part, partsOf, sendFor } from './combined-writes.ts'
+import { afterConflict } from './conflict-backoff.ts'
+import { deferred } from '../deferred.ts'
+import { isConflict } from '../errors/errors.ts'
+import { hasKeptExpiryPassed } from './kept-expiry.ts'
+import { read, write } from './key-operations.ts'
+import type { Lead, UpdateRun, Waiting } from './key-queues.ts'
+import type { Success } from '../operations.ts'
+import type { Session } from '../session.ts'
+import { clock, nextTurn } from '../time.ts'
+import { unwritten } from '../transactions/transaction-run.ts'
+import type { Entry } from '../api/types.ts'
+import { conditionOn } from './update.ts'
+
+/** A group starts no function later than this after its first. */
+const GROUP_MS_MAX = 20
+
+interface Group {
+  readonly parts: readonly Part[]
+  /** The call whose function has ended the group. */
+  readonly leaver?: { readonly job: Waiting; readonly run: UpdateRun }
+}
+
+export function updateCombiner(session: Session): Lead {
+  return async ({ bucket, key, r, sloppy }, waiting) => {
+    const valueBytesMax = session.settings.modeOf(bucket) === 'atomic' ? session.combinedValueBytesMax(bucket) : null
+    if (valueBytesMax === null) return
+    const jobs = partsOf(waiting, () => true).map(({ job }) => job)
+    if (jobs.length < 2) return
+    const { call } = jobs[0] as Waiting
+    const ended = deferred<void>()
+    try {
+      for (let retries = 0; ; retries++) {
+        const startedAt = clock.now()
+        const found = await read(session, call, { op: 'get', bucket, key, r, sloppy })
+        // The revisions of a key without a value cannot be predicted.
+        if (!isLinearizable(found) || found.values.length === 0) return
+        const { parts, leaver } = await runFunctions(jobs, found, ended.promise, valueBytesMax)
+        const verdict = await commit(session, parts, found)
+        if (leaver !== undefined) goAlone(leaver.job, leaver.run, verdict === 'committed')
+        if (verdict !== 'conflict') return
+        await afterConflict(call, `update of ${shownKey(bucket, key)}`, retries, clock.now() - startedAt)
+      }
+    } finally {
+      ended.resolve()
+    }
+  }
+}
+
+async function runFunctions(
+  jobs: readonly Waiting[],
+  stored: Success,
+  ended: Promise<void>,
+  valueBytesMax: number,
+): Promise<Group> {
+  const parts: Part[] = []
+  const tooLate = nextTurn().then(() => null)
+  const endsAt = clock.now() + GROUP_MS_MAX
+  let found = stored
+  let options: string | undefined
+  for (const job of jobs) {
+    if (job.call.stopped !== null) continue
+    const compute = job.combinable?.compute
+    if (compute === undefined) break
+    const next = compute(job.call, found, parts.length > 0 ? ended : undefined)
+    const operation = await Promise.race([next.catch(() => null), tooLate])
+    const leaver = { job, run: { found, next } }
+    if (operation?.content === undefined || operation.content.bytes.length > valueBytesMax) return { parts, leaver }
+    options ??= optionsOf(operation)
+    if (optionsOf(operation) !== options) return { parts, leaver }
+    parts.push({ job, operation })
+    if (clock.now() >= endsAt) break
+    const expiresAt = operation.expiresAtMs === undefined ? null : new Date(operation.expiresAtMs)
+    // The next function may change the bytes that it is given.
+    const value = Buffer.from(operation.content.bytes)
+    found = { ...atRevision(found, 1), values: [{ ...unwritten(operation.content), value, expiresAt }] }
+  }
+  return { parts }
+}
+
+/** Returns null if the parts have failed, or must run again for another reason than a conflict. */
+async function commit(
+  session: Session,
+  parts: readonly Part[],
+  found: Success,
+): Promise<'committed' | 'conflict' | null> {
+  if (parts.length === 0) return 'committed'
+  if (parts.some(({ job }) => job.call.stopped !== null)) return null
+  const put = { ...combined(parts, 'atomic'), ...conditionOn(found) }
+  const verdict = await sendFor(session, parts, async (call) => {
+    try {
+      await write(session, call, put)
+      return 'committed'
+    } catch (error) {
+      const hasChanged = isConflict(error, 'precondition-failed') && !call.isInDoubt
+      if (hasChanged || hasKeptExpiryPassed(error, [put])) return 'conflict'
+      throw error
+    }
+  })
+  for (const { job } of parts) {
+    if (verdict === 'committed') job.resolve(undefined)
+    else if (verdict === 'conflict') job.call.carrier = null
+  }
+  return verdict
+}
+
+/** Reports a use of the fields of a predicted entry that depend on a node's clock. */
+export function watchingStamps<T>(entry: Entry<T>, onUse: () => void): Entry<T> {
+  return new Proxy(entry, {
+    get(target, field: keyof Entry<T>) {
+      if (field === 'siblings' || field === 'expiresAt') onUse()
+      return target[field]
+    },
+  })
+}
+
+function goAlone(job: Waiting, run: UpdateRun, isValid: boolean): void {
+  const discard = (): null => null
+  // Even a discarded run is awaited, so that two runs of one function never overlap.
+  job.begun = isValid ? run : { found: run.found, next: run.next.then(discard, discard) }
+  job.combinable = undefined
+}

@@ -1,0 +1,223 @@
+// Sends neighbours in a key's queue as one write: the sum of their increments, all their elements or fields, or the last of
+// their values. A batch of separate writes could succeed in part, and the retry of one would then overtake a later one. One
+// write under one idempotency key takes effect whole and at most once, and each call's result follows from its result.
+//
+// Any node can take a counter's sum or a set's elements. In atomic and map buckets the write says how many it `combines`, so
+// that each has a revision and none passes a limit unseen. `core/combined-writes.ts` has the nodes' side.
+//
+// Invariant: the calls of a combined write are sent on their own only if no copy of that write can be applied.
+
+import { updateContent } from '../values/data-types.ts'
+import { isConflict, QuorateError } from '../errors/errors.ts'
+import { refusesExpiry } from './kept-expiry.ts'
+import { change, write } from './key-operations.ts'
+import type { Lead, Waiting } from './key-queues.ts'
+import type { Call } from '../call.ts'
+import { isRecord, type Operation, type Success } from '../operations.ts'
+import type { Session } from '../session.ts'
+
+export const COMBINED_WRITES_MAX = 256
+export const COMBINED_UPDATE_BYTES_MAX: number = 32 << 10
+/** A value that expires sooner may be gone before the next call, which must then not see it. */
+const LIFE_MS_MIN = 1000
+/** A combined write is retried until its last call's deadline, so the deadlines may differ only by this share of a timeout. */
+const DEADLINE_GAP_SHARE = 1 / 10
+
+/** A call in a group, with the write that it would send alone. */
+export interface Part {
+  readonly job: Waiting
+  readonly operation: Operation
+}
+
+/** Returns the `Lead` of increments, changes of sets and maps, and `set`s. */
+export function writeCombiner(session: Session): Lead {
+  return async ({ op, bucket }, jobs, previous) => {
+    const mode = session.settings.modeOf(bucket)
+    if (op === 'increment' && mode === 'counter' && isFarFromOverflow(previous))
+      return combineIncrements(session, jobs, mode)
+    if (op === 'update' && mode === 'set') return combineChanges(session, jobs, mode)
+    if (mode !== 'atomic' && mode !== 'map') return
+    const valueBytesMax = session.combinedValueBytesMax(bucket)
+    if (valueBytesMax === null) return
+    if (op === 'update' && mode === 'map') return combineChanges(session, jobs, mode)
+    if (op === 'increment' && mode === 'atomic') return combineIncrements(session, jobs, mode)
+    if (op === 'put' && mode === 'atomic') return combinePuts(session, jobs, valueBytesMax)
+  }
+}
+
+/** A counter does not remember a refusal, so its calls could not be sent again after an overflow of their sum. */
+function isFarFromOverflow(previous: unknown): boolean {
+  return isRecord(previous) && Math.abs(Number(previous['sum'])) < 2 ** 62
+}
+
+async function combineIncrements(session: Session, jobs: Iterable<Waiting>, mode: 'atomic' | 'counter'): Promise<void> {
+  const parts = partsOf(jobs, ({ by }) => Number.isSafeInteger(Number(by)))
+  if (parts.length < 2) return
+  const amountOf = ({ operation }: Part): bigint => BigInt(operation.by ?? 0)
+  const total = parts.reduce((sum, part) => sum + amountOf(part), 0n)
+  const result = await sendFor(session, parts, (call) =>
+    change(session, call, { ...combined(parts, mode), by: String(total) }).catch((error: unknown) => {
+      // An atomic key remembers the refusal under the idempotency key.
+      if (mode === 'atomic' && isConflict(error, 'integer-overflow')) return null
+      throw error
+    }),
+  )
+  if (result === null) return
+  let sum = BigInt(result.sum ?? 0) - total
+  for (const part of parts) {
+    sum += amountOf(part)
+    part.job.resolve({ ...result, sum: Number.isSafeInteger(Number(sum)) ? Number(sum) : sum })
+  }
+}
+
+async function combinePuts(session: Session, jobs: Iterable<Waiting>, valueBytesMax: number): Promise<void> {
+  const parts = partsOf(jobs, ({ content }) => content !== undefined && content.bytes.length <= valueBytesMax)
+  if (parts.length < 2) return
+  const result = await sendFor(session, parts, (call) => write(session, call, combined(parts, 'atomic')))
+  if (result === null) return
+  for (const [at, { job }] of parts.entries())
+    job.resolve({ ...atRevision(result, at + 1 - parts.length), status: at === 0 ? result.status : 204 })
+}
+
+/** The result with the revision and the entity tag of the value that is written `offset` revisions later. */
+export function atRevision(result: Success, offset: number): Success {
+  const revision = (result.revision ?? 0) + offset
+  const etag = (result.etag ?? '').replace(/\d+$/, String(revision))
+  return { ...result, revision, etag, version: etag, isDerived: true }
+}
+
+/** The JSON of one call's change: what opens its list or object, the items, and what closes it. */
+const CHANGE = /^(\{"\w+":[[{])(.+)([\]}]\})$/s
+
+/** The texts are joined, so a node checks even a field that a later call replaces. The last value of a field counts. */
+async function combineChanges(session: Session, jobs: Iterable<Waiting>, mode: 'set' | 'map'): Promise<void> {
+  const items: string[] = []
+  let first: RegExpExecArray | undefined
+  let bytes = 0
+  const parts = partsOf(jobs, ({ content }) => {
+    bytes += content?.bytes.length ?? 0
+    if (content === undefined || bytes > COMBINED_UPDATE_BYTES_MAX) return false
+    const match = CHANGE.exec(Buffer.from(content.bytes).toString())
+    if (match === null) return false
+    first ??= match
+    if (match[1] !== first[1]) return false
+    items.push(match[2] ?? '')
+    return true
+  })
+  if (first === undefined || parts.length < 2) return
+  const content = { bytes: Buffer.from(`${first[1]}${items.join()}${first[3]}`), contentType: 'application/json' }
+  const result = await sendFor(session, parts, (call) =>
+    sendChanges(session, call, { ...combined(parts, mode), content }),
+  )
+  if (result === null) return
+  for (const { job } of parts) job.resolve(result)
+}
+
+/** Returns null after a refusal that may be due to one of the calls. */
+async function sendChanges(session: Session, call: Call, operation: Operation): Promise<Success | null> {
+  const { idempotencyKey, end } = session.writeNumbers.begin(operation.bucket, [operation.key])
+  const update = { ...operation, idempotencyKey }
+  try {
+    return await change(session, call, update)
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error
+    const isFull = error.code === 'collection-too-large'
+    const isInvalid = (error.status === 400 || error.status === 413) && !refusesExpiry(error)
+    if (!isFull && !isInvalid) throw error
+    const mayApplyAnotherCopy = isFull || call.isInDoubt
+    if (!mayApplyAnotherCopy || (await cancel(session, call, update)) === 'cancelled') return null
+    return await change(session, call, update)
+  } finally {
+    end()
+  }
+}
+
+/** Keeps all copies of an update from applying, with one that changes nothing and uses up their idempotency key. */
+async function cancel(session: Session, call: Call, update: Operation): Promise<'cancelled' | 'too-late'> {
+  const content = updateContent({ remove: [] })
+  try {
+    await change(session, call, { ...update, content, combines: undefined, ttlMs: undefined, expiresAtMs: undefined })
+    return 'cancelled'
+  } catch (error) {
+    if (!(error instanceof QuorateError) || error.code !== 'idempotency-mismatch') throw error
+    call.isInDoubt = true
+    return 'too-late'
+  }
+}
+
+/** Takes jobs from the head for as long as they have the same options and a similar deadline, and `take` agrees. */
+export function partsOf(jobs: Iterable<Waiting>, take: (operation: Operation) => boolean): Part[] {
+  const parts: Part[] = []
+  let firstOptions: string | undefined
+  for (const job of jobs) {
+    const operation = job.combinable?.operation
+    if (operation === undefined || expiresSoon(operation)) break
+    const options = optionsOf(operation)
+    firstOptions ??= options
+    if (options !== firstOptions || areDeadlinesApart(parts[0]?.job.call ?? job.call, job.call)) break
+    if (parts.length === COMBINED_WRITES_MAX || !take(operation)) break
+    parts.push({ job, operation })
+  }
+  return parts
+}
+
+function areDeadlinesApart(one: Call, other: Call): boolean {
+  return Math.abs(one.deadline - other.deadline) > DEADLINE_GAP_SHARE * Math.min(one.timeoutMs, other.timeoutMs)
+}
+
+function expiresSoon({ ttlMs, expiresAtMs = Infinity }: Operation): boolean {
+  return (ttlMs ?? expiresAtMs - Date.now()) < LIFE_MS_MIN
+}
+
+/** Everything but the operand. A node that refuses the options of one write refuses those of all with the same text. */
+export function optionsOf(operation: Operation): string {
+  const { op, r, w, sloppy, expectConflict, ttlMs, expiresAtMs, isExpiryKept, content } = operation
+  const labels = content && JSON.stringify([content.contentType, content.contentEncoding, content.meta])
+  return `${op} ${r} ${w} ${sloppy} ${expectConflict} ${ttlMs} ${expiresAtMs} ${isExpiryKept} ${labels}`
+}
+
+/** The last part's write, standing for all of them. */
+export function combined(parts: readonly Part[], mode: 'atomic' | 'counter' | 'set' | 'map'): Operation {
+  const { operation } = parts.at(-1) as Part
+  const combines = mode === 'atomic' || mode === 'map' ? parts.length : undefined
+  return { ...operation, expectConflict: operation.expectConflict ?? mode, combines }
+}
+
+/**
+ * Runs `send` under a call that lasts as long as that of any part. Returns null if the parts have failed, or must now run
+ * alone, which `send` asks for with null.
+ */
+export async function sendFor<R>(
+  session: Session,
+  parts: readonly Part[],
+  send: (call: Call) => Promise<R | null>,
+): Promise<R | null> {
+  const calls = parts.map(({ job }) => job.call)
+  const carrier = calls.reduce((a, b) => (b.deadline > a.deadline ? b : a)).copy()
+  let live = calls.length
+  for (const call of calls) {
+    call.carrier = carrier
+    call.onStop = () => {
+      if (--live === 0) carrier.abort()
+    }
+  }
+  let result: R | null = null
+  try {
+    result = await send(carrier)
+  } catch (error) {
+    if (isOutdated(error)) session.settings.noteCombiningRefused((parts[0] as Part).operation.bucket)
+    else for (const { job } of parts) job.reject(error)
+  }
+  for (const { job } of parts) {
+    job.call.onStop = null
+    if (result === null) job.combinable = undefined
+    if (result === null && !job.isSettled) job.call.carrier = null
+  }
+  return result
+}
+
+/** Whether the write was refused because the bucket or the nodes are not what the client last saw. */
+function isOutdated(error: unknown): boolean {
+  const codes = ['wrong-bucket-mode', 'upgrade-required', 'unknown-property']
+  return error instanceof QuorateError && error.outcome === 'not-applied' && codes.includes(error.code)
+}

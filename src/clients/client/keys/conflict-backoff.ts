@@ -1,0 +1,48 @@
+// How long a call waits after another write has come first. The wait is random, and its bound is a multiple of the time that
+// the failed try took, so that it suits fast and slow clusters alike.
+
+import type { Call } from '../call.ts'
+import { TimeoutError } from '../errors/errors.ts'
+import { clock } from '../time.ts'
+
+export interface Backoff {
+  /** The bound after the first conflict, in tries. It doubles with each further one, up to `triesMax`. */
+  readonly triesMin: number
+  readonly triesMax: number
+  readonly msMax: number
+}
+
+/** For a try that costs the nodes little, or whose cost a group shares. */
+export const SHORT_BACKOFF: Backoff = { triesMin: 1, triesMax: 8, msMax: 200 }
+/**
+ * For a transaction that competes with other clients. A failed try costs about half as much as a commit, and holds locks
+ * meanwhile.
+ */
+export const LONG_BACKOFF: Backoff = { triesMin: 8, triesMax: 16, msMax: 2000 }
+/** A call of this age waits for fewer tries than the younger ones, so that it does not starve. */
+const OLD_MS = 3000
+const OLD_TRIES_MAX = 2
+/** No try is planned for this last share of the timeout, because it may take longer than the one before it. */
+const RESERVE_SHARE = 1 / 10
+/** A call tries more often as its deadline comes closer. */
+const TIME_LEFT_SHARE = 1 / 5
+
+/** Gives up while no write is in flight if the time is too short for another try, so that the outcome is known. */
+export async function afterConflict(
+  call: Call,
+  described: string,
+  retries: number,
+  tryMs: number,
+  { triesMin, triesMax, msMax }: Backoff = SHORT_BACKOFF,
+): Promise<void> {
+  const leftMs = call.deadline - clock.now()
+  const spareMs = leftMs - tryMs - call.timeoutMs * RESERVE_SHARE
+  if (spareMs > 0) {
+    const isOld = call.timeoutMs - leftMs >= OLD_MS
+    const tries = Math.min(triesMin * 2 ** retries, isOld ? OLD_TRIES_MAX : triesMax)
+    return call.pause(Math.random() * Math.min(tries * tryMs, msMax, spareMs * TIME_LEFT_SHARE))
+  }
+  const what = `${described} timed out after ${call.timeoutMs} ms`
+  const why = `another write came first in each of ${retries + 1} tries; nothing was written`
+  throw new TimeoutError('contended', `${what}: ${why}`, { outcome: 'not-applied' })
+}

@@ -1,0 +1,25 @@
+// Lets a write keep the expiry that its read has found, for `keepTtl`. That time is on the nodes' clocks, so it is sent back
+// unchanged: as a TTL, it would move with every write, by the request's delay and by the error of the client's clock.
+//
+// A node refuses a time that has passed. The key has then expired since the read, and the caller reads it again.
+
+import { QuorateError } from '../errors/errors.ts'
+import type { Failure, Operation } from '../operations.ts'
+
+export type Expiry = Pick<Operation, 'ttlMs' | 'expiresAtMs' | 'isExpiryKept'>
+
+export function keptExpiry(expiresAt: Date | null): Expiry {
+  if (expiresAt === null) return { ttlMs: null, expiresAtMs: undefined }
+  return { ttlMs: undefined, expiresAtMs: expiresAt.getTime(), isExpiryKept: true }
+}
+
+/** The refusal has no code of its own in any release. */
+export function refusesExpiry({ code, message }: Pick<Failure, 'code' | 'message'>): boolean {
+  return code === 'bad-request' && message.includes('the expiry must be in the future')
+}
+
+/** Whether nothing was written because the expiry that one of `writes` keeps has passed. */
+export function hasKeptExpiryPassed(error: unknown, writes: readonly Expiry[]): boolean {
+  const isRefusal = error instanceof QuorateError && error.outcome === 'not-applied' && refusesExpiry(error)
+  return isRefusal && writes.some(({ isExpiryKept }) => isExpiryKept === true)
+}

@@ -1,0 +1,186 @@
+// Runs the calls for each key one after the other, in the order in which they were made. A retry then cannot overtake a
+// later call, each call starts from the context that the previous one returned, and one client never conflicts with
+// itself.
+//
+// A busy key would be limited to one call per round trip, so neighbours in its queue share a request where the result is
+// the same: reads share one read, and of several replacing writes only the last is sent. The shared request starts after
+// all of them were made and ends before any of them returns, so the history stays linearizable if it was. Writes
+// that each have an effect of their own are combined instead: see `combined-writes.ts` and `combined-updates.ts`.
+
+import type { Call } from '../call.ts'
+import type { Operation, Success } from '../operations.ts'
+import { nextTurn } from '../time.ts'
+
+export interface Job<R> {
+  readonly call: Call
+  readonly isWrite: boolean
+  /** Neighbours with the same non-null value may share the last one's request. It is asked when their turn comes. */
+  readonly shares: (() => string | null) | null
+  combinable?: Combinable | undefined
+  run(begun?: UpdateRun): Promise<R>
+}
+
+export interface Combinable {
+  readonly operation: Operation
+  readonly lead: Lead
+  /** Set for an `update`, whose operation has no value yet. */
+  readonly compute?: Compute
+}
+
+/**
+ * Gets the operation of the job whose turn has come, the jobs from that one on, and the result of the job before. It may
+ * settle some jobs at the head, and the others run as usual. An error fails only the first.
+ */
+export type Lead = (first: Operation, jobs: Iterable<Waiting>, previous: unknown) => Promise<void>
+
+/**
+ * Runs the function of an `update`, and returns its write. With `earlierWrites`, `found` predicts what those will leave, and
+ * the result is null if the function has used something that only a node can tell.
+ */
+export type Compute = (call: Call, found: Success, earlierWrites?: Promise<void>) => Promise<Operation | null>
+
+export interface UpdateRun {
+  readonly found: Success
+  /** Null if the function must run again. */
+  readonly next: Promise<Operation | null>
+}
+
+export interface Waiting extends Job<unknown> {
+  isSettled: boolean
+  /** A run of its function that a group has started. */
+  begun?: UpdateRun
+  resolve(result: unknown): void
+  reject(error: unknown): void
+}
+
+interface Queue {
+  readonly waiting: Waiting[]
+  /** The result of the latest job. After a failure nothing is combined, so each call in an outage has an exact outcome. */
+  previous: unknown
+}
+
+const FAILED = Symbol('failed')
+
+export class KeyQueues {
+  /** A key has an entry while one of its jobs runs. */
+  readonly #queues = new Map<string, Queue>()
+  /** By key, the runs of the user's code that jobs are waiting for. */
+  readonly #callbacks = new Map<string, Set<{ readonly earlierWrites: Promise<void> | undefined }>>()
+
+  async run<R>(id: string, job: Job<R>): Promise<R> {
+    const callbacks = job.isWrite ? undefined : this.#callbacks.get(id)
+    if (callbacks !== undefined) {
+      for (const { earlierWrites } of Array.from(callbacks)) await earlierWrites
+      return job.run()
+    }
+    const busy = this.#queues.get(id)
+    if (busy !== undefined) return wait(busy, job)
+    const queue: Queue = { waiting: [], previous: FAILED }
+    this.#queues.set(id, queue)
+    try {
+      const result = await job.run()
+      queue.previous = result
+      return result
+    } finally {
+      if (queue.waiting.length === 0) this.#queues.delete(id)
+      else void this.#drain(id, queue)
+    }
+  }
+
+  /**
+   * Runs the user's code within the key's current job. Reads of the key wait only for `earlierWrites` meanwhile, because the
+   * code may wait for one. If the call stops, the queue moves on without the code's result.
+   */
+  async whileInCallback<T>(
+    id: string,
+    call: Call,
+    callback: () => T | PromiseLike<T>,
+    earlierWrites?: Promise<void>,
+  ): Promise<T> {
+    call.throwIfStopped()
+    const own = { earlierWrites }
+    const callbacks = this.#callbacks.get(id) ?? new Set()
+    this.#callbacks.set(id, callbacks.add(own))
+    try {
+      return await new Promise<T>((resolve, reject) => {
+        call.onStop = reject
+        Promise.resolve(callback()).then(resolve, reject)
+      })
+    } finally {
+      call.onStop = null
+      callbacks.delete(own)
+      if (callbacks.size === 0) this.#callbacks.delete(id)
+    }
+  }
+
+  async #drain(id: string, queue: Queue): Promise<void> {
+    while (queue.waiting.length > 0) {
+      const taken = queue.waiting.splice(0)
+      for (const [at, job] of taken.entries()) {
+        if (job.isSettled) continue
+        if (job.call.stopped !== null) job.reject(job.call.stopped)
+        else await takeTurn(taken, at, queue.previous)
+      }
+      // Callers that have just been answered often call again at once, and can then join the next write.
+      if (taken.at(-1)?.combinable !== undefined) await nextTurn()
+    }
+    this.#queues.delete(id)
+  }
+}
+
+function wait<R>(queue: Queue, job: Job<R>): Promise<R> {
+  return new Promise((resolve, reject) => {
+    const waiting: Waiting = {
+      ...job,
+      isSettled: false,
+      resolve(result: R) {
+        waiting.isSettled = true
+        queue.previous = result
+        resolve(result)
+      },
+      reject(error) {
+        waiting.isSettled = true
+        queue.previous = FAILED
+        reject(error)
+      },
+    }
+    queue.waiting.push(waiting)
+  })
+}
+
+/** Settles the job at `from`, and those after it that can use the same request. */
+async function takeTurn(jobs: readonly Waiting[], from: number, previous: unknown): Promise<void> {
+  const first = jobs[from] as Waiting
+  const { combinable } = first
+  const shares = first.shares?.() ?? null
+  if (shares === null && combinable !== undefined && previous !== FAILED && from + 1 < jobs.length) {
+    await combinable
+      .lead(combinable.operation, liveJobs(jobs, from), previous)
+      .catch((error: unknown) => first.reject(error))
+    if (first.isSettled) return
+  }
+  let to = from + 1
+  while (shares !== null && jobs[to]?.shares?.() === shares) to++
+  await runShared(jobs.slice(from, to))
+}
+
+function* liveJobs(jobs: readonly Waiting[], from: number): Generator<Waiting> {
+  for (let at = from; at < jobs.length; at++) {
+    const job = jobs[at] as Waiting
+    if (job.call.stopped === null) yield job
+  }
+}
+
+/** Runs the last job for all. If it fails, the cause may be its own, so the one before it takes over. */
+async function runShared(group: Waiting[]): Promise<void> {
+  for (let last = group.pop(); last !== undefined; last = group.pop()) {
+    try {
+      last.call.throwIfStopped()
+      const result = await last.run(last.begun)
+      for (const job of group) job.resolve(result)
+      return last.resolve(result)
+    } catch (error) {
+      last.reject(error)
+    }
+  }
+}

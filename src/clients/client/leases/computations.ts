@@ -1,0 +1,229 @@
+// Runs `getOrCompute`. Concurrent calls for one key share a flight: its lease reads, its wait for another holder, and its
+// computation. A flight yields bytes, so that each caller decodes a value of its own.
+//
+// Invariant: a call shares no flight that began before a write of the key by this client. If it joins a computation
+// whose lease write is then refused, it starts over, because the write that voided the lease may have preceded the call.
+
+import { shownKey } from '../arguments.ts'
+import { onAbort } from '../abort.ts'
+import type { Call } from '../call.ts'
+import { keyId } from '../keys/context-memory.ts'
+import { deferred } from '../deferred.ts'
+import { AbortError, ClosedError, InvalidRequestError } from '../errors/errors.ts'
+import { leased } from '../keys/key-operations.ts'
+import { LeaseHolder } from './lease-holder.ts'
+import { type Content, NO_META, NO_VALUES, type Operation, type StoredSibling, type Success } from '../operations.ts'
+import type { Session } from '../session.ts'
+import { clearTimeout, setTimeout, sleep } from '../time.ts'
+
+export interface Computation {
+  /** The lease read. */
+  readonly get: Operation & { readonly leaseMs: number }
+  /** The lease write, without its content and token. */
+  readonly put: Operation
+  /** Runs the user's function and encodes its result. */
+  readonly compute: () => Promise<Content | undefined>
+  /** For each request. */
+  readonly timeoutMs: number | undefined
+  readonly signal: AbortSignal | undefined
+  readonly onError: ((error: unknown) => void) | undefined
+}
+
+type Outcome =
+  | { readonly type: 'value' | 'outdated'; readonly values: readonly StoredSibling[] }
+  | { readonly type: 'threw'; readonly error: unknown }
+
+interface FlightState {
+  callers: number
+  isComputing: boolean
+}
+
+interface Flight {
+  readonly state: FlightState
+  readonly outcome: Promise<Outcome>
+}
+
+/** A request that waits at a node takes a connection, so further flights poll instead. */
+const WAITING_REQUESTS_MAX = 32
+/** Such a request must not time out merely because it waits. */
+const WAITING_TIMEOUT_MS_MIN = 6000
+const POLL_MS = 50
+/** How long `close` waits for computations. */
+const CLOSE_GRACE_MS = 3000
+
+export class Computations {
+  readonly #session: Session
+  readonly #flights = new Map<string, Flight>()
+  /** Flights and background refreshes. None rejects. */
+  readonly #running = new Set<Promise<unknown>>()
+  readonly #holders = new Set<LeaseHolder>()
+  #waitingRequests = 0
+  #isClosed = false
+
+  constructor(session: Session) {
+    this.#session = session
+  }
+
+  async run(computation: Computation): Promise<readonly StoredSibling[]> {
+    const { get, signal } = computation
+    const id = keyId(get.bucket, get.key)
+    // A caller takes over after one failure of another's function, and shares the second, so an outage is not retried
+    // once for every caller in turn.
+    for (let failures = 0; ;) {
+      if (signal?.aborted) throw aborted(get, signal)
+      const joined = this.#flights.get(id)
+      const isLate = joined?.state.isComputing === true
+      const outcome = await follow(joined ?? this.#start(id, computation), computation)
+      if (outcome.type === 'threw') {
+        if (joined === undefined || ++failures > 1) throw outcome.error
+      } else if (outcome.type === 'value' || !isLate) return outcome.values
+    }
+  }
+
+  /** Keeps later calls out of the key's current flight. */
+  detach(id: string): void {
+    this.#flights.delete(id)
+  }
+
+  detachBucket(bucket: string, keyPrefix = ''): void {
+    const prefix = keyId(bucket, keyPrefix)
+    for (const id of this.#flights.keys()) if (id.startsWith(prefix)) this.#flights.delete(id)
+  }
+
+  /** Gives computations a moment to store their values, and releases the leases of the others. */
+  async close(): Promise<void> {
+    const late = deferred<boolean>()
+    const timer = setTimeout(late.resolve, CLOSE_GRACE_MS, true)
+    // A flight may leave a background refresh behind.
+    for (let isLate = false; this.#running.size > 0 && !isLate;)
+      isLate = await Promise.race([Promise.all(this.#running).then(() => false), late.promise])
+    clearTimeout(timer)
+    for (const holder of this.#holders) void holder.release()
+    this.#isClosed = true
+  }
+
+  #start(id: string, computation: Computation): Flight {
+    const state = { callers: 0, isComputing: false }
+    const leave = (): void => {
+      if (this.#flights.get(id)?.state === state) this.#flights.delete(id)
+    }
+    const flight = { state, outcome: this.#fly(computation, state, leave).finally(leave) }
+    this.#flights.set(id, flight)
+    this.#track(flight.outcome)
+    return flight
+  }
+
+  #track(work: Promise<unknown>): void {
+    const ended: Promise<unknown> = Promise.allSettled([work]).then(() => this.#running.delete(ended))
+    this.#running.add(ended)
+  }
+
+  async #fly(computation: Computation, state: FlightState, leave: () => void): Promise<Outcome> {
+    let read = await this.#send(computation, computation.get, true)
+    while (read.lease?.isPending && state.callers > 0) read = await this.#readAgain(computation)
+    const { values, lease } = read
+    const token = lease?.token
+    if (values.length > 0 || lease?.isNegative) {
+      if (token !== undefined) this.#track(this.#refresh(computation, this.#hold(computation, token, leave)))
+      return { type: 'value', values }
+    }
+    // Without a token, this client may only read, and nobody else is computing the value.
+    const holder = token === undefined ? null : this.#hold(computation, token, leave)
+    if (state.callers === 0) {
+      leave()
+      await this.#release(holder)
+      return { type: 'value', values }
+    }
+    state.isComputing = true
+    return this.#compute(computation, holder)
+  }
+
+  async #readAgain(computation: Computation): Promise<Success> {
+    // A node that has too many waiters answers at once, and must not be asked again at once.
+    const pause = sleep(POLL_MS * (1 + Math.random()))
+    if (this.#waitingRequests >= WAITING_REQUESTS_MAX) return pause.then(() => this.#send(computation, computation.get))
+    this.#waitingRequests++
+    const timeoutMs = Math.max(computation.timeoutMs ?? 0, WAITING_TIMEOUT_MS_MIN)
+    try {
+      const read = await this.#send({ ...computation, timeoutMs }, { ...computation.get, waits: true })
+      if (read.lease?.isPending) await pause
+      return read
+    } finally {
+      this.#waitingRequests--
+    }
+  }
+
+  #hold(computation: Computation, leaseToken: string, onOverdue: () => void): LeaseHolder {
+    const send = (operation: Operation): Promise<Success> => this.#send(computation, operation)
+    const holder = new LeaseHolder(send, { ...computation.put, leaseToken }, computation.get.leaseMs, onOverdue)
+    this.#holders.add(holder)
+    return holder
+  }
+
+  async #release(holder: LeaseHolder | null): Promise<void> {
+    if (holder && this.#holders.delete(holder)) await holder.release()
+  }
+
+  async #refresh(computation: Computation, holder: LeaseHolder): Promise<void> {
+    // The callers get their value first, even if the function blocks.
+    await sleep(0)
+    const outcome = await this.#compute(computation, holder)
+    if (outcome.type === 'threw') computation.onError?.(outcome.error)
+  }
+
+  async #compute(computation: Computation, holder: LeaseHolder | null): Promise<Outcome> {
+    let values: readonly StoredSibling[] | null = null
+    try {
+      const content = await computation.compute()
+      values = content ? [storedOf(content)] : NO_VALUES
+      const isCurrent = (await holder?.write(content)) ?? true
+      if (holder) this.#holders.delete(holder)
+      return { type: isCurrent ? 'value' : 'outdated', values }
+    } catch (error) {
+      await this.#release(holder)
+      // A value that the cluster will never take is the caller's bug. Any other failure to store it costs only a miss.
+      if (values === null || error instanceof InvalidRequestError) return { type: 'threw', error }
+      computation.onError?.(error)
+      return { type: 'value', values }
+    }
+  }
+
+  /** Only a flight's first read takes its turn among the key's calls. The lease orders the rest. */
+  async #send({ timeoutMs }: Computation, operation: Operation, isQueued = false): Promise<Success> {
+    const session = this.#session
+    if (this.#isClosed) throw new ClosedError('closed', `${describe(operation)} failed: the client is closed`)
+    const isWrite = operation.op !== 'get'
+    const work = (call: Call): Promise<Success> => {
+      const run = (): Promise<Success> => leased(session, call, operation)
+      if (!isQueued) return run()
+      return session.queues.run(keyId(operation.bucket, operation.key), { call, isWrite, shares: null, run })
+    }
+    return session.continuing(() => session.call(() => describe(operation), isWrite, { timeout: timeoutMs }, work))
+  }
+}
+
+/** A caller's signal ends only its own part in the flight. */
+function follow({ state, outcome }: Flight, { get, signal }: Computation): Promise<Outcome> {
+  state.callers++
+  if (signal === undefined) return outcome
+  return new Promise((resolve, reject) => {
+    const stop = onAbort(signal, () => {
+      state.callers--
+      reject(aborted(get, signal))
+    })
+    outcome.finally(stop).then(resolve, reject)
+  })
+}
+
+function describe({ bucket, key }: Operation): string {
+  return `getOrCompute of ${shownKey(bucket, key)}`
+}
+
+function aborted(get: Operation, { reason }: AbortSignal): AbortError {
+  return new AbortError('aborted', `${describe(get)} was aborted`, { cause: reason })
+}
+
+function storedOf({ bytes, contentType, contentEncoding, meta }: Content): StoredSibling {
+  const known = { contentType, contentEncoding: contentEncoding ?? null, meta: meta ?? NO_META }
+  return { value: bytes, version: '', timestamp: new Date(), expiresAt: null, ...known }
+}

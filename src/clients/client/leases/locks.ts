@@ -1,0 +1,212 @@
+// Acquires locks, and releases them when the client closes. A lock is a key in an atomic bucket that is created with a
+// TTL; the revision of that write is the fencing token.
+//
+// A waiter watches the key, which costs no disk write, and tries to create it only once it is gone. After a watch has failed,
+// as it does on nodes of older releases, the waiter polls with reads for a while.
+
+import { randomUUID } from 'node:crypto'
+import { hostname } from 'node:os'
+import type { Lock } from '../api/bucket-api.ts'
+import { shown, shownKey } from '../arguments.ts'
+import type { Call } from '../call.ts'
+import { QuorateError, TimeoutError } from '../errors/errors.ts'
+import { pollKey } from '../buckets/following.ts'
+import { type Grant, HeldLock } from './held-lock.ts'
+import { create } from '../keys/key-operations.ts'
+import type { Success } from '../operations.ts'
+import type { Session } from '../session.ts'
+import { clock } from '../time.ts'
+import type { Duration } from '../api/types.ts'
+
+const POLL_MS_MIN = 10
+const POLL_MS_MAX = 250
+/** Short, because a node that freezes delays the waiter by this long. */
+const WATCH_WAIT_MS = 2000
+const WATCH_RETRY_MS = 10_000
+
+export interface LockRequest {
+  readonly bucket: string
+  readonly key: string
+  readonly ttlMs: number
+  /** How long to wait for the lock. 0: try once. Undefined: as long as the cluster answers. */
+  readonly waitMs: number | undefined
+  /** The time limit of each request. */
+  readonly timeout: Duration | undefined
+  readonly signal: AbortSignal | undefined
+}
+
+interface Waiter extends LockRequest {
+  /** What this caller writes to the key. It is unique, and tells a person who holds the lock. */
+  readonly claim: Buffer
+  /** Aborts once the caller has its answer. */
+  readonly gone: AbortSignal
+  /** The value of the other holder that was seen last. */
+  holder: string | null
+  /** The ETag of that holder's value, if the next try should watch it. */
+  etag: string | null
+  /** No watch is tried before this time. */
+  pollsUntil: number
+}
+
+export class Locks {
+  readonly #session: Session
+  readonly #held = new Set<HeldLock>()
+  /** These outlast their callers while a write is in flight, so that a lock that is granted too late is released. */
+  readonly #acquiring = new Set<Promise<unknown>>()
+  #isClosing = false
+  #hasWarned = false
+
+  constructor(session: Session) {
+    this.#session = session
+  }
+
+  async acquire(request: LockRequest): Promise<Lock> {
+    const { waitMs, signal } = request
+    const caller = new AbortController()
+    const claim = Buffer.from(JSON.stringify({ host: ownHost(), pid: process.pid, id: randomUUID() }))
+    const waiter: Waiter = { ...request, claim, gone: caller.signal, holder: null, etag: null, pollsUntil: 0 }
+    try {
+      return await this.#session.call(describer(waiter), true, { timeout: waitMs || Infinity, signal }, (call) => {
+        const work = this.#wait(call, waiter).finally(() => this.#acquiring.delete(work))
+        this.#acquiring.add(work)
+        return work
+      })
+    } catch (error) {
+      throw error instanceof TimeoutError && waiter.holder !== null ? stillHeld(waiter, error.outcome) : error
+    } finally {
+      caller.abort()
+    }
+  }
+
+  warnOnce(warning: string | null): void {
+    if (warning === null || this.#hasWarned) return
+    this.#hasWarned = true
+    process.emitWarning(warning, { type: 'QuorateWarning', code: 'QUORATE_LOCK_TTL' })
+  }
+
+  async close(): Promise<void> {
+    this.#isClosing = true
+    await Promise.allSettled([...this.#acquiring, ...[...this.#held].map((lock) => lock.release())])
+  }
+
+  async #wait(call: Call, waiter: Waiter): Promise<Lock> {
+    for (let retries = 0; ; retries++) {
+      call.throwIfStopped()
+      try {
+        const grant = retries === 0 ? await this.#create(call, waiter) : await this.#poll(call, waiter)
+        const lock = grant && (await this.#hold(call, waiter, grant))
+        if (lock !== null) return lock
+      } catch (error) {
+        if (!this.#session.isOutage(error)) throw error
+        waiter.holder = null
+        waiter.pollsUntil = clock.now() + WATCH_RETRY_MS
+        call.isInDoubt ||= error.outcome === 'unknown'
+        if (!waiter.waitMs) throw Object.assign(error, { outcome: call.isInDoubt ? 'unknown' : 'not-applied' })
+      }
+      if (waiter.waitMs === 0 && retries > 0) throw stillHeld(waiter, 'not-applied')
+      if (clock.now() < waiter.pollsUntil)
+        await call.pause(Math.min(POLL_MS_MAX, POLL_MS_MIN * 2 ** retries) * (0.5 + Math.random() / 2))
+    }
+  }
+
+  async #create(outer: Call, waiter: Waiter): Promise<Grant | null> {
+    const { bucket, key, ttlMs, timeout, claim } = waiter
+    const session = this.#session
+    const put = { op: 'put', bucket, key, ttlMs, content: { bytes: claim, contentType: 'application/json' } } as const
+    const sentAt = clock.now()
+    outer.isWriting = true
+    try {
+      const result = await session.call(describer(waiter), true, { timeout }, (call) =>
+        create(session, call, put, 'lock'),
+      )
+      return result && grantOf(waiter, result, sentAt)
+    } finally {
+      outer.isWriting = false
+    }
+  }
+
+  async #poll(outer: Call, waiter: Waiter): Promise<Grant | null> {
+    const { bucket, key, timeout, gone, etag } = waiter
+    const session = this.#session
+    const watched = etag === null ? null : await this.#watch(waiter, etag)
+    if (watched === 'unchanged') return null
+    waiter.etag = null
+    const found =
+      watched ??
+      (await session.call(describer(waiter), false, { timeout, signal: gone }, (call) =>
+        session.execute(call, { op: 'get', bucket, key }),
+      ))
+    const value = found.values[0]?.value
+    if (value === undefined) return this.#create(outer, waiter)
+    // An earlier write of this caller took effect although it seemed to fail. Its lease is unknown, so it is renewed.
+    if (waiter.claim.equals(value)) return grantOf(waiter, found, -Infinity)
+    waiter.holder = Buffer.from(value.subarray(0, 200)).toString()
+    if (found.etag === null) waiter.pollsUntil = Infinity
+    if (clock.now() >= waiter.pollsUntil) waiter.etag = found.etag
+    return null
+  }
+
+  /** Returns null if the watch fails. The read that takes its place reports any failure that matters. */
+  async #watch(waiter: Waiter, after: string): Promise<Success | 'unchanged' | null> {
+    const { bucket, key, timeout, gone: signal } = waiter
+    try {
+      return await pollKey(this.#session, bucket, key, after, {
+        waitMs: WATCH_WAIT_MS,
+        timeout,
+        signal,
+        isSingle: true,
+      })
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error
+      waiter.pollsUntil = clock.now() + WATCH_RETRY_MS
+      return null
+    }
+  }
+
+  /** Returns null, and releases the lock, if it cannot be handed to the caller. */
+  async #hold(call: Call, waiter: Waiter, grant: Grant): Promise<HeldLock | null> {
+    const lock = new HeldLock(this.#session, grant, () => this.#held.delete(lock))
+    const isWanted = (): boolean => call.stopped === null && !this.#isClosing
+    let isHeld = false
+    try {
+      isHeld = isWanted() && (await lock.start(waiter.gone)) && isWanted()
+    } finally {
+      if (isHeld) this.#held.add(lock)
+      else await lock[Symbol.asyncDispose]()
+    }
+    return isHeld ? lock : null
+  }
+}
+
+function describer({ bucket, key }: LockRequest): () => string {
+  return () => `lock of ${shownKey(bucket, key)}`
+}
+
+function grantOf({ bucket, key, ttlMs }: LockRequest, { etag, revision }: Success, sentAt: number): Grant {
+  if (etag !== null && revision !== null) return { bucket, key, ttlMs, etag, revision, sentAt }
+  const message = `the response for the lock ${shown(key)} has no ETag or Quorate-Revision; a proxy must pass both on`
+  throw new QuorateError('unexpected-response', message, { outcome: 'unknown' })
+}
+
+function stillHeld({ bucket, key, waitMs, holder }: Waiter, outcome: TimeoutError['outcome']): TimeoutError {
+  const waited = waitMs ? `; gave up after ${waitMs} ms` : ''
+  const by = holder === null ? 'another caller' : holderName(holder)
+  return new TimeoutError('lock-held', `the lock ${shownKey(bucket, key)} is held by ${by}${waited}`, {
+    outcome,
+  })
+}
+
+function holderName(value: string): string {
+  const [, host, pid] = /^\{"host":"([\w.-]+)","pid":(\d+),/.exec(value) ?? []
+  return host === undefined ? `a value that is not a lock of this client: ${shown(value)}` : `process ${pid} on ${host}`
+}
+
+/** The name only tells waiters who holds a lock, so a lock does not need Deno's permission to read it. */
+function ownHost(): string {
+  try {
+    return hostname()
+  } catch (error) {
+    if (error instanceof Error && error.name === 'NotCapable') return 'unknown-host'
+    throw error
+  }
+}

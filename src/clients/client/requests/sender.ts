@@ -1,0 +1,220 @@
+// Collects the operations for each node during one turn of the event loop, and sends them as one batch, or as a single
+// request if there is only one.
+//
+// What is in flight to a node is bounded. Operations beyond that wait here, where they join the next batch, and where
+// they can still go to another node if this one fails. A request costs a node as much as several operations, so under load
+// they also wait briefly for one of the batches in flight to return, as in Nagle's algorithm.
+//
+// No batch has two operations on one key: see `keys/key-queues.ts`.
+
+import { sendBatch } from './batch-request.ts'
+import type { Call } from '../call.ts'
+import type { Endpoint } from '../routing/endpoint.ts'
+import { NO_META, type Operation, type Result } from '../operations.ts'
+import { NOT_SENT } from '../routing/retry.ts'
+import { sendSingle } from './single-request.ts'
+import { clearTimeout, clock, setImmediate, setTimeout } from '../time.ts'
+
+const BATCH_OPERATIONS_MAX = 1000
+const NODE_BATCH_BYTES_MAX = 8 << 20
+/** Half of a node's limit, because sizes are estimated. */
+export const BATCH_BYTES_MAX: number = NODE_BATCH_BYTES_MAX / 2
+/** A larger value gains nothing from a batch, and would delay the operations beside it. */
+const BATCHED_BYTES_MAX = 256 << 10
+/** While a batch of `BUSY_BATCH` operations is in flight, fewer than `FULL_BATCH` wait for a round trip, up to `HOLD_MS_MAX`. */
+const BUSY_BATCH = 8
+const FULL_BATCH = 128
+const HOLD_MS_MAX = 20
+const IN_FLIGHT_REQUESTS_MAX = 128
+const IN_FLIGHT_OPERATIONS_MAX = 2000
+const IN_FLIGHT_BYTES_MAX = 64 << 20
+/** How long a node is not offered a feature that it lacks. It may be upgraded meanwhile. */
+const UNSUPPORTED_MS = 60_000
+
+interface Pending {
+  readonly call: Call
+  readonly operation: Operation
+  readonly timeoutMs: number
+  readonly bytes: number
+  readonly resolve: (result: Result) => void
+  /** Whether it shares no request with other operations. */
+  isAlone: boolean
+  /** Whether it is sent as a batch even if it is the only operation. */
+  needsBatch: boolean
+}
+
+export class Sender {
+  readonly #batches: boolean
+  readonly #onLate: (endpoint: Endpoint) => void
+  readonly #queues = new WeakMap<Endpoint, NodeQueue>()
+
+  /** `onLate` is called for an address whose responses have been unusually late. */
+  constructor(batches: boolean, onLate: (endpoint: Endpoint) => void) {
+    this.#onLate = onLate
+    this.#batches = batches
+  }
+
+  send(endpoint: Endpoint, call: Call, operation: Operation, timeoutMs: number): Promise<Result> {
+    const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint, this.#onLate)
+    this.#queues.set(endpoint, queue)
+    const bytes = estimatedBytes(operation)
+    const hasNoBatchForm = operation.op === 'renew' || operation.op === 'release' || operation.waits === true
+    const isAlone = !this.#batches || hasNoBatchForm || bytes > BATCHED_BYTES_MAX
+    // Only a batch can carry an exact expiry, a combined write, or a lease read that does not wait.
+    const needsBatch = isAlone
+      ? (operation.isExpiryKept === true || operation.combines !== undefined) && bytes <= NODE_BATCH_BYTES_MAX
+      : (operation.expiresAtMs ?? operation.leaseMs ?? operation.combines) !== undefined
+    return new Promise((resolve) => {
+      // Nothing needs to wait for a read whose caller has gone. A write keeps its key until the node has answered.
+      if (operation.op === 'get') call.onStop = () => resolve(NOT_SENT)
+      queue.add({ call, operation, timeoutMs, bytes, resolve, isAlone, needsBatch })
+    })
+  }
+}
+
+class NodeQueue {
+  readonly #endpoint: Endpoint
+  readonly #onLate: (endpoint: Endpoint) => void
+  #waiting: Pending[] = []
+  #isScheduled = false
+  #requests = 0
+  #operations = 0
+  #bytes = 0
+  #busyBatches = 0
+  #roundTripMs = 0
+  #hold: NodeJS.Timeout | undefined
+
+  constructor(endpoint: Endpoint, onLate: (endpoint: Endpoint) => void) {
+    this.#onLate = onLate
+    this.#endpoint = endpoint
+    endpoint.silence.listeners.add(() => {
+      for (const pending of this.#waiting.splice(0)) this.#answer(pending, NOT_SENT)
+    })
+  }
+
+  add(pending: Pending): void {
+    this.#endpoint.unanswered++
+    this.#waiting.push(pending)
+    this.#schedule()
+  }
+
+  #answer(pending: Pending, result: Result): void {
+    this.#endpoint.unanswered--
+    pending.resolve(result)
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.length === 0) return
+    if (this.#busyBatches > 0 && this.#waiting.length < FULL_BATCH) {
+      this.#hold ??= setTimeout(this.#flush, Math.min(HOLD_MS_MAX, this.#roundTripMs))
+      return
+    }
+    this.#isScheduled = true
+    setImmediate(this.#flush)
+  }
+
+  readonly #flush = (): void => {
+    this.#isScheduled = false
+    clearTimeout(this.#hold)
+    this.#hold = undefined
+    const now = clock.now()
+    const endpoint = this.#endpoint
+    const isUsable = endpoint.isUsable(now)
+    const canBatch = endpoint.hasBatches && now >= endpoint.unbatchedUntil
+    // A batch answers when its slowest operation does, so only operations with similar timeouts share one.
+    const open = new Map<number, { readonly members: Pending[]; bytes: number }>()
+    const requests: Pending[][] = []
+    let taken = 0
+    for (const pending of this.#waiting) {
+      if (!isUsable || pending.call.stopped !== null) this.#answer(pending, NOT_SENT)
+      else {
+        const timeoutClass = pending.isAlone || !canBatch ? null : Math.clz32(pending.timeoutMs)
+        let batch = timeoutClass === null ? undefined : open.get(timeoutClass)
+        if (
+          batch === undefined ||
+          batch.members.length === BATCH_OPERATIONS_MAX ||
+          batch.bytes + pending.bytes > BATCH_BYTES_MAX
+        ) {
+          if (this.#isFull()) break
+          batch = { members: [], bytes: 0 }
+          if (timeoutClass !== null) open.set(timeoutClass, batch)
+          requests.push(batch.members)
+          this.#requests++
+        }
+        batch.members.push(pending)
+        batch.bytes += pending.bytes
+        this.#operations++
+        this.#bytes += pending.bytes
+      }
+      taken++
+    }
+    this.#waiting = this.#waiting.slice(taken)
+    for (const members of requests) void this.#send(members, canBatch)
+  }
+
+  #isFull(): boolean {
+    return (
+      this.#requests >= IN_FLIGHT_REQUESTS_MAX ||
+      this.#operations >= IN_FLIGHT_OPERATIONS_MAX ||
+      this.#bytes >= IN_FLIGHT_BYTES_MAX
+    )
+  }
+
+  async #send(members: readonly Pending[], canBatch: boolean): Promise<void> {
+    // The call of a hedged read may have gone on to its write.
+    for (const { call, operation } of members) if (operation.op !== 'get') call.isWriting = true
+    const sentAt = clock.now()
+    const sendsModes = sentAt >= this.#endpoint.modelessUntil
+    const isBusy = members.length >= BUSY_BATCH
+    if (isBusy) this.#busyBatches++
+    const results = await this.#resultsOf(members, canBatch, sendsModes)
+    const now = clock.now()
+    if (members[0]?.operation.waits !== true && this.#endpoint.pace.note(sentAt, now)) this.#onLate(this.#endpoint)
+    if (isBusy) {
+      this.#busyBatches--
+      this.#roundTripMs = now - sentAt
+    }
+    if (results === 'unsupported') this.#endpoint.unbatchedUntil = clock.now() + UNSUPPORTED_MS
+    this.#requests--
+    this.#operations -= members.length
+    members.forEach((pending, index) => {
+      this.#bytes -= pending.bytes
+      const result = results === 'unsupported' ? 'alone' : (results[index] ?? 'alone')
+      if (result === 'alone') {
+        pending.isAlone = true
+        // A batch of several may have been refused for its size.
+        const { isExpiryKept, combines } = pending.operation
+        pending.needsBatch = members.length > 1 && (isExpiryKept === true || combines !== undefined)
+      } else if (sendsModes && isModeUnknown(result)) this.#endpoint.modelessUntil = clock.now() + UNSUPPORTED_MS
+      else return this.#answer(pending, result)
+      if (pending.operation.op !== 'get') pending.call.isWriting = false
+      this.#waiting.push(pending)
+    })
+    this.#schedule()
+  }
+
+  async #resultsOf(members: readonly Pending[], canBatch: boolean, sendsModes: boolean): ReturnType<typeof sendBatch> {
+    const sent = ({ operation }: Pending): Operation =>
+      sendsModes ? operation : { ...operation, expectConflict: undefined }
+    const [first] = members
+    if (first !== undefined && members.length === 1 && !(first.needsBatch && canBatch))
+      return [await sendSingle(this.#endpoint, sent(first), first.timeoutMs)]
+    const timeouts = members.map(({ timeoutMs }) => timeoutMs)
+    return sendBatch(this.#endpoint, members.map(sent), Math.min(...timeouts), Math.max(...timeouts))
+  }
+}
+
+/** Whether the node refused the header or the batch field that names the expected mode. */
+function isModeUnknown(result: Result): boolean {
+  if (result.ok) return false
+  const { code, problem = {} } = result
+  if (code === 'unknown-property') return String(problem['properties']) === 'expectConflict'
+  return code === 'bad-header' && problem['header'] === 'quorate-expect-conflict' && 'nearest' in problem
+}
+
+export function estimatedBytes({ bucket, key, context, content }: Operation): number {
+  let bytes = 200 + 3 * (bucket.length + key.length) + (context?.length ?? 0)
+  if (content === undefined) return bytes
+  for (const [name, value] of Object.entries(content.meta ?? NO_META)) bytes += name.length + 3 * value.length
+  return bytes + content.bytes.length + content.contentType.length
+}

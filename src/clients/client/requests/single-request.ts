@@ -1,0 +1,296 @@
+// Carries out one operation as an HTTP request of its own. It works with every release of the server.
+
+import { isUint8Array } from 'node:util/types'
+import { integerOf } from '../values/data-types.ts'
+import type { Channel } from '../routing/endpoint.ts'
+import {
+  decodeHeader,
+  encodeHeader,
+  failureOfResponse,
+  headerOf,
+  type HttpRequest,
+  type HttpResponse,
+  jsonOf,
+  kvPath,
+  queryText,
+} from './http.ts'
+import {
+  type Failure,
+  type Fields,
+  isRecord,
+  type LeaseResult,
+  malformed,
+  mapValues,
+  type Meta,
+  NO_META,
+  NO_VALUES,
+  type Operation,
+  type Result,
+  type StoredSibling,
+} from '../operations.ts'
+import { clock } from '../time.ts'
+import type { Receipt } from '../api/types.ts'
+
+const ROUTES = {
+  get: ['GET', ''],
+  put: ['PUT', ''],
+  delete: ['DELETE', ''],
+  touch: ['POST', '/touch'],
+  increment: ['POST', '/increment'],
+  update: ['POST', '/update'],
+  renew: ['POST', '/lease'],
+  release: ['DELETE', '/lease'],
+} as const
+/** How long a lease read waits at the node before the client asks again. */
+const LEASE_WAIT_MS = 1000
+const META_PREFIX = 'quorate-meta-'
+const NODE_TIMEOUT_MS_MAX = 60_000
+
+/** The result of a watch whose wait has ended. */
+export const UNCHANGED: Failure = {
+  ok: false,
+  code: 'unchanged',
+  message: 'the key has not changed',
+  outcome: 'not-applied',
+  fault: 'cluster',
+}
+
+const NEEDS_BATCH: Failure = {
+  ok: false,
+  code: 'upgrade-required',
+  message: 'it was combined with other calls, which needs a batch, and the batch was refused',
+  outcome: 'not-applied',
+  fault: 'request',
+}
+
+/** A node gets less time than the client waits, so that its answer, which names the cause, arrives first. */
+export function nodeTimeoutMs(timeoutMs: number): number {
+  return Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(timeoutMs * 0.85))
+}
+
+function watchRequest(
+  keyPath: string,
+  headers: Record<string, string>,
+  after: string | undefined,
+  waitMs: number,
+): HttpRequest {
+  const path = `${keyPath}/watch${queryText({ after, wait: waitMs / 1000 })}`
+  return { method: 'GET', path, headers, withoutWait: () => watchRequest(keyPath, headers, after, 0) }
+}
+
+export async function sendSingle(
+  endpoint: Channel,
+  operation: Operation,
+  timeoutMs: number,
+  signal?: AbortSignal,
+): Promise<Result> {
+  if (operation.combines !== undefined) return NEEDS_BATCH
+  const { op, bucket, key, content, watch, isCopy = false } = operation
+  const limitMs = timeoutMs + (watch?.waitMs ?? 0)
+  const deadline = clock.now() + limitMs
+  const [method, suffix] = ROUTES[op]
+  const path = kvPath(bucket, key) + suffix
+  const headers = headersOf(operation, endpoint, timeoutMs)
+  if (op !== 'get') headers['quorate-deadline'] = String(endpoint.clock.after(timeoutMs))
+  const body = op === 'increment' ? Buffer.from(JSON.stringify({ by: operation.by })) : content?.bytes
+  const request = watch ? watchRequest(path, headers, watch.after, watch.waitMs) : { method, path, headers, body }
+  const response = await endpoint.send(request, limitMs, signal)
+  if (!response.ok) return response
+  const { status } = response
+  if (watch && status === 304) return UNCHANGED
+  if (status > 300) {
+    const failure = failureOfResponse(response)
+    if (failure.code !== 'not-found') return { ...failure, receipt: headerOf(response, 'quorate-receipt') }
+  }
+  const receipt = parseReceipt(headerOf(response, 'quorate-receipt'))
+  if (receipt === null) return malformed('it has no receipt')
+  const json = op === 'increment' ? jsonOf(response) : null
+  const sum = isRecord(json) ? integerOf(json['value']) : undefined
+  if (op === 'increment' && sum === undefined) return malformed('it has no sum')
+  let values = op === 'get' && status === 200 ? [valueOf(response, isCopy)] : NO_VALUES
+  if (status === 300) {
+    const fetched = await siblingsOf(response, isCopy, (version) => {
+      const leftMs = Math.max(1, Math.ceil(deadline - clock.now()))
+      return endpoint.send(
+        { method: 'GET', path: `${path}?sibling=${encodeURIComponent(version)}`, headers },
+        leftMs,
+        signal,
+      )
+    })
+    if ('ok' in fetched) return fetched
+    values = fetched
+  }
+  return {
+    ok: true,
+    status,
+    context: headerOf(response, 'quorate-context') ?? null,
+    etag: unquoted(headerOf(response, 'etag')),
+    version: headerOf(response, 'quorate-version') ?? null,
+    revision: Number(headerOf(response, 'quorate-revision')) || null,
+    values,
+    sum,
+    siblings: Number(headerOf(response, 'quorate-siblings') ?? 0),
+    receipt,
+    ...(operation.leaseMs !== undefined && { lease: leaseOf(response) }),
+  }
+}
+
+function leaseOf(response: HttpResponse): LeaseResult {
+  return {
+    token: headerOf(response, 'quorate-lease-token'),
+    isNegative: headerOf(response, 'quorate-negative') === '?1',
+    isPending: response.status === 404 && headerOf(response, 'retry-after') !== undefined,
+  }
+}
+
+function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): Record<string, string> {
+  const { context, r, w, sloppy, content, idempotencyKey, ifMatch, ifNoneMatch } = operation
+  const headers: Record<string, string> = { 'quorate-timeout': String(nodeTimeoutMs(timeoutMs)) }
+  if (context !== undefined) headers['quorate-context'] = context
+  if (r !== undefined) headers['quorate-r'] = String(r)
+  if (w !== undefined) headers['quorate-w'] = String(w)
+  if (sloppy !== undefined) headers['quorate-sloppy'] = sloppy ? '?1' : '?0'
+  if (operation.expectConflict !== undefined) headers['quorate-expect-conflict'] = operation.expectConflict
+  const ttlMs = ttlMsOf(operation, endpoint)
+  // Seconds without a unit are the one spelling that every release reads.
+  if (ttlMs !== undefined) headers['quorate-ttl'] = ttlMs === null ? 'none' : String(ttlMs / 1000)
+  if (idempotencyKey !== undefined) headers['idempotency-key'] = `"${idempotencyKey.replace(/["\\]/g, '\\$&')}"`
+  if (operation.retryAgeMs !== undefined) headers['quorate-retry-age'] = String(operation.retryAgeMs)
+  if (ifMatch !== undefined) headers['if-match'] = ifMatch === '*' ? '*' : `"${ifMatch}"`
+  if (ifNoneMatch !== undefined) headers['if-none-match'] = ifNoneMatch
+  if (operation.leaseToken !== undefined) headers['quorate-lease-token'] = operation.leaseToken
+  if (operation.leaseMs !== undefined) {
+    headers['quorate-lease'] = `${operation.leaseMs}ms`
+    headers['quorate-timeout'] = String(Math.min(LEASE_WAIT_MS, Math.ceil(timeoutMs / 2)))
+  }
+  if (content === undefined) return headers
+  const encode = operation.isCopy ? String : encodeHeader
+  headers['content-type'] = encode(content.contentType)
+  if (content.contentEncoding !== undefined) headers['content-encoding'] = encode(content.contentEncoding)
+  for (const [name, value] of Object.entries(content.meta ?? NO_META)) headers[META_PREFIX + name] = encode(value)
+  return headers
+}
+
+/** A single request has no header for a time. */
+function ttlMsOf({ ttlMs, expiresAtMs, isExpiryKept }: Operation, endpoint: Channel): number | null | undefined {
+  if (expiresAtMs === undefined) return ttlMs
+  const nowMs = isExpiryKept === true ? endpoint.clock.after(0) : Date.now()
+  return Math.max(1, expiresAtMs - nowMs)
+}
+
+export function unquoted(etag: unknown): string | null {
+  return typeof etag === 'string' ? etag.replace(/^(?:W\/)?"(.*)"$/, '$1') : null
+}
+
+function valueOf(response: HttpResponse, isCopy: boolean): StoredSibling {
+  const decode = isCopy ? String : decodeHeader
+  const meta = Object.keys(response.headers)
+    .filter((name) => name.startsWith(META_PREFIX))
+    .map((name) => [name.slice(META_PREFIX.length), decode(headerOf(response, name) ?? '')] as const)
+  const expires = headerOf(response, 'quorate-expires')
+  return {
+    value: response.body,
+    version: headerOf(response, 'quorate-version') ?? '',
+    timestamp: new Date(headerOf(response, 'last-modified') ?? 0),
+    contentType: decode(headerOf(response, 'content-type') ?? ''),
+    contentEncoding: headerOf(response, 'content-encoding') ?? null,
+    meta: meta.length === 0 ? NO_META : Object.fromEntries(meta),
+    expiresAt: expires === undefined ? null : new Date(expires),
+  }
+}
+
+const SIBLING_GONE: Failure = {
+  ok: false,
+  code: 'sibling-replaced',
+  message: 'a sibling was replaced while the client fetched it',
+  outcome: 'not-applied',
+  fault: 'cluster',
+}
+
+/** Reads the body of a 300, and fetches the values that were too large for it. */
+async function siblingsOf(
+  response: HttpResponse,
+  isCopy: boolean,
+  fetchSibling: (version: string) => Promise<HttpResponse | Failure>,
+): Promise<readonly StoredSibling[] | Failure> {
+  const json = jsonOf(response)
+  const listed = isRecord(json) ? json['siblings'] : null
+  if (!Array.isArray(listed) || !listed.every(isRecord)) return malformed('it lists no siblings')
+  const values: StoredSibling[] = []
+  for (const item of listed) {
+    let sibling = siblingIn(item, isCopy)
+    if (sibling === null) {
+      const fetched = await fetchSibling(String(item['version']))
+      if (!fetched.ok) return fetched
+      if (fetched.status !== 200) return fetched.status === 404 ? SIBLING_GONE : failureOfResponse(fetched)
+      sibling = siblingOf(item, fetched.body, valueOf(fetched, isCopy).meta)
+    }
+    values.push(sibling)
+  }
+  return values
+}
+
+/** The values of a key in a batch, a listing or a feed. Null if the key must be read with a request of its own. */
+export function siblingsIn(item: Fields, isCopy = false): StoredSibling[] | null {
+  const listed = Array.isArray(item['siblings']) ? item['siblings'].filter(isRecord) : [item]
+  const values = listed.map((sibling) => siblingIn(sibling, isCopy))
+  return values.every((value) => value !== null) ? values : null
+}
+
+/** Null if the node left the value out, or if the fields do not determine its metadata. */
+function siblingIn(item: Fields, isCopy: boolean): StoredSibling | null {
+  const bytes = bytesOf(item)
+  const meta = isRecord(item['meta']) ? (item['meta'] as Meta) : NO_META
+  if (bytes === null) return null
+  if (!isCopy) return siblingOf(item, bytes, meta)
+  // A node shows both the UTF-8 and the Latin-1 bytes of "é" as "é".
+  const isAmbiguous = Object.values(meta).some((text) => /[\x80-\xff]/.test(text) && !/[\u0100-\uffff]/.test(text))
+  // Headers would lose surrounding whitespace. Only a batch can store that, and its metadata is UTF-8.
+  const isFromBatch = (): boolean =>
+    !item['metaBase64'] &&
+    [String(item['contentType']), ...Object.values(meta)].some((text) => /^[ \t]|[ \t]$/.test(text))
+  return isAmbiguous && !isFromBatch() ? null : siblingOf(item, bytes, mapValues(meta, encodeHeader))
+}
+
+function bytesOf({ bytes, text, base64 }: Fields): Uint8Array | null {
+  if (isUint8Array(bytes)) return bytes
+  if (typeof text === 'string') return Buffer.from(text)
+  return typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
+}
+
+function siblingOf(item: Fields, value: Uint8Array, meta: Meta): StoredSibling {
+  const { version, lastModified, contentType, contentEncoding, expires } = item
+  return {
+    value,
+    version: String(version),
+    timestamp: dateOf(lastModified) ?? new Date(0),
+    contentType: String(contentType),
+    contentEncoding: typeof contentEncoding === 'string' ? contentEncoding : null,
+    meta,
+    expiresAt: dateOf(expires),
+  }
+}
+
+function dateOf(time: unknown): Date | null {
+  return typeof time === 'string' || typeof time === 'number' ? new Date(time) : null
+}
+
+const RECEIPTS_MAX = 256
+/** A cluster produces few distinct receipts. */
+const receipts = new Map<string, Receipt>()
+
+export function parseReceipt(text: string | undefined): Receipt | null {
+  if (text === undefined) return null
+  const known = receipts.get(text)
+  if (known !== undefined) return known
+  const members = [...text.matchAll(/([a-z]+)=(?:"([^"]*)"|(\d+))/g)]
+  const fields = Object.fromEntries(members.map(([, name = '', word, number]) => [name, word ?? Number(number)]))
+  if (!isReceipt(fields)) return null
+  if (receipts.size >= RECEIPTS_MAX) receipts.clear()
+  receipts.set(text, Object.freeze(fields))
+  return fields
+}
+
+function isReceipt(fields: unknown): fields is Receipt {
+  return isRecord(fields) && typeof fields['guarantee'] === 'string' && typeof fields['ring'] === 'number'
+}

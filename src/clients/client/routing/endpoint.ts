@@ -1,0 +1,167 @@
+// One address of a node: its connections and its circuit breaker.
+//
+// A failure opens the breaker for a time that doubles with each failure in a row. With discovery, only a probe closes
+// it again (`topology.ts`), so no call waits on an address that is dead or belongs to another cluster. Another process
+// may take over an address at any time, so a probe's result also lapses when the last connection closes.
+
+import type { PeerCertificate } from 'node:tls'
+import { checkNames } from '../transport/certificate-names.ts'
+import { ConnectionPool } from '../transport/connection-pool.ts'
+import { DispatcherTransport } from '../transport/dispatcher-transport.ts'
+import type { HttpRequest, HttpResponse } from '../requests/http.ts'
+import { NodeClock } from '../requests/node-clock.ts'
+import type { Failure } from '../operations.ts'
+import { Pace } from './pace.ts'
+import { Silence } from './silence.ts'
+import { clock } from '../time.ts'
+import type { TokenSource } from '../requests/token-source.ts'
+import type { Transport } from '../transport/transport.ts'
+import type { ClientOptions } from '../api/types.ts'
+
+const OPEN_MS_MIN = 50
+const OPEN_MS_MAX = 1000
+/** For an advertised address that has never answered, and is probably behind NAT. */
+const OPEN_MS_MAX_UNREACHED = 30_000
+/** How long a probe's result outlives the last connection. Some proxies close the connection after every response. */
+const PROBE_GRACE_MS = 100
+
+/** The part of an endpoint that carries an operation to a node. */
+export type Channel = Pick<Endpoint, 'send' | 'clock'>
+
+export interface EndpointOptions extends Omit<ClientOptions, 'token'> {
+  readonly token?: string | TokenSource | undefined
+}
+
+export class Endpoint {
+  readonly url: string
+  /** Whether the user gave this address. Otherwise a member advertised it. */
+  readonly isSeed: boolean
+  /** The member that last answered a probe here, or that advertises the address. */
+  name: string | null = null
+  /** Whether a node of the client's cluster has ever answered here. */
+  wasReached = false
+  lastFailure: Failure | null = null
+  /** When that was, on the `performance.now()` clock. */
+  failedAt = 0
+  /** False if a probe found a release without `/v1/batch`. */
+  hasBatches = true
+  /** Until then, operations are sent as single requests because a batch was answered with 404. */
+  unbatchedUntil = 0
+  /** Until then, operations are sent without their expected mode, because release 0.2.0 refuses it as unknown. */
+  modelessUntil = 0
+  /** The operations that wait to be sent here, or for their result (`requests/sender.ts`). */
+  unanswered = 0
+  readonly clock: NodeClock = new NodeClock()
+  readonly pace: Pace = new Pace()
+  readonly silence: Silence
+  readonly #transport: Transport
+  readonly #authorization: string | TokenSource | null
+  readonly #needsProbe: boolean
+  #isProbed = false
+  #answeredAt = 0
+  #failures = 0
+  #openUntil = 0
+
+  /**
+   * A certificate for one of `otherHosts` is accepted here too, unless a dispatcher decides that. `probe` is that of
+   * `Silence`.
+   */
+  constructor(
+    url: string,
+    isSeed: boolean,
+    { token, ca, tlsName, dispatcher, discover = true }: EndpointOptions,
+    otherHosts: readonly string[] = [],
+    probe: (endpoint: Endpoint) => Promise<number> | null = () => null,
+  ) {
+    this.silence = new Silence(() => probe(this))
+    this.url = url
+    this.isSeed = isSeed
+    this.#authorization = typeof token === 'string' ? `Bearer ${token}` : (token ?? null)
+    this.#needsProbe = discover
+    const onConnect = (): void => {
+      if (this.#hasLapsed(clock.now())) this.#isProbed = false
+    }
+    if (dispatcher === undefined) {
+      const trusted = ca === undefined ? {} : { ca: [ca].flat().map((pem) => Buffer.from(pem)) }
+      const checkServerIdentity = (host: string, certificate: PeerCertificate): Error | undefined =>
+        checkNames(host, certificate, [tlsName, ...otherHosts])
+      this.#transport = new ConnectionPool(url, { checkServerIdentity, ...trusted }, onConnect)
+    } else {
+      this.#transport = new DispatcherTransport(url, dispatcher, onConnect)
+    }
+  }
+
+  /** When the breaker lets the next request or probe through, on the `performance.now()` clock. */
+  get openUntil(): number {
+    return this.#openUntil
+  }
+
+  isUsable(now: number): boolean {
+    return now >= this.#openUntil && (!this.#needsProbe || (this.#isProbed && !this.#hasLapsed(now)))
+  }
+
+  #hasLapsed(now: number): boolean {
+    return !this.#transport.isConnected && now - this.#answeredAt > PROBE_GRACE_MS
+  }
+
+  send(request: HttpRequest, timeoutMs: number, signal?: AbortSignal): Promise<HttpResponse | Failure> {
+    const usesToken = request.isAnonymous !== true && request.headers?.['authorization'] === undefined
+    const source = usesToken ? this.#authorization : null
+    if (source === null || typeof source === 'string') return this.#exchange(request, source, timeoutMs, signal)
+    return source.send(this.url, (...sent) => this.#exchange(...sent, signal), request, timeoutMs, signal)
+  }
+
+  async #exchange(
+    request: HttpRequest,
+    authorization: string | null,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<HttpResponse | Failure> {
+    const sent = authorization === null ? request : { ...request, headers: { authorization, ...request.headers } }
+    const sentAt = clock.now()
+    // A request with a signal, such as a long poll, is meant to take long. Nor does one probe call for another.
+    const isWatched = signal === undefined && request.path !== '/healthz'
+    if (isWatched) this.silence.expect(sentAt)
+    const response = await this.#transport.exchange(sent, timeoutMs, signal)
+    const now = clock.now()
+    if (isWatched) this.silence.settle()
+    if (!response.ok) return response
+    if (isWatched) this.silence.sample(now - sentAt)
+    this.silence.hear(now)
+    this.#answeredAt = now
+    this.clock.noteDate(response.headers['date'], sentAt)
+    return response
+  }
+
+  /** A probe found a node of the client's cluster. Only a served call resets the count of failures. */
+  confirm(name: string | null, hasBatches: boolean): void {
+    this.name = name
+    this.hasBatches = hasBatches
+    this.wasReached = true
+    this.#isProbed = true
+    this.lastFailure = null
+  }
+
+  succeeded(): void {
+    this.#failures = 0
+  }
+
+  /** Opens the breaker. Requests that were in flight together count as one failure. */
+  failed(failure: Failure): void {
+    const now = clock.now()
+    this.lastFailure = failure
+    this.failedAt = now
+    if (failure.fault !== 'busy') this.#isProbed = false
+    if (now >= this.#openUntil) {
+      const openMsMax = this.isSeed || this.wasReached ? OPEN_MS_MAX : OPEN_MS_MAX_UNREACHED
+      const openMs = Math.min(openMsMax, OPEN_MS_MIN * 2 ** this.#failures++)
+      this.#openUntil = now + openMs * (0.5 + Math.random() / 2)
+    }
+    this.#openUntil = Math.max(this.#openUntil, now + (failure.retryAfterMs ?? 0))
+  }
+
+  /** Without `force`, requests in flight finish first. */
+  close(force: boolean): Promise<void> {
+    return this.#transport.close(force)
+  }
+}

@@ -1,0 +1,37 @@
+// Finds the primary replicas of a key, from the preference lists that `/v1/ring` reports.
+//
+// The key hash is XXH64(key, seed = XXH64(bucket)), and its top bits select the partition. The server's module for it
+// uses top-level await, which would keep `require` from loading the client, so a property test pins the two together.
+
+import xxhash from 'xxhash-wasm'
+import type { Fields } from '../operations.ts'
+
+export class Ring {
+  readonly #hash: (text: string, seed?: bigint) => bigint
+  /** Member names by partition. */
+  readonly #lists: readonly (readonly string[])[]
+  readonly #shift: bigint
+
+  constructor(hash: (text: string, seed?: bigint) => bigint, lists: readonly (readonly string[])[]) {
+    this.#hash = hash
+    this.#lists = lists
+    this.#shift = BigInt(64 - Math.log2(lists.length))
+  }
+
+  primariesOf(bucket: string, key: string): readonly string[] {
+    return this.#lists[Number(this.#hash(key, this.#hash(bucket)) >> this.#shift)] ?? []
+  }
+}
+
+let hasher: ReturnType<typeof xxhash> | undefined
+
+/** Null if `json` is not a ring. */
+export async function ringOf(json: Fields): Promise<Ring | null> {
+  const { members, preferenceLists } = json
+  if (!Array.isArray(members) || !Array.isArray(preferenceLists)) return null
+  if (!Number.isInteger(Math.log2(preferenceLists.length)) || !preferenceLists.every(Array.isArray)) return null
+  const names = members.map((member: { readonly name?: unknown } | null) => String(member?.name))
+  const lists = preferenceLists.map((list: readonly number[]) => list.flatMap((index) => names[index] ?? []))
+  hasher ??= xxhash()
+  return new Ring((await hasher).h64, lists)
+}

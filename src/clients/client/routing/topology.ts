@@ -1,0 +1,310 @@
+// Learns the cluster's members and ring, and chooses the address for each attempt.
+//
+// Members advertise addresses that the client may be unable to reach, or at which it finds something else: a private
+// address means another machine on the other side of a NAT. So an address is used only after a probe (`probes.ts`) has
+// found the client's cluster there. Probes and refreshes run in the background and are started by calls, never by
+// timers, so an idle client does nothing.
+//
+// A slow address is used only when no other is left. The client's own measurements (`pace.ts`) find a stalled node or a
+// bad route to it, and the cluster's report finds a node that answers probes promptly but is slow to reach its peers.
+// A silent address (`silence.ts`) comes after the slow ones.
+
+import { Affinity } from './affinity.ts'
+import { timeoutMsOf } from '../arguments.ts'
+import { Endpoint, type EndpointOptions } from './endpoint.ts'
+import { Hedges } from './hedges.ts'
+import { jsonReplyOf } from '../requests/http.ts'
+import {
+  type ClusterReport,
+  identify,
+  type Member,
+  OTHER_CLUSTER,
+  PROBE_TIMEOUT_MS,
+  probeMs,
+  reportAt,
+} from './probes.ts'
+import { type Ring, ringOf } from './ring.ts'
+import { clock } from '../time.ts'
+import { TokenSource } from '../requests/token-source.ts'
+import type { ClientOptions } from '../api/types.ts'
+
+const REFRESH_MS = 10_000
+const REFRESH_MS_AFTER_FAILURE = 1000
+/** While a member is reported as slow, or may be soon. */
+const REFRESH_MS_WHILE_SLOW = 3000
+const REFRESH_MS_MIN = 250
+
+/** What decides where an operation goes. */
+export interface Route {
+  readonly bucket: string
+  readonly key: string
+  /** The bucket's replication factor, if it is known. */
+  readonly n: number | undefined
+  /** Whether any primary replica serves the operation equally well, so that it may join other calls (`affinity.ts`). */
+  readonly joins?: boolean
+  /** Whether the operation stays with a primary replica that is silent, until that is found slow or dead. */
+  readonly stays?: boolean
+}
+
+export class Topology {
+  readonly seeds: readonly Endpoint[]
+  readonly hedges: Hedges = new Hedges()
+  /** Null unless the token is a function. */
+  readonly tokens: TokenSource | null
+  readonly #options: EndpointOptions
+  readonly discovers: boolean
+  readonly #onNewCluster: () => void
+  /** The seeds, then the advertised addresses. */
+  #endpoints: readonly Endpoint[]
+  /** By member name: the advertised address, then the seeds at which that member answered. */
+  #byMember = new Map<string, readonly Endpoint[]>()
+  #members: readonly { readonly name: string; readonly url: string | null }[] = []
+  #reportedSlow: ReadonlySet<string | null> = new Set()
+  #clusterId: string | null = null
+  #layout = ''
+  #ringVersion = 0
+  /** By replication factor. An entry is kept while it is stale, because an old ring still routes most keys well. */
+  readonly #rings = new Map<number, { ring: Ring | null; isStale: boolean; loading: Promise<void> | null }>()
+  readonly #probes = new Map<Endpoint, Promise<void>>()
+  readonly #affinity = new Affinity()
+  #refreshedAt = -Infinity
+  #refreshAt = 0
+  #turn = 0
+  #isClosed = false
+  #hasWarned = false
+
+  constructor(urls: readonly string[], options: ClientOptions, onNewCluster: () => void) {
+    const { token: given, timeout } = options
+    const token = typeof given === 'function' ? new TokenSource(given, timeoutMsOf(timeout ?? Infinity)) : given
+    this.tokens = token instanceof TokenSource ? token : null
+    this.#options = { ...options, token }
+    this.discovers = options.discover ?? true
+    this.#onNewCluster = onNewCluster
+    this.seeds = urls.map((url) => new Endpoint(url, true, this.#options, [], this.#probeQuiet))
+    this.#endpoints = this.seeds
+  }
+
+  get endpoints(): readonly Endpoint[] {
+    return this.#endpoints
+  }
+
+  /** The probes in progress. They never reject. */
+  get probes(): readonly Promise<void>[] {
+    return [...this.#probes.values()]
+  }
+
+  addressesOf(member: string): readonly Endpoint[] {
+    return this.#byMember.get(member) ?? []
+  }
+
+  /**
+   * Returns a usable primary replica of the key (the first, unless the route `joins`), or else any usable address, or
+   * null. Slow addresses come last. It starts a probe of each unusable address that it passes.
+   */
+  choose(route: Route | null, tried: readonly Endpoint[], now: number): Endpoint | null {
+    const chosen = this.#primaryOf(route, tried, now) ?? this.#any(tried, now)
+    if (chosen !== null && now >= this.#refreshAt) this.#probe(chosen, now)
+    return chosen
+  }
+
+  #primaryOf(route: Route | null, tried: readonly Endpoint[], now: number): Endpoint | null {
+    if (route?.n === undefined) return null
+    const known = this.#rings.get(route.n)
+    if (known === undefined || known.isStale) void this.loadRing(route.n)
+    const candidates: Endpoint[] = []
+    for (const name of known?.ring?.primariesOf(route.bucket, route.key) ?? []) {
+      const endpoint = this.addressesOf(name).find(
+        (one) => this.#offers(one, tried, now) && !this.#passesOver(one, now, route.stays),
+      )
+      if (endpoint === undefined) continue
+      if (route.joins !== true) return endpoint
+      candidates.push(endpoint)
+    }
+    return this.#affinity.choose(candidates, now)
+  }
+
+  #any(tried: readonly Endpoint[], now: number): Endpoint | null {
+    const usable = this.#endpoints.filter((endpoint) => this.#offers(endpoint, tried, now))
+    const quick = usable.filter((endpoint) => !this.#passesOver(endpoint, now))
+    const heard = quick.length > 0 ? quick : usable.filter(({ silence }) => !silence.isSilent)
+    const best = heard.length > 0 ? heard : usable
+    return best[this.#turn++ % best.length] ?? null
+  }
+
+  /** Whether a call could go to another address that is not silent. */
+  hasOther(endpoint: Endpoint, tried: readonly Endpoint[]): boolean {
+    const now = clock.now()
+    return this.#endpoints.some((one) => one !== endpoint && !one.silence.isSilent && this.#offers(one, tried, now))
+  }
+
+  readonly #probeQuiet = (endpoint: Endpoint): Promise<number> | null =>
+    endpoint.isUsable(clock.now()) && this.hasOther(endpoint, []) ? probeMs(endpoint) : null
+
+  /** Whether the address is slow or silent. Asking keeps its trial going. */
+  #passesOver(endpoint: Endpoint, now: number, ignoresSilence = false): boolean {
+    const isSilent = endpoint.silence.isSilent && !ignoresSilence
+    if (!endpoint.pace.isSlow && !isSilent) return this.#reportedSlow.has(endpoint.name)
+    endpoint.pace.wantedAt = now
+    this.suspect(endpoint)
+    return true
+  }
+
+  /** Finds out whether the address is slow. */
+  suspect(endpoint: Endpoint): void {
+    if (endpoint.pace.isOnTrial || this.#endpoints.length === 1) return
+    this.#refreshAt = Math.min(this.#refreshAt, clock.now() + REFRESH_MS_WHILE_SLOW)
+    void endpoint.pace.runTrial(() => {
+      const isElsewhere = (one: Endpoint): boolean =>
+        one !== endpoint && (one.name === null || one.name !== endpoint.name)
+      const others = this.#endpoints.filter((one) => isElsewhere(one) && this.#offers(one, [], clock.now()))
+      const quick = others.filter(({ pace, silence }) => !pace.isSlow && !silence.isSilent)
+      const other = quick[Math.floor(Math.random() * quick.length)] ?? others[0]
+      return this.#isClosed || other === undefined ? null : [probeMs(endpoint), probeMs(other)]
+    })
+  }
+
+  #offers(endpoint: Endpoint, tried: readonly Endpoint[], now: number): boolean {
+    if (endpoint.isUsable(now)) return !tried.includes(endpoint)
+    if (now >= endpoint.openUntil) this.#probe(endpoint, now)
+    return false
+  }
+
+  /** Takes the ring version of a receipt. A newer one means that members or partitions have changed. */
+  noteRingVersion(version: number): void {
+    if (version <= this.#ringVersion) return
+    if (this.#ringVersion > 0) {
+      for (const known of this.#rings.values()) known.isStale = true
+      this.#refreshAt = this.#refreshedAt + REFRESH_MS_MIN
+    }
+    this.#ringVersion = version
+  }
+
+  /** Resolves when the ring for this replication factor is loaded, or could not be. */
+  async loadRing(n: number): Promise<void> {
+    if (!this.discovers) return
+    const known = this.#rings.get(n) ?? { ring: null, isStale: true, loading: null }
+    this.#rings.set(n, known)
+    const endpoint = known.isStale && known.loading === null ? this.#any([], clock.now()) : null
+    if (endpoint !== null) {
+      known.isStale = false
+      known.loading = (async () => {
+        const reply = jsonReplyOf(await endpoint.send({ method: 'GET', path: `/v1/ring?n=${n}` }, PROBE_TIMEOUT_MS))
+        const ring = reply.ok ? await ringOf(reply.json).catch(() => null) : null
+        known.ring = ring ?? known.ring
+        known.loading = null
+        // The next report then differs, and marks the ring as stale again.
+        if (ring === null) this.#layout = ''
+      })()
+    }
+    await known.loading
+  }
+
+  #probe(endpoint: Endpoint, now: number): void {
+    if (!this.discovers || this.#isClosed || this.#probes.has(endpoint)) return
+    const isRefresh = endpoint.isUsable(now)
+    if (isRefresh) {
+      this.#refreshedAt = now
+      this.#refreshAt = now + REFRESH_MS
+    }
+    const probe = async (): Promise<void> => {
+      const found = await (isRefresh || this.#clusterId === null
+        ? reportAt(endpoint)
+        : identify(endpoint, this.#clusterId))
+      this.#probes.delete(endpoint)
+      if (this.#isClosed) return
+      if ('members' in found) this.#accept(endpoint, found)
+      else if (!found.ok) {
+        endpoint.failed(found)
+        // The member may have left, or may be back at another address.
+        if (endpoint.wasReached)
+          this.#refreshAt = Math.min(this.#refreshAt, this.#refreshedAt + REFRESH_MS_AFTER_FAILURE)
+      } else {
+        endpoint.confirm(found.self, true)
+        this.#index(clock.now())
+      }
+    }
+    this.#probes.set(endpoint, probe())
+  }
+
+  #accept(endpoint: Endpoint, report: ClusterReport): void {
+    const now = clock.now()
+    if (this.#clusterId !== null && report.id !== this.#clusterId) {
+      if (!this.#isReplaced(endpoint)) return this.#refuse(endpoint)
+      this.#ringVersion = 0
+      this.#rings.clear()
+      this.#onNewCluster()
+    }
+    if (report.id !== this.#clusterId) this.#refreshAt = now + REFRESH_MS
+    this.#clusterId = report.id
+    this.#reportedSlow = new Set(report.members.filter(({ isSlow }) => isSlow).map(({ name }) => name))
+    if (this.#reportedSlow.size > 0) this.#refreshAt = Math.min(this.#refreshAt, now + REFRESH_MS_WHILE_SLOW)
+    endpoint.confirm(report.self, report.hasBatches)
+    if (report.layout !== this.#layout) for (const known of this.#rings.values()) known.isStale = true
+    this.#layout = report.layout
+    // A node that is still starting may know of no members.
+    if (report.members.length > 0)
+      this.#members = report.members.map((member) => ({ name: member.name, url: this.#urlOf(member, endpoint) }))
+    this.#index(now)
+  }
+
+  /** Clients with the same URLs may each find another cluster first, so a given URL of a second cluster gets a warning. */
+  #refuse(endpoint: Endpoint): void {
+    endpoint.failed(OTHER_CLUSTER)
+    if (!endpoint.isSeed || endpoint.wasReached || this.#hasWarned) return
+    this.#hasWarned = true
+    const warning = `${endpoint.url} leads to another cluster than the client's other URLs and is not used; list one cluster's nodes, or clients may split their data between the two`
+    process.emitWarning(warning, { type: 'QuorateWarning', code: 'QUORATE_TWO_CLUSTERS' })
+  }
+
+  /**
+   * An advertised address leads to the node itself, so it has no path prefix. It takes the scheme of the URL that it was learned from, so a client that was given only HTTPS
+   * never drops TLS. A client with `ca` and a plain URL uses the scheme that each member serves: while a cluster moves
+   * to TLS, it needs the members that have not moved yet as well as those that have.
+   */
+  #urlOf({ address, hasTls }: Member, via: Endpoint): string | null {
+    const follows = this.#options.ca !== undefined && this.seeds.some(({ url }) => url.startsWith('http:'))
+    const isSecure = follows ? hasTls : via.url.startsWith('https:')
+    return address === null ? null : (URL.parse(`${isSecure ? 'https' : 'http'}://${address}`)?.origin ?? null)
+  }
+
+  /**
+   * Whether the cluster behind the given URLs was created anew, as one that keeps its data in memory is by a restart.
+   * This requires a seed that led to the old cluster, and that the old cluster cannot answer at any known address.
+   */
+  #isReplaced(endpoint: Endpoint): boolean {
+    const isGone = ({ lastFailure, wasReached, isSeed }: Endpoint): boolean =>
+      lastFailure === OTHER_CLUSTER || (!isSeed && (!wasReached || lastFailure?.code === 'ECONNREFUSED'))
+    return (
+      endpoint.isSeed && endpoint.wasReached && this.#endpoints.every((other) => other === endpoint || isGone(other))
+    )
+  }
+
+  /** Keeps an endpoint for each advertised address, and drops those of members that have left. */
+  #index(now: number): void {
+    const before = new Map(this.#endpoints.map((endpoint) => [endpoint.url, endpoint]))
+    const after = new Set(this.seeds)
+    // Members advertise IP addresses, which a certificate for the cluster's name does not list.
+    const seedHosts = this.seeds.map(({ url }) => new URL(url).hostname)
+    this.#byMember = new Map()
+    for (const { name, url } of this.#members) {
+      const addresses = this.seeds.filter((seed) => seed.name === name && seed.url !== url)
+      if (url !== null) {
+        const advertised = before.get(url) ?? new Endpoint(url, false, this.#options, seedHosts, this.#probeQuiet)
+        advertised.name ??= name
+        if (!before.has(url)) this.#probe(advertised, now)
+        before.set(url, advertised)
+        after.add(advertised)
+        addresses.unshift(advertised)
+      }
+      this.#byMember.set(name, addresses)
+    }
+    for (const endpoint of this.#endpoints) if (!after.has(endpoint)) void endpoint.close(false)
+    this.#endpoints = [...after]
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.tokens?.close()
+    await Promise.all(this.#endpoints.map((endpoint) => endpoint.close(true)))
+  }
+}

@@ -1,0 +1,390 @@
+// Commits a client's contended transactions together. Of several that have read one key, only one can commit, and the
+// others cost the nodes as much as it does. Taking turns would avoid the waste, but still commit one per round trip.
+//
+// So they wait in a lane. Their functions run one after another on one set of reads, each seeing the writes before it, and
+// all reads and writes go out as one ordinary transaction. Every member's call is in progress when that commits, so the
+// order of their turns is strictly serializable.
+//
+// A function may have seen writes that never commit. So its caller learns neither its result nor its error before the
+// commit, and when a member leaves, the functions after it run again. A member that has any trouble in a group goes on
+// alone, where only its own keys and its own function decide its outcome.
+
+import { AsyncResource } from 'node:async_hooks'
+import { shown } from '../arguments.ts'
+import type { Call } from '../call.ts'
+import { QuorateError } from '../errors/errors.ts'
+import type { Operation, Success } from '../operations.ts'
+import { estimatedBytes } from '../requests/sender.ts'
+import type { Session } from '../session.ts'
+import { clearTimeout, clock, setTimeout } from '../time.ts'
+import { type Lane, Lanes } from './transaction-lanes.ts'
+import { anchorOf, commit, type CommitVerdict } from './transaction-request.ts'
+import type { Draft, Start, TransactionBucket } from './transaction-run.ts'
+
+/** These are well within a node's default limits on one transaction. The bytes include the values that are read. */
+const KEYS_MAX = 64
+const WRITES_MAX = 500
+const BYTES_MAX = 512 << 10
+/** A group waits this long for one function, and starts none later than this after its first. */
+const TURN_MS_MAX = 100
+/** A call waits in a lane for this long, or for half of the time that it has left. Another member's key may be unavailable. */
+const WAIT_MS_MAX = 5000
+/** A group dissolves unless its anchor can be read within this time. */
+const ANCHOR_MS_MAX = 1000
+
+/** A draft has committed. After the others nothing was written, and the function must run again. */
+type Verdict<R> = Draft<R> | 'conflict' | 'not-sent'
+type Reader = Pick<TransactionBucket<unknown>, 'name' | 'read'>
+
+/** A member's place in a lane. */
+interface Place {
+  /** An earlier run of its function, which predicts the keys and the size of the next. */
+  readonly expected: Draft
+  /** Runs its function. Returns null if that failed or took too long, and the member has left. */
+  takeTurn(start: Start): Promise<Turn | null>
+  /** Takes it out of the lane before its turn. It may join another. */
+  release(): void
+}
+
+/** A member whose function has run in a group. Exactly one of its methods is called. */
+interface Turn {
+  readonly call: Call
+  readonly draft: Draft
+  committed(): void
+  runAgain(why: 'conflict' | 'not-sent'): void
+  goAlone(): void
+  fail(error: unknown): void
+}
+
+const lanesBySession = new WeakMap<Session, Lanes<Place>>()
+
+/** One call of `transaction`, as far as groups are concerned. */
+export class Member<R> {
+  readonly #session: Session
+  readonly #call: Call
+  readonly #bucket: Reader
+  readonly #run: (start: Start) => Promise<Draft<R>>
+  readonly #lanes: Lanes<Place>
+  #state: 'new' | 'joined' | 'alone' = 'new'
+
+  constructor(session: Session, call: Call, bucket: Reader, run: (start: Start) => Promise<Draft<R>>) {
+    this.#session = session
+    this.#call = call
+    this.#bucket = bucket
+    this.#run = run
+    this.#lanes = lanesBySession.get(session) ?? new Lanes()
+    lanesBySession.set(session, this.#lanes)
+  }
+
+  /** Whether the call should join a lane without trying to commit `draft`, because that would probably conflict. */
+  shouldJoinAtOnce(draft: Draft): boolean {
+    return this.#state === 'new' && this.hasCompany(draft) && this.mayJoin(draft)
+  }
+
+  /** Whether other transactions of this client are using keys that `draft` has read. */
+  hasCompany(draft: Draft): boolean {
+    const { name } = this.#bucket
+    const keys = readKeysOf(draft)
+    return this.#lanes.isBusy(name, keys) || this.#lanes.isBeingWritten(name, keys)
+  }
+
+  commitAlone({ reads, writes }: Draft): Promise<CommitVerdict> {
+    const { name } = this.#bucket
+    const keys = writes.map(({ key }) => key)
+    return this.#lanes.whileWriting(name, keys, () => commit(this.#session, this.#call, name, reads, writes))
+  }
+
+  /** `draft` is from the function's last run alone. */
+  mayJoin(draft: Draft): boolean {
+    if (this.#call.stopped !== null || this.#state === 'alone') return false
+    return draft.writes.length > 0 && draft.reads.size > 0 && draft.ownMs < TURN_MS_MAX && new Group().hasRoomFor(draft)
+  }
+
+  /** Rejects if the call's writes were sent, and no node gave a verdict on them. */
+  join(expected: Draft, hasMetConflict: boolean): Promise<Verdict<R>> {
+    const call = this.#call
+    this.#state = 'joined'
+    const waitMs = Math.max(1, Math.min(WAIT_MS_MAX, (call.deadline - clock.now()) / 2))
+    const { name } = this.#bucket
+    const keys = readKeysOf(expected)
+    const lane = this.#lanes.laneFor(name, keys)
+    const beingWritten = keys.filter((key) => this.#lanes.isBeingWritten(name, [key]))
+    if (hasMetConflict || beingWritten.length > 0) {
+      const rewritten = writtenKeysOf(expected).filter((key) => expected.reads.has(key))
+      this.#lanes.markBusy(name, [...beingWritten, ...rewritten], lane)
+    }
+    // The function must see its own caller's `AsyncLocalStorage`, not that of the call that started the group.
+    const run = AsyncResource.bind(this.#run)
+    return new Promise((resolve, fail) => {
+      const release = (): void => {
+        clearTimeout(timer)
+        lane.waiting.delete(place)
+        if (lane.waiting.size === 0) lane.reading?.abort()
+        resolve('not-sent')
+      }
+      const goAlone = (): void => {
+        this.#state = 'alone'
+        release()
+      }
+      const timer = setTimeout(goAlone, waitMs)
+      call.onStop = goAlone
+      const takeTurn = async (start: Start): Promise<Turn | null> => {
+        clearTimeout(timer)
+        call.onStop = null
+        // An error here is not the function's own. If it is not due to the group, the run alone meets it again.
+        const running = run(start).catch(() => null)
+        const draft = await within(TURN_MS_MAX, running)
+        if (draft !== null) return { call, draft, committed: () => resolve(draft), runAgain: resolve, goAlone, fail }
+        // Two runs of one function never overlap.
+        void running.then(goAlone)
+        return null
+      }
+      const place: Place = { expected, takeTurn, release }
+      lane.waiting.add(place)
+      if (!lane.isMoving) void this.#serve(lane)
+    })
+  }
+
+  /** Commits groups until the lane is empty, which may be long after this member's call has ended. */
+  async #serve(lane: Lane<Place>): Promise<void> {
+    const { name } = this.#bucket
+    lane.isMoving = true
+    while (lane.waiting.size > 0) {
+      const turns = await takeTurns(this.#session, this.#bucket, lane)
+      if (await isAnchorUsable(this.#session, this.#bucket, turns))
+        await commitTurns(this.#session, name, turns, (sent) => this.#noteContention(lane, sent))
+      else for (const turn of turns) turn.goAlone()
+    }
+    lane.isMoving = false
+  }
+
+  /** A key stays busy only while one member writes it and another reads it. Those who then read no busy key leave. */
+  #noteContention(lane: Lane<Place>, sent: readonly Turn[]): void {
+    const { name } = this.#bucket
+    const drafts = [...sent.map(({ draft }) => draft), ...Array.from(lane.waiting, ({ expected }) => expected)]
+    const uses = usesOf(drafts)
+    const contended = uses.filter(({ users, isRead, isWritten }) => users > 1 && isRead && isWritten)
+    // On a few busy keys, some have only one writer by chance. They stay busy until their time is up.
+    const quiet = uses.filter(({ isRead, isWritten }) => isRead && (!isWritten || contended.length === 0))
+    this.#lanes.markBusy(
+      name,
+      contended.map(({ key }) => key),
+      lane,
+    )
+    this.#lanes.markQuiet(
+      name,
+      quiet.map(({ key }) => key),
+    )
+    for (const place of lane.waiting) if (!this.#lanes.isBusy(name, readKeysOf(place.expected))) place.release()
+  }
+}
+
+/** How some drafts use one key. */
+interface KeyUse {
+  readonly key: string
+  users: number
+  isRead: boolean
+  isWritten: boolean
+}
+
+function usesOf(drafts: readonly Draft[]): KeyUse[] {
+  const uses = new Map<string, KeyUse>()
+  for (const draft of drafts) {
+    const written = new Set(writtenKeysOf(draft))
+    for (const key of new Set(keysOf(draft))) {
+      const use = uses.get(key) ?? { key, users: 0, isRead: false, isWritten: false }
+      use.users++
+      use.isRead ||= draft.reads.has(key)
+      use.isWritten ||= written.has(key)
+      uses.set(key, use)
+    }
+  }
+  return [...uses.values()]
+}
+
+/** The reads and writes of several drafts, as one transaction. */
+class Group {
+  readonly reads = new Map<string, Success>()
+  readonly writes: Operation[] = []
+  readonly #keys = new Set<string>()
+  #bytes = 0
+  #firstExpiryMs = Infinity
+
+  /** Whether the `expiresAt` of a write has passed. A later function must not see that value. */
+  get hasExpiredWrite(): boolean {
+    return this.#firstExpiryMs <= Date.now()
+  }
+
+  hasRoomFor(draft: Draft): boolean {
+    const newKeys = new Set(keysOf(draft).filter((key) => !this.#keys.has(key)))
+    return (
+      this.#keys.size + newKeys.size <= KEYS_MAX &&
+      this.writes.length + draft.writes.length <= WRITES_MAX &&
+      this.#bytes + this.#bytesAddedBy(draft) <= BYTES_MAX
+    )
+  }
+
+  add(draft: Draft): void {
+    this.#bytes += this.#bytesAddedBy(draft)
+    for (const key of keysOf(draft)) this.#keys.add(key)
+    for (const [key, found] of draft.reads) this.reads.set(key, found)
+    this.writes.push(...draft.writes)
+    // A kept expiry is on the nodes' clocks, and they check it.
+    for (const { expiresAtMs = Infinity, isExpiryKept } of draft.writes)
+      if (isExpiryKept !== true) this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs)
+  }
+
+  #bytesAddedBy({ reads, writes }: Draft): number {
+    let bytes = 0
+    for (const [key, { values }] of reads) if (!this.reads.has(key)) bytes += values[0]?.value.length ?? 0
+    for (const write of writes) bytes += estimatedBytes(write)
+    return bytes
+  }
+}
+
+/** Takes members from the head of the lane, at least one, and runs their functions. */
+async function takeTurns(session: Session, bucket: Reader, lane: Lane<Place>): Promise<Turn[]> {
+  const reads = new Map<string, Success>()
+  await readAhead(session, bucket, lane, reads)
+  // The callers that the last group has answered often arrive during those reads.
+  await readAhead(session, bucket, lane, reads)
+  const group = new Group()
+  const turns: Turn[] = []
+  const endsAt = clock.now() + TURN_MS_MAX
+  for (const place of lane.waiting) {
+    const isReadAhead = readKeysOf(place.expected).every((key) => reads.has(key))
+    if (turns.length > 0 && !(isReadAhead && group.hasRoomFor(place.expected))) break
+    lane.waiting.delete(place)
+    const turn = await place.takeTurn({ reads, writes: [...group.writes] })
+    if (turn !== null && group.hasRoomFor(turn.draft)) {
+      group.add(turn.draft)
+      turns.push(turn)
+      for (const [key, found] of turn.draft.reads) reads.set(key, found)
+    } else turn?.goAlone()
+    if (clock.now() >= endsAt || group.hasExpiredWrite) break
+  }
+  return turns
+}
+
+/** Adds to `reads` the keys that the next group is expected to need. One that fails is left to the function that needs it. */
+async function readAhead(
+  session: Session,
+  bucket: Reader,
+  lane: Lane<Place>,
+  reads: Map<string, Success>,
+): Promise<void> {
+  const expected = new Group()
+  for (const place of lane.waiting) {
+    if (!expected.hasRoomFor(place.expected)) break
+    expected.add(place.expected)
+  }
+  const keys = [...expected.reads.keys()].filter((key) => !reads.has(key))
+  if (keys.length === 0) return
+  const found = new Map<string, Success>()
+  // A short timeout would count a read that waits for a lock against its node, so a signal ends the reads instead.
+  const abort = new AbortController()
+  lane.reading = abort
+  const reading = groupCall(session, bucket.name, session.timeoutMs, abort.signal, (call) =>
+    Promise.allSettled(keys.map(async (key) => found.set(key, await bucket.read(call, key)))),
+  ).catch(() => null)
+  if ((await within(WAIT_MS_MAX, reading)) === null) abort.abort()
+  for (const [key, one] of found) reads.set(key, one)
+}
+
+/**
+ * A commit gets no verdict while its anchor is unavailable, so its members could not go on alone. If the anchor is a key that
+ * only some of them write, and that none has read, it is therefore read first.
+ */
+async function isAnchorUsable(session: Session, bucket: Reader, turns: readonly Turn[]): Promise<boolean> {
+  const drafts = turns.map(({ draft }) => draft)
+  const anchor = anchorOf(drafts.flatMap(keysOf))
+  if (anchor === '' || drafts.some(({ reads }) => reads.has(anchor))) return true
+  if (drafts.every((draft) => writtenKeysOf(draft).includes(anchor))) return true
+  const abort = new AbortController()
+  const reading = groupCall(session, bucket.name, session.timeoutMs, abort.signal, (call) => bucket.read(call, anchor))
+  const found = await within(ANCHOR_MS_MAX, reading).catch(() => null)
+  if (found === null) abort.abort()
+  return found !== null
+}
+
+/** Gives each member its verdict. `onAnswer` is called before those that were sent get theirs. */
+async function commitTurns(
+  session: Session,
+  bucket: string,
+  turns: readonly Turn[],
+  onAnswer: (sent: readonly Turn[]) => void,
+): Promise<void> {
+  // Nothing is awaited between this check and the send.
+  const stoppedAt = turns.findIndex(({ call }) => call.stopped !== null)
+  const sent = stoppedAt < 0 ? turns : turns.slice(0, stoppedAt)
+  for (const turn of turns.slice(sent.length)) turn.runAgain('not-sent')
+  if (sent.length === 0) return
+  const writers = sent.filter(({ draft }) => draft.writes.length > 0)
+  for (const { call } of writers) call.isInDoubt = true
+  try {
+    const verdict = await send(session, bucket, sent).finally(() => onAnswer(sent))
+    for (const turn of sent) {
+      turn.call.isInDoubt &&= verdict === 'committed'
+      if (verdict === 'committed') turn.committed()
+      else if (verdict === 'conflict') turn.runAgain(verdict)
+      else turn.goAlone()
+    }
+  } catch (error) {
+    const isRefusal = error instanceof QuorateError && error.outcome === 'not-applied'
+    for (const turn of sent) {
+      turn.call.isInDoubt &&= !isRefusal
+      if (turn.draft.writes.length > 0) turn.fail(error)
+      else turn.goAlone()
+    }
+  }
+}
+
+/** The commit has a call of its own, which lasts as long as that of any member. */
+function send(session: Session, bucket: string, turns: readonly Turn[]): Promise<CommitVerdict> {
+  const group = new Group()
+  const abort = new AbortController()
+  let deadline = 0
+  for (const { call, draft } of turns) {
+    group.add(draft)
+    deadline = Math.max(deadline, call.deadline)
+    call.onStop = () => {
+      if (turns.every((turn) => turn.call.stopped !== null)) abort.abort()
+    }
+  }
+  const timeoutMs = Math.max(1, Math.ceil(deadline - clock.now()))
+  return groupCall(session, bucket, timeoutMs, abort.signal, (call) =>
+    commit(session, call, bucket, group.reads, group.writes, { isGroup: true }),
+  )
+}
+
+/** The members' calls began before any `close`, which waits for them. */
+function groupCall<T>(
+  session: Session,
+  bucket: string,
+  timeout: number,
+  signal: AbortSignal,
+  work: (call: Call) => Promise<T>,
+): Promise<T> {
+  const describe = (): string => `transaction in bucket ${shown(bucket)}`
+  return session.continuing(() => session.call(describe, true, { timeout, signal }, work))
+}
+
+/** Returns null if `promise` takes longer. */
+function within<T>(ms: number, promise: Promise<T>): Promise<T | null> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => resolve(null), ms).unref()
+    promise.finally(() => clearTimeout(timer)).then(resolve, reject)
+  })
+}
+
+function readKeysOf({ reads }: Draft): string[] {
+  return [...reads.keys()]
+}
+
+function writtenKeysOf({ writes }: Draft): string[] {
+  return writes.map(({ key }) => key)
+}
+
+function keysOf(draft: Draft): string[] {
+  return [...readKeysOf(draft), ...writtenKeysOf(draft)]
+}

@@ -1,0 +1,195 @@
+// Carries out one `POST /v1/transactions/{bucket}` in MessagePack. After an unknown outcome it repeats the request under
+// the same idempotency key until a node tells what became of it. A commit is such a request, with its reads as conditions.
+//
+// A refusal is no verdict: a proxy may have sent the request twice, and the other copy may have committed or may still do so.
+// So before the functions of a refused commit run again, the client cancels it. It sends a transaction that cannot succeed,
+// under the same idempotency key and on the same anchor. The anchor remembers only the first of the two that it decides.
+
+import { shown } from '../arguments.ts'
+import { fieldsOf, packedRequest, resultsIn } from '../requests/batch-request.ts'
+import type { Call } from '../call.ts'
+import { isConflict, QuorateError } from '../errors/errors.ts'
+import { failureOfResponse } from '../requests/http.ts'
+import { hasKeptExpiryPassed } from '../keys/kept-expiry.ts'
+import type { Failure, Operation, Success } from '../operations.ts'
+import { withRetries } from '../routing/retry.ts'
+import type { Session } from '../session.ts'
+import { clock } from '../time.ts'
+import { lacksToken } from '../requests/token-source.ts'
+import { conditionOn } from '../keys/update.ts'
+
+export type Reads = ReadonlyMap<string, Success>
+
+/** After `conflict` and `refused`, no copy of the commit has been applied or ever will be. Only a group is `refused`. */
+export type CommitVerdict = 'committed' | 'conflict' | 'refused'
+
+interface TransactionRequest {
+  readonly bucket: string
+  /** Only their keys and conditions count. */
+  readonly checks: readonly Operation[]
+  readonly operations: readonly Operation[]
+  /** Absent if the request only reads. */
+  readonly write?: Write | undefined
+  /** Whether a node's refusal ends the call even if a retry might succeed. A write in doubt is still repeated. */
+  readonly failsFast?: boolean
+  readonly isCancellation?: boolean
+}
+
+interface Write {
+  readonly idempotencyKey: string
+  /** When the first attempt that may have been applied was sent. */
+  firstAt: number
+}
+
+/** The bucket remembers these under the idempotency key, so after one of them no earlier attempt can commit any more. */
+const VERDICTS = ['precondition-failed', 'not-an-integer', 'integer-overflow']
+
+const NO_SUCH_ROUTE = {
+  code: 'upgrade-required',
+  status: 409,
+  message: 'a transaction needs a newer version of Quorate on every member',
+}
+
+/** There is a conflict if a key has changed or expired since it was read. A group does not wait for a refusal to end. */
+export async function commit(
+  session: Session,
+  call: Call,
+  bucket: string,
+  reads: Reads,
+  writes: readonly Operation[],
+  { isGroup = false }: { readonly isGroup?: boolean } = {},
+): Promise<CommitVerdict> {
+  // The node locks keys in this order, and stops as soon as one of the leading checks fails.
+  const sorted = [...reads].sort(([a], [b]) => (a < b ? -1 : 1))
+  const checks = sorted.map(([key, found]): Operation => ({ op: 'get', bucket, key, ...conditionOn(found) }))
+  const keys = [...checks, ...writes].map(({ key }) => key)
+  const numbered = writes.length > 0 ? session.writeNumbers.begin(bucket, keys) : undefined
+  const write = numbered && { idempotencyKey: numbered.idempotencyKey, firstAt: clock.now() }
+  const request = { bucket, checks, operations: writes, write, failsFast: isGroup }
+  const send = async (): Promise<CommitVerdict> => {
+    try {
+      await sendTransaction(session, call, request)
+      return 'committed'
+    } catch (error) {
+      if (isConflict(error, 'precondition-failed')) return 'conflict'
+      if (isGroup && isVerdict(error)) return 'refused'
+      // A bucket that only its first write will make atomic has no keys that could have changed.
+      const isUnwritten = isConflict(error, 'wrong-bucket-mode') && error.problem?.['configured'] === false
+      if (isUnwritten && writes.length === 0 && sorted.every(([, { status }]) => status === 404)) return 'committed'
+      throw error
+    }
+  }
+  try {
+    return await send()
+  } catch (error) {
+    const hasExpired = hasKeptExpiryPassed(error, writes)
+    if (write === undefined || !(hasExpired || (isGroup && isRefusal(error)))) throw error
+    if ((await cancel(session, call, bucket, anchorOf(keys), write)) === 'too-late') return await send()
+    return hasExpired ? 'conflict' : 'refused'
+  } finally {
+    numbered?.end()
+  }
+}
+
+/** `too-late`: the commit has a verdict, which the anchor gives to a retry without needing the other keys. */
+async function cancel(
+  session: Session,
+  call: Call,
+  bucket: string,
+  key: string,
+  write: Write,
+): Promise<'cancelled' | 'too-late'> {
+  const checks: Operation[] = [{ op: 'get', bucket, key, ifMatch: '*' }]
+  const operations: Operation[] = [{ op: 'delete', bucket, key, ifNoneMatch: '*' }]
+  call.isInDoubt = true
+  try {
+    await sendTransaction(session, call, { bucket, checks, operations, write, isCancellation: true })
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === 'idempotency-mismatch') return 'too-late'
+    if (!isVerdict(error)) throw error
+  }
+  return 'cancelled'
+}
+
+function isRefusal(error: unknown): boolean {
+  return error instanceof QuorateError && error.status !== undefined && error.outcome === 'not-applied'
+}
+
+function isVerdict(error: unknown): boolean {
+  return error instanceof QuorateError && VERDICTS.includes(error.code)
+}
+
+/** The key at which a transaction is decided, and which remembers its idempotency key. */
+export function anchorOf(keys: readonly string[]): string {
+  return keys.toSorted()[0] ?? ''
+}
+
+/** Returns what the gets among `operations` found, if it fitted. */
+export async function sendTransaction(
+  session: Session,
+  call: Call,
+  { bucket, checks, operations, write, failsFast = false, isCancellation = false }: TransactionRequest,
+): Promise<Map<string, Success>> {
+  const all = [...checks, ...operations]
+  const isWrite = write !== undefined
+  const path = `/v1/transactions/${encodeURIComponent(bucket)}`
+  // The anchor takes the most steps, and they are cheapest on its first primary replica.
+  const key = anchorOf(all.map((operation) => operation.key))
+  const { found } = await withRetries<{ readonly ok: true; readonly found: Map<string, Success> }>(
+    session.topology,
+    call,
+    {
+      route: { bucket, key, n: session.settings.known(bucket)?.n, joins: false },
+      isWrite,
+      isHedged: !isWrite,
+      async send(endpoint, timeoutMs) {
+        const ops = all.map((operation, at) => {
+          const { bucket: _bucket, ...fields } = fieldsOf(operation, endpoint)
+          return at < checks.length ? { ...fields, op: 'check' } : fields
+        })
+        const request = packedRequest(endpoint, path, ops, timeoutMs, timeoutMs)
+        // A write that expects the mode does not create again a bucket that was deleted.
+        const headers: Record<string, string> = { ...request.headers, 'quorate-expect-conflict': 'atomic' }
+        if (isWrite) {
+          headers['idempotency-key'] = write.idempotencyKey
+          if (call.isInDoubt) headers['quorate-retry-age'] = String(Math.ceil(clock.now() - write.firstAt))
+          else write.firstAt = clock.now()
+        }
+        call.isWriting = isWrite
+        const response = await endpoint.send({ ...request, headers }, timeoutMs)
+        if (!response.ok) return response
+        if (response.status !== 200) return explained(failureOfResponse(response), all)
+        const results = resultsIn(response, all, isWrite)
+        if ('ok' in results) return results
+        const pairs = results.flatMap((one, at) =>
+          one !== 'alone' && one.ok ? [[all[at]?.key ?? '', one] as const] : [],
+        )
+        return { ok: true, found: new Map(pairs) }
+      },
+      onFailure(failure) {
+        if (lacksToken(failure)) return undefined
+        const { code, problem, fault, outcome } = failure
+        // What refuses even a cancellation, such as a missing scope, refuses every copy of its commit.
+        const refusesAll =
+          isCancellation && fault === 'request' && code !== 'idempotency-mismatch' && outcome === 'not-applied'
+        if (VERDICTS.includes(code) || refusesAll) call.isInDoubt = false
+        if (code === 'wrong-bucket-mode' && problem?.['configured'] === true)
+          session.settings.noteMode(bucket, problem['conflict'])
+        const isRefused = problem !== undefined && !call.isInDoubt
+        return code === 'retry-too-old' || (failsFast && isRefused) ? 'fail' : undefined
+      },
+    },
+  )
+  return found
+}
+
+/** The caller never sees the list of operations, so the message names a key instead of a position. */
+function explained(failure: Failure, operations: readonly Operation[]): Failure {
+  if (failure.code === 'unknown-route') return { ...failure, ...NO_SUCH_ROUTE }
+  const failed = operations[Number(failure.problem?.['index'])]
+  if (failed === undefined) return failure
+  return {
+    ...failure,
+    message: failure.message.replace(/^operation \d+/, () => `${failed.op} of ${shown(failed.key)}`),
+  }
+}

@@ -1,0 +1,58 @@
+// Checks and encodes the arguments of increments and of changes to sets and maps, and decodes their values.
+
+import { invalid, shown } from '../arguments.ts'
+import { encodeJson, type OnLoss } from './codecs.ts'
+import { messageOf } from '../errors/errors.ts'
+import { type Content, isRecord, type StoredSibling } from '../operations.ts'
+
+const DATA_TYPE = /^application\/json; quorate-type=(counter|set|map)$/
+
+/** Returns the amount as digits. */
+export function amountOf(by: unknown): string {
+  if (Number.isSafeInteger(by) || (typeof by === 'bigint' && BigInt.asIntN(64, by) === by)) return String(by)
+  throw invalid(`the amount of an increment must be a safe integer, or a bigint of 64 bits (got ${shown(by)})`)
+}
+
+/** A node sends an integer beyond 2^53 as digits, and it stays exact as a bigint. */
+export function integerOf(json: unknown): number | bigint | undefined {
+  if (typeof json === 'number') return json
+  return typeof json === 'string' && /^-?\d+$/.test(json) ? BigInt(json) : undefined
+}
+
+export function namesOf(what: string, names: unknown): readonly string[] {
+  const list =
+    typeof names === 'object' && names !== null && Symbol.iterator in names ? [...(names as Iterable<unknown>)] : null
+  if (list?.every((name) => typeof name === 'string')) return list
+  throw invalid(`${what} must be an array of strings (got ${shown(names)})`)
+}
+
+export function fieldsOf(fields: unknown): object {
+  const object = fields instanceof Map ? (Object.fromEntries(fields) as unknown) : fields
+  if (!isRecord(object) || Symbol.iterator in object)
+    throw invalid(`the fields must be an object (got ${shown(fields)})`)
+  const absent = Object.keys(object).find((name) => object[name] === undefined)
+  if (absent !== undefined)
+    throw invalid(`the field ${shown(absent)} is undefined; use removeFields to remove a field`, 'bad-value')
+  // JSON.stringify would leave such a field out.
+  const foreign = Object.keys(object).find((name) => ['function', 'symbol'].includes(typeof object[name]))
+  if (foreign === undefined) return object
+  throw invalid(`the field ${shown(foreign)} is a ${typeof object[foreign]}, which JSON cannot hold`, 'bad-value')
+}
+
+/** An update travels as JSON also in a MessagePack batch, so that it means the same either way. */
+export function updateContent(changes: object, onLoss?: OnLoss): Content {
+  try {
+    return { bytes: Buffer.from(encodeJson(changes, onLoss)), contentType: 'application/json' }
+  } catch (error) {
+    throw invalid(`the update cannot be stored: ${messageOf(error)}`, 'bad-value', error)
+  }
+}
+
+/** The number, array or object of a counter, set or map. Undefined for any other value. */
+export function dataTypeValueOf({ contentType, value }: StoredSibling): unknown {
+  const type = DATA_TYPE.exec(contentType)?.[1]
+  if (type === undefined) return undefined
+  const body: unknown = JSON.parse(Buffer.from(value).toString())
+  const inner = isRecord(body) ? body['value'] : undefined
+  return type === 'counter' ? integerOf(inner) : inner
+}

@@ -1,0 +1,194 @@
+// Converts between a bucket's typed values and what is stored: encodes a value with its options, and decodes, collapses
+// and merges siblings.
+
+import { isDeepStrictEqual } from 'node:util'
+import { checkHeaderName, checkHeaderText, invalid, shown, shownKey, ttlMsOf } from '../arguments.ts'
+import { type BuiltInCodec, codecOf, type OnLoss } from './codecs.ts'
+import { dataTypeValueOf } from './data-types.ts'
+import { ConflictError, DecodeError, messageOf } from '../errors/errors.ts'
+import { type Content, isRecord, NO_META, type Operation, type StoredSibling } from '../operations.ts'
+import { digitsOf, INCREMENT_TYPE, isTextType } from './stored-forms.ts'
+import type { BucketOptions, Duration, Entry, Merge, Sibling, ValueOptions } from '../api/types.ts'
+import type { Warnings } from '../warnings.ts'
+
+export type Resolved<T> = Pick<Entry<T>, 'key' | 'value' | 'siblings' | 'expiresAt' | 'meta'>
+
+export class Values<T> {
+  readonly #bucket: string
+  readonly #codec: BuiltInCodec<T>
+  readonly #warnings: Warnings
+  readonly #merge: Merge<T> | undefined
+  readonly #isOwnCodec: boolean
+  /** Whether the codec may store a value as bytes that a node would take for the digits of another number. */
+  readonly mayStoreFalseDigits: boolean
+
+  constructor(bucket: string, { codec, merge }: BucketOptions<T>, warnings: Warnings) {
+    if (merge !== undefined && typeof merge !== 'function')
+      throw invalid(`merge must be a function from an array of values to one value (got ${shown(merge)})`)
+    this.#bucket = bucket
+    this.#codec = codecOf(codec)
+    this.#warnings = warnings
+    this.#merge = merge
+    this.#isOwnCodec = typeof codec === 'object'
+    this.mayStoreFalseDigits = codec !== 'bytes' && !isTextType(this.#codec.contentType ?? '')
+  }
+
+  encode(key: string, value: T, options: ValueOptions): Content {
+    const { contentType = this.#codec.contentType ?? 'application/octet-stream', contentEncoding, meta } = options
+    checkHeaderText('contentType', contentType)
+    checkHeaderText('contentEncoding', contentEncoding)
+    return { bytes: this.#bytesOf(key, value), contentType, contentEncoding, meta: meta && metaOf(meta) }
+  }
+
+  onLoss(key: string): OnLoss {
+    return (loss) => this.#warnings.lossyValue(this.#bucket, key, loss)
+  }
+
+  #bytesOf(key: string, value: T): Uint8Array {
+    try {
+      if (value === undefined) throw new TypeError('it is undefined; use delete to remove a key')
+      const encoded = this.#isOwnCodec ? this.#codec.encode(value) : this.#codec.encode(value, this.onLoss(key))
+      // Bytes are copied, because the caller or the codec may reuse them before the request is sent.
+      if (typeof encoded === 'string') return Buffer.from(encoded)
+      if (ArrayBuffer.isView(encoded))
+        return Buffer.from(new Uint8Array(encoded.buffer, encoded.byteOffset, encoded.byteLength))
+      throw new TypeError(`encode must return a string or a Uint8Array (got ${shown(encoded)})`)
+    } catch (error) {
+      throw invalid(
+        `the value for ${shownKey(this.#bucket, key)} cannot be stored: ${messageOf(error)}`,
+        'bad-value',
+        error,
+      )
+    }
+  }
+
+  /** Returns only the value, and decodes no sibling that it does not need. */
+  value(key: string, stored: readonly StoredSibling[]): T | undefined {
+    const distinct = distinctOf(stored)
+    const newest = distinct.at(-1)
+    if (newest === undefined) return undefined
+    if (this.#merge === undefined || distinct.length === 1) return this.#decode(key, newest)
+    const merged = this.#merge(distinct.map((sibling) => this.#decode(key, sibling)))
+    if (merged === undefined)
+      throw invalid(`merge returned undefined for ${shownKey(this.#bucket, key)}; it must return a value`)
+    return merged
+  }
+
+  resolve(key: string, stored: readonly StoredSibling[]): Resolved<T> {
+    const distinct = distinctOf(stored)
+    const siblings = distinct.map((sibling): Sibling<T> => ({ ...sibling, value: this.#decode(key, sibling) }))
+    const newest = siblings.at(-1)
+    // `merge` gets copies of its own, so it may change its arguments.
+    const value = siblings.length > 1 && this.#merge !== undefined ? this.value(key, distinct) : newest?.value
+    const expiries = stored.map(({ expiresAt }) => expiresAt?.getTime() ?? Infinity)
+    const lastExpiry = Math.max(...expiries)
+    const expiresAt = Number.isFinite(lastExpiry) ? new Date(lastExpiry) : null
+    return { key, value, siblings, expiresAt, meta: newest?.meta ?? NO_META }
+  }
+
+  /** Throws if a node would increment the stored bytes as a number that the codec does not mean by them. */
+  checkIncrement(key: string, [stored]: readonly StoredSibling[]): void {
+    const digits = stored === undefined ? null : digitsOf(stored.value)
+    if (stored === undefined || digits === null || stored.contentType === INCREMENT_TYPE) return
+    let value: T
+    try {
+      value = this.#decodeCopy(stored)
+    } catch {
+      // The codec did not write these digits.
+      return
+    }
+    if (this.#standsFor(value, digits)) return
+    const why = `its codec did not store ${shown(value)} as decimal text; use update, or the json codec for this key`
+    throw new ConflictError('not-an-integer', `increment of ${shownKey(this.#bucket, key)} failed: ${why}`, {
+      outcome: 'not-applied',
+    })
+  }
+
+  /** A codec for text may give digits a meaning of its own, such as cents, or build an object from them. */
+  #standsFor(value: T, digits: string): boolean {
+    if (typeof value === 'object' && value !== null) return true
+    if (String(value) === digits) return true
+    try {
+      return this.#codec.encode(value) === digits
+    } catch {
+      return false
+    }
+  }
+
+  /** A codec may change or keep its input, which other calls share and which may be a write that is not sent yet. */
+  #decodeCopy(sibling: StoredSibling): T {
+    return this.#codec.decode(Buffer.from(sibling.value), sibling)
+  }
+
+  /** A node writes sums and data types without the codec, which may not notice that they are not its own. */
+  #decodeWithOwnCodec(sibling: StoredSibling): T {
+    const value = this.#decodeCopy(sibling)
+    const mayBeSum = sibling.contentType === INCREMENT_TYPE && this.#codec.contentType !== INCREMENT_TYPE
+    const digits = mayBeSum ? digitsOf(sibling.value) : null
+    if (digits !== null && !this.#standsFor(value, digits))
+      throw new TypeError(`it is the integer ${digits} as text, which the codec reads as ${shown(value)}`)
+    const merged = typeof value === 'number' ? dataTypeValueOf(sibling) : undefined
+    if (merged !== undefined && merged !== value)
+      throw new TypeError(`it is a counter, set or map in JSON, which the codec reads as ${shown(value)}`)
+    return value
+  }
+
+  #decode(key: string, sibling: StoredSibling): T {
+    try {
+      if (this.#isOwnCodec) return this.#decodeWithOwnCodec(sibling)
+      const isStructured = this.#codec === codecOf('json') || this.#codec === codecOf('msgpack')
+      const merged = isStructured ? (dataTypeValueOf(sibling) as T | undefined) : undefined
+      return merged ?? this.#codec.decode(sibling.value, sibling)
+    } catch (error) {
+      const type = [sibling.contentType, sibling.contentEncoding ?? []].flat().map(shown).join(', ')
+      const message = `the value of ${shownKey(this.#bucket, key)} (${type}) cannot be decoded: ${shown(messageOf(error))}; use the codec that wrote it, or "bytes"`
+      throw new DecodeError('decode-failed', message, { cause: error })
+    }
+  }
+}
+
+/** Sorts oldest first, and keeps the newest of equal siblings, which a retried write leaves behind. */
+function distinctOf(stored: readonly StoredSibling[]): readonly StoredSibling[] {
+  if (stored.length < 2) return stored
+  const sorted = stored.toSorted(
+    (a, b) => a.timestamp.getTime() - b.timestamp.getTime() || a.version.localeCompare(b.version, 'en', NUMERIC),
+  )
+  return sorted.filter((sibling, at) => !sorted.some((later, index) => index > at && areEqual(sibling, later)))
+}
+
+const NUMERIC = { numeric: true }
+
+function areEqual(a: StoredSibling, b: StoredSibling): boolean {
+  return (
+    Buffer.compare(a.value, b.value) === 0 &&
+    a.contentType === b.contentType &&
+    a.contentEncoding === b.contentEncoding &&
+    isDeepStrictEqual(a.meta, b.meta)
+  )
+}
+
+function metaOf(meta: unknown): Record<string, string> {
+  if (!isRecord(meta)) throw invalid(`meta must be an object of strings (got ${shown(meta)})`)
+  const pairs = Object.entries(meta).flatMap(([name, value]) => {
+    checkHeaderName('a metadata name', name)
+    checkHeaderText(`the metadata value ${shown(name)}`, value)
+    // HTTP drops white space around a header value, and a batch must store the same.
+    return typeof value === 'string' ? [[name.toLowerCase(), value.replace(/^[ \t]+|[ \t]+$/g, '')] as const] : []
+  })
+  return Object.fromEntries(pairs)
+}
+
+export function expiryOf(
+  { ttl, expiresAt }: ValueOptions,
+  defaultTtl: Duration | null | undefined,
+): Pick<Operation, 'ttlMs' | 'expiresAtMs'> {
+  if (expiresAt === undefined) {
+    const chosen = ttl === undefined ? defaultTtl : ttl
+    return { ttlMs: chosen === undefined ? undefined : ttlMsOf(chosen) }
+  }
+  if (ttl !== undefined) throw invalid('give either ttl or expiresAt, not both')
+  if (expiresAt === null) return { ttlMs: null }
+  const expiresAtMs = typeof expiresAt === 'string' ? Number.NaN : Math.ceil(Number(expiresAt))
+  if (Number.isSafeInteger(expiresAtMs)) return { expiresAtMs }
+  throw invalid(`expiresAt must be a Date, milliseconds since 1970, or null (got ${shown(expiresAt)})`)
+}
