@@ -5,8 +5,8 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { useCompileCache } from '../src/tools/cli/runtime.ts'
-import { MERGE_SEEDS_DEFAULT, parseSeeds, type Seeds, SEEDS_MAX } from '../src/tools/cli/seed-range.ts'
+import { useCompileCache } from '../src/tools/cli/startup/runtime.ts'
+import { MERGE_SEEDS_DEFAULT, parseSeeds, type Seeds, SEEDS_MAX } from '../src/tools/cli/arguments/seed-range.ts'
 import { GUARANTEES } from '../src/simulator/violation.ts'
 import type { Workload } from '../src/simulator/workloads.ts'
 import { readArguments, refuse, wholeNumber } from './command-line.ts'

@@ -19,14 +19,14 @@ if (major < MAJOR_MIN) {
   process.exitCode = 1
 } else {
   const args = process.argv.slice(2)
-  const { closeUnrequestedDebugger, reexecAsServer, useCompileCache } = await import('./tools/cli/runtime.ts')
+  const { closeUnrequestedDebugger, reexecAsServer, useCompileCache } = await import('./tools/cli/startup/runtime.ts')
   closeUnrequestedDebugger()
   useCompileCache()
   const { commandOf } = await import('./tools/cli/catalogue.ts')
   const command = commandOf(args) ?? ''
   if (process.platform === 'win32' && (command === 'start' || command === 'dev'))
     process.stderr.write("Quorate's server does not support Windows; run it in WSL or in Docker.\n")
-  const signals = await import('./tools/cli/signals.ts')
+  const signals = await import('./tools/cli/processes/signals.ts')
   // `dev` stops its cluster on SIGHUP, and `lock` passes the signal to its command.
   if (command !== 'dev' && command !== 'lock') signals.ignoreHangUpUnlessOnTerminal()
   if (command === 'start') {
@@ -36,7 +36,7 @@ if (major < MAJOR_MIN) {
   }
   signals.exitOnUnhandledStop()
   if (['import', 'export', 'backup', 'restore'].includes(command)) {
-    const { keepHeapSmall } = await import('./tools/cli/engine-flags.ts')
+    const { keepHeapSmall } = await import('./tools/cli/startup/engine-flags.ts')
     keepHeapSmall()
   }
   const { run } = await import('./tools/cli/program.ts')

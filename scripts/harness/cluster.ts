@@ -4,7 +4,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { HOST } from '../../src/tools/cli/child-node.ts'
+import { HOST } from '../../src/tools/cli/processes/child-node.ts'
 import { type PortBlock, reservePorts } from '../../src/tools/testing/port-blocks.ts'
 import { type Answer, type CallOptions, HttpClient, jsonBody, type Method } from './http-client.ts'
 import { type NodePlan, NodeProcess } from './node-process.ts'

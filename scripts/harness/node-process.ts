@@ -7,7 +7,13 @@ import { connect } from 'node:net'
 import { constants, setPriority } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { ChildNode, type ChildNodePlan, type Exit, HOST, withoutSettings } from '../../src/tools/cli/child-node.ts'
+import {
+  ChildNode,
+  type ChildNodePlan,
+  type Exit,
+  HOST,
+  withoutSettings,
+} from '../../src/tools/cli/processes/child-node.ts'
 import type { PortPair } from './ports.ts'
 import { until } from './waiting.ts'
 

@@ -1,8 +1,8 @@
 // Finds free loopback ports for processes that a script starts itself.
 
 import { randomInt } from 'node:crypto'
-import { HOST } from '../../src/tools/cli/child-node.ts'
-import { listenIfFree, portsInUse } from '../../src/tools/cli/free-ports.ts'
+import { HOST } from '../../src/tools/cli/processes/child-node.ts'
+import { listenIfFree, portsInUse } from '../../src/tools/cli/processes/free-ports.ts'
 import { reservePorts } from '../../src/tools/testing/port-blocks.ts'
 
 const LOWEST = 20_000

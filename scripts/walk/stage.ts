@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { HOST, withoutSettings } from '../../src/tools/cli/child-node.ts'
+import { HOST, withoutSettings } from '../../src/tools/cli/processes/child-node.ts'
 import { MAIN } from '../harness/node-process.ts'
 import { freeBasePort } from '../harness/ports.ts'
 import { type Shell, Terminal } from './terminal.ts'

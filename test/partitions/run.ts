@@ -3,7 +3,7 @@
 import { readArguments, refuse, wholeNumber } from '../../scripts/command-line.ts'
 import { applyMutant } from '../../scripts/mutants/mutant.ts'
 import { mutantNamed } from '../../scripts/mutants/selection.ts'
-import { useCompileCache } from '../../src/tools/cli/runtime.ts'
+import { useCompileCache } from '../../src/tools/cli/startup/runtime.ts'
 import { PROPERTIES, type Property } from './properties.ts'
 
 const USAGE = `npm run test:partitions [-- [--property NAME] [--seed N] [--runs N] [--path PATH] [--mutant NAME]]

@@ -5,8 +5,8 @@ import { ttlMsOf } from '../../src/clients/client/arguments.ts'
 import { canonicalSettings } from '../../src/clients/client/buckets/settings.ts'
 import { parseDurationMs } from '../../src/server/http/option-values.ts'
 import { parseDuration } from '../../src/support/config/units.ts'
-import { ttl } from '../../src/tools/cli/flag-values.ts'
-import { time } from '../../src/tools/cli/quantities.ts'
+import { ttl } from '../../src/tools/cli/arguments/flag-values.ts'
+import { time } from '../../src/tools/cli/arguments/quantities.ts'
 
 test.for([
   ['2w', 1_209_600],

@@ -1,7 +1,7 @@
 // The table of commands. Each command's module is loaded only when that command runs.
 
 import type { Command } from 'commander'
-import type { CommandIo } from './command-io.ts'
+import type { CommandIo } from './terminal/command-io.ts'
 
 /** Declares a command's arguments and options, and what it does. */
 export type Register = (command: Command, io: CommandIo) => void

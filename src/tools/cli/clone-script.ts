@@ -5,8 +5,8 @@ import { once } from 'node:events'
 import { Socket } from 'node:net'
 import { CommandError, EXIT } from '../command/exit-status.ts'
 import { PROJECT_FOLDER } from './clone.ts'
-import { type CommandIo, printRaw } from './command-io.ts'
-import { environmentForScripts } from './signals.ts'
+import { type CommandIo, printRaw } from './terminal/command-io.ts'
+import { environmentForScripts } from './processes/signals.ts'
 
 /** Resolves when the script succeeds. Otherwise its exit status becomes this command's. */
 export async function runCloneScript(path: string, args: readonly string[], io: CommandIo): Promise<void> {

@@ -19,8 +19,8 @@ import {
 import { MergeLaws } from '../../simulator/merge/merge-laws.ts'
 import { MergeReport } from '../../simulator/merge/merge-report.ts'
 import { type MergeResult, runMergeSeed } from '../../simulator/merge/merge-run.ts'
-import { type CommandIo, print } from './command-io.ts'
-import type { Seeds } from './seed-range.ts'
+import { type CommandIo, print } from './terminal/command-io.ts'
+import type { Seeds } from './arguments/seed-range.ts'
 
 const TIME_LIMIT_MS = 2000
 

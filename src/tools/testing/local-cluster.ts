@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { HOST, withoutSettings } from '../cli/child-node.ts'
+import { HOST, withoutSettings } from '../cli/processes/child-node.ts'
 import { checkOptions } from '../../clients/client/arguments.ts'
 import { createClient, type NodeResponse } from '../../clients/client/index.ts'
 import { clock, sleep } from '../../clients/client/time.ts'

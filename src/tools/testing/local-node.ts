@@ -2,7 +2,7 @@
 
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { ChildNode, HOST, loopbackFlags } from '../cli/child-node.ts'
+import { ChildNode, HOST, loopbackFlags } from '../cli/processes/child-node.ts'
 import type { PortBlock } from './port-blocks.ts'
 import type { TestNode } from './types.ts'
 

@@ -6,8 +6,8 @@
 // below the ephemeral ports of Linux and macOS, so an outgoing connection never takes one of these ports.
 
 import { randomInt } from 'node:crypto'
-import { HOST } from '../cli/child-node.ts'
-import { listenIfFree, portsInUse } from '../cli/free-ports.ts'
+import { HOST } from '../cli/processes/child-node.ts'
+import { listenIfFree, portsInUse } from '../cli/processes/free-ports.ts'
 
 const LOWEST = 27_200
 /** Enough for a node with `--processes 3`, and the lock. */

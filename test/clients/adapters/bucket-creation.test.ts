@@ -12,7 +12,7 @@ import type { ConnectionOptions } from '../../../src/clients/adapters/connection
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { QuorateStore } from '../../../src/clients/adapters/session.ts'
 import quorateDriver from '../../../src/clients/adapters/unstorage.ts'
-import { formatAuthFile, hashToken, newToken } from '../../../src/tools/cli/auth-file.ts'
+import { formatAuthFile, hashToken, newToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { AuthError, type Client, connect, UnavailableError } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 

@@ -1,7 +1,7 @@
 // Real nodes in the test's own process, each behind its HTTP server, and clients whose requests are recorded.
 
 import { onTestFinished } from 'vitest'
-import { hashToken } from '../../../src/tools/cli/auth-file.ts'
+import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { type Client, type ClientOptions, createClient } from '../../../src/clients/client/index.ts'
 import { createHttpServer } from '../../../src/server/http/connections/server.ts'
 import { SystemClock } from '../../../src/server/io/system-clock.ts'

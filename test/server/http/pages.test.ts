@@ -3,7 +3,7 @@
 import { gunzipSync } from 'node:zlib'
 import type { FastifyInstance } from 'fastify'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { hashToken } from '../../../src/tools/cli/auth-file.ts'
+import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { AccessControl } from '../../../src/server/service/access-control.ts'
 import { AuditLog } from '../../../src/server/service/audit-log.ts'

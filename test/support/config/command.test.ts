@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { Command } from 'commander'
 import fc from 'fast-check'
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { processIo } from '../../../src/tools/cli/command-io.ts'
-import { addSettingFlags, configurationOf } from '../../../src/tools/cli/setting-flags.ts'
+import { processIo } from '../../../src/tools/cli/terminal/command-io.ts'
+import { addSettingFlags, configurationOf } from '../../../src/tools/cli/arguments/setting-flags.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 
 vi.mock('node:os', async (original) => ({ ...(await original<object>()), totalmem: vi.fn(() => 2 ** 40) }))

@@ -5,7 +5,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { ChildNode, HOST, loopbackFlags, withoutSettings } from '../../../src/tools/cli/child-node.ts'
+import { ChildNode, HOST, loopbackFlags, withoutSettings } from '../../../src/tools/cli/processes/child-node.ts'
 import { reservePorts } from '../../../src/tools/testing/port-blocks.ts'
 
 test('a node logs a broken invariant and exits with status 1, but survives another bug in a request', async () => {

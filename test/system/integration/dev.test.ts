@@ -8,7 +8,7 @@ import { join, resolve } from 'node:path'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
-import { listenIfFree } from '../../../src/tools/cli/free-ports.ts'
+import { listenIfFree } from '../../../src/tools/cli/processes/free-ports.ts'
 import { RawClient } from '../../server/resp/raw-client.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 

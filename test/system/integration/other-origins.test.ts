@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import type { Browser } from 'playwright-core'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { launch } from '../../../scripts/chromium.ts'
-import { hashToken } from '../../../src/tools/cli/auth-file.ts'
+import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { HAS_CHROMIUM, inChromium, openTab, TEST_MS } from '../../clients/console/browser.ts'
 

@@ -100,8 +100,9 @@ describe('the manual', () => {
     // `quorate_version` is a field of the Redis protocol's INFO reply.
     const known = new Set([...types.map(([name]) => name), 'quorate_version'])
     // The mirror exports its own, and its test compares them with its page.
-    for (const name of readFileSync(`${DOCS}../src/tools/cli/mirror-command.ts`, 'utf8').match(/quorate_mirror_\w+/g) ??
-      [])
+    for (const name of readFileSync(`${DOCS}../src/tools/cli/transfers/mirror-command.ts`, 'utf8').match(
+      /quorate_mirror_\w+/g,
+    ) ?? [])
       known.add(name)
     // A name that ends in an underscore is the start of a pattern.
     const named = readdirSync(DOCS, { recursive: true, encoding: 'utf8' })

@@ -6,7 +6,7 @@ import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { HttpClient, isStrict, NoAnswer } from '../../../scripts/harness/http-client.ts'
 import { NodeProcess } from '../../../scripts/harness/node-process.ts'
 import { freePorts, type PortPair } from '../../../scripts/harness/ports.ts'
-import { HOST } from '../../../src/tools/cli/child-node.ts'
+import { HOST } from '../../../src/tools/cli/processes/child-node.ts'
 import { environmentOf, podOf, type Resource } from './chart.ts'
 
 export class Pods {

@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writ
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { ChildNode } from '../../../src/tools/cli/child-node.ts'
+import { ChildNode } from '../../../src/tools/cli/processes/child-node.ts'
 
 const PROJECT = resolve(import.meta.dirname, '../../..')
 const FOUND = /cache for \S+ \S+compose-node\.ts was accepted/

@@ -4,11 +4,11 @@
 import { spawnSync } from 'node:child_process'
 import { resolve } from 'node:path'
 import { expect, it } from 'vitest'
-import { garbageLimits } from '../../../src/tools/cli/engine-flags.ts'
-import { serverFlags } from '../../../src/tools/cli/runtime.ts'
+import { garbageLimits } from '../../../src/tools/cli/startup/engine-flags.ts'
+import { serverFlags } from '../../../src/tools/cli/startup/runtime.ts'
 
 const MIB = 1 << 20
-const ENGINE_FLAGS = resolve(import.meta.dirname, '../../../src/tools/cli/engine-flags.ts')
+const ENGINE_FLAGS = resolve(import.meta.dirname, '../../../src/tools/cli/startup/engine-flags.ts')
 
 /** Allocates 400 MiB in buffers of 512 KiB, of which the latest `kept` stay alive. */
 function collections(setUp: string, kept: number, v8: string = process.versions.v8): string[] {

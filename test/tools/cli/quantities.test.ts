@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { bitRate, count, factor, percentage, rate, size, time } from '../../../src/tools/cli/quantities.ts'
+import { bitRate, count, factor, percentage, rate, size, time } from '../../../src/tools/cli/arguments/quantities.ts'
 
 describe('quantities', () => {
   it.each([

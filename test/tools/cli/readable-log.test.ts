@@ -1,8 +1,8 @@
 import { once } from 'node:events'
 import { PassThrough, Readable } from 'node:stream'
 import { expect, test } from 'vitest'
-import { onLines } from '../../../src/tools/cli/log-lines.ts'
-import { readableLog } from '../../../src/tools/cli/readable-log.ts'
+import { onLines } from '../../../src/tools/cli/processes/log-lines.ts'
+import { readableLog } from '../../../src/tools/cli/terminal/readable-log.ts'
 import { createLogger } from '../../../src/support/telemetry/logger.ts'
 
 const format = await readableLog(new PassThrough())

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 
-const RUNTIME = resolve(import.meta.dirname, '../../../src/tools/cli/runtime.ts')
+const RUNTIME = resolve(import.meta.dirname, '../../../src/tools/cli/startup/runtime.ts')
 const folder = mkdtempSync(join(tmpdir(), 'quorate-runtime-'))
 const probe = join(folder, 'probe.mjs')
 writeFileSync(

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { withoutSettings } from '../../../src/tools/cli/child-node.ts'
+import { withoutSettings } from '../../../src/tools/cli/processes/child-node.ts'
 import { stubNode } from '../../clients/client/stub-node.ts'
 import { put, scratchDirectory, WITHIN_MS } from './started-node.ts'
 

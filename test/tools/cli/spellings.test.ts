@@ -1,7 +1,7 @@
 // Client options take the spellings that a node takes, and none is ignored without a warning.
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { originOf } from '../../../src/tools/cli/node-address.ts'
+import { originOf } from '../../../src/tools/cli/connection/node-url.ts'
 import { fakeNode, runCli, saying, type FakeNode, type Ran } from './fake-node.ts'
 
 let node: FakeNode

@@ -10,7 +10,7 @@ import { SYNCS, WRITES } from '../../../scripts/torture/injection.ts'
 import { PowerCutDisk, whyNoPowerCut } from '../../../scripts/torture/power-cut.ts'
 import { resolveConfig } from '../../../src/support/config/resolve.ts'
 import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
-import { renamedHostWarning } from '../../../src/tools/cli/default-directory.ts'
+import { renamedHostWarning } from '../../../src/tools/cli/startup/default-directory.ts'
 import { smallFileSystem } from '../../server/io/small-file-system.ts'
 import { put, scratchDirectory, StartedNode, WITHIN_MS } from './started-node.ts'
 

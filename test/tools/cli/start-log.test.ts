@@ -2,7 +2,7 @@
 
 import { devNull } from 'node:os'
 import { expect, onTestFinished, test } from 'vitest'
-import { ChildNode, withoutSettings } from '../../../src/tools/cli/child-node.ts'
+import { ChildNode, withoutSettings } from '../../../src/tools/cli/processes/child-node.ts'
 import { scratchDirectory, StartedNode } from './started-node.ts'
 
 type Line = Readonly<Record<string, unknown>>

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { onTestFinished } from 'vitest'
 import { until } from '../../../scripts/harness/waiting.ts'
-import { ChildNode, withoutSettings } from '../../../src/tools/cli/child-node.ts'
+import { ChildNode, withoutSettings } from '../../../src/tools/cli/processes/child-node.ts'
 
 export const WITHIN_MS = 60_000
 const QUIET = '--disable-warning=ExperimentalWarning'

@@ -9,9 +9,9 @@ import { createHttpServer } from '../../../src/server/http/connections/server.ts
 import { AccessControl } from '../../../src/server/service/access-control.ts'
 import { AuditLog } from '../../../src/server/service/audit-log.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
-import { hashToken } from '../../../src/tools/cli/auth-file.ts'
+import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { run } from '../../../src/tools/cli/program.ts'
-import { openConnection } from '../../../src/tools/cli/transfer-command.ts'
+import { openConnection } from '../../../src/tools/cli/transfers/transfer-command.ts'
 import { runRestore } from '../../../src/tools/transfer/restore.ts'
 import { configure, keyUrl, send, storedTexts } from '../../system/integration/stored-values.ts'
 import {

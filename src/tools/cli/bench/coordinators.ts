@@ -6,8 +6,8 @@ import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
 import type { Credentials } from '../../command/credentials.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { type JsonObject, objectsAt, textAt } from '../../command/json-object.ts'
-import { addressOf, askedIn, nameOf } from '../named-members.ts'
-import { LOOKUP_TIMEOUT_MS, NodeClient } from '../node-client.ts'
+import { addressOf, askedIn, nameOf } from '../admin/named-members.ts'
+import { LOOKUP_TIMEOUT_MS, NodeClient } from '../connection/node-client.ts'
 
 export interface Coordinators {
   /** One client for each member that answers, and at least one. The caller closes them. */

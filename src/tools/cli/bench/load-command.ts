@@ -3,17 +3,17 @@
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import { CommandError } from '../../command/exit-status.ts'
 import { counted } from '../../command/text.ts'
-import { print, printJson, printStatus, type CommandIo } from '../command-io.ts'
-import { credentialsOf } from '../credentials.ts'
-import { printTable } from '../display.ts'
-import { level, R_HELP, W_HELP } from '../flag-values.ts'
-import { keyHeaders, type KeyFlags } from '../key-command.ts'
+import { print, printJson, printStatus, type CommandIo } from '../terminal/command-io.ts'
+import { credentialsOf } from '../connection/credentials.ts'
+import { printTable } from '../terminal/display.ts'
+import { level, R_HELP, W_HELP } from '../arguments/flag-values.ts'
+import { keyHeaders, type KeyFlags } from '../keys/key-command.ts'
 import type { Load, LoadShape } from './load.ts'
 import type { LoadResult } from './load-generator.ts'
-import type { NodeClient } from '../node-client.ts'
-import { addNodeFlags, type NodeFlags, originsOf } from '../node-command.ts'
-import { startProgress } from '../progress.ts'
-import { count, percentage, size, time } from '../quantities.ts'
+import type { NodeClient } from '../connection/node-client.ts'
+import { addNodeFlags, type NodeFlags, originsOf } from '../connection/node-command.ts'
+import { startProgress } from '../terminal/progress.ts'
+import { count, percentage, size, time } from '../arguments/quantities.ts'
 import { printQuorums, replicasOf, warnOfSetup } from './quorum-report.ts'
 
 interface LoadFlags extends NodeFlags, Pick<KeyFlags, 'r' | 'w' | 'quiet'> {
@@ -70,7 +70,7 @@ export async function runLoad(command: Command, io: CommandIo): Promise<void> {
 type Failures = LoadResult['failures']
 
 async function measureMix(flags: LoadFlags, io: CommandIo): Promise<Failures> {
-  const { NodeClient } = await import('../node-client.ts')
+  const { NodeClient } = await import('../connection/node-client.ts')
   const { LoadGenerator } = await import('./load-generator.ts')
   const urls = originsOf(flags, io)
   const nodes = urls.map((origin) => new NodeClient(origin, credentialsOf(flags, io)))

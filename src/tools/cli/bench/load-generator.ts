@@ -16,7 +16,7 @@ import {
   valueHeaders,
 } from './load.ts'
 import { FailureCounts, type OperationStats, Recorder } from './load-stats.ts'
-import type { NodeClient } from '../node-client.ts'
+import type { NodeClient } from '../connection/node-client.ts'
 
 export interface LoadPlan extends LoadShape {
   /** 0 to 1. */

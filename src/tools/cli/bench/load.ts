@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { kvPath } from '../../../clients/client/requests/http.ts'
-import type { NodeClient } from '../node-client.ts'
+import type { NodeClient } from '../connection/node-client.ts'
 
 export interface LoadShape {
   readonly bucket: string

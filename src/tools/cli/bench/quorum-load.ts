@@ -23,7 +23,7 @@ import {
   valueHeaders,
 } from './load.ts'
 import { FailureCounts, type Latencies, Recorder } from './load-stats.ts'
-import type { AskOptions, NodeClient } from '../node-client.ts'
+import type { AskOptions, NodeClient } from '../connection/node-client.ts'
 
 const LEVELS = ['one', 'quorum', 'all'] as const
 

@@ -1,9 +1,9 @@
 // What `quorate bench --quorums` prints: its table, and the circumstances that make the table say less.
 
 import { numberAt, textAt } from '../../command/json-object.ts'
-import { type CommandIo, warn } from '../command-io.ts'
+import { type CommandIo, warn } from '../terminal/command-io.ts'
 import type { Coordinators } from './coordinators.ts'
-import { type Cell, printTable } from '../display.ts'
+import { type Cell, printTable } from '../terminal/display.ts'
 import type { Latencies } from './load-stats.ts'
 import type { NamedLevel, PairResult } from './quorum-load.ts'
 

@@ -1,10 +1,10 @@
 // `quorate backup`: writes all buckets and their settings to one compressed file with a checksum.
 
 import type { Command } from 'commander'
-import type { CommandIo } from '../command-io.ts'
-import { collect } from '../flag-values.ts'
-import { addNodeFlags } from '../node-command.ts'
-import { addReadFlags, environmentOf } from '../transfer-command.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import { collect } from '../arguments/flag-values.ts'
+import { addNodeFlags } from '../connection/node-command.ts'
+import { addReadFlags, environmentOf } from '../transfers/transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)

@@ -20,14 +20,14 @@ import {
   PROPERTY_CHOICES,
   propertyOf,
   suggestPropertiesForOptions,
-} from '../bucket-properties.ts'
-import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
-import { confirm, isInteractive } from '../confirm.ts'
-import { printFacts, printTable, type Cell } from '../display.ts'
-import { collectOffering, oneOf } from '../flag-values.ts'
-import type { NodeClient } from '../node-client.ts'
-import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
-import { settingsOf, warnAboutBucket } from '../replica-shortage.ts'
+} from '../arguments/bucket-properties.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
+import { confirm, isInteractive } from '../terminal/confirm.ts'
+import { printFacts, printTable, type Cell } from '../terminal/display.ts'
+import { collectOffering, oneOf } from '../arguments/flag-values.ts'
+import type { NodeClient } from '../connection/node-client.ts'
+import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
+import { settingsOf, warnAboutBucket } from '../admin/replica-shortage.ts'
 
 const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
 const LISTED_IN_USE = ['values', 'ordered', 'changesSeconds'] as const

@@ -5,15 +5,15 @@ import { CommandError, NoAnswerError, UsageError } from '../../command/exit-stat
 import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../../command/json-object.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { unquote } from '../../../support/config/units.ts'
-import type { Goal } from '../change-goal.ts'
-import { printJson, printStatus, warn, type CommandIo } from '../command-io.ts'
-import { confirm, isInteractive } from '../confirm.ts'
-import { formatAge, printTable, type Cell } from '../display.ts'
-import { findMember, isReachable } from '../members.ts'
-import { askedIn, locateMembers, nameOf, readCluster, warnOfSiblings } from '../named-members.ts'
-import type { NodeClient } from '../node-client.ts'
-import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
-import { warnAfterChange } from '../replica-shortage.ts'
+import type { Goal } from '../admin/change-goal.ts'
+import { printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
+import { confirm, isInteractive } from '../terminal/confirm.ts'
+import { formatAge, printTable, type Cell } from '../terminal/display.ts'
+import { findMember, isReachable } from '../admin/members.ts'
+import { askedIn, locateMembers, nameOf, readCluster, warnOfSiblings } from '../admin/named-members.ts'
+import type { NodeClient } from '../connection/node-client.ts'
+import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
+import { warnAfterChange } from '../admin/replica-shortage.ts'
 
 export function register(command: Command, io: CommandIo): void {
   const subcommand = (name: string, description: string): Command =>
@@ -330,7 +330,7 @@ async function awaitGoal(context: Context, goal: Goal): Promise<void> {
 
 async function follow({ command, ...rest }: Context, goal: Goal, shownWarnings?: readonly string[]): Promise<void> {
   // It loads the HTTP client, which `--help` does not need.
-  const { followChange } = await import('../follow-change.ts')
+  const { followChange } = await import('../admin/follow-change.ts')
   await followChange({ ...rest, flags: nodeFlags(command) }, goal, shownWarnings)
 }
 

@@ -1,12 +1,12 @@
 // `quorate completion`: prints a script that lets a shell complete the commands of the catalogue.
 
 import { Command } from 'commander'
-import { print, type CommandIo } from '../command-io.ts'
+import { print, type CommandIo } from '../terminal/command-io.ts'
 import { bashScript } from '../completion/bash.ts'
 import { fishScript } from '../completion/fish.ts'
 import { outlineOf } from '../completion/outline.ts'
 import { zshScript } from '../completion/zsh.ts'
-import { oneOf } from '../flag-values.ts'
+import { oneOf } from '../arguments/flag-values.ts'
 
 type Register = (command: Command, io: CommandIo) => void
 

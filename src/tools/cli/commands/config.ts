@@ -2,10 +2,10 @@
 
 import type { Command } from 'commander'
 import { describeConfig } from '../../../support/config/describe.ts'
-import { printJson, type CommandIo } from '../command-io.ts'
-import { printTable } from '../display.ts'
-import { nodeFlags } from '../node-command.ts'
-import { addSettingFlags, configurationOf } from '../setting-flags.ts'
+import { printJson, type CommandIo } from '../terminal/command-io.ts'
+import { printTable } from '../terminal/display.ts'
+import { nodeFlags } from '../connection/node-command.ts'
+import { addSettingFlags, configurationOf } from '../arguments/setting-flags.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addSettingFlags(command)

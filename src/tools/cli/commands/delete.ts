@@ -8,13 +8,13 @@ import { expectSuccess, receiptOf } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { jsonObject } from '../../command/json-object.ts'
 import { counted, quote } from '../../command/text.ts'
-import { printJson, printLabelled, printStatus, type CommandIo } from '../command-io.ts'
-import { context, entityTag } from '../flag-values.ts'
-import { addKeyFlags, askKey, type KeyFlags, keyHeaders } from '../key-command.ts'
-import { answerFacts, printAnswer } from '../key-report.ts'
-import { withNode } from '../node-command.ts'
-import type { PrefixFlags } from '../prefix-deletion.ts'
-import { startProgress } from '../progress.ts'
+import { printJson, printLabelled, printStatus, type CommandIo } from '../terminal/command-io.ts'
+import { context, entityTag } from '../arguments/flag-values.ts'
+import { addKeyFlags, askKey, type KeyFlags, keyHeaders } from '../keys/key-command.ts'
+import { answerFacts, printAnswer } from '../keys/key-report.ts'
+import { withNode } from '../connection/node-command.ts'
+import type { PrefixFlags } from '../keys/prefix-deletion.ts'
+import { startProgress } from '../terminal/progress.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addKeyFlags(command, '[key...]')
@@ -28,7 +28,7 @@ export function register(command: Command, io: CommandIo): void {
       const flags = command.optsWithGlobals<PrefixFlags>()
       checkSelection(keys, flags)
       if (flags.prefix !== undefined) {
-        const { deletePrefix } = await import('../prefix-deletion.ts')
+        const { deletePrefix } = await import('../keys/prefix-deletion.ts')
         return deletePrefix(bucket, flags.prefix, flags, io)
       }
       if (keys.length > 1) return deleteSeveral(bucket, [...new Set(keys)], flags, io)

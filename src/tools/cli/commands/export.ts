@@ -1,9 +1,9 @@
 // `quorate export`: writes a bucket as JSON Lines that `quorate import` reads back.
 
 import type { Command } from 'commander'
-import type { CommandIo } from '../command-io.ts'
-import { addNodeFlags } from '../node-command.ts'
-import { addReadFlags, environmentOf } from '../transfer-command.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import { addNodeFlags } from '../connection/node-command.ts'
+import { addReadFlags, environmentOf } from '../transfers/transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)

@@ -7,12 +7,12 @@ import { type Answer, jsonBody } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { listAt, textAt, jsonObject, objectsAt, type JsonObject } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
-import { print, printJson, printRaw, printValue, printStatus, warn, type CommandIo } from '../command-io.ts'
-import { formatSize, printTable } from '../display.ts'
-import { context } from '../flag-values.ts'
-import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'
-import { answerFacts, printAnswer, valueFields } from '../key-report.ts'
-import { nodeFlags } from '../node-command.ts'
+import { print, printJson, printRaw, printValue, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
+import { formatSize, printTable } from '../terminal/display.ts'
+import { context } from '../arguments/flag-values.ts'
+import { addKeyFlags, askKey, type KeyFlags } from '../keys/key-command.ts'
+import { answerFacts, printAnswer, valueFields } from '../keys/key-report.ts'
+import { nodeFlags } from '../connection/node-command.ts'
 
 interface GetFlags extends KeyFlags {
   readonly sibling?: string

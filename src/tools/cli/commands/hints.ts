@@ -3,9 +3,9 @@
 import type { Command } from 'commander'
 import { flagAt, type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
 import { counted } from '../../command/text.ts'
-import { printStatus, type CommandIo } from '../command-io.ts'
-import { formatAge, formatSize, printTable } from '../display.ts'
-import { addNodeFlags, showJson } from '../node-command.ts'
+import { printStatus, type CommandIo } from '../terminal/command-io.ts'
+import { formatAge, formatSize, printTable } from '../terminal/display.ts'
+import { addNodeFlags, showJson } from '../connection/node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command).action(() => showJson(command, io, { path: '/v1/hints', field: 'targets' }, showHints))

@@ -3,10 +3,10 @@
 import type { Command } from 'commander'
 import { type JsonObject, numberAt, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
 import { quoteIfNeeded } from '../../command/text.ts'
-import { printStatus, warn, type CommandIo } from '../command-io.ts'
-import { printTable } from '../display.ts'
-import { integer } from '../flag-values.ts'
-import { addNodeFlags, showJson } from '../node-command.ts'
+import { printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
+import { printTable } from '../terminal/display.ts'
+import { integer } from '../arguments/flag-values.ts'
+import { addNodeFlags, showJson } from '../connection/node-command.ts'
 
 const LIMIT_MAX = 500
 

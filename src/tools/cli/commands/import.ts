@@ -9,12 +9,12 @@ import { escapeText, quote } from '../../command/text.ts'
 import { decodeText } from '../../../support/config/text-file.ts'
 import { messageOf } from '../../../errors.ts'
 import type { RedisCredentials } from '../../transfer/redis/address.ts'
-import type { CommandIo } from '../command-io.ts'
-import { type CredentialFlags, credentialsOf } from '../credentials.ts'
-import { integer, oneOf, ttl } from '../flag-values.ts'
-import { addNodeFlags } from '../node-command.ts'
-import { addWriteFlags, environmentOf } from '../transfer-command.ts'
-import { hideValuesInUsageErrors } from '../usage-errors.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import { type CredentialFlags, credentialsOf } from '../connection/credentials.ts'
+import { integer, oneOf, ttl } from '../arguments/flag-values.ts'
+import { addNodeFlags } from '../connection/node-command.ts'
+import { addWriteFlags, environmentOf } from '../transfers/transfer-command.ts'
+import { hideValuesInUsageErrors } from '../arguments/usage-errors.ts'
 
 interface SourceFlags extends CredentialFlags {
   readonly sourceTlsName?: readonly string[]

@@ -1,8 +1,8 @@
 // `quorate incr`: adds to the integer of a key in a counter or atomic bucket, and prints the sum.
 
 import { type Command, InvalidArgumentError } from 'commander'
-import { addChangeFlags, sendChange } from '../change-command.ts'
-import type { CommandIo } from '../command-io.ts'
+import { addChangeFlags, sendChange } from '../keys/change-command.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addChangeFlags(command, 'expiry if the increment creates the key')

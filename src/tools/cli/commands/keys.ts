@@ -5,9 +5,9 @@ import { expectJson } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { flagAt, textAt, textsAt } from '../../command/json-object.ts'
 import { counted, quote, quoteIfNeeded } from '../../command/text.ts'
-import { printIfRead, printStatus, warn, type CommandIo } from '../command-io.ts'
-import { integer, oneOf } from '../flag-values.ts'
-import { addNodeFlags, nodeFlags, withNode } from '../node-command.ts'
+import { printIfRead, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
+import { integer, oneOf } from '../arguments/flag-values.ts'
+import { addNodeFlags, nodeFlags, withNode } from '../connection/node-command.ts'
 
 interface KeysFlags {
   readonly prefix?: string

@@ -7,11 +7,11 @@ import { InvalidRequestError, type Lock, QuorateError } from '../../../clients/c
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { escapeText } from '../../command/text.ts'
 import { parseDuration } from '../../../support/config/units.ts'
-import { type CommandIo, printStatus, warn } from '../command-io.ts'
-import { secondsUpTo } from '../flag-values.ts'
-import { GuardedCommand, onSignals } from '../guarded-command.ts'
-import { statusOfSignal } from '../signals.ts'
-import { addNodeFlags, clientFor, nodeFlags, type NodeFlags } from '../node-command.ts'
+import { type CommandIo, printStatus, warn } from '../terminal/command-io.ts'
+import { secondsUpTo } from '../arguments/flag-values.ts'
+import { GuardedCommand, onSignals } from '../processes/guarded-command.ts'
+import { statusOfSignal } from '../processes/signals.ts'
+import { addNodeFlags, clientFor, nodeFlags, type NodeFlags } from '../connection/node-command.ts'
 
 interface LockFlags {
   readonly ttl?: string

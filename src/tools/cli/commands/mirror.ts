@@ -1,9 +1,9 @@
 // `quorate mirror`: keeps a copy of a bucket up to date, in another cluster or under another name.
 
 import type { Command } from 'commander'
-import type { CommandIo } from '../command-io.ts'
-import { integer, secondsUpTo, shard, SHARD_HELP } from '../flag-values.ts'
-import { addNodeFlags } from '../node-command.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import { integer, secondsUpTo, shard, SHARD_HELP } from '../arguments/flag-values.ts'
+import { addNodeFlags } from '../connection/node-command.ts'
 
 const HELP_AFTER = `
 --url, --token, --tls-ca, --tls-name and their variables apply only to a copy within one cluster.
@@ -47,7 +47,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('-q, --quiet', 'show no progress')
     .addHelpText('after', HELP_AFTER)
     .action(async () => {
-      const { runMirror } = await import('../mirror-command.ts')
+      const { runMirror } = await import('../transfers/mirror-command.ts')
       await runMirror(command.optsWithGlobals(), io)
     })
 }

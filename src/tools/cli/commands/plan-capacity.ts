@@ -14,12 +14,12 @@ import {
 } from '../../capacity/plan.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted } from '../../command/text.ts'
-import { alternativesTo } from '../capacity-alternatives.ts'
-import { lossJson, planJson, questionJson } from '../capacity-json.ts'
-import { addCapacityFlags, type CapacityFlags, queryOf, usualOptions } from '../capacity-query.ts'
-import { lossesOf, percent, printPlan, RESOURCE_NAMES, whole } from '../capacity-report.ts'
-import { printJson, printStatus, type CommandIo } from '../command-io.ts'
-import { nodeFlags } from '../node-command.ts'
+import { alternativesTo } from '../planner/capacity-alternatives.ts'
+import { lossJson, planJson, questionJson } from '../planner/capacity-json.ts'
+import { addCapacityFlags, type CapacityFlags, queryOf, usualOptions } from '../planner/capacity-query.ts'
+import { lossesOf, percent, printPlan, RESOURCE_NAMES, whole } from '../planner/capacity-report.ts'
+import { printJson, printStatus, type CommandIo } from '../terminal/command-io.ts'
+import { nodeFlags } from '../connection/node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addCapacityFlags(command)

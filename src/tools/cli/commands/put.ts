@@ -8,10 +8,10 @@ import { jsonBody } from '../../command/answers.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import { unreadableFile } from '../../command/file-errors.ts'
 import { quote } from '../../command/text.ts'
-import { printJson, printStatus, printValue, warn, type CommandIo } from '../command-io.ts'
-import { context, entityTag, headerText, ttl } from '../flag-values.ts'
-import { addKeyFlags, askKey, type KeyFlags } from '../key-command.ts'
-import { answerFacts, valueFields } from '../key-report.ts'
+import { printJson, printStatus, printValue, warn, type CommandIo } from '../terminal/command-io.ts'
+import { context, entityTag, headerText, ttl } from '../arguments/flag-values.ts'
+import { addKeyFlags, askKey, type KeyFlags } from '../keys/key-command.ts'
+import { answerFacts, valueFields } from '../keys/key-report.ts'
 
 interface PutFlags extends KeyFlags {
   readonly file?: string

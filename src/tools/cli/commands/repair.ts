@@ -1,20 +1,20 @@
 // `quorate repair`: makes a node run anti-entropy with every reachable member now; `--status` only reports. Fails if
 // that round failed or no other member was reachable, but not because of earlier rounds. With `--wait` it also fails if
 // the scrub of the values on disk leaves damage. `--accept-loss` runs no round, so it works while members are down.
-// `--compact` is in `compaction.ts`.
+// `--compact` is in `admin/compaction.ts`.
 
 import { type Command, Option } from 'commander'
 import { CommandError } from '../../command/exit-status.ts'
 import { flagAt, jsonObject, numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../../command/json-object.ts'
 import { counted, escapeText } from '../../command/text.ts'
-import { printStatus, warn, type CommandIo } from '../command-io.ts'
-import { compact } from '../compaction.ts'
-import { formatAge, formatSize, printFacts, printTable } from '../display.ts'
-import { isConnected } from '../members.ts'
-import { askedIn, nameOf, readCluster } from '../named-members.ts'
-import type { NodeClient } from '../node-client.ts'
-import { addNodeFlags, nodeFlags, present, withNode } from '../node-command.ts'
-import { awaitScrub, readValueStats, type ScrubResult } from '../scrub-wait.ts'
+import { printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
+import { compact } from '../admin/compaction.ts'
+import { formatAge, formatSize, printFacts, printTable } from '../terminal/display.ts'
+import { isConnected } from '../admin/members.ts'
+import { askedIn, nameOf, readCluster } from '../admin/named-members.ts'
+import type { NodeClient } from '../connection/node-client.ts'
+import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
+import { awaitScrub, readValueStats, type ScrubResult } from '../admin/scrub-wait.ts'
 
 interface RepairFlags {
   readonly status?: boolean

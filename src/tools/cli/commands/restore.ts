@@ -1,11 +1,11 @@
 // `quorate restore`: checks a backup, and loads it into a cluster.
 
 import { type Command, InvalidArgumentError } from 'commander'
-import type { CommandIo } from '../command-io.ts'
-import { confirm, isInteractive } from '../confirm.ts'
-import { collect } from '../flag-values.ts'
-import { addNodeFlags } from '../node-command.ts'
-import { addWriteFlags, environmentOf } from '../transfer-command.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import { confirm, isInteractive } from '../terminal/confirm.ts'
+import { collect } from '../arguments/flag-values.ts'
+import { addNodeFlags } from '../connection/node-command.ts'
+import { addWriteFlags, environmentOf } from '../transfers/transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   // After `--into $UNSET --dry-run`, the switch would become the name, and the run a real one.

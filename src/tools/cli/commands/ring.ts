@@ -4,9 +4,9 @@ import type { Command } from 'commander'
 import { UsageError } from '../../command/exit-status.ts'
 import { numberAt, textAt, textsAt, objectsAt, type JsonObject } from '../../command/json-object.ts'
 import { counted } from '../../command/text.ts'
-import { printStatus, type CommandIo } from '../command-io.ts'
-import { printFacts, printTable } from '../display.ts'
-import { addNodeFlags, showJson } from '../node-command.ts'
+import { printStatus, type CommandIo } from '../terminal/command-io.ts'
+import { printFacts, printTable } from '../terminal/display.ts'
+import { addNodeFlags, showJson } from '../connection/node-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)

@@ -6,10 +6,10 @@ import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
 import { escapeText } from '../../command/text.ts'
 import { runCloneScript } from '../clone-script.ts'
 import { IS_CLONE } from '../clone.ts'
-import type { CommandIo } from '../command-io.ts'
-import { integer } from '../flag-values.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import { integer } from '../arguments/flag-values.ts'
 import { MERGE_CONTRACT, simulateMerge } from '../merge-simulation.ts'
-import { MERGE_SEEDS_DEFAULT, parseSeeds } from '../seed-range.ts'
+import { MERGE_SEEDS_DEFAULT, parseSeeds } from '../arguments/seed-range.ts'
 
 interface Flags {
   readonly merge: string

@@ -11,15 +11,15 @@ import { QuorateError } from '../../../errors.ts'
 import { DisplacedError } from '../../../server/io/directory-guard.ts'
 import { standardOutputs, type StandardOutputs } from '../../../server/io/line-writer.ts'
 import { nameError, systemCode } from '../../../server/io/system-error.ts'
-import { styled, warn, type CommandIo } from '../command-io.ts'
-import type { ComposedNode } from '../compose-node.ts'
-import { renamedHostWarning } from '../default-directory.ts'
-import { tuneEngine } from '../engine-flags.ts'
-import { onNpmGone } from '../npm-parent.ts'
+import { styled, warn, type CommandIo } from '../terminal/command-io.ts'
+import type { ComposedNode } from '../startup/compose-node.ts'
+import { renamedHostWarning } from '../startup/default-directory.ts'
+import { tuneEngine } from '../startup/engine-flags.ts'
+import { onNpmGone } from '../processes/npm-parent.ts'
 import { receiveOrders, report } from '../processes/member-process.ts'
 import { processCount } from '../processes/plan.ts'
-import { addSettingFlags, configurationOf } from '../setting-flags.ts'
-import { exitAtOnce } from '../signals.ts'
+import { addSettingFlags, configurationOf } from '../arguments/setting-flags.ts'
+import { exitAtOnce } from '../processes/signals.ts'
 import { packageVersion } from '../version.ts'
 
 /** The part of the drain deadline that is reserved for exiting the process. */
@@ -56,7 +56,7 @@ export function register(command: Command, io: CommandIo): void {
           using stop = stopRequests(io, withParent)
           return await explained(supervise(settings, count, io.env, outputs, stop.promise))
         }
-        const { composeNode } = await import('../compose-node.ts')
+        const { composeNode } = await import('../startup/compose-node.ts')
         // Flushing blocks, so it runs before anything listens. Node would flush only at exit, too late for nodes that
         // start meanwhile.
         flushCompileCache()

@@ -19,9 +19,9 @@ import {
   TOKEN_NAME_RULE,
   type TokenEntry,
   TOKENS_MAX,
-} from '../auth-file.ts'
-import { type CommandIo, print, printJson, printStatus, warn } from '../command-io.ts'
-import { printTable } from '../display.ts'
+} from '../startup/auth-file.ts'
+import { type CommandIo, print, printJson, printStatus, warn } from '../terminal/command-io.ts'
+import { printTable } from '../terminal/display.ts'
 
 interface TokenFlags {
   readonly authFile?: string

@@ -1,10 +1,10 @@
 // `quorate touch`: changes only the expiry of a key.
 
 import type { Command } from 'commander'
-import { printJson, type CommandIo } from '../command-io.ts'
-import { entityTag, ttl } from '../flag-values.ts'
-import { addKeyFlags, askKey } from '../key-command.ts'
-import { answerFacts } from '../key-report.ts'
+import { printJson, type CommandIo } from '../terminal/command-io.ts'
+import { entityTag, ttl } from '../arguments/flag-values.ts'
+import { addKeyFlags, askKey } from '../keys/key-command.ts'
+import { answerFacts } from '../keys/key-report.ts'
 
 export function register(command: Command, io: CommandIo): void {
   addKeyFlags(command)

@@ -2,9 +2,9 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import { parseJson } from '../../command/json-object.ts'
-import { addChangeFlags, sendChange } from '../change-command.ts'
-import type { CommandIo } from '../command-io.ts'
-import { collect, context } from '../flag-values.ts'
+import { addChangeFlags, sendChange } from '../keys/change-command.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import { collect, context } from '../arguments/flag-values.ts'
 
 interface UpdateFlags {
   readonly add?: readonly string[]

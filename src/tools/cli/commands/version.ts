@@ -1,8 +1,8 @@
 // `quorate version`: prints the versions of the package and of Node.
 
 import type { Command } from 'commander'
-import { print, printJson, type CommandIo } from '../command-io.ts'
-import { nodeFlags } from '../node-command.ts'
+import { print, printJson, type CommandIo } from '../terminal/command-io.ts'
+import { nodeFlags } from '../connection/node-command.ts'
 import { packageVersion } from '../version.ts'
 
 export function register(command: Command, io: CommandIo): void {

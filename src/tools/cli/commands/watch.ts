@@ -11,13 +11,13 @@ import {
 } from '../../../clients/client/index.ts'
 import { CommandError, EXIT, UsageError } from '../../command/exit-status.ts'
 import { escapeText, quote, quoteIfNeeded } from '../../command/text.ts'
-import { type CommandIo, printIfRead, warn } from '../command-io.ts'
-import { formatSize } from '../display.ts'
-import { integer, shard, SHARD_HELP } from '../flag-values.ts'
-import { onSignals } from '../guarded-command.ts'
-import { statusOfSignal } from '../signals.ts'
-import { valueFields } from '../key-report.ts'
-import { addNodeFlags, clientFor, type NodeFlags } from '../node-command.ts'
+import { type CommandIo, printIfRead, warn } from '../terminal/command-io.ts'
+import { formatSize } from '../terminal/display.ts'
+import { integer, shard, SHARD_HELP } from '../arguments/flag-values.ts'
+import { onSignals } from '../processes/guarded-command.ts'
+import { statusOfSignal } from '../processes/signals.ts'
+import { valueFields } from '../keys/key-report.ts'
+import { addNodeFlags, clientFor, type NodeFlags } from '../connection/node-command.ts'
 
 interface WatchFlags extends NodeFlags {
   readonly prefix?: string

@@ -4,7 +4,7 @@
 
 import type { Argument, Command, Option } from 'commander'
 import { type Setting, SETTINGS } from '../../../support/config/settings.ts'
-import { choicesOf } from '../flag-values.ts'
+import { choicesOf } from '../arguments/flag-values.ts'
 
 /** What to offer for an argument or an option's value. */
 export type Offer =

@@ -6,9 +6,9 @@ import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { escapeText } from '../../command/text.ts'
 import type { Settings } from '../../../support/config/settings.ts'
-import type { CommandIo } from '../command-io.ts'
-import { onLines } from '../log-lines.ts'
-import { serverEnvironment, serverFlags } from '../runtime.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import { onLines } from './log-lines.ts'
+import { serverEnvironment, serverFlags } from '../startup/runtime.ts'
 
 export interface SharedPorts {
   readonly httpPort: number

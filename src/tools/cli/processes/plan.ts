@@ -10,7 +10,7 @@ import { formatBytes } from '../../../support/config/units.ts'
 import { nodeNameOf, processName } from '../../../core/ring/hosts.ts'
 import { QuorateError } from '../../../errors.ts'
 import { choosePort, explainingListen } from '../../../server/io/listen-address.ts'
-import { nodeAddresses } from '../node-addresses.ts'
+import { nodeAddresses } from '../startup/listen-addresses.ts'
 
 export interface HostPlan {
   /** The HTTP port on which all processes accept clients. Each has another one in its settings. */

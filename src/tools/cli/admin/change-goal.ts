@@ -1,0 +1,135 @@
+// Decides whether the membership change that a command asked for has happened. A cluster at rest does not show that:
+// the request may have been lost with the node that took it, or cancelled, and a leaving member may have been removed
+// before its handover.
+
+import { CommandError } from '../../command/exit-status.ts'
+import { jsonObject, type JsonObject, numberAt, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
+import { escapeText } from '../../command/text.ts'
+import { findMember } from './members.ts'
+
+export interface Attributes {
+  readonly weight?: number | undefined
+  readonly zone?: string | undefined
+}
+
+export type Goal =
+  /** Whatever is in progress has ended. */
+  | { readonly type: 'rest' }
+  | { readonly type: 'leave' | 'remove'; readonly members: readonly string[] }
+  | { readonly type: 'replace'; readonly member: string; readonly replacement: string }
+  | ({ readonly type: 'set'; readonly member: string } & Attributes)
+
+/** A node rounds a weight to two decimals. */
+const WEIGHT_STEP = 0.01
+
+export function departingIn(goal: Goal): readonly string[] {
+  if (goal.type === 'replace') return [goal.member]
+  return goal.type === 'leave' || goal.type === 'remove' ? goal.members : []
+}
+
+/** Follows the answers to `GET /v1/transfers`. */
+export class GoalTracker {
+  readonly #goal: Goal
+  /** A name can join again, so it is enough that a member was absent once. */
+  readonly #gone = new Set<string>()
+  /** The leaving members that were last seen out of reach with their handover unfinished. */
+  readonly #stranded = new Set<string>()
+
+  constructor(goal: Goal) {
+    this.#goal = goal
+  }
+
+  get hasStranded(): boolean {
+    return this.#stranded.size > 0
+  }
+
+  /** Throws if a member is gone that was not seen to hand over its data. */
+  note(transfers: JsonObject): void {
+    const listed = namesIn(transfers)
+    for (const name of departingIn(this.#goal)) {
+      if (!listed.includes(name)) this.#gone.add(name)
+      else if (this.#goal.type === 'leave') this.#noteHandover(transfers, name)
+      if (this.#gone.has(name) && this.#stranded.has(name))
+        throw new CommandError(
+          `${escapeText(name)} is no longer a member, but it was out of reach and was not seen to hand over its data; if it was removed, keep its data directory until you have checked the keys`,
+        )
+      if (this.#goal.type === 'leave' && textsAt(transfers, 'removed').includes(name))
+        throw new CommandError(
+          `${escapeText(name)} was removed before it had handed over its data; keep its data directory until you have checked the keys`,
+        )
+    }
+  }
+
+  #noteHandover(transfers: JsonObject, name: string): void {
+    const answering = namesIn(transfers).filter((member) => !silentIn(transfers).includes(member))
+    // A member that is cut off hears only from itself.
+    if (answering.includes(name) && answering.length > 1) {
+      this.#stranded.delete(name)
+      return
+    }
+    const change = jsonObject(transfers.get('change'))
+    const isUnfinished = textAt(change, 'step') === 'gathering' || textsAt(change, 'waitingFor').includes(name)
+    if (isUnfinished && textsAt(change, 'leaving').includes(name)) this.#stranded.add(name)
+  }
+
+  /** Says why the goal is neither reached nor on its way, or returns null. `isOver` means that the cluster is at rest. */
+  async whyMissed(
+    transfers: JsonObject,
+    isOver: boolean,
+    readCluster: () => Promise<JsonObject | null>,
+  ): Promise<string | null> {
+    const goal = this.#goal
+    if (goal.type === 'replace') return this.#whyNotReplaced(transfers, goal.member, goal.replacement)
+    if (!isOver) return null
+    if (goal.type === 'set') return whyNotSet(await readCluster(), goal.member, goal)
+    const staying = departingIn(goal).filter((name) => !this.#gone.has(name))
+    if (staying.length === 0) return null
+    return `the cluster still has ${staying.join(', ')}, and no change is in progress; run the command again`
+  }
+
+  #whyNotReplaced(transfers: JsonObject, member: string, replacement: string): string | null {
+    if (this.#gone.has(member)) {
+      if (namesIn(transfers).includes(replacement)) return null
+      return `${member} is gone, but ${replacement} is not a member; start it with --join`
+    }
+    const awaited = replacementsOf(transfers, member)
+    if (awaited.includes(replacement) || textsAt(jsonObject(transfers.get('change')), 'leaving').includes(member))
+      return null
+    if (awaited.length > 0)
+      return `${member} is now to be replaced by ${awaited.join(' or ')} instead of ${replacement}`
+    return `the replacement of ${member} by ${replacement} was cancelled or lost, and ${member} is still a member`
+  }
+}
+
+/** The nodes that the goal needs to be started. A pending replacement of another member holds up no change. */
+export function awaitedNodes(transfers: JsonObject, goal: Goal): string[] {
+  if (goal.type === 'replace') return replacementsOf(transfers, goal.member).filter((name) => name === goal.replacement)
+  return goal.type === 'rest' ? objectsAt(transfers, 'replacements').map((one) => textAt(one, 'with') ?? '?') : []
+}
+
+function replacementsOf(transfers: JsonObject, member: string): string[] {
+  const pending = objectsAt(transfers, 'replacements').filter((one) => textAt(one, 'member') === member)
+  return pending.map((one) => textAt(one, 'with') ?? '?')
+}
+
+function whyNotSet(cluster: JsonObject | null, name: string, { weight, zone }: Attributes): string | null {
+  if (cluster === null) return `the node does not show the members, so the change of ${name} cannot be confirmed`
+  const member = findMember(cluster, name)
+  if (member === undefined) return `${name} is no longer a member`
+  const weightNow = numberAt(member, 'weight') ?? 0
+  const zoneNow = textAt(member, 'zone') ?? ''
+  const advice = 'the request was lost, or another change has replaced it'
+  if (weight !== undefined && Math.abs(weightNow - weight) >= WEIGHT_STEP * 0.75)
+    return `${name} has the weight ${weightNow}, not ${weight}: ${advice}`
+  if (zone !== undefined && zoneNow !== zone) return `${name} has the zone "${zoneNow}", not "${zone}": ${advice}`
+  return null
+}
+
+export function namesIn(transfers: JsonObject): string[] {
+  return objectsAt(transfers, 'nodes').map((one) => textAt(one, 'node') ?? '?')
+}
+
+export function silentIn(transfers: JsonObject): string[] {
+  const silent = objectsAt(transfers, 'nodes').filter((one) => (one.get('progress') ?? null) === null)
+  return silent.map((one) => textAt(one, 'node') ?? '?')
+}

@@ -1,0 +1,119 @@
+// Chooses the node that `--wait` asks about a membership change. That is the node at `--url`, unless the change takes it
+// out of the cluster: its silence could mean that it has left or that it has crashed, so the remaining members are asked.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
+import { expectJson, failure, hasOutageStatus, isFromNode } from '../../command/answers.ts'
+import { CommandError, NoAnswerError } from '../../command/exit-status.ts'
+import { type JsonObject, objectsAt, textAt } from '../../command/json-object.ts'
+import { escapeText } from '../../command/text.ts'
+import { namesIn } from './change-goal.ts'
+import type { CommandIo } from '../terminal/command-io.ts'
+import { addressOf, askedIn, nameOf } from './named-members.ts'
+import type { NodeClient } from '../connection/node-client.ts'
+import { type NodeFlags, withNode } from '../connection/node-command.ts'
+
+export type Observation =
+  | { readonly type: 'transfers'; readonly transfers: JsonObject }
+  /** A node answers, but cannot tell yet, as while it starts. */
+  | { readonly type: 'not-ready' }
+  | { readonly type: 'silent'; readonly error: CommandError }
+
+export interface ObserverOptions {
+  readonly node: NodeClient
+  readonly flags: NodeFlags
+  readonly io: CommandIo
+  /** The answer of `node` to `GET /v1/cluster` before the change. */
+  readonly cluster: JsonObject
+  readonly departing: readonly string[]
+}
+
+const ANSWER_TIMEOUT_MS = 30_000
+const EXIT_WAIT_MS = 30_000
+const EXIT_POLL_MS = 100
+
+export class ChangeObserver {
+  readonly #options: ObserverOptions
+  readonly #clusterId: string | undefined
+  readonly #isAskedDeparting: boolean
+  #members: readonly JsonObject[]
+  /** The member that answered last, or the node at `--url`. It is asked first. */
+  #current: JsonObject | NodeClient | null = null
+
+  constructor(options: ObserverOptions) {
+    const asked = askedIn(options.cluster)
+    this.#options = options
+    this.#clusterId = textAt(options.cluster, 'id') ?? undefined
+    this.#isAskedDeparting = asked !== undefined && options.departing.includes(nameOf(asked))
+    this.#members = objectsAt(options.cluster, 'members')
+  }
+
+  /** Throws if the node refuses the request, as it does when it belongs to another cluster by now. */
+  async observe(): Promise<Observation> {
+    const { node, departing } = this.#options
+    const staying = this.#isAskedDeparting ? this.#members.filter((one) => !departing.includes(nameOf(one))) : []
+    const failed: Observation[] = []
+    for (const source of new Set([this.#current ?? [], staying, node].flat())) {
+      const observation = await ('origin' in source ? this.#ask(source) : this.#askMember(source))
+      if (observation?.type === 'transfers') {
+        this.#current = source
+        return observation
+      }
+      if (observation !== null) failed.push(observation)
+    }
+    const silence = failed.find((one) => one.type === 'silent')
+    if (silence === undefined || failed.some(({ type }) => type === 'not-ready')) return { type: 'not-ready' }
+    const others =
+      staying.length > 0 ? `, and neither does ${escapeText(staying.map(nameOf).join(' or '))} from here` : ''
+    const advice = `the change may be unfinished, because the node does not answer${others}; follow it with "quorate cluster --wait" at a member that stays`
+    return { type: 'silent', error: new CommandError(`${silence.error.message}\n${advice}`) }
+  }
+
+  /** Gives a node that has left the time to exit, so that a script can reuse its ports and its directory. */
+  async awaitExit(): Promise<void> {
+    const { node, departing } = this.#options
+    if (!this.#isAskedDeparting) return
+    const giveUpAt = performance.now() + EXIT_WAIT_MS
+    while (performance.now() < giveUpAt) {
+      const health = await node.lookUp('/healthz', 'node')
+      if (health === null || !departing.includes(textAt(health, 'node') ?? '')) return
+      await delay(EXIT_POLL_MS)
+    }
+  }
+
+  async #ask(node: NodeClient): Promise<Observation> {
+    const headers = { 'expect-cluster': this.#clusterId }
+    const answer = await node.ask('GET', '/v1/transfers', { headers, timeoutMs: ANSWER_TIMEOUT_MS }).catch(asResult)
+    if (answer instanceof NoAnswerError) return { type: 'silent', error: answer }
+    if (hasOutageStatus(answer))
+      return isFromNode(answer) ? { type: 'not-ready' } : { type: 'silent', error: failure(answer) }
+    const transfers = expectJson(answer, 'nodes')
+    // A node that joins may be the only one that stays.
+    const known = this.#members.map(nameOf)
+    if (this.#isAskedDeparting && namesIn(transfers).some((name) => !known.includes(name))) {
+      const cluster = await node.lookUp('/v1/cluster', 'members')
+      if (cluster !== null) this.#members = objectsAt(cluster, 'members')
+    }
+    return { type: 'transfers', transfers }
+  }
+
+  /** Null if the member does not answer. Its address may lead to a stranger from here, which must not get the token. */
+  async #askMember(member: JsonObject): Promise<Observation | null> {
+    const { node, flags, io } = this.#options
+    const memberFlags = { ...flags, ...addressOf(member, flags, node.origin) }
+    try {
+      const health = await withNode({ ...memberFlags, token: '' }, io, (one) => one.lookUp('/healthz', 'node'))
+      if (health?.get('clusterFingerprint') !== fingerprintOf(this.#clusterId ?? '')) return null
+      const observation = await withNode(memberFlags, io, (one) => this.#ask(one))
+      return observation.type === 'silent' ? null : observation
+    } catch (error) {
+      if (error instanceof CommandError) return null
+      throw error
+    }
+  }
+}
+
+function asResult(error: unknown): NoAnswerError {
+  if (error instanceof NoAnswerError) return error
+  throw error
+}

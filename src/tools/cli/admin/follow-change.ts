@@ -1,0 +1,116 @@
+// Implements `--wait`: polls until a membership change is complete, and shows each member's progress. It succeeds only
+// once a member has reported the result. Interrupting the wait does not affect the change.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { CommandError } from '../../command/exit-status.ts'
+import { numberAt, textAt, textsAt, jsonObject, type JsonObject, objectsAt } from '../../command/json-object.ts'
+import { counted, escapeText } from '../../command/text.ts'
+import { awaitedNodes, departingIn, type Goal, GoalTracker, silentIn } from './change-goal.ts'
+import { ChangeObserver, type ObserverOptions } from './change-observer.ts'
+import { warn } from '../terminal/command-io.ts'
+import { formatAge, formatSize } from '../terminal/display.ts'
+import { startProgress } from '../terminal/progress.ts'
+
+const POLL_MS = 500
+/** A leaving member that returns may finish quickly, and must be seen to answer before it is gone. */
+const STRANDED_POLL_MS = 100
+const SILENT_MAX = 3
+/** The member that is asked may hear of a request later than the one that took it. */
+const SPREAD_MS = 5000
+
+export async function followChange(
+  options: Omit<ObserverOptions, 'departing'>,
+  goal: Goal,
+  shownWarnings: readonly string[] = [],
+): Promise<void> {
+  const { node, io } = options
+  const observer = new ChangeObserver({ ...options, departing: departingIn(goal) })
+  const tracker = new GoalTracker(goal)
+  const progress = await startProgress(io, false)
+  const warned = new Set(shownWarnings)
+  let silences = 0
+  let missedSince: number | null = null
+  try {
+    for (; ; await delay(tracker.hasStranded && silences === 0 ? STRANDED_POLL_MS : POLL_MS)) {
+      const observation = await observer.observe()
+      silences = observation.type === 'silent' ? silences + 1 : 0
+      if (observation.type === 'silent' && silences === SILENT_MAX) throw observation.error
+      if (observation.type === 'not-ready') progress.update(null, 'waiting for the node to be ready')
+      if (observation.type !== 'transfers') continue
+
+      const { transfers } = observation
+      const { fraction, text, isOver } = stateOf(transfers, goal)
+      tracker.note(transfers)
+      const whyMissed = await tracker.whyMissed(transfers, isOver, () => node.lookUp('/v1/cluster', 'members'))
+      if (whyMissed !== null) {
+        missedSince ??= performance.now()
+        if (performance.now() - missedSince >= SPREAD_MS) throw new CommandError(escapeText(whyMissed))
+        continue
+      }
+      missedSince = null
+      if (isOver) break
+
+      for (const warning of new Set(textsAt(transfers, 'warnings')).difference(warned)) {
+        // On a terminal, the cursor is at the end of the progress line.
+        if (io.stderr.isTTY) io.stderr.write('\n')
+        warn(io, warning)
+        warned.add(warning)
+      }
+      progress.update(fraction, text)
+    }
+  } finally {
+    progress.stop()
+  }
+  await observer.awaitExit()
+}
+
+function stateOf(
+  transfers: JsonObject,
+  goal: Goal,
+): {
+  readonly fraction: number | null
+  readonly text: string
+  readonly isOver: boolean
+} {
+  const change = transfers.get('change')
+  const awaited = awaitedNodes(transfers, goal)
+  let open = 0
+  let done = 0
+  let leaving = 0
+  const bootstrapping: string[] = []
+  const silent = silentIn(transfers)
+  for (const one of objectsAt(transfers, 'nodes')) {
+    const progress = one.get('progress')
+    const of = (name: string): number => numberAt(jsonObject(progress), name) ?? 0
+    open += of('open')
+    done += of('done')
+    leaving += of('leaving')
+    if (of('open') > 0) {
+      const partitions = `${of('done')}/${counted(of('done') + of('open'), 'partition')}`
+      const pace = paceInWords(jsonObject(jsonObject(progress).get('pace')))
+      bootstrapping.push(`${textAt(one, 'node')} ${partitions}, ${formatSize(of('bytes'))}${pace}`)
+    }
+  }
+  const isInProgress = change !== null && change !== undefined
+  const text =
+    bootstrapping.length > 0
+      ? bootstrapping.join('; ')
+      : isInProgress
+        ? `waiting for ${textsAt(jsonObject(change), 'waitingFor').join(', ')}`
+        : awaited.length > 0
+          ? `waiting for ${awaited.join(', ')} to be started with --join`
+          : silent.length > 0
+            ? `waiting for ${silent.join(', ')} to answer: start what is down, or use "quorate cluster remove" if it is gone for good`
+            : 'dropping the replicas that have moved'
+  const fraction = open + done === 0 ? null : done / (open + done)
+  return { fraction, text, isOver: !isInProgress && awaited.length + silent.length + open + leaving === 0 }
+}
+
+/** Empty while nothing arrives, and for a member that does not report its pace. */
+function paceInWords(pace: JsonObject): string {
+  const bytesPerSecond = numberAt(pace, 'bytesPerSecond') ?? 0
+  if (bytesPerSecond === 0) return ''
+  const rate = ` at ${formatSize(bytesPerSecond)}/s`
+  const secondsLeft = numberAt(pace, 'secondsLeft') ?? null
+  return secondsLeft === null ? rate : `${rate}, about ${formatAge(1000 * secondsLeft)} left`
+}

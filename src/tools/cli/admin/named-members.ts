@@ -1,0 +1,78 @@
+// Looks up the members that a `quorate cluster` command names, and the other processes of their nodes.
+
+import { CommandError } from '../../command/exit-status.ts'
+import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'
+import { nodeNameOf } from '../../../core/ring/hosts.ts'
+import { type CommandIo, warn } from '../terminal/command-io.ts'
+import { findMember, isReachable, unknownMember } from './members.ts'
+import type { NodeClient } from '../connection/node-client.ts'
+import type { NodeFlags } from '../connection/node-command.ts'
+
+export function readCluster(node: NodeClient): Promise<JsonObject> {
+  return node.askJson('GET', '/v1/cluster', 'members')
+}
+
+interface Address {
+  readonly url: string
+  readonly tlsName: string
+}
+
+interface Located extends Address {
+  readonly name: string
+  readonly isDown: boolean
+}
+
+/** The member that gave this answer to `GET /v1/cluster`. */
+export function askedIn(cluster: JsonObject): JsonObject | undefined {
+  const all = objectsAt(cluster, 'members')
+  // A leaving node reports its own status as `leaving`, not `self`. Only itself is just heard from without a link.
+  const isSelf = (one: JsonObject): boolean =>
+    numberAt(one, 'lastHeartbeatMs') === 0 && typeof one.get('linkEncrypted') !== 'boolean'
+  return all.find((one) => textAt(one, 'status') === 'self') ?? all.find(isSelf)
+}
+
+/** `origin` is that of `--url`. */
+export function addressOf(member: JsonObject, flags: Pick<NodeFlags, 'tlsName'>, origin: string): Address {
+  const url = textAt(member, 'clientUrl') ?? `http://${textAt(member, 'clientAddress') ?? ''}`
+  // Members advertise IP addresses, which a certificate for the cluster's name does not list.
+  return { url, tlsName: flags.tlsName ?? new URL(origin).hostname }
+}
+
+/** Looks up the members' client URLs. Without names, those of the node at `origin` if it has several processes. */
+export function locateMembers(
+  cluster: JsonObject,
+  flags: NodeFlags,
+  origin: string,
+  named: readonly string[],
+): Located[] {
+  const processes = processesOf(cluster, askedIn(cluster))
+  const names = named.length > 0 || processes.length < 2 ? named : processes
+  // The cluster would refuse only the last of them.
+  if (names.length > 1 && objectsAt(cluster, 'members').every((member) => names.includes(nameOf(member))))
+    throw new CommandError('these are all the members, and one must stay to hold the data')
+  return names.map((name) => {
+    const member = findMember(cluster, name)
+    if (member === undefined) throw unknownMember(cluster, name)
+    return { name, ...addressOf(member, flags, origin), isDown: !isReachable(member) }
+  })
+}
+
+/** A node's name also names its first member, so the user may have meant all of its processes. */
+export function warnOfSiblings(io: CommandIo, cluster: JsonObject, named: readonly string[]): void {
+  const firsts = named.filter((name) => name === nodeNameOf(name))
+  const others = firsts
+    .flatMap((name) => processesOf(cluster, findMember(cluster, name)))
+    .filter((name) => !named.includes(name))
+  if (others.length > 0) warn(io, `the same node also runs ${others.join(', ')}, which this command does not change`)
+}
+
+function processesOf(cluster: JsonObject, member: JsonObject | undefined): string[] {
+  const host = member && textAt(member, 'host')
+  if (!member || !host) return []
+  const onHost = objectsAt(cluster, 'members').filter((other) => textAt(other, 'host') === host)
+  return onHost.map(nameOf).filter((name) => nodeNameOf(name) === nodeNameOf(nameOf(member)))
+}
+
+export function nameOf(member: JsonObject): string {
+  return textAt(member, 'name') ?? ''
+}

@@ -1,0 +1,107 @@
+// The `property=value` arguments of `quorate bucket`: their names, spellings and completions.
+
+import type { Command } from 'commander'
+import {
+  type BucketSettings,
+  DEFAULT_BUCKET,
+  DURABILITIES,
+  PRESETS,
+  SETTING_NAMES,
+  VALUE_PLACES,
+} from '../../../core/membership/bucket-settings.ts'
+import { LEVEL_NAMES } from '../../../core/membership/setting-types.ts'
+import { parseBoolean, parseDuration, parseSize, unquote } from '../../../support/config/units.ts'
+import { UsageError } from '../../command/exit-status.ts'
+import { quote } from '../../command/text.ts'
+import { type CommandIo, warn } from '../terminal/command-io.ts'
+
+export const PROPERTIES: readonly string[] = [...SETTING_NAMES, 'preset']
+
+const ALIASES: ReadonlyMap<string, string> = new Map([
+  ['ttl', 'ttlSeconds'],
+  ['mode', 'conflict'],
+])
+
+const MODES: Readonly<Record<BucketSettings['conflict'], string>> = {
+  siblings: 'keeps concurrent writes side by side, for you to merge (the default)',
+  lww: 'the last write wins; "--preset cache" adds eviction',
+  atomic: 'linearizable, with exact conditions, locks and transactions',
+  counter: 'numbers, in which every increment counts',
+  set: 'sets of strings, which merge element by element',
+  map: 'objects, which merge field by field',
+}
+
+export const MODES_HELP: string = [
+  '\nModes, set with mode= or conflict= before the first write:',
+  ...Object.entries(MODES).map(([name, meaning]) => `  ${name.padEnd(9)} ${meaning}`),
+  '\nExample: quorate bucket prefs mode=lww ttl=30d',
+].join('\n')
+
+const SWITCHES: readonly string[] = SETTING_NAMES.filter((name) => typeof DEFAULT_BUCKET[name] === 'boolean')
+const CHOICES = {
+  conflict: Object.keys(MODES),
+  mode: Object.keys(MODES),
+  preset: Object.keys(PRESETS),
+  durability: DURABILITIES,
+  values: VALUE_PLACES,
+  r: LEVEL_NAMES,
+  w: LEVEL_NAMES,
+  ...Object.fromEntries(SWITCHES.map((name) => [name, ['true', 'false']])),
+}
+
+/** Every `property=value` whose value is one of a few words. */
+export const PROPERTY_CHOICES: readonly string[] = Object.entries(CHOICES).flatMap(([name, values]) =>
+  values.map((value) => `${name}=${value}`),
+)
+
+export function propertyOf(spelling: string): string | undefined {
+  const plain = spelling.toLowerCase().replaceAll(/[-_ ]/g, '')
+  return ALIASES.get(plain) ?? PROPERTIES.find((known) => known.toLowerCase() === plain)
+}
+
+/** Answers an unknown option that names a property, such as `--conflict lww`, with the right spelling. */
+export function suggestPropertiesForOptions(command: Command): void {
+  const outputError = command.configureOutput().outputError?.bind(null)
+  const withSuggestion = (text: string): string => {
+    const [error, word = '', name = '', inline] = /^error: unknown option '(--?([\w-]+)(?:=(.*))?)'/.exec(text) ?? []
+    if (propertyOf(name) === undefined) return text
+    const next = command.args[command.args.indexOf(word) + 1]
+    const value = inline ?? (next === undefined || next.startsWith('-') ? '<value>' : next)
+    return `${error}\n(Did you mean ${name}=${value}? A property takes no dashes.)`
+  }
+  command.configureOutput({ outputError: (text, write) => outputError?.(withSuggestion(text), write) })
+}
+
+export function parseChanges(pairs: readonly string[], io: CommandIo): Record<string, unknown> {
+  const changes: Record<string, unknown> = {}
+  for (const pair of pairs) {
+    const [, given = '', text = ''] = /^([^=]*)=(.*)$/s.exec(pair) ?? []
+    const name = propertyOf(given)
+    if (name === undefined) {
+      const problem = given === '' ? `${quote(pair)} is not property=value` : `there is no property ${quote(given)}`
+      const meant = PROPERTY_CHOICES.filter((choice) => choice.endsWith(`=${pair}`)).join(' or ')
+      const advice = meant === '' ? `the properties are ${PROPERTIES.join(', ')}` : `did you mean ${meant}?`
+      throw new UsageError(`${problem}; ${advice}`)
+    }
+    if (name in changes) warn(io, `${name} is given more than once; only the last value is used`)
+    changes[name] = parseProperty(name, unquote(text).toLowerCase())
+  }
+  return changes
+}
+
+/** Converts known spellings. Other text is passed on for the node to validate. */
+function parseProperty(name: string, text: string): unknown {
+  if (SWITCHES.includes(name)) return parseBoolean(text) ?? text
+  if (/^-?(\d+|\d*\.\d+)$/.test(text)) return Number(text)
+  const isNone = text === 'none' || text === 'null'
+  if (name === 'maxBytes') {
+    const bytes = parseSize(text)
+    if (isNone || bytes !== null) return bytes
+    throw new UsageError(`maxBytes must be a size such as 512MiB or 4GB, or none (got ${quote(text)})`)
+  }
+  if (!name.endsWith('Seconds') && !name.endsWith('Ms')) return text
+  if (isNone) return name === 'ttlSeconds' ? null : 0
+  const ms = parseDuration(text)
+  if (ms !== null) return name.endsWith('Ms') ? ms : ms / 1000
+  throw new UsageError(`${name} must be a duration such as 90s or 7d, or none (got ${quote(text)})`)
+}

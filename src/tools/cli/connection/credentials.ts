@@ -1,0 +1,53 @@
+// Reads what a command needs to reach a node: the token, the certificates that it trusts, and the proxy.
+
+import type { Credentials } from '../../command/credentials.ts'
+import { UsageError } from '../../command/exit-status.ts'
+import { readNamedFile } from '../../command/file-errors.ts'
+import { quote } from '../../command/text.ts'
+import { decodeText } from '../../../support/config/text-file.ts'
+import { type CommandIo, warn } from '../terminal/command-io.ts'
+import { proxyOf } from './proxy-address.ts'
+import { tokenFromFile } from './token-file.ts'
+
+export interface CredentialFlags {
+  readonly token?: string | undefined
+  readonly tlsCa?: string | undefined
+  readonly tlsName?: string | undefined
+  readonly proxy?: string | undefined
+}
+
+/** A path, or the certificates themselves. */
+export function caOf(flags: CredentialFlags, io: CommandIo): string | null {
+  return (flags.tlsCa ?? io.env['QUORATE_TLS_CA']) || null
+}
+
+export function credentialsOf(flags: CredentialFlags, io: CommandIo): Credentials {
+  const token = tokenOf(flags, io)
+  const ca = caOf(flags, io)
+  const { tlsName } = flags
+  const proxy = (flags.proxy ?? io.env['QUORATE_PROXY'] ?? '').trim()
+  return {
+    ...(token !== '' && { token }),
+    ...(ca !== null && { ca: ca.includes('-----BEGIN ') ? ca : readCa(ca) }),
+    ...(tlsName && { tlsName }),
+    ...(proxy !== '' && { proxy: proxyOf(proxy, flags.proxy === undefined ? 'QUORATE_PROXY' : '--proxy') }),
+  }
+}
+
+/** Empty if there is none. An empty `--token` overrides the variables too. */
+function tokenOf(flags: CredentialFlags, io: CommandIo): NonNullable<Credentials['token']> {
+  const token = (flags.token ?? io.env['QUORATE_TOKEN'] ?? '').trim()
+  if (!/^[\x21-\x7e]*$/.test(token)) {
+    const source = flags.token === undefined ? 'QUORATE_TOKEN' : '--token'
+    throw new UsageError(`${source} is not a token: it has a space, or a character outside printable ASCII`)
+  }
+  const path = io.env['QUORATE_TOKEN_FILE']
+  const isGiven = flags.token !== undefined || token !== ''
+  return isGiven || !path ? token : tokenFromFile(path, (line) => warn(io, line))
+}
+
+function readCa(path: string): string {
+  const text = decodeText(readNamedFile(path))
+  if (text.includes('CERTIFICATE-----')) return text
+  throw new UsageError(`--tls-ca: ${quote(path)} has no certificate in PEM form`)
+}

@@ -1,0 +1,109 @@
+// Shared by all commands that contact a node: the options --url, --token, --tls-ca, --proxy and --json, and a
+// client that is closed when the command ends.
+
+import type { Command } from 'commander'
+import { bucketPath } from '../../../clients/client/requests/http.ts'
+import { UsageError } from '../../command/exit-status.ts'
+import type { JsonObject } from '../../command/json-object.ts'
+import { printJson, warn, type CommandIo } from '../terminal/command-io.ts'
+import { caOf, type CredentialFlags, credentialsOf } from './credentials.ts'
+import { originOf, splitAddresses, unusedParts } from './node-url.ts'
+import type { AskOptions, ClusterClient, NodeClient } from './node-client.ts'
+
+export interface NodeFlags extends CredentialFlags {
+  readonly url?: string
+  readonly json?: boolean
+}
+
+const ADDRESS_DEFAULT = '127.0.0.1:7480'
+
+export const PROXY_HELP = 'an HTTP proxy for the requests, as http://[user:password@]host:port (default: QUORATE_PROXY)'
+
+export function addNodeFlags(command: Command): Command {
+  return command
+    .option(
+      '--url <address>',
+      `the node to ask: host, host:port or a URL (default: QUORATE_URL, else http://${ADDRESS_DEFAULT})`,
+    )
+    .option(
+      '--token <token>',
+      'the access token (default: QUORATE_TOKEN, which other users of the machine cannot see, or the file QUORATE_TOKEN_FILE, which is read again after a 401)',
+    )
+    .option(
+      '--tls-ca <path>',
+      'certificates to trust, in PEM form; makes https the default scheme (default: QUORATE_TLS_CA)',
+    )
+    .option('--tls-name <host>', "a name to accept in the node's certificate besides the host of --url")
+    .option('--proxy <url>', PROXY_HELP)
+    .option('--json', 'print JSON')
+}
+
+/** Includes options that were given before the command's name. */
+export function nodeFlags(command: Command): NodeFlags {
+  return command.optsWithGlobals<NodeFlags>()
+}
+
+function urlOf(flags: NodeFlags, io: CommandIo): string {
+  return flags.url ?? (io.env['QUORATE_URL'] || ADDRESS_DEFAULT)
+}
+
+/** The origins of the nodes that `--url` or QUORATE_URL lists. Warns about parts of a URL that are not used. */
+export function originsOf(flags: NodeFlags, io: CommandIo): string[] {
+  return splitAddresses(urlOf(flags, io)).map((address) => {
+    try {
+      const origin = originOf(address, caOf(flags, io) === null ? 'http' : 'https')
+      for (const part of unusedParts(address)) warn(io, `ignoring the ${part} in the URL of ${origin}`)
+      return origin
+    } catch (error) {
+      throw error instanceof UsageError ? new UsageError(`${sourceOf(flags)}: ${error.message}`) : error
+    }
+  })
+}
+
+function sourceOf(flags: NodeFlags): string {
+  return flags.url === undefined ? 'QUORATE_URL' : '--url'
+}
+
+export async function withNode<T>(flags: NodeFlags, io: CommandIo, use: (node: NodeClient) => Promise<T>): Promise<T> {
+  const [origin = '', ...others] = originsOf(flags, io)
+  if (others.length > 0)
+    throw new UsageError(
+      `${sourceOf(flags)} lists ${others.length + 1} nodes, but this command asks one; give it one address`,
+    )
+  // The HTTP client takes longer to load than everything else, so it is loaded only when needed.
+  const clients = await import('./node-client.ts')
+  const node = new clients.NodeClient(origin, credentialsOf(flags, io), flags.json)
+  try {
+    return await use(node)
+  } finally {
+    await node.close()
+  }
+}
+
+/** A client of the whole cluster. It would keep retrying a wrong address, so one plain request reports that first. */
+export async function clientFor(bucket: string, flags: NodeFlags, io: CommandIo): Promise<ClusterClient> {
+  const origins = originsOf(flags, io)
+  if (origins.length === 1)
+    await withNode({ ...flags, url: origins.join() }, io, (node) => node.askJson('GET', bucketPath(bucket), 'conflict'))
+  const clients = await import('./node-client.ts')
+  return new clients.ClusterClient(origins, credentialsOf(flags, io))
+}
+
+type Show = (io: CommandIo, body: JsonObject) => Promise<void>
+
+/** Presents a node's JSON with `show`, unless `--json` asks for it as it is. */
+export function present({ isJson }: NodeClient, io: CommandIo, body: JsonObject, show: Show): Promise<void> {
+  return isJson ? printJson(io, Object.fromEntries(body)) : show(io, body)
+}
+
+/** Gets a JSON object that has `field` from the node, and presents it. */
+export function showJson(
+  command: Command,
+  io: CommandIo,
+  { path, field, ...options }: AskOptions & { readonly path: string; readonly field: string },
+  show: Show,
+): Promise<void> {
+  return withNode(nodeFlags(command), io, async (node) =>
+    present(node, io, await node.askJson('GET', path, field, options), show),
+  )
+}

@@ -1,0 +1,74 @@
+// `quorate delete --prefix`: asks for confirmation, and runs the client's `deletePrefix` with a display of its progress.
+
+import { type Bucket, InvalidRequestError, type Level, QuorateError } from '../../../clients/client/index.ts'
+import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { counted, quote } from '../../command/text.ts'
+import { type CommandIo, print, printJson, printStatus } from '../terminal/command-io.ts'
+import { confirm, isInteractive } from '../terminal/confirm.ts'
+import { onSignals } from '../processes/guarded-command.ts'
+import type { KeyFlags } from './key-command.ts'
+import { clientFor } from '../connection/node-command.ts'
+import { startProgress } from '../terminal/progress.ts'
+import { statusOfSignal } from '../processes/signals.ts'
+
+export interface PrefixFlags extends KeyFlags {
+  readonly r?: Level
+  readonly w?: Level
+  readonly prefix?: string
+  readonly dryRun?: boolean
+  readonly yes?: boolean
+}
+
+export async function deletePrefix(name: string, prefix: string, flags: PrefixFlags, io: CommandIo): Promise<void> {
+  const { dryRun = false, yes, json, quiet } = flags
+  await using cluster = await clientFor(name, flags, io)
+  const bucket = cluster.client.bucket(name)
+  const keys = (count: number): string =>
+    `${counted(count, 'key')} with the prefix ${quote(prefix)} in the bucket ${quote(name)}`
+  let expected: number | null = null
+  if (!dryRun && !yes && isInteractive(io)) {
+    expected = await runPages(bucket, prefix, { ...flags, dryRun: true }, io, null)
+    if (expected > 0 && !(await confirm(io, `Delete ${keys(expected)}? This cannot be undone.`)))
+      throw new CommandError('nothing was deleted')
+  }
+  const deleted = expected === 0 ? 0 : await runPages(bucket, prefix, flags, io, expected)
+  if (json) await printJson(io, { bucket: name, prefix, deleted, dryRun })
+  else if (dryRun) await print(io, `would delete ${keys(deleted)}\n`)
+  else if (!quiet) printStatus(io, `deleted ${keys(deleted)}`)
+  if (deleted === 0 && prefix.endsWith('*') && !quiet) printStatus(io, 'a prefix has no wildcards; leave out the *')
+}
+
+/** `expected` is the number of keys, if they have been counted. */
+async function runPages(
+  bucket: Bucket<unknown>,
+  prefix: string,
+  { r, w, timeout, dryRun, json, quiet = false }: PrefixFlags,
+  io: CommandIo,
+  expected: number | null,
+): Promise<number> {
+  const progress = await startProgress(io, quiet, expected !== null)
+  const onProgress = (count: number): void => {
+    const fraction = expected === null ? null : Math.min(1, count / expected)
+    progress.update(fraction, `${dryRun ? 'counted' : 'deleted'} ${counted(count, 'key')} so far`)
+  }
+  const interrupted = new AbortController()
+  const { signal } = interrupted
+  const stopListening = onSignals(io, (name) => interrupted.abort(name))
+  try {
+    return await bucket.deletePrefix(prefix, { r, w, timeout, dryRun, signal, onProgress })
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error
+    const { code, message, problem, outcome, deleted = 0 } = error
+    const status = signal.aborted ? statusOfSignal(signal.reason as NodeJS.Signals) : statusOf(error)
+    const facts = { code, detail: message, ...problem, outcome, deleted }
+    throw new CommandError(`${code}: ${message}`, status, json ? facts : undefined)
+  } finally {
+    stopListening()
+    progress.stop()
+  }
+}
+
+function statusOf(error: QuorateError): number {
+  if (error instanceof InvalidRequestError) return EXIT.usage
+  return [error, ...error.attempts].some(({ code }) => code === 'quorum-not-met') ? EXIT.quorumNotMet : EXIT.failed
+}

@@ -1,0 +1,94 @@
+// The streams and environment of a command, passed in so that tests see what users see, and the functions that write to
+// them. Results go to stdout; progress and errors go to stderr. Text is escaped here on its way out, so commands need
+// not do it.
+
+import { isUtf8 } from 'node:buffer'
+import type { Readable, Writable } from 'node:stream'
+import { stripVTControlCharacters, styleText } from 'node:util'
+import { isClosedPipe, unwritableStream } from '../../command/file-errors.ts'
+import { counted, escapeDocument, escapeText } from '../../command/text.ts'
+import { checkedStream } from './standard-streams.ts'
+
+export interface CommandIo {
+  readonly env: Readonly<Record<string, string | undefined>>
+  readonly stdin: Readable & { readonly isTTY?: boolean }
+  readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number; readonly fd?: number }
+  readonly stderr: Writable & { readonly isTTY?: boolean; readonly bytesWritten?: number }
+}
+
+export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green'
+
+export function processIo(): CommandIo {
+  const stdout = checkedStream(process.stdout)
+  const stderr = checkedStream(process.stderr)
+  return { env: process.env, stdin: process.stdin, stdout, stderr }
+}
+
+/** Writes a result: unchanged to a pipe or file, with control characters escaped to a terminal. */
+export async function print(io: CommandIo, text: string): Promise<void> {
+  await printIfRead(io, text)
+}
+
+/** Like `print`, for a command that stops when its reader does. Returns false if the reader has closed the pipe. */
+export function printIfRead(io: CommandIo, text: string): Promise<boolean> {
+  return printRawIfRead(io, io.stdout.isTTY ? escapeDocument(text) : text)
+}
+
+/**
+ * Writes a stored value: byte for byte to a pipe or file. A terminal gets escaped text and a final line end, and no
+ * binary data.
+ */
+export async function printValue(io: CommandIo, bytes: Buffer): Promise<void> {
+  if (!io.stdout.isTTY) return printRaw(io, bytes)
+  if (!isUtf8(bytes))
+    return printStatus(
+      io,
+      `the value is binary (${counted(bytes.length, 'byte')}) and is not shown; redirect it to a file, or use --json`,
+    )
+  const text = bytes.toString('utf8')
+  await print(io, text.endsWith('\n') ? text : `${text}\n`)
+}
+
+export async function printJson(io: CommandIo, value: unknown): Promise<void> {
+  await print(io, `${JSON.stringify(value, null, io.stdout.isTTY ? 2 : 0)}\n`)
+}
+
+/** Writes without escaping, and waits for a slow reader. Use it for output whose parts are already escaped. */
+export async function printRaw(io: CommandIo, data: string | Uint8Array): Promise<void> {
+  await printRawIfRead(io, data)
+}
+
+/**
+ * Every result is written here. It rejects with a CommandError unless all of `data` was written, or the reader has closed
+ * the pipe (`quorate keys b | head`).
+ */
+export function printRawIfRead(io: CommandIo, data: string | Uint8Array): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    io.stdout.write(data, (error) => {
+      // A stream that has failed refuses later writes without the cause.
+      const cause = error && (io.stdout.errored ?? error)
+      if (!cause || isClosedPipe(cause)) resolve(!cause)
+      else reject(unwritableStream('standard output', cause))
+    })
+  })
+}
+
+/** Writes one line to stderr, escaped. A line that `styled` has made red or yellow as a whole keeps its colour. */
+export function printStatus(io: CommandIo, line: string): void {
+  const plain = stripVTControlCharacters(line)
+  const isStyled = line === styled(io.stderr, 'red', plain) || line === styled(io.stderr, 'yellow', plain)
+  io.stderr.write(`${isStyled ? line : escapeText(line)}\n`)
+}
+
+export function warn(io: CommandIo, line: string): void {
+  printStatus(io, styled(io.stderr, 'yellow', `warning: ${line}`))
+}
+
+export function printLabelled(io: CommandIo, label: string, value: string): void {
+  io.stderr.write(`${styled(io.stderr, 'dim', label)} ${escapeText(value)}\n`)
+}
+
+/** Escapes `text` and styles it if the stream is a terminal that shows colours. Honours NO_COLOR. */
+export function styled(stream: Writable, style: Style, text: string): string {
+  return styleText(style, escapeText(text), { stream })
+}
