@@ -2,8 +2,8 @@
 // on the order in which workers finish.
 
 import { counted } from '../src/tools/command/text.ts'
-import { SIMULATE } from '../src/simulator/describe.ts'
-import { Report } from '../src/simulator/report.ts'
+import { SIMULATE } from '../src/simulator/reports/describe.ts'
+import { Report } from '../src/simulator/reports/report.ts'
 import type { SeedResult } from '../src/simulator/run.ts'
 import { flagsOf, type Workload } from '../src/simulator/workloads.ts'
 import { MUTANT_FLAGS } from './mutants/mutant.ts'

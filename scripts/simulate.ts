@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { useCompileCache } from '../src/tools/cli/startup/runtime.ts'
 import { MERGE_SEEDS_DEFAULT, parseSeeds, type Seeds, SEEDS_MAX } from '../src/tools/cli/arguments/seed-range.ts'
-import { GUARANTEES } from '../src/simulator/violation.ts'
+import { GUARANTEES } from '../src/simulator/reports/violation.ts'
 import type { Workload } from '../src/simulator/workloads.ts'
 import { readArguments, refuse, wholeNumber } from './command-line.ts'
 import type { SeedRange } from './many-seeds.ts'
@@ -164,7 +164,7 @@ async function main(): Promise<number> {
     refuse(`--on-disk does not go with --${workloadOf(values)}`, USAGE)
   const range = rangeOf(seed, values)
   const { runMany } = await import('./many-seeds.ts')
-  const { planOf } = await import('../src/simulator/full-plan.ts')
+  const { planOf } = await import('../src/simulator/plans/full-plan.ts')
   const isGood = await runMany(range, {
     isWanted: (one) =>
       (!values['on-disk'] || planOf(one).valueLimits !== null) && (!values.followers || planOf(one).followers !== null),

@@ -5,7 +5,7 @@ import { relative } from 'node:path'
 import fc from 'fast-check'
 import { beforeEach, expect } from 'vitest'
 import { testSeed } from '../scripts/ci/seed.ts'
-import { SeededRandom } from '../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../src/simulator/machines/seeded-random.ts'
 
 fc.configureGlobal({ seed: testSeed() })
 

@@ -1,6 +1,6 @@
 // Random walks, which reach far beyond the depth of the exhaustive search. A walk that breaks a rule is shortened.
 
-import { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 import { type Counterexample, type SearchOptions, type SearchResult, Stepper, type Visit } from './search.ts'
 import type { Setup } from './state.ts'
 import { type Step, stepsAfter } from './steps.ts'

@@ -7,7 +7,7 @@
 import { getHeapStatistics } from 'node:v8'
 import fc from 'fast-check'
 import { onBug } from '../../src/errors.ts'
-import { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 import { type Harness, PropertyViolation } from './harness.ts'
 import { InputBuilder } from './input-builder.ts'
 import { minimised } from './minimise.ts'

@@ -4,7 +4,7 @@
 
 import fc, { type Arbitrary } from 'fast-check'
 import { MalformedBytes } from '../../src/core/bytes.ts'
-import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 import { type Draft, InputBuilder } from './input-builder.ts'
 
 export interface Harness<T = unknown> {

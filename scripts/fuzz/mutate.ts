@@ -2,7 +2,7 @@
 // modified, and the result is at most `BYTES_MAX` long.
 
 import { leb } from './input-builder.ts'
-import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 
 const BYTES_MAX = 1 << 17
 const POOL_MAX = 2000

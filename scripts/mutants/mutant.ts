@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { registerHooks } from 'node:module'
-import type { FaultKind, SeedPlan } from '../../src/simulator/seed-plan.ts'
+import type { FaultKind, SeedPlan } from '../../src/simulator/plans/seed-plan.ts'
 import type { Workload } from '../../src/simulator/workloads.ts'
 
 export interface Edit {

@@ -1,6 +1,6 @@
 // The deliberate bugs of snapshots. Only `simulate --transactions` can catch them.
 
-import type { SeedPlan } from '../../src/simulator/seed-plan.ts'
+import type { SeedPlan } from '../../src/simulator/plans/seed-plan.ts'
 import { type Edit, edit, type Mutant } from './mutant.ts'
 
 const TAKING = 'extensions/snapshots/taking.ts'

@@ -1,7 +1,7 @@
 // A client that sends puts, gets and deletes through any serving node. It logs each write in the audit log as
 // acknowledged, not applied or unknown, and checks each strict read against the log as soon as the response arrives.
 
-import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../harness/cluster.ts'
 import {
   type Answer,

@@ -3,7 +3,7 @@
 import { mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 import { Cluster, type ClusterOptions } from '../harness/cluster.ts'
 import type { Verdict } from './verdict.ts'
 

@@ -2,15 +2,15 @@
 // through several nodes. Clients have stopped by then, so these reads see the final state.
 
 import type { GetOutcome } from '../dynamo/coordinator/operations.ts'
-import { checkAdmissionIdle, checkBounds } from './checkers/bounds.ts'
-import { findDivergence, findUncoveredPast } from './checkers/convergence.ts'
-import { checkCorruptionReported } from './checkers/corruption.ts'
-import { checkNoOutdatedCopy } from './checkers/eviction.ts'
+import { checkAdmissionIdle, checkBounds } from './checkers/replication/bounds.ts'
+import { findDivergence, findUncoveredPast } from './checkers/replication/convergence.ts'
+import { checkCorruptionReported } from './checkers/disks/corruption.ts'
+import { checkNoOutdatedCopy } from './checkers/caches/eviction.ts'
 import { checkFinalRead, checkStored } from './checkers/final-state.ts'
-import { findValueWork } from './checkers/values-at-rest.ts'
-import { describeError } from './describe.ts'
+import { findValueWork } from './checkers/disks/values-at-rest.ts'
+import { describeError } from './reports/describe.ts'
 import type { FaultInjector } from './faults/injector.ts'
-import type { Observation } from './observation.ts'
+import type { Observation } from './evidence/observation.ts'
 import { isMovingSince, tally, type World } from './world.ts'
 
 const REPAIR_MS_MAX = 90_000

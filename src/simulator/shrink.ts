@@ -3,8 +3,8 @@
 // Input", TSE 2002). The result is always a scenario that was run and failed.
 
 import { invariant } from '../errors.ts'
-import type { SeedPlan } from './seed-plan.ts'
-import type { Violation } from './violation.ts'
+import type { SeedPlan } from './plans/seed-plan.ts'
+import type { Violation } from './reports/violation.ts'
 import type { Actions } from './world.ts'
 
 /** A seed with some parts left out. */

@@ -17,14 +17,14 @@ import {
 } from '../server/node/options.ts'
 import { SILENT_LOGGER, type Logger } from '../support/telemetry/log.ts'
 import { SimulatedPrograms } from './atomic/programs.ts'
-import { FrontEnd } from './front-end.ts'
-import { SimulatedNetwork } from './network.ts'
-import { SeededRandom } from './seeded-random.ts'
-import { SimulatedDisk } from './simulated-disk.ts'
-import { type ClockSettings, SimulatedProcess } from './simulated-process.ts'
-import { VirtualTime } from './virtual-clock.ts'
-import type { Latency } from './route.ts'
-import { withFrameCheck } from './wire-check.ts'
+import { FrontEnd } from './clients/front-end.ts'
+import { SimulatedNetwork } from './machines/network.ts'
+import { SeededRandom } from './machines/seeded-random.ts'
+import { SimulatedDisk } from './machines/simulated-disk.ts'
+import { type ClockSettings, SimulatedProcess } from './machines/simulated-process.ts'
+import { VirtualTime } from './machines/virtual-clock.ts'
+import type { Latency } from './machines/route.ts'
+import { withFrameCheck } from './machines/wire-check.ts'
 
 export interface SimulatedClusterOptions {
   readonly seed: number | string

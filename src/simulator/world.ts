@@ -2,10 +2,10 @@
 // report.
 
 import type { Host, SimulatedCluster } from './simulated-cluster.ts'
-import type { History } from './history.ts'
-import type { SeedPlan } from './seed-plan.ts'
-import type { Stability } from './stability.ts'
-import type { Violations } from './violation.ts'
+import type { History } from './evidence/history.ts'
+import type { SeedPlan } from './plans/seed-plan.ts'
+import type { Stability } from './evidence/stability.ts'
+import type { Violations } from './reports/violation.ts'
 
 /** A set of faults, by number, and of client operations, by `nameOfOperation`. */
 export interface Actions {

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { MUTANT_FLAGS } from '../../scripts/mutants/mutant.ts'
-import type { Violation } from '../../src/simulator/violation.ts'
+import type { Violation } from '../../src/simulator/reports/violation.ts'
 import { writesOnBothSides } from './model.ts'
 import type { Property } from './properties.ts'
 import { formatSchedule, type Schedule } from './schedule.ts'

@@ -3,7 +3,7 @@
 // split is followed by a write on each side. Shrinking may remove any step, and drops those that then no longer apply.
 
 import fc from 'fast-check'
-import { SeededRandom } from '../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
 import { Model } from './model.ts'
 import { CLIENTS, namesOf, REPAIRS, type Request, type Schedule, type Settings, type Step } from './schedule.ts'
 

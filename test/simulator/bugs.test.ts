@@ -7,7 +7,7 @@ import { TombstoneGc } from '../../src/dynamo/repair/tombstone-gc.ts'
 import { Judge, WORKLOADS } from '../../src/simulator/crash-points/sweep.ts'
 import { runSeed } from '../../src/simulator/run.ts'
 import { SimulatedCluster } from '../../src/simulator/simulated-cluster.ts'
-import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
+import { VirtualTime } from '../../src/simulator/machines/virtual-clock.ts'
 import { Storage } from '../../src/dynamo/storage/storage.ts'
 import { ValueSpiller } from '../../src/dynamo/storage/values/value-spiller.ts'
 

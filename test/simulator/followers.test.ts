@@ -4,9 +4,9 @@ import { describe, expect, test } from 'vitest'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import { DEFAULT_REPAIR_OPTIONS } from '../../src/server/node/options.ts'
 import type { QuorateNode } from '../../src/server/node/node.ts'
-import { planOf } from '../../src/simulator/full-plan.ts'
+import { planOf } from '../../src/simulator/plans/full-plan.ts'
 import { type RunOptions, runSeed } from '../../src/simulator/run.ts'
-import { basePlanOf, type SeedPlan } from '../../src/simulator/seed-plan.ts'
+import { basePlanOf, type SeedPlan } from '../../src/simulator/plans/seed-plan.ts'
 
 const SETTINGS = { ...DEFAULT_BUCKET, changesSeconds: 1 }
 const PLAN: SeedPlan = {

@@ -3,10 +3,10 @@ import { LENGTH_BYTES } from '../../src/support/protocol/messages.ts'
 import { HEAD_BYTES, joinFrames } from '../../src/dynamo/link/framing.ts'
 import type { Connection } from '../../src/support/ports/transport.ts'
 import { encodeFrame } from '../../src/support/protocol/codec.ts'
-import { NO_NETWORK_FAULTS, SimulatedNetwork } from '../../src/simulator/network.ts'
-import { SeededRandom } from '../../src/simulator/seeded-random.ts'
-import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
+import { NO_NETWORK_FAULTS, SimulatedNetwork } from '../../src/simulator/machines/network.ts'
+import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
+import { SimulatedProcess } from '../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../src/simulator/machines/virtual-clock.ts'
 
 async function connected(seed: number = 1): Promise<{
   time: VirtualTime

@@ -8,10 +8,10 @@ import { partitionId } from '../../src/core/ring/partition.ts'
 import { joinFrames } from '../../src/dynamo/link/framing.ts'
 import { encodeFrame } from '../../src/support/protocol/codec.ts'
 import { LENGTH_BYTES, type Request } from '../../src/support/protocol/messages.ts'
-import { drawPicture, type HistoryEvent } from '../../src/simulator/picture.ts'
+import { drawPicture, type HistoryEvent } from '../../src/simulator/reports/picture.ts'
 import { runSeed } from '../../src/simulator/run.ts'
-import { planOf } from '../../src/simulator/full-plan.ts'
-import { type Message, Wiretap } from '../../src/simulator/wiretap.ts'
+import { planOf } from '../../src/simulator/plans/full-plan.ts'
+import { type Message, Wiretap } from '../../src/simulator/reports/wiretap.ts'
 
 it('shows the sender, receiver, content and timing of messages', async () => {
   // Use a seed in which some values are sent in parts.

@@ -2,7 +2,7 @@
 
 import { afterAll, expect, test } from 'vitest'
 import { runSeedTask, seedPool, type SeedTask } from '../../scripts/seed-worker.ts'
-import { Report } from '../../src/simulator/report.ts'
+import { Report } from '../../src/simulator/reports/report.ts'
 import type { SeedResult } from '../../src/simulator/run.ts'
 import { flagsOf, type Workload } from '../../src/simulator/workloads.ts'
 import { runScript } from './run-script.ts'

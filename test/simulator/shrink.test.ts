@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runSeed } from '../../src/simulator/run.ts'
-import { planOf } from '../../src/simulator/full-plan.ts'
+import { planOf } from '../../src/simulator/plans/full-plan.ts'
 import { type Ending, Shrinker, type Scenario } from '../../src/simulator/shrink.ts'
 import type { Actions } from '../../src/simulator/world.ts'
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import type { Disk } from '../../src/support/ports/disk.ts'
-import { NO_DISK_FAULTS, SimulatedDisk } from '../../src/simulator/simulated-disk.ts'
-import { SeededRandom } from '../../src/simulator/seeded-random.ts'
-import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
+import { NO_DISK_FAULTS, SimulatedDisk } from '../../src/simulator/machines/simulated-disk.ts'
+import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
+import { SimulatedProcess } from '../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../src/simulator/machines/virtual-clock.ts'
 import { bytes, codeOf, text } from '../support/ports/disk.contract.ts'
 
 class Machine {

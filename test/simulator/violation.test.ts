@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Violations } from '../../src/simulator/violation.ts'
+import { Violations } from '../../src/simulator/reports/violation.ts'
 
 test('limits violations per guarantee, so that many of one do not hide another', () => {
   const violations = new Violations(

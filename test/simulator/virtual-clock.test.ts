@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { sleep } from '../../src/support/ports/clock.ts'
-import { SeededRandom } from '../../src/simulator/seeded-random.ts'
-import { SimulatedProcess } from '../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../src/simulator/virtual-clock.ts'
+import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
+import { SimulatedProcess } from '../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../src/simulator/machines/virtual-clock.ts'
 
 describe('virtual time', () => {
   test('stamps rise within one instant, and follow the time', async () => {

@@ -6,7 +6,7 @@ import type { QuorateNode } from '../../../src/server/node/node.ts'
 import { DEFAULT_LIMITS, DEFAULT_TIMINGS } from '../../../src/server/node/options.ts'
 import type { CacheBucket } from '../../../src/dynamo/replica/eviction/cache-bucket.ts'
 import { SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
-import { wait } from '../../../src/simulator/virtual-clock.ts'
+import { wait } from '../../../src/simulator/machines/virtual-clock.ts'
 import { keyOf, type Replayed, type Trace } from './traces.ts'
 
 const BUCKET = 'bench'

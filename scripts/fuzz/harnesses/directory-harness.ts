@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import { crc32 } from 'node:zlib'
 import { QuorateError } from '../../../src/errors.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { HEADER_BYTES } from '../../../src/dynamo/storage/format/file-header.ts'
 import { FRAME_HEADER_BYTES, FRAME_MAGIC } from '../../../src/dynamo/storage/format/frames.ts'
 import { HintStore } from '../../../src/dynamo/storage/hint-store.ts'

@@ -15,7 +15,7 @@ import { decodeFrame, encodeFrame } from '../../../src/support/protocol/codec.ts
 import { CHECK_BYTES, type Frame, LENGTH_BYTES, PART } from '../../../src/support/protocol/messages.ts'
 import { differing, packPartitions, unpackEntries, unpackPartitions } from '../../../src/dynamo/repair/sync-digests.ts'
 import { frame as anyFrame } from '../../../test/support/protocol/arbitrary-frames.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { about, type Harness, harness, assertProperty } from '../harness.ts'
 import { type Draft, InputBuilder } from '../input-builder.ts'
 import { dotsHarness, merged, keyStateHarness } from './core-harnesses.ts'

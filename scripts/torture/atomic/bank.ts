@@ -4,7 +4,7 @@
 // exactly which runs took effect and how often, and the balances must follow from them.
 
 import { type Bucket, type Client, connect, QuorateError, UnavailableError } from '../../../src/clients/client/index.ts'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { type RunningLoad, startLoad } from '../../harness/load/loop.ts'
 import type { Verdict } from '../verdict.ts'

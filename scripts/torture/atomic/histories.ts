@@ -8,8 +8,8 @@ import {
   type Condition,
   type Operation,
   whyNotLinearizable,
-} from '../../../src/simulator/checkers/linearizability.ts'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+} from '../../../src/simulator/checkers/atomic/linearizability.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import type { Answer as Response } from '../../harness/http-client.ts'
 import { repeat, type RunningLoad, startLoad } from '../../harness/load/loop.ts'

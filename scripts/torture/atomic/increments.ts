@@ -1,7 +1,7 @@
 // Eight workers increment one key while its primary replicas are killed and restarted, the proposer most often. Each
 // increment gets one attempt. With idempotency keys, all of them are then sent again, and each must count exactly once.
 
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import type { Answer } from '../../harness/http-client.ts'
 import { repeat } from '../../harness/load/loop.ts'

@@ -5,7 +5,7 @@
 // A request's latency runs from its scheduled time to its final response, so it includes queueing and retries.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import {
   type Answer,
   type CallOptions,

@@ -2,7 +2,7 @@
 // and partitions, whose histories must be linearizable.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { until } from '../../harness/waiting.ts'
 import { Histories } from '../atomic/histories.ts'

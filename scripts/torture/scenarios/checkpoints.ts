@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
 import { AuditedClient } from '../audited-client.ts'
 import { checkEverything } from '../final-check.ts'

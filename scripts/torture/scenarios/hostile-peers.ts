@@ -6,7 +6,7 @@ import { encodeTable } from '../../../src/dynamo/cluster/members/table-encoding.
 import { joinFrames, writeLength } from '../../../src/dynamo/link/framing.ts'
 import { encodeFrame } from '../../../src/support/protocol/codec.ts'
 import { type HelloFrame, LENGTH_BYTES, PROTOCOL_VERSION } from '../../../src/support/protocol/messages.ts'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { kvPath } from '../../harness/http-client.ts'
 import { repeat } from '../../harness/load/loop.ts'

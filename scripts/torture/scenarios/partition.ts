@@ -4,8 +4,8 @@
 // hinted handoff.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { RECONNECT_MS } from '../../../src/simulator/stability.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
+import { RECONNECT_MS } from '../../../src/simulator/evidence/stability.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { repeat } from '../../harness/load/loop.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'

@@ -3,7 +3,7 @@
 // remove any member.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { AuditedClient } from '../audited-client.ts'
 import { checkEverything } from '../final-check.ts'
 import { between, rounds, type ScenarioOptions, startNodes } from '../scenario.ts'

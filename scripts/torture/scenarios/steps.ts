@@ -2,7 +2,7 @@
 // takes. A node is then killed just before and just after each step, while a second change is in progress. No
 // acknowledged write may be lost, and both changes must complete.
 
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
 import { AuditedClient } from '../audited-client.ts'

@@ -6,7 +6,7 @@
 // transfers of that client that are in the copy, whatever their outcomes were, and every balance must follow from those.
 
 import { type Bucket, type Client, connect, UnavailableError } from '../../../src/clients/client/index.ts'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import { type RunningLoad, startLoad } from '../../harness/load/loop.ts'
 import type { Verdict } from '../verdict.ts'

@@ -1,8 +1,8 @@
 // Generates the commands that only the Redis port sends. Each step comes with its meaning for the linearizability checker.
 
 import { GET, type Step, type StepResult } from '../../core/atomic/steps.ts'
-import type { Answer, Expiry, Step as Meaning, Operation } from '../checkers/linearizability.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import type { Answer, Expiry, Step as Meaning, Operation } from '../checkers/atomic/linearizability.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import { TTLS_MS } from './plan.ts'
 import type { Program } from './programs.ts'
 import { answerOfStep, contentOf } from './values.ts'

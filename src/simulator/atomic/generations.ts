@@ -4,9 +4,9 @@
 // Ballots follow the clock, which normally keeps revisions rising by itself and would hide a bug. So the bucket is replaced
 // soon after restarts or a clock step have put the ballots ahead of the clock.
 
-import { ask, type Request } from '../ask.ts'
-import type { SeededRandom } from '../seeded-random.ts'
-import { wait } from '../virtual-clock.ts'
+import { ask, type Request } from '../clients/ask.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import { RECREATED_BUCKET as BUCKET } from './plan.ts'
 

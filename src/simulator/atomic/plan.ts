@@ -3,8 +3,8 @@
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import { DEFAULT_REPAIR_OPTIONS } from '../../server/node/options.ts'
-import { basePlanOf, type FaultKind, type SeedPlan } from '../seed-plan.ts'
-import { SeededRandom } from '../seeded-random.ts'
+import { basePlanOf, type FaultKind, type SeedPlan } from '../plans/seed-plan.ts'
+import { SeededRandom } from '../machines/seeded-random.ts'
 
 export const ATOMIC_BUCKET = 'atomic'
 /** The workload creates and deletes this bucket repeatedly. */

@@ -4,7 +4,7 @@
 import type { Interpreter, Programs } from '../../extensions/key-commands/serial-batch.ts'
 import { applyStep, GET, type Step } from '../../core/atomic/steps.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import { answerOfStep, contentOf, valueOf } from './values.ts'
 
 export interface Program {

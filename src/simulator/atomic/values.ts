@@ -3,7 +3,7 @@
 import { decodeCollection, encodeHash, HASH } from '../../core/atomic/collections.ts'
 import type { Step, StepResult } from '../../core/atomic/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
-import type { Answer } from '../checkers/linearizability.ts'
+import type { Answer } from '../checkers/atomic/linearizability.ts'
 
 /** A negative number becomes a hash. */
 export function contentOf(value: number): Content {

@@ -2,8 +2,8 @@
 // clients. There are few partitions, so that two members are often not needed for any quorum.
 
 import { atomicPlanOf } from '../atomic/plan.ts'
-import { type FaultKind, losesDisks, type SeedPlan } from '../seed-plan.ts'
-import { SeededRandom } from '../seeded-random.ts'
+import { type FaultKind, losesDisks, type SeedPlan } from '../plans/seed-plan.ts'
+import { SeededRandom } from '../machines/seeded-random.ts'
 
 const LINKS: readonly FaultKind[] = [
   'corrupted-bytes',

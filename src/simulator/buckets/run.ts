@@ -5,15 +5,15 @@
 // cut off the proposer with at most one voter. The other side goes on with the same bucket.
 
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
-import { ask, type Request } from '../ask.ts'
-import { RECYCLED } from '../checkers/bucket-deletion.ts'
-import { RolloverLedger } from '../checkers/rollovers.ts'
+import { ask, type Request } from '../clients/ask.ts'
+import { RECYCLED } from '../checkers/buckets/bucket-deletion.ts'
+import { RolloverLedger } from '../checkers/buckets/rollovers.ts'
 import { between, type Cut, isolate, split } from '../faults/network-shapes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { withStrain } from '../strain-plan.ts'
-import { wait } from '../virtual-clock.ts'
+import { withStrain } from '../plans/strain-plan.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import { tally } from '../world.ts'
 import { bucketPlanOf } from './plan.ts'
 

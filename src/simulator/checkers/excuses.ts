@@ -1,9 +1,9 @@
 // The known exceptions that several checkers allow for, under the names that the report shows.
 
 import { holds } from '../../core/causality/key-state.ts'
-import type { KeyHistory } from '../history.ts'
-import { primaryKnows, recordAt, storageOf } from '../holdings.ts'
-import type { ObservedWrite } from '../observed.ts'
+import type { KeyHistory } from '../evidence/history.ts'
+import { primaryKnows, recordAt, storageOf } from '../evidence/holdings.ts'
+import type { ObservedWrite } from '../evidence/observed-operation.ts'
 import type { World } from '../world.ts'
 
 export const ROLLED_BACK = 'a node served an old copy of its directory'

@@ -8,14 +8,14 @@ import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
 import type { GetOutcome } from '../../dynamo/coordinator/operations.ts'
 import { isDataType } from '../data-types/plan.ts'
 import { ATOMIC_BUCKET } from '../atomic/plan.ts'
-import type { KeyHistory } from '../history.ts'
-import type { Observation } from '../observation.ts'
-import { loadedFrom, versionsIn } from '../stored-values.ts'
+import type { KeyHistory } from '../evidence/history.ts'
+import type { Observation } from '../evidence/observation.ts'
+import { loadedFrom, versionsIn } from '../evidence/stored-values.ts'
 import type { World } from '../world.ts'
-import { expirySlackMs } from './expiry.ts'
+import { expirySlackMs } from './causality/expiry.ts'
 import { describe, judge } from './inclusion.ts'
-import { isRecycled } from './bucket-deletion.ts'
-import { checkIntact } from './intact.ts'
+import { isRecycled } from './buckets/bucket-deletion.ts'
+import { checkIntact } from './disks/intact.ts'
 import { lossOf } from './excuses.ts'
 
 /** Checks a quorum read made after convergence. */
@@ -65,7 +65,9 @@ export function checkFinalRead(
   }
 }
 
-/** Checks every version in every running node's memtable. `value-copies.ts` judges those whose value is damaged. */
+/**
+ * Checks every version in every running node's memtable. `disks/value-copies.ts` judges those whose value is damaged.
+ */
 export function checkStored(world: World, observation: Observation): void {
   for (const { name, node, disk } of world.cluster.hosts) {
     const storage = node?.components?.storage

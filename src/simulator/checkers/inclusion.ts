@@ -5,7 +5,7 @@
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { type Dot, formatDot, sameDot } from '../../core/causality/dot.ts'
 import type { Version } from '../../core/causality/version.ts'
-import type { KeyHistory, WriteRecord } from '../history.ts'
+import type { KeyHistory, WriteRecord } from '../evidence/history.ts'
 
 export interface Answer {
   readonly versions: readonly Version[]

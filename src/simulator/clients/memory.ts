@@ -2,9 +2,9 @@
 // strategy selects the context that a write carries.
 
 import { type CausalContext, uniteContexts } from '../../core/causality/context-token.ts'
-import type { KeyHistory } from '../history.ts'
-import type { SeededRandom } from '../seeded-random.ts'
-import type { ContextStrategy } from '../seed-plan.ts'
+import type { KeyHistory } from '../evidence/history.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
+import type { ContextStrategy } from '../plans/seed-plan.ts'
 
 interface Remembered {
   context: CausalContext | null

@@ -4,9 +4,9 @@
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import { DEFAULT_REPAIR_OPTIONS } from '../../server/node/options.ts'
-import { planOf } from '../full-plan.ts'
+import { planOf } from '../plans/full-plan.ts'
 import type { Stage } from '../run.ts'
-import type { SeedPlan } from '../seed-plan.ts'
+import type { SeedPlan } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { ClusterScenario, ScenarioRun } from './cluster-workload.ts'
 

@@ -4,7 +4,7 @@
 
 import { invariant } from '../../errors.ts'
 import { runSeed, type Stage } from '../run.ts'
-import type { SeedPlan } from '../seed-plan.ts'
+import type { SeedPlan } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { crashEffectOf, variantsAt } from './crash-effect.ts'
 import { type CrashPoint, type Moment, nameOf, type Baseline, type Workload } from './points.ts'

@@ -1,8 +1,8 @@
 // The states in which a crash can leave a disk: everything written (a kill), part of the write in progress, or whatever
 // survives a power cut. The same point and variant always leave the same bytes.
 
-import type { SeededRandom } from '../seeded-random.ts'
-import type { SimulatedDisk } from '../simulated-disk.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
+import type { SimulatedDisk } from '../machines/simulated-disk.ts'
 import type { Moment } from './points.ts'
 
 interface CrashEffect {

@@ -1,7 +1,7 @@
 // A crash point names a workload, one of its disk operations, whether the crash comes before or after that operation
 // takes effect, and the state in which it leaves the disk. The point's name is enough to replay it.
 
-import { SeededRandom } from '../seeded-random.ts'
+import { SeededRandom } from '../machines/seeded-random.ts'
 
 export type Moment = 'before' | 'after'
 

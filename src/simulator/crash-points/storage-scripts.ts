@@ -13,7 +13,7 @@ import { DotSet } from '../../core/causality/dot-set.ts'
 import { splitRecord } from '../../core/causality/record-encoding.ts'
 import { type KeyState, writeKeyState } from '../../core/causality/key-state.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { ScriptStage, StorageScript } from './storage-script.ts'
 import { COMPACTION_SCRIPT, VALUE_SCRIPT } from './value-script.ts'
 

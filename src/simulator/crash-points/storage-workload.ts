@@ -3,7 +3,7 @@
 // every reference must lead to its value, and the storage must keep working.
 
 import type { Storage } from '../../dynamo/storage/storage.ts'
-import { describeError } from '../describe.ts'
+import { describeError } from '../reports/describe.ts'
 import { crashEffectOf, variantsAt } from './crash-effect.ts'
 import { contentOf, differenceOf } from './content.ts'
 import { type CrashPoint, type Moment, nameOf, type Baseline, type Workload } from './points.ts'

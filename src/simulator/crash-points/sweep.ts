@@ -1,8 +1,8 @@
 // Lists all workloads and their crash points, samples them and formats the results. A point's result depends only on
 // its name, so points can be checked in any order and in any process.
 
-import { SIMULATE } from '../describe.ts'
-import { SeededRandom } from '../seeded-random.ts'
+import { SIMULATE } from '../reports/describe.ts'
+import { SeededRandom } from '../machines/seeded-random.ts'
 import { CLUSTER_SCENARIOS } from './cluster-scenarios.ts'
 import { ClusterWorkload } from './cluster-workload.ts'
 import { type CrashPoint, nameOf, pointsOf, type Baseline, type Workload } from './points.ts'

@@ -8,7 +8,7 @@ import { FORMAT_VERSION, FORMAT_WITHOUT_REFS, MANIFEST, numberOf } from '../../d
 import type { Storage } from '../../dynamo/storage/storage.ts'
 import type { ValueDestination } from '../../dynamo/storage/values/value-spiller.ts'
 import { invariant } from '../../errors.ts'
-import type { DiskImage } from '../simulated-disk.ts'
+import type { DiskImage } from '../machines/simulated-disk.ts'
 import { VALUE_BUCKET } from './content.ts'
 import type { ScriptStage, StorageScript } from './storage-script.ts'
 

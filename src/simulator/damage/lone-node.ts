@@ -6,7 +6,7 @@ import { numberOf } from '../../dynamo/storage/format/file-header.ts'
 import { invariant } from '../../errors.ts'
 import type { QuorateNode } from '../../server/node/node.ts'
 import { type Host, SimulatedCluster } from '../simulated-cluster.ts'
-import { wait } from '../virtual-clock.ts'
+import { wait } from '../machines/virtual-clock.ts'
 
 const FAULTS = ['unreadable', 'corrupt', 'missing'] as const
 const KEYS = 12

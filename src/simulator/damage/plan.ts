@@ -2,9 +2,9 @@
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import { atomicPlanOf } from '../atomic/plan.ts'
-import { RECYCLED } from '../checkers/bucket-deletion.ts'
-import type { FaultKind, SeedPlan } from '../seed-plan.ts'
-import { SeededRandom } from '../seeded-random.ts'
+import { RECYCLED } from '../checkers/buckets/bucket-deletion.ts'
+import type { FaultKind, SeedPlan } from '../plans/seed-plan.ts'
+import { SeededRandom } from '../machines/seeded-random.ts'
 
 const FAULTS: readonly FaultKind[] = ['kill', 'power-cut', 'restart-all', 'pause', 'isolate', 'one-way', 'slow-disk']
 

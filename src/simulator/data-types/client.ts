@@ -12,14 +12,21 @@ import type {
 } from '../../dynamo/coordinator/operations.ts'
 import { numberedKeyOf } from '../../dynamo/coordinator/write/idempotency.ts'
 import { hashOfFields, hexOf } from '../../core/hash64.ts'
-import { ask } from '../ask.ts'
-import { expirySlackMs } from '../checkers/expiry.ts'
-import { checkForwardedAvailability } from '../checkers/forwarded-availability.ts'
-import { type Addition, incrementsIn, type Ledger, type Removal, type Shown, whyWrong } from '../checkers/ledger.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import { ask } from '../clients/ask.ts'
+import { expirySlackMs } from '../checkers/causality/expiry.ts'
+import { checkForwardedAvailability } from '../checkers/replication/forwarded-availability.ts'
+import {
+  type Addition,
+  incrementsIn,
+  type Ledger,
+  type Removal,
+  type Shown,
+  whyWrong,
+} from '../checkers/causality/data-type-ledger.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { WALL_EPOCH_MS } from '../simulated-process.ts'
-import { wait } from '../virtual-clock.ts'
+import { WALL_EPOCH_MS } from '../machines/simulated-process.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import type { DATA_TYPES } from './plan.ts'
 

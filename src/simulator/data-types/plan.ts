@@ -3,7 +3,7 @@
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
 import { atomicPlanOf } from '../atomic/plan.ts'
-import type { SeedPlan } from '../seed-plan.ts'
+import type { SeedPlan } from '../plans/seed-plan.ts'
 
 /** Each bucket is named after its type. */
 export const DATA_TYPES = ['counter', 'set', 'map'] as const

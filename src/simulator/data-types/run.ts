@@ -2,10 +2,10 @@
 // every node must show the same value for each key, and that value must match the clients' ledger.
 
 import { withFollowers } from '../followers/plan.ts'
-import { checkHeldUpWrites } from '../held-up-writes.ts'
+import { checkHeldUpWrites } from '../faults/held-up-writes.ts'
 import { type RunOptions, runSeed, type SeedResult, type Stage } from '../run.ts'
-import { withStrain } from '../strain-plan.ts'
-import { wait } from '../virtual-clock.ts'
+import { withStrain } from '../plans/strain-plan.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { World } from '../world.ts'
 import { DataTypeClient, EXPIRY_STEP_MS, type TypedKey } from './client.ts'
 import { DATA_TYPES, dataTypePlanOf } from './plan.ts'

@@ -1,9 +1,9 @@
 // Wall clock faults: one clock or all of them step forward or back, and are corrected when the fault ends. Monotonic
 // clocks are not affected.
 
-import type { FaultKind } from '../seed-plan.ts'
-import { ALL_CLOCKS, clockOf } from '../stability.ts'
-import { wait } from '../virtual-clock.ts'
+import type { FaultKind } from '../plans/seed-plan.ts'
+import { ALL_CLOCKS, clockOf } from '../evidence/stability.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
 
 const HOUR_MS = 3_600_000

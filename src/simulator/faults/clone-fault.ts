@@ -5,8 +5,8 @@
 
 import type { Host } from '../simulated-cluster.ts'
 import type { FaultContext } from './fault-context.ts'
-import { cloneOf } from '../stability.ts'
-import { wait } from '../virtual-clock.ts'
+import { cloneOf } from '../evidence/stability.ts'
+import { wait } from '../machines/virtual-clock.ts'
 
 const POLL_MS = 50
 /**

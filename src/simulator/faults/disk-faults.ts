@@ -3,11 +3,11 @@
 // that is down.
 
 import { SPACE_RETRY_MS } from '../../dynamo/storage/wal/wal.ts'
-import type { FaultKind } from '../seed-plan.ts'
+import type { FaultKind } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { type DiskFaults, NO_DISK_FAULTS } from '../simulated-disk.ts'
-import { spaceOf } from '../stability.ts'
-import { wait } from '../virtual-clock.ts'
+import { type DiskFaults, NO_DISK_FAULTS } from '../machines/simulated-disk.ts'
+import { spaceOf } from '../evidence/stability.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
 
 const FILLING_VALUE_BYTES = 8000

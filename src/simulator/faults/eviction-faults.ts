@@ -1,10 +1,10 @@
 // Makes nodes evict, as they would if another bucket grew on them, so that the replicas of a key come to differ.
 
 import { QuorateError } from '../../errors.ts'
-import { primariesOf, recordAt } from '../holdings.ts'
+import { primariesOf, recordAt } from '../evidence/holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
-import type { SeededRandom } from '../seeded-random.ts'
-import { wait } from '../virtual-clock.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
 import type { NetworkFaultKinds } from './network-faults.ts'
 import { between } from './network-shapes.ts'

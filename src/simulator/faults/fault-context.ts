@@ -1,11 +1,11 @@
 // Helpers that all faults share, to pick a victim, record a fault and crash a host. A host that one fault keeps down is
 // never the victim of another. Copies that a crash destroys are recorded as lost.
 
-import type { SeededRandom } from '../seeded-random.ts'
-import type { FaultKind } from '../seed-plan.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
+import type { FaultKind } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
-import type { Stability } from '../stability.ts'
-import type { VirtualTime } from '../virtual-clock.ts'
+import type { Stability } from '../evidence/stability.ts'
+import type { VirtualTime } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import { Losses } from './losses.ts'
 import { Operator } from './operator.ts'

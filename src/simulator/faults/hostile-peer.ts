@@ -12,10 +12,10 @@ import {
   PROTOCOL_VERSION,
 } from '../../support/protocol/messages.ts'
 import type { Connection } from '../../support/ports/transport.ts'
-import type { SeededRandom } from '../seeded-random.ts'
-import type { SeedPlan } from '../seed-plan.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
+import type { SeedPlan } from '../plans/seed-plan.ts'
 import type { Host, SimulatedCluster } from '../simulated-cluster.ts'
-import { SimulatedProcess } from '../simulated-process.ts'
+import { SimulatedProcess } from '../machines/simulated-process.ts'
 
 const PEER_PORT = 7481
 const STAY_MS = 400

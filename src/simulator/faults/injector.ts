@@ -1,10 +1,10 @@
 // Injects faults at random times, choosing a kind and a duration from the seed, and maps each kind to its
-// implementation. Every fault is counted, traced and recorded in `stability.ts`, and every fault ends.
+// implementation. Every fault is counted, traced and recorded in `evidence/stability.ts`, and every fault ends.
 
 import { race } from '../../errors.ts'
-import type { FaultKind } from '../seed-plan.ts'
-import { RECONNECT_MS, type Stability } from '../stability.ts'
-import { wait } from '../virtual-clock.ts'
+import type { FaultKind } from '../plans/seed-plan.ts'
+import { RECONNECT_MS, type Stability } from '../evidence/stability.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { World } from '../world.ts'
 import { BucketFaultKinds } from './bucket-faults.ts'
 import { ClockFaultKinds } from './clock-faults.ts'

@@ -1,8 +1,8 @@
 // Load faults: bursts, a hot key, floods of blind writes and huge values. Each sets `World.load`, which steers the
 // clients' choices, and resets it when the fault ends.
 
-import type { FaultKind } from '../seed-plan.ts'
-import { wait } from '../virtual-clock.ts'
+import type { FaultKind } from '../plans/seed-plan.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { Load } from '../world.ts'
 import type { FaultContext } from './fault-context.ts'
 

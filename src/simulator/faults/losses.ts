@@ -4,8 +4,8 @@
 import { formatDot } from '../../core/causality/dot.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
-import { primaryKnows, primariesOf, recordAt } from '../holdings.ts'
-import type { KeyHistory } from '../history.ts'
+import { primaryKnows, primariesOf, recordAt } from '../evidence/holdings.ts'
+import type { KeyHistory } from '../evidence/history.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
 

@@ -3,9 +3,9 @@
 
 import type { Change } from '../../core/membership/changes.ts'
 import { race, reportIfBug } from '../../errors.ts'
-import { losesDisks } from '../seed-plan.ts'
+import { losesDisks } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { wait } from '../virtual-clock.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { Load } from '../world.ts'
 import type { FaultContext } from './fault-context.ts'
 import type { NetworkFaultKinds } from './network-faults.ts'

@@ -1,13 +1,13 @@
 // Network faults: partitions of various shapes, flapping, delay, loss, resets, fragmentation and an intruder. Cuts can
 // overlap, and a route is restored only when the last fault that cuts it has ended.
 
-import { primariesOf } from '../holdings.ts'
-import { NO_NETWORK_FAULTS } from '../network.ts'
-import type { NetworkFaults } from '../wire.ts'
-import type { FaultKind } from '../seed-plan.ts'
-import { routeOf } from '../stability.ts'
-import type { SeededRandom } from '../seeded-random.ts'
-import { wait } from '../virtual-clock.ts'
+import { primariesOf } from '../evidence/holdings.ts'
+import { NO_NETWORK_FAULTS } from '../machines/network.ts'
+import type { NetworkFaults } from '../machines/wire.ts'
+import type { FaultKind } from '../plans/seed-plan.ts'
+import { routeOf } from '../evidence/stability.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import { attack } from './hostile-peer.ts'
 import type { FaultContext } from './fault-context.ts'
 import { between, type Cut, isolate } from './network-shapes.ts'

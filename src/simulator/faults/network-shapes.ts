@@ -1,6 +1,6 @@
 // Shapes of network partitions. Each function takes host names and returns the directed routes to cut.
 
-import type { SeededRandom } from '../seeded-random.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 
 export type Cut = readonly [from: string, to: string]
 

@@ -1,10 +1,10 @@
 // The simulated operator, which restarts hosts after faults and at the end of a run. Where necessary it gives a host an
 // empty disk or a larger quota. A host that a fault keeps down is not restarted until the fault releases it.
 
-import { NO_NETWORK_FAULTS } from '../network.ts'
+import { NO_NETWORK_FAULTS } from '../machines/network.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { NO_DISK_FAULTS } from '../simulated-disk.ts'
-import { wait } from '../virtual-clock.ts'
+import { NO_DISK_FAULTS } from '../machines/simulated-disk.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { World } from '../world.ts'
 
 const BYTES_ENOUGH = 1 << 26

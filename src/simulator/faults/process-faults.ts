@@ -2,12 +2,12 @@
 // A host that a fault takes down is restarted when the fault ends.
 
 import { QuorateError, race } from '../../errors.ts'
-import { primariesOf } from '../holdings.ts'
-import type { FaultKind } from '../seed-plan.ts'
+import { primariesOf } from '../evidence/holdings.ts'
+import type { FaultKind } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { NO_DISK_FAULTS } from '../simulated-disk.ts'
-import { pauseOf } from '../stability.ts'
-import { wait } from '../virtual-clock.ts'
+import { NO_DISK_FAULTS } from '../machines/simulated-disk.ts'
+import { pauseOf } from '../evidence/stability.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
 import type { NetworkFaultKinds } from './network-faults.ts'
 import { between } from './network-shapes.ts'

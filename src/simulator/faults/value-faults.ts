@@ -5,10 +5,10 @@ import { formatDot } from '../../core/causality/dot.ts'
 import { refOf, type ValueRef } from '../../core/causality/value-ref.ts'
 import { reportIfBug } from '../../errors.ts'
 import { valuesName } from '../../dynamo/storage/format/file-header.ts'
-import { storageOf } from '../holdings.ts'
+import { storageOf } from '../evidence/holdings.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { bytesAt, versionsIn } from '../stored-values.ts'
-import { mayHaveValuesOnDisk, PLACES } from '../value-plan.ts'
+import { bytesAt, versionsIn } from '../evidence/stored-values.ts'
+import { mayHaveValuesOnDisk, PLACES } from '../plans/value-plan.ts'
 import type { FaultContext } from './fault-context.ts'
 
 interface Copy {

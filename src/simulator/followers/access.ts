@@ -3,11 +3,11 @@
 
 import type { Found, GetOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
-import { ask } from '../ask.ts'
-import type { PlannedBucket } from '../seed-plan.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import { ask } from '../clients/ask.ts'
+import type { PlannedBucket } from '../plans/seed-plan.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { wait } from '../virtual-clock.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { World } from '../world.ts'
 
 export const TIMEOUT_MS = 800

@@ -2,7 +2,7 @@
 // is idle.
 
 import type { Client } from '../clients/client.ts'
-import type { FollowerPlan } from '../seed-plan.ts'
+import type { FollowerPlan } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
 import { Consumer } from './consumer.ts'

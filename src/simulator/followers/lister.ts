@@ -2,12 +2,12 @@
 // `ordered` setting on and off.
 
 import type { Found, ListOptions, ListOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
-import { expectListed } from '../checkers/listing.ts'
-import { checkOrder, isInRange, staysLive, type Range } from '../checkers/ordered-listing.ts'
-import { ask } from '../ask.ts'
-import { isTrustedSince } from '../checkers/following.ts'
-import { describeOutcome } from '../describe.ts'
-import type { PlannedBucket } from '../seed-plan.ts'
+import { expectListed } from '../checkers/buckets/listing.ts'
+import { checkOrder, isInRange, staysLive, type Range } from '../checkers/buckets/ordered-listing.ts'
+import { ask } from '../clients/ask.ts'
+import { isTrustedSince } from '../checkers/buckets/following.ts'
+import { describeOutcome } from '../reports/describe.ts'
+import type { PlannedBucket } from '../plans/seed-plan.ts'
 import { tally, type World } from '../world.ts'
 import { Access, hasOverlap, TIMEOUT_MS } from './access.ts'
 

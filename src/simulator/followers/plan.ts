@@ -1,8 +1,8 @@
 // The part of a seed's plan that adds followers: ordered listings, watchers and consumers of change feeds. About a third
 // of the seeds of every workload have one. Most feeds keep tombstones so briefly that a run sees them purged.
 
-import type { PlannedBucket, SeedPlan } from '../seed-plan.ts'
-import { SeededRandom } from '../seeded-random.ts'
+import type { PlannedBucket, SeedPlan } from '../plans/seed-plan.ts'
+import { SeededRandom } from '../machines/seeded-random.ts'
 
 /**
  * A run lasts long enough to see tombstones purged if the feed keeps them at most this long. Atomic seeds use only such

@@ -2,12 +2,12 @@
 
 import type { GetOutcome } from '../../dynamo/coordinator/operations.ts'
 import type { QuorateNode } from '../../server/node/node.ts'
-import { FollowerCopy, startOf } from '../checkers/following.ts'
+import { FollowerCopy, startOf } from '../checkers/buckets/following.ts'
 import type { Client } from '../clients/client.ts'
-import { describeOutcome } from '../describe.ts'
-import type { PlannedBucket } from '../seed-plan.ts'
+import { describeOutcome } from '../reports/describe.ts'
+import type { PlannedBucket } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { wait } from '../virtual-clock.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import { Access, isStrict } from './access.ts'
 

@@ -1,7 +1,7 @@
 // Records every edit and merge of one seed, to find the lost edits and the merge that dropped each. Only an
 // acknowledged edit counts as lost.
 
-import type { KeyHistory, WriteRecord } from '../history.ts'
+import type { KeyHistory, WriteRecord } from '../evidence/history.ts'
 import type { Edit, Json, MergeFunction } from './merge-function.ts'
 
 export interface MadeEdit extends Edit {

@@ -3,9 +3,9 @@
 // guarantees are checked as in any seed.
 
 import { DEFAULT_BUCKET } from '../../core/membership/bucket-settings.ts'
-import type { KeyHistory } from '../history.ts'
+import type { KeyHistory } from '../evidence/history.ts'
 import { runSeed, type SeedResult, type Stage } from '../run.ts'
-import { basePlanOf, type SeedPlan } from '../seed-plan.ts'
+import { basePlanOf, type SeedPlan } from '../plans/seed-plan.ts'
 import type { World } from '../world.ts'
 import { MergeClient } from './merge-client.ts'
 import { canonical, type Json, MergeFailed, type MergeFunction } from './merge-function.ts'

@@ -3,13 +3,13 @@
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { Transitions } from '../../core/membership/transitions.ts'
 import type { BucketState } from '../../server/node/api.ts'
-import { ask, type Request } from '../ask.ts'
-import { RECYCLED } from '../checkers/bucket-deletion.ts'
-import { RolloverLedger } from '../checkers/rollovers.ts'
+import { ask, type Request } from '../clients/ask.ts'
+import { RECYCLED } from '../checkers/buckets/bucket-deletion.ts'
+import { RolloverLedger } from '../checkers/buckets/rollovers.ts'
 import type { Stage } from '../run.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { wait } from '../virtual-clock.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 
 /** The time in which every member notices that another is gone. */

@@ -2,8 +2,8 @@
 // does both. It loses disks in half of the seeds.
 
 import { atomicPlanOf } from '../atomic/plan.ts'
-import type { FaultKind, SeedPlan } from '../seed-plan.ts'
-import { SeededRandom } from '../seeded-random.ts'
+import type { FaultKind, SeedPlan } from '../plans/seed-plan.ts'
+import { SeededRandom } from '../machines/seeded-random.ts'
 
 const FAULTS: readonly FaultKind[] = [
   'kill',

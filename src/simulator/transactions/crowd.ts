@@ -2,14 +2,14 @@
 // serializability could not search so concurrent a history, but the counters show whether every commit is whole and in turn.
 
 import type { KeyOperation, TransactOutcome } from '../../dynamo/coordinator/operations.ts'
-import { ask } from '../ask.ts'
+import { ask } from '../clients/ask.ts'
 import { ATOMIC_BUCKET } from '../atomic/plan.ts'
 import { valueOf } from '../atomic/values.ts'
-import type { Interval } from '../checkers/serial-order.ts'
-import { shownIn } from '../checkers/snapshot-readings.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import type { Interval } from '../checkers/atomic/serial-order.ts'
+import { shownIn } from '../checkers/atomic/snapshot-readings.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { wait } from '../virtual-clock.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 import type { Snapshot } from './snapshot-client.ts'
 

@@ -2,9 +2,9 @@
 // operations, so the workload replaces a group that is full.
 
 import type { AtomicKey } from '../atomic/commands.ts'
-import type { Operation } from '../checkers/linearizability.ts'
-import type { Sent } from '../checkers/snapshots.ts'
-import { asTransaction, mayWrite, type Transaction } from '../checkers/strict-serializability.ts'
+import type { Operation } from '../checkers/atomic/linearizability.ts'
+import type { Sent } from '../checkers/atomic/snapshots.ts'
+import { asTransaction, mayWrite, type Transaction } from '../checkers/atomic/strict-serializability.ts'
 
 const OPERATIONS_MAX = 60
 const UNKNOWN_MAX = 4

@@ -2,9 +2,9 @@
 
 import { atomicPlanOf } from '../atomic/plan.ts'
 import { withFollowers } from '../followers/plan.ts'
-import type { SeedPlan } from '../seed-plan.ts'
-import { SeededRandom } from '../seeded-random.ts'
-import { withStrain } from '../strain-plan.ts'
+import type { SeedPlan } from '../plans/seed-plan.ts'
+import { SeededRandom } from '../machines/seeded-random.ts'
+import { withStrain } from '../plans/strain-plan.ts'
 
 /** A transaction takes up to seven rounds, and each leaves a request open at a peer that has died silently. */
 const IN_FLIGHT_MAX = 1000

@@ -2,7 +2,7 @@
 // a queue whose turns are wasted. They run after the faults have ended, when nothing excuses a failure.
 
 import type { World } from '../world.ts'
-import { wait } from '../virtual-clock.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { CommandAmbushes } from './ambushes.ts'
 import { Crowd } from './crowd.ts'
 

@@ -2,13 +2,13 @@
 // the keys change, and end or abandon them. One more is taken at rest. Each must show one instant of the history (G26).
 
 import type { KeyOperation } from '../../dynamo/coordinator/operations.ts'
-import { ask } from '../ask.ts'
+import { ask } from '../clients/ask.ts'
 import { ATOMIC_BUCKET } from '../atomic/plan.ts'
-import { checkUnusedSnapshotsEnd } from '../checkers/snapshot-bounds.ts'
-import { shownIn, whyNotEqual } from '../checkers/snapshot-readings.ts'
-import { type Sent, whyNoInstant } from '../checkers/snapshots.ts'
+import { checkUnusedSnapshotsEnd } from '../checkers/atomic/snapshot-bounds.ts'
+import { shownIn, whyNotEqual } from '../checkers/atomic/snapshot-readings.ts'
+import { type Sent, whyNoInstant } from '../checkers/atomic/snapshots.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { wait } from '../virtual-clock.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import type { World } from '../world.ts'
 import type { TransactionClient } from './client.ts'
 import type { Crowd } from './crowd.ts'

@@ -2,10 +2,10 @@
 
 import { sleep } from '../../support/ports/clock.ts'
 import type { Operator } from '../faults/operator.ts'
-import type { SeededRandom } from '../seeded-random.ts'
+import type { SeededRandom } from '../machines/seeded-random.ts'
 import type { Host } from '../simulated-cluster.ts'
-import { pauseOf } from '../stability.ts'
-import { wait } from '../virtual-clock.ts'
+import { pauseOf } from '../evidence/stability.ts'
+import { wait } from '../machines/virtual-clock.ts'
 import { tally, type World } from '../world.ts'
 
 export interface Target {

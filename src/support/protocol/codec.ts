@@ -2,7 +2,7 @@
 // length and checksum.
 // Invariants: for any input, decoding returns a well-formed frame or throws QuorateError('protocol'), at a cost bounded
 // by the input's size. No value that a client chooses makes a frame that encodes but does not decode. The values that a
-// node computes are trusted here, and the simulator checks them (`simulator/wire-check.ts`).
+// node computes are trusted here, and the simulator checks them (`simulator/machines/wire-check.ts`).
 
 import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr'
 import { Split } from '../../core/bytes.ts'

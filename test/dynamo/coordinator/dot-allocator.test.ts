@@ -5,7 +5,7 @@ import { formatDot } from '../../../src/core/causality/dot.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { epochOf } from '../../../src/core/causality/actor.ts'
 import { DotAllocator } from '../../../src/dynamo/coordinator/write/dot-allocator.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 
 const HERE = 16
 const ELSEWHERE = 32

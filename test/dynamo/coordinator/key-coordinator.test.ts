@@ -22,7 +22,7 @@ import type { WriteAnswer } from '../../../src/dynamo/coordinator/replicas/repli
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'
 import { write as writeAgain } from '../../../src/dynamo/coordinator/write/quorum-write.ts'
 import { invariant } from '../../../src/errors.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { SimulatedCluster } from '../../../src/simulator/simulated-cluster.ts'
 import { membersAt } from '../../support/protocol/fake-feature-support.ts'
 import { memoryPrimaries, STILL_CLOCK, version, write } from '../replica/memory-primary.ts'

@@ -13,9 +13,9 @@ import { read } from '../../../src/dynamo/coordinator/read/quorum-read.ts'
 import type { ReadAnswer, WriteAnswer } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'
 import { invariant } from '../../../src/errors.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
 import { A, B, memoryPrimaries, version, write } from '../replica/memory-primary.ts'
 
 type Played = Pick<Replicas, 'read' | 'write' | 'reachable' | 'onChange'>

@@ -7,8 +7,8 @@ import type { ReadRoundResult } from '../../../src/dynamo/coordinator/read/read-
 import { ReadRound } from '../../../src/dynamo/coordinator/read/read-round.ts'
 import type { ReadAnswer } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
 
 const EMPTY: ReadAnswer = {
   type: 'answered',

@@ -16,8 +16,8 @@ import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas
 import { SilentMembers } from '../../../src/dynamo/coordinator/replicas/silent-members.ts'
 import type { WriteRoundResult } from '../../../src/dynamo/coordinator/write/round-result.ts'
 import { WriteRound } from '../../../src/dynamo/coordinator/write/write-round.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
 import { A, B, version, write } from '../replica/memory-primary.ts'
 
 const DEADLINE_MS = 1000

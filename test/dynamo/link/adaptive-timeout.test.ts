@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { AdaptiveTimeout } from '../../../src/dynamo/link/adaptive-timeout.ts'
 import { ProbeOrder } from '../../../src/dynamo/link/probe-order.ts'
 import { PauseDetector } from '../../../src/dynamo/link/pause-detector.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 
 test('a fast peer gets the minimum timeout, and a slow peer gets its usual response time on top', () => {
   const quick = new AdaptiveTimeout(1500)

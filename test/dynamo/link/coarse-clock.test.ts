@@ -2,9 +2,9 @@
 
 import { expect, test, vi } from 'vitest'
 import { CoarseClock } from '../../../src/dynamo/link/coarse-clock.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
 
 const TICK_MS = 8
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import { Dialing, type DialOutcome } from '../../../src/dynamo/link/dialing.ts'
 import { DEFAULT_LINK_SETTINGS } from '../../../src/dynamo/link/settings.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
 
 /** A node that dials seeds by name. The test controls what names resolve to and which node answers at each address. */
 class Seeker {

@@ -5,7 +5,7 @@ import type { Connection } from '../../../src/support/ports/transport.ts'
 import { FrameReader, joinFrames } from '../../../src/dynamo/link/framing.ts'
 import { decodeFrame, encodeFrame } from '../../../src/support/protocol/codec.ts'
 import { type Frame, type HelloFrame, PROTOCOL_VERSION } from '../../../src/support/protocol/messages.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
 import { stored, World, write } from './two-nodes.ts'
 import type { NodeOptions, TestNode } from './two-nodes.ts'
 

@@ -5,9 +5,9 @@ import { QuorateError } from '../../../src/errors.ts'
 import { LinkCounters } from '../../../src/dynamo/link/counters.ts'
 import { InFlight } from '../../../src/dynamo/link/in-flight.ts'
 import type { ReplyFrame } from '../../../src/support/protocol/messages.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { stored, write } from './two-nodes.ts'
 
 interface Table {

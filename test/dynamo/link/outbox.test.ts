@@ -7,7 +7,7 @@ import { Outbox } from '../../../src/dynamo/link/outbox.ts'
 import type { Connection } from '../../../src/support/ports/transport.ts'
 import { decodeFrame, encodeFrame } from '../../../src/support/protocol/codec.ts'
 import type { Frame } from '../../../src/support/protocol/messages.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { stored, write } from './two-nodes.ts'
 
 interface Wire extends Connection {

@@ -5,10 +5,10 @@ import type { PeerAdmission, LinkSettings } from '../../../src/dynamo/link/setti
 import type { RequestHandler } from '../../../src/dynamo/link/peers.ts'
 import type { WriteRequest } from '../../../src/support/protocol/key-messages.ts'
 import { type HelloFrame, PROTOCOL_VERSION, type Reply } from '../../../src/support/protocol/messages.ts'
-import { SimulatedNetwork } from '../../../src/simulator/network.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+import { SimulatedNetwork } from '../../../src/simulator/machines/network.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
 import { type Logger, SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 
 export interface NodeOptions {

@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { decodeRecord } from '../../../src/core/causality/record-encoding.ts'
-import { systemError } from '../../../src/simulator/simulated-file.ts'
+import { systemError } from '../../../src/simulator/machines/simulated-file.ts'
 import { HEADER_BYTES } from '../../../src/dynamo/storage/format/file-header.ts'
 import { FRAME_HEADER_BYTES } from '../../../src/dynamo/storage/format/frames.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'

@@ -14,7 +14,7 @@ import type { Clock } from '../../../src/support/ports/clock.ts'
 import { BootstrapState } from '../../../src/dynamo/replica/bootstrap-state.ts'
 import { PartitionIndexes } from '../../../src/dynamo/replica/partition-index.ts'
 import { Replica } from '../../../src/dynamo/replica/replica.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 

@@ -3,8 +3,8 @@
 import { expect, test, vi } from 'vitest'
 import { QuorateError } from '../../../src/errors.ts'
 import { SyncWaits } from '../../../src/dynamo/replica/sync-waits.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
 
 /** A fake WAL in which each LSN is its own batch, which becomes durable when the test resolves it. */
 function slowLog(): {

@@ -5,7 +5,7 @@ import type { Clock } from '../../../src/support/ports/clock.ts'
 import { DiskBudget, reserveOf } from '../../../src/dynamo/storage/space/disk-budget.ts'
 import { MemoryBudget } from '../../../src/dynamo/storage/space/memory-budget.ts'
 import { MeteredDisk } from '../../../src/dynamo/storage/space/metered-disk.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { CrashDisk } from './crash-disk.ts'
 
 const MIB = 1 << 20

@@ -2,8 +2,8 @@
 // simulated power loss, a random part of the unsynced data survives.
 
 import type { Disk, DiskFile, OpenMode, Space } from '../../../src/support/ports/disk.ts'
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { SimulatedFile, systemError } from '../../../src/simulator/simulated-file.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
+import { SimulatedFile, systemError } from '../../../src/simulator/machines/simulated-file.ts'
 
 export type Image = ReadonlyMap<string, Uint8Array>
 export type Operation =

@@ -4,7 +4,7 @@
 
 import { expect, test } from 'vitest'
 import { contentOf, differenceOf } from '../../../src/simulator/crash-points/content.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { type Directory, limitsOf, makeDirectory, type Plan, PLANS } from './directories.ts'
 import { openStorage } from './fixture.ts'

@@ -3,7 +3,7 @@
 // hide real corruption.
 
 import { describe, expect, test } from 'vitest'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { HEADER_BYTES } from '../../../src/dynamo/storage/format/file-header.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'

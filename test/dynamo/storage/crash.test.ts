@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage, OTHER_ACTOR, keyStateOf } from './fixture.ts'

@@ -2,7 +2,7 @@
 // copied, rolled back, restored, or from another storage. File contents are treated as opaque.
 // Invariant: each fault lists the bytes that it touches, and leaves all others unchanged.
 
-import type { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import type { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Image } from './crash-disk.ts'
 import type { Directory } from './directories.ts'
 

@@ -3,7 +3,7 @@
 // the faults, and `disk-fault-checker.ts` defines the allowed outcomes. Only a release run tries them all.
 
 import { afterAll, describe, expect, test } from 'vitest'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { type Directory, makeDirectory, PLANS, type Plan } from './directories.ts'
 import { DiskFaultChecker, type Outcome } from './disk-fault-checker.ts'
 import { changedBytes, files, type DiskFault, isCheckpoint, isWal, pairs, truncations } from './disk-faults.ts'

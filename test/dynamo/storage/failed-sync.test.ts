@@ -3,10 +3,10 @@
 // fails. Whichever sync fails, no acknowledged write may be missing afterwards, and no corruption may be reported.
 
 import { expect, test } from 'vitest'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
-import { NO_DISK_FAULTS, SimulatedDisk } from '../../../src/simulator/simulated-disk.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
-import { VirtualTime } from '../../../src/simulator/virtual-clock.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
+import { NO_DISK_FAULTS, SimulatedDisk } from '../../../src/simulator/machines/simulated-disk.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
+import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
 import { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { ACTOR } from './fixture.ts'

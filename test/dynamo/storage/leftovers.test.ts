@@ -2,7 +2,7 @@
 // remaining file must be needed.
 
 import { describe, expect, test } from 'vitest'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
 import { CrashDisk, type Image } from './crash-disk.ts'
 import { contentOf, ACTOR, openStorage } from './fixture.ts'

@@ -5,7 +5,7 @@ import { CrashDisk } from './crash-disk.ts'
 import { contentOf, openStorage } from './fixture.ts'
 import type { Storage } from '../../../src/dynamo/storage/storage.ts'
 import type { Clock } from '../../../src/support/ports/clock.ts'
-import { systemError } from '../../../src/simulator/simulated-file.ts'
+import { systemError } from '../../../src/simulator/machines/simulated-file.ts'
 import { type Line, remember } from '../../helpers/lines.ts'
 
 /** A clock that advances only through `pass`, which runs the timers that are due. */

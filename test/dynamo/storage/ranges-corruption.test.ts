@@ -3,7 +3,7 @@
 
 import { whole } from '../../../src/core/bytes.ts'
 import { describe, expect, it } from 'vitest'
-import { systemError } from '../../../src/simulator/simulated-file.ts'
+import { systemError } from '../../../src/simulator/machines/simulated-file.ts'
 import { HEADER_BYTES } from '../../../src/dynamo/storage/format/file-header.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { CLOCK, contentOf, openStorage } from './fixture.ts'

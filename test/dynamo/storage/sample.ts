@@ -1,6 +1,6 @@
 // Thins out the largest sweeps over disk faults, in which neighbouring cases mostly take the same path through recovery.
 
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import { IS_RELEASE } from '../../suites.ts'
 
 const SHARE = IS_RELEASE ? 1 : 0.125

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { KeySketch, NAMES_MAX } from '../../../src/extensions/cache/key-sketch.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 
 function sketchAt(startMs: number): { sketch: KeySketch; time: { now: number } } {
   const time = { now: startMs }

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { invariant, QuorateError } from '../../../src/errors.ts'
 import type { QuorateNode } from '../../../src/server/node/node.ts'
 import { type Host, SimulatedCluster, type SimulatedClusterOptions } from '../../../src/simulator/simulated-cluster.ts'
-import { NO_DISK_FAULTS } from '../../../src/simulator/simulated-disk.ts'
+import { NO_DISK_FAULTS } from '../../../src/simulator/machines/simulated-disk.ts'
 import { type Line, remember } from '../../helpers/lines.ts'
 
 interface World {

@@ -2,8 +2,8 @@
 
 import { describe, expect, test } from 'vitest'
 import type { Failure } from '../../../src/dynamo/coordinator/operations.ts'
-import { checkAvailability } from '../../../src/simulator/checkers/availability.ts'
-import { clockOf, Stability, routeOf } from '../../../src/simulator/stability.ts'
+import { checkAvailability } from '../../../src/simulator/checkers/replication/availability.ts'
+import { clockOf, Stability, routeOf } from '../../../src/simulator/evidence/stability.ts'
 import { failureOf, type FailureSpec, quorumNotMet, receiptOf } from './outcomes.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 

@@ -3,8 +3,8 @@
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { writeKeyState } from '../../../src/core/causality/key-state.ts'
-import { checkBounds } from '../../../src/simulator/checkers/bounds.ts'
-import { SimulatedProcess } from '../../../src/simulator/simulated-process.ts'
+import { checkBounds } from '../../../src/simulator/checkers/replication/bounds.ts'
+import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
 import { ACTOR, Scene, type Components } from './scene.ts'
 
 const MEBIBYTE = 1 << 20

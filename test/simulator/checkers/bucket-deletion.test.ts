@@ -6,7 +6,7 @@ import { EMPTY_RECORD } from '../../../src/core/causality/record.ts'
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import type { Version } from '../../../src/core/causality/version.ts'
 import type { GetOutcome, Guarantee } from '../../../src/dynamo/coordinator/operations.ts'
-import { DeletionLedger, RECYCLED } from '../../../src/simulator/checkers/bucket-deletion.ts'
+import { DeletionLedger, RECYCLED } from '../../../src/simulator/checkers/buckets/bucket-deletion.ts'
 import { ACTOR, Scene } from './scene.ts'
 
 async function begin(): Promise<{ scene: Scene; ledger: DeletionLedger; old: string }> {

@@ -9,7 +9,7 @@ import {
   checkContextReached,
   checkSent,
   checkShownContext,
-} from '../../../src/simulator/checkers/context.ts'
+} from '../../../src/simulator/checkers/causality/context.ts'
 import { type ReadSpec, readOf, type WriteAnswerSpec, writeOf } from './outcomes.ts'
 import { Scene, seenOf, type StagedWrite } from './scene.ts'
 

@@ -3,9 +3,9 @@
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { hybridFromMs } from '../../../src/core/causality/hybrid-clock.ts'
-import { findDivergence, findUncoveredPast } from '../../../src/simulator/checkers/convergence.ts'
+import { findDivergence, findUncoveredPast } from '../../../src/simulator/checkers/replication/convergence.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
-import { WALL_EPOCH_MS } from '../../../src/simulator/simulated-process.ts'
+import { WALL_EPOCH_MS } from '../../../src/simulator/machines/simulated-process.ts'
 import { OTHER_ACTOR, Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 
 type Stage = (scene: Scene, staged: StagedWrite, primaries: readonly [Host, Host, Host]) => void | Promise<void>

@@ -2,7 +2,7 @@
 // write holds it or a successor.
 
 import { describe, expect, test } from 'vitest'
-import { Copies } from '../../../src/simulator/checkers/copies.ts'
+import { Copies } from '../../../src/simulator/checkers/replication/copies.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { writeOf } from './outcomes.ts'
 import { forget, Scene, type SceneOptions, type StagedWrite } from './scene.ts'

@@ -1,9 +1,9 @@
 // Tests the corruption checker (G13): recovery from a corrupt disk either reports the corruption or loses nothing.
 
 import { expect, test } from 'vitest'
-import { checkCorruptionReported } from '../../../src/simulator/checkers/corruption.ts'
-import { recovered } from '../../../src/simulator/recovered.ts'
-import type { DiskImage } from '../../../src/simulator/simulated-disk.ts'
+import { checkCorruptionReported } from '../../../src/simulator/checkers/disks/corruption.ts'
+import { recovered } from '../../../src/simulator/evidence/recovered.ts'
+import type { DiskImage } from '../../../src/simulator/machines/simulated-disk.ts'
 import { Scene } from './scene.ts'
 
 type Recover = typeof recovered

@@ -1,8 +1,8 @@
 // Tests the checker that a dot always identifies the same value of the same key (G3).
 
 import { expect, test } from 'vitest'
-import { DotsUnique } from '../../../src/simulator/checkers/dots-unique.ts'
-import type { KeyHistory } from '../../../src/simulator/history.ts'
+import { DotsUnique } from '../../../src/simulator/checkers/causality/dots-unique.ts'
+import type { KeyHistory } from '../../../src/simulator/evidence/history.ts'
 import { contentOf, Scene, type StagedWrite } from './scene.ts'
 
 interface Stage {

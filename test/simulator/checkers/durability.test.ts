@@ -2,7 +2,7 @@
 // through the node's storage, and durable copies also through the bytes on disk.
 
 import { describe, expect, test } from 'vitest'
-import { Durability } from '../../../src/simulator/checkers/durability.ts'
+import { Durability } from '../../../src/simulator/checkers/disks/durability.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { type WriteAnswerSpec, writeOf } from './outcomes.ts'
 import { Scene, type SceneOptions, type StagedWrite } from './scene.ts'

@@ -1,7 +1,7 @@
 // Tests the checkers of G18: in a bucket with eviction a miss is allowed, and an older value is not.
 
 import { expect, test } from 'vitest'
-import { checkNoOutdatedCopy } from '../../../src/simulator/checkers/eviction.ts'
+import { checkNoOutdatedCopy } from '../../../src/simulator/checkers/caches/eviction.ts'
 import { Scenario } from './key-scenario.ts'
 import { Scene } from './scene.ts'
 

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { expirySlackMs } from '../../../src/simulator/checkers/expiry.ts'
+import { expirySlackMs } from '../../../src/simulator/checkers/causality/expiry.ts'
 import { checkFinalRead } from '../../../src/simulator/checkers/final-state.ts'
-import type { ObservedRead } from '../../../src/simulator/observed.ts'
+import type { ObservedRead } from '../../../src/simulator/evidence/observed-operation.ts'
 import { everythingIn, hadSeen, shownBy } from './exhaustive-freshness.ts'
 import { readOf } from './outcomes.ts'
 import { Scene, seenOf, type StagedWrite } from './scene.ts'

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { expirySlackMs } from '../../../src/simulator/checkers/expiry.ts'
-import { checkFreshness, joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
-import type { ObservedRead } from '../../../src/simulator/observed.ts'
+import { expirySlackMs } from '../../../src/simulator/checkers/causality/expiry.ts'
+import { checkFreshness, joinStrictWrite } from '../../../src/simulator/checkers/causality/freshness.ts'
+import type { ObservedRead } from '../../../src/simulator/evidence/observed-operation.ts'
 import { freshnessOf, type Operation, type Verdict } from './exhaustive-freshness.ts'
 import { type Begun, begin, type Guarantee, readOf, writeOf } from './outcomes.ts'
 import { Scene, seenOf, type StagedWrite, type WriteSpec } from './scene.ts'

@@ -3,8 +3,8 @@
 
 import { formatDot } from '../../../src/core/causality/dot.ts'
 import type { DotSet } from '../../../src/core/causality/dot-set.ts'
-import type { KeyHistory, WriteRecord } from '../../../src/simulator/history.ts'
-import type { ObservedRead, ObservedWrite } from '../../../src/simulator/observed.ts'
+import type { KeyHistory, WriteRecord } from '../../../src/simulator/evidence/history.ts'
+import type { ObservedRead, ObservedWrite } from '../../../src/simulator/evidence/observed-operation.ts'
 
 export type Operation =
   | { readonly type: 'read'; readonly observed: ObservedRead }

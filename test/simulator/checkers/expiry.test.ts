@@ -1,8 +1,8 @@
 // Tests the expiry checker (G15): a value with a TTL expires on time, within the clock error, and does not come back.
 
 import { expect, test } from 'vitest'
-import { checkExpiry, expirySlackMs } from '../../../src/simulator/checkers/expiry.ts'
-import { joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
+import { checkExpiry, expirySlackMs } from '../../../src/simulator/checkers/causality/expiry.ts'
+import { joinStrictWrite } from '../../../src/simulator/checkers/causality/freshness.ts'
 import { type Guarantee, readOf, writeOf } from './outcomes.ts'
 import { Scene, type StagedWrite, type WriteSpec } from './scene.ts'
 

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import type { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { Failure } from '../../../src/dynamo/coordinator/operations.ts'
 import { checkFinalRead, checkStored } from '../../../src/simulator/checkers/final-state.ts'
-import { Observation } from '../../../src/simulator/observation.ts'
+import { Observation } from '../../../src/simulator/evidence/observation.ts'
 import { quorumNotMet, readOf } from './outcomes.ts'
 import { contentOf, Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 

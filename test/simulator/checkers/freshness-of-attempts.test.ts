@@ -2,7 +2,7 @@
 // one write.
 
 import { describe, expect, test } from 'vitest'
-import { joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
+import { joinStrictWrite } from '../../../src/simulator/checkers/causality/freshness.ts'
 import { judge } from '../../../src/simulator/checkers/inclusion.ts'
 import { writeOf } from './outcomes.ts'
 import { seenOf } from './scene.ts'

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { checkNothingToDelete } from '../../../src/simulator/checkers/freshness.ts'
+import { checkNothingToDelete } from '../../../src/simulator/checkers/causality/freshness.ts'
 import { begin, readOf } from './outcomes.ts'
 import { type Scene, seenOf } from './scene.ts'
 import { Scenario } from './key-scenario.ts'

@@ -1,7 +1,7 @@
 // Tests the hint checker: a fallback drops a hint only after the target replica has received its writes.
 
 import { expect, test } from 'vitest'
-import { HintsKept } from '../../../src/simulator/checkers/hints.ts'
+import { HintsKept } from '../../../src/simulator/checkers/replication/hints.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 

@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest'
 import type { Version } from '../../../src/core/causality/version.ts'
-import { checkIntact } from '../../../src/simulator/checkers/intact.ts'
+import { checkIntact } from '../../../src/simulator/checkers/disks/intact.ts'
 import { contentOf, Scene, type WriteSpec } from './scene.ts'
 
 /** Returns the guarantees that are violated if a read returns this version. */

@@ -1,6 +1,6 @@
 // A helper for freshness tests: runs a sequence of operations on one key and feeds them to the freshness checker.
 
-import { checkFreshness, joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
+import { checkFreshness, joinStrictWrite } from '../../../src/simulator/checkers/causality/freshness.ts'
 import { type Guarantee, type ReadSpec, readOf, writeOf } from './outcomes.ts'
 import { Scene, type SceneOptions, type StagedWrite, type WriteSpec } from './scene.ts'
 

@@ -10,7 +10,7 @@ import {
   type Operation,
   type Step,
   whyNotLinearizable,
-} from '../../../src/simulator/checkers/linearizability.ts'
+} from '../../../src/simulator/checkers/atomic/linearizability.ts'
 
 const at = (start: number, end: number, call: Call, answer: Answer | null): Operation => ({ call, start, end, answer })
 const OK = { isMet: true }

@@ -2,8 +2,8 @@
 // never written.
 
 import { describe, expect, test } from 'vitest'
-import { checkListing, expectListed } from '../../../src/simulator/checkers/listing.ts'
-import { joinStrictWrite } from '../../../src/simulator/checkers/freshness.ts'
+import { checkListing, expectListed } from '../../../src/simulator/checkers/buckets/listing.ts'
+import { joinStrictWrite } from '../../../src/simulator/checkers/causality/freshness.ts'
 import { writeOf } from './outcomes.ts'
 import { Scene, type SceneOptions, type StagedWrite, type WriteSpec } from './scene.ts'
 

@@ -15,7 +15,11 @@ import type {
   Receipt,
   Stored,
 } from '../../../src/dynamo/coordinator/operations.ts'
-import type { ObservedFailure, ObservedRead, ObservedWrite } from '../../../src/simulator/observed.ts'
+import type {
+  ObservedFailure,
+  ObservedRead,
+  ObservedWrite,
+} from '../../../src/simulator/evidence/observed-operation.ts'
 import { contentOf, type Scene, seenOf, type StagedWrite } from './scene.ts'
 
 export type Guarantee = Receipt['guarantee']

@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest'
 import { Transitions } from '../../../src/core/membership/transitions.ts'
-import { checkDrop, checkPlacements } from '../../../src/simulator/checkers/placements.ts'
+import { checkDrop, checkPlacements } from '../../../src/simulator/checkers/replication/placements.ts'
 import { Scene } from './scene.ts'
 
 const byAll = (from: Transitions): Transitions => from.participants.reduce((now, name) => now.acknowledge(name), from)

@@ -3,8 +3,8 @@
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
-import { noteExpiryTombstones } from '../../../src/simulator/checkers/expiry.ts'
-import { PurgeChecker } from '../../../src/simulator/checkers/purge.ts'
+import { noteExpiryTombstones } from '../../../src/simulator/checkers/causality/expiry.ts'
+import { PurgeChecker } from '../../../src/simulator/checkers/replication/purge.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { writeOf } from './outcomes.ts'
 import { forget, Scene, type StagedWrite, type WriteSpec } from './scene.ts'

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import type { ExplainEntry } from '../../../src/dynamo/coordinator/operations.ts'
-import { checkReadReceipt, checkWriteReceipt } from '../../../src/simulator/checkers/receipts.ts'
+import { checkReadReceipt, checkWriteReceipt } from '../../../src/simulator/checkers/replication/receipts.ts'
 import type { Host } from '../../../src/simulator/simulated-cluster.ts'
 import { type ReadSpec, readOf, type WriteAnswerSpec, writeOf } from './outcomes.ts'
 import { Scene, type SceneOptions, type StagedWrite } from './scene.ts'

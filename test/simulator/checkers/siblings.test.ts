@@ -1,7 +1,7 @@
 // Tests the sibling checker (G6): versions that a read returns together must be concurrent.
 
 import { expect, test } from 'vitest'
-import { checkSiblings } from '../../../src/simulator/checkers/siblings.ts'
+import { checkSiblings } from '../../../src/simulator/checkers/causality/siblings.ts'
 import { readOf } from './outcomes.ts'
 import { Scene, type SceneOptions, type StagedWrite } from './scene.ts'
 

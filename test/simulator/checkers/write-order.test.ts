@@ -2,8 +2,12 @@
 
 import { expect, test } from 'vitest'
 import { writeKeyState } from '../../../src/core/causality/key-state.ts'
-import { checkTimestamp, checkWritable, checkWriteOrder } from '../../../src/simulator/checkers/write-order.ts'
-import { ALL_CLOCKS, Stability } from '../../../src/simulator/stability.ts'
+import {
+  checkTimestamp,
+  checkWritable,
+  checkWriteOrder,
+} from '../../../src/simulator/checkers/causality/write-order.ts'
+import { ALL_CLOCKS, Stability } from '../../../src/simulator/evidence/stability.ts'
 import { failureOf, receiptOf, writeOf } from './outcomes.ts'
 import { Scene } from './scene.ts'
 

@@ -8,7 +8,7 @@ import { MergeLaws } from '../../../src/simulator/merge/merge-laws.ts'
 import { type MadeEdit, MergeLedger } from '../../../src/simulator/merge/merge-ledger.ts'
 import { planFor } from '../../../src/simulator/merge/merge-run.ts'
 import { runSeed } from '../../../src/simulator/run.ts'
-import { planOf } from '../../../src/simulator/full-plan.ts'
+import { planOf } from '../../../src/simulator/plans/full-plan.ts'
 import type { Load } from '../../../src/simulator/world.ts'
 
 const KEYS = ['a', 'b', 'c']

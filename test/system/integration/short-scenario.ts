@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { SEED_VARIABLE, testSeed } from '../../../scripts/ci/seed.ts'
 import type { Scenario } from '../../../scripts/torture/scenario.ts'
 import { Verdict } from '../../../scripts/torture/verdict.ts'
-import { SeededRandom } from '../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 
 /** The time limit for a whole scenario on a small, busy machine. Each wait within it has its own shorter limit. */
 const SCENARIO_WITHIN_MS = 600_000

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { QuorateError } from '../../../../src/errors.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { wait } from '../../../../src/simulator/virtual-clock.ts'
+import { wait } from '../../../../src/simulator/machines/virtual-clock.ts'
 import { beginAtomic, beginIncrement, increment } from './atomic-helpers.ts'
 import { MIB } from './scenario.ts'
 

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import type { NodeOptions } from '../../../../src/server/node/options.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { NO_DISK_FAULTS } from '../../../../src/simulator/simulated-disk.ts'
+import { NO_DISK_FAULTS } from '../../../../src/simulator/machines/simulated-disk.ts'
 import { configure, nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const AFTER_MS = 5000

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import type { GetOutcome, PutOutcome } from '../../../../src/dynamo/coordinator/operations.ts'
 import type { Request } from '../../../../src/support/protocol/messages.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { wait } from '../../../../src/simulator/virtual-clock.ts'
+import { wait } from '../../../../src/simulator/machines/virtual-clock.ts'
 import { configure, KEY, nodeOf, runItems, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const COMMON = { bucket: 'kitchen', timeoutMs: 4000 }

@@ -5,7 +5,7 @@ import type { OutgoingWrite } from '../../../../src/dynamo/coordinator/replicas/
 import { EMPTY_CONTEXT } from '../../../../src/core/causality/context-token.ts'
 import { hybridFromMs } from '../../../../src/core/causality/hybrid-clock.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { NO_DISK_FAULTS } from '../../../../src/simulator/simulated-disk.ts'
+import { NO_DISK_FAULTS } from '../../../../src/simulator/machines/simulated-disk.ts'
 import { Scenario, type ScenarioOptions } from './scenario.ts'
 
 const HOUR_MS = 3_600_000

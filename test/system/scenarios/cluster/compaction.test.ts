@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import { assert, expect, test } from 'vitest'
 import type { BucketSettings } from '../../../../src/core/membership/bucket-settings.ts'
-import { SeededRandom } from '../../../../src/simulator/seeded-random.ts'
+import { SeededRandom } from '../../../../src/simulator/machines/seeded-random.ts'
 import { type Host, SimulatedCluster } from '../../../../src/simulator/simulated-cluster.ts'
 import { levelRequiredFor } from '../../../../src/support/protocol/feature-support.ts'
 import type { CompactionStatus } from '../../../../src/support/schemas/compaction.ts'

@@ -3,7 +3,7 @@
 import type { BucketSettings } from '../../../../src/core/membership/bucket-settings.ts'
 import { invariant } from '../../../../src/errors.ts'
 import { type Host, SimulatedCluster } from '../../../../src/simulator/simulated-cluster.ts'
-import { wait } from '../../../../src/simulator/virtual-clock.ts'
+import { wait } from '../../../../src/simulator/machines/virtual-clock.ts'
 import { BUCKET, nodeOf } from './scenario.ts'
 
 const REQUEST = { bucket: BUCKET, timeoutMs: 4000 }

@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest'
 import { isExpiryMarker } from '../../../../src/core/causality/expiry-marker.ts'
 import { refOf } from '../../../../src/core/causality/value-ref.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { versionsIn } from '../../../../src/simulator/stored-values.ts'
+import { versionsIn } from '../../../../src/simulator/evidence/stored-values.ts'
 import { valuesName } from '../../../../src/dynamo/storage/format/file-header.ts'
 import { Scenario } from './scenario.ts'
 

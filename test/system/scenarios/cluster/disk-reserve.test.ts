@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import { encodeHash } from '../../../../src/core/atomic/collections.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { NO_DISK_FAULTS } from '../../../../src/simulator/simulated-disk.ts'
+import { NO_DISK_FAULTS } from '../../../../src/simulator/machines/simulated-disk.ts'
 import { BUCKET } from './atomic-helpers.ts'
 import { update, valueOf } from './data-type-helpers.ts'
 import { nodeOf, Scenario, type ScenarioOptions } from './scenario.ts'

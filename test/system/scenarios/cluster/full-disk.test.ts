@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { NO_DISK_FAULTS } from '../../../../src/simulator/simulated-disk.ts'
+import { NO_DISK_FAULTS } from '../../../../src/simulator/machines/simulated-disk.ts'
 import { Scenario } from './scenario.ts'
 
 const REPAIR = { antiEntropy: false, handoff: false, readAllRate: 1 }

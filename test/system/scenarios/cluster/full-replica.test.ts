@@ -1,7 +1,7 @@
 // A write that a full replica keeps from its quorum is refused before any other replica stores it.
 
 import { describe, expect, test } from 'vitest'
-import { NO_DISK_FAULTS } from '../../../../src/simulator/simulated-disk.ts'
+import { NO_DISK_FAULTS } from '../../../../src/simulator/machines/simulated-disk.ts'
 import { MIB, Scenario } from './scenario.ts'
 
 const VALUE = 'v'.repeat(1000)

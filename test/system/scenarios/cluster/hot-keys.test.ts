@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { GetOptions, GetOutcome } from '../../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { wait } from '../../../../src/simulator/virtual-clock.ts'
+import { wait } from '../../../../src/simulator/machines/virtual-clock.ts'
 import { configure, KEY, nodeOf, Scenario } from './scenario.ts'
 
 const BUCKET = 'kitchen'

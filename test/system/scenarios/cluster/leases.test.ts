@@ -8,7 +8,7 @@ import type { Lease } from '../../../../src/core/causality/lease-token.ts'
 import { type BucketSettings, PRESETS } from '../../../../src/core/membership/bucket-settings.ts'
 import { invariant } from '../../../../src/errors.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { wait } from '../../../../src/simulator/virtual-clock.ts'
+import { wait } from '../../../../src/simulator/machines/virtual-clock.ts'
 import { KEY, nodeOf, Scenario } from './scenario.ts'
 
 const NAME = { bucket: 'kitchen', key: KEY, timeoutMs: 5000 }

@@ -6,7 +6,7 @@ import { IDEMPOTENCY_WINDOW_MS } from '../../../../src/core/causality/attempts.t
 import { compareDots } from '../../../../src/core/causality/dot.ts'
 import { EMPTY_CONTEXT } from '../../../../src/core/causality/context-token.ts'
 import { invariant } from '../../../../src/errors.ts'
-import { NO_NETWORK_FAULTS } from '../../../../src/simulator/network.ts'
+import { NO_NETWORK_FAULTS } from '../../../../src/simulator/machines/network.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
 import { KEY, nodeOf, Scenario } from './scenario.ts'
 

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import type { GetOutcome } from '../../../../src/dynamo/coordinator/operations.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { NO_DISK_FAULTS } from '../../../../src/simulator/simulated-disk.ts'
+import { NO_DISK_FAULTS } from '../../../../src/simulator/machines/simulated-disk.ts'
 import { hears, nodeOf, Scenario } from './scenario.ts'
 
 const KITCHEN = { bucket: 'kitchen', key: 'kettle', timeoutMs: 4000 } as const

@@ -4,7 +4,7 @@
 import { expect, test } from 'vitest'
 import type { BucketSettings } from '../../../../src/core/membership/bucket-settings.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { versionsIn } from '../../../../src/simulator/stored-values.ts'
+import { versionsIn } from '../../../../src/simulator/evidence/stored-values.ts'
 import { DamagedCluster } from './damaged-cluster.ts'
 import { BUCKET, configure, KEY, nodeOf, Scenario } from './scenario.ts'
 

@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest'
 import type { BucketSettings } from '../../../../src/core/membership/bucket-settings.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { NO_DISK_FAULTS } from '../../../../src/simulator/simulated-disk.ts'
+import { NO_DISK_FAULTS } from '../../../../src/simulator/machines/simulated-disk.ts'
 import { configure, KEY, nodeOf, runItems, Scenario, type ScenarioOptions } from './scenario.ts'
 
 const ASKED = { bucket: 'kitchen', timeoutMs: 4000 }

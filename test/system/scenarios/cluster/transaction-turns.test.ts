@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { numberedKeyOf } from '../../../../src/dynamo/coordinator/write/idempotency.ts'
 import type { KeyOperation } from '../../../../src/dynamo/coordinator/operations.ts'
-import { wait } from '../../../../src/simulator/virtual-clock.ts'
+import { wait } from '../../../../src/simulator/machines/virtual-clock.ts'
 import { beginAtomic } from './atomic-helpers.ts'
 import type { Scenario } from './scenario.ts'
 import { add, begin, intercept, locksOn, put, run, valuesOf } from './transaction-helpers.ts'

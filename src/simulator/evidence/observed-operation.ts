@@ -1,0 +1,51 @@
+// The input of the checkers: one operation as its client saw it, with a copy of the key's state at its start.
+
+import type { DotSet } from '../../core/causality/dot-set.ts'
+import type {
+  Deleted,
+  DeleteOptions,
+  Failure,
+  Found,
+  GetOptions,
+  NotFound,
+  PutOptions,
+  Stored,
+} from '../../dynamo/coordinator/operations.ts'
+import type { Ring } from '../../core/ring/ring.ts'
+import type { KeyHistory, WriteRecord } from './history.ts'
+
+export interface Observed {
+  readonly key: KeyHistory
+  readonly client: string
+  /** The coordinator. */
+  readonly host: string
+  readonly startedAt: number
+  readonly endedAt: number
+  /** The primaries that were bootstrapping when the operation began. */
+  readonly bootstrappingAtStart: ReadonlySet<string>
+  readonly ringsAtStart?: readonly Ring[]
+  /** The join of the strict operations that had ended when this one began. */
+  readonly strictAtStart: DotSet
+  readonly reportedAtStart: DotSet
+  /** The coordinator's ring, if it was the same from the start to the end. */
+  readonly ring?: Ring | undefined
+}
+
+export interface ObservedRead extends Observed {
+  readonly options: GetOptions
+  readonly outcome: Found | NotFound
+}
+
+export interface ObservedWrite extends Observed {
+  /** Null for a DELETE that found nothing to delete. */
+  readonly write: WriteRecord | null
+  readonly options: PutOptions | DeleteOptions
+  readonly outcome: Stored | Deleted
+}
+
+export interface ObservedFailure extends Observed {
+  readonly kind: 'get' | 'put' | 'delete' | 'touch'
+  readonly write: WriteRecord | null
+  readonly options: GetOptions | PutOptions | DeleteOptions
+  readonly outcome: Failure
+}
