@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { type BucketSettings, PRESETS } from '../../../../src/core/membership/bucket-settings.ts'
 import type { BucketOutcome } from '../../../../src/server/node/api.ts'
 import type { Host } from '../../../../src/simulator/simulated-cluster.ts'
-import { BUCKET } from './atomic-helpers.ts'
+import { BUCKET } from './atomic/atomic-helpers.ts'
 import { KEY, nodeOf, Scenario } from './scenario.ts'
 
 const change = (through: Host, changes: Partial<BucketSettings>): Promise<BucketOutcome> =>

@@ -1,0 +1,26 @@
+// A replica's copy of a value on disk is damaged after the other replicas have freed that value.
+
+import { expect, test, vi } from 'vitest'
+import { isExpiryMarker } from '../../../../../src/core/causality/expiry-marker.ts'
+import { refOf } from '../../../../../src/core/causality/value-ref.ts'
+import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
+import { versionsIn } from '../../../../../src/simulator/evidence/stored-values.ts'
+import { valuesName } from '../../../../../src/dynamo/storage/format/file-header.ts'
+import { Scenario } from '../scenario.ts'
+
+test('a damaged value becomes an expiry marker like its other copies, and does not count as unreadable', async () => {
+  // The feed keeps the markers from being purged.
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww', values: 'disk', changesSeconds: 3600 } })
+  const { r0, r1, r2 } = scenario
+  const versionAt = (host: Host) => [...versionsIn(host.node!.components!.storage)][0]!.version
+  const { replica, storage } = r2.node!.components!
+  vi.spyOn(replica.maintenance, 'prune').mockReturnValue({ purged: 0, isWaiting: false, againAtMs: Infinity })
+  await scenario.write(r0, 'v'.repeat(500), { w: 'all', ttlMs: 3000 })
+  await scenario.until(() => [r0, r1].every((host) => isExpiryMarker(versionAt(host))))
+  const { file, offset } = refOf(versionAt(r2))!
+  r2.disk.rotValue(valuesName(file), offset)
+  storage.values!.repairSoon(true)
+  await scenario.until(() => storage.values!.stats.files === 0)
+  expect(isExpiryMarker(versionAt(r2))).toBe(true)
+  expect(storage.values!.stats.unreadable).toBe(0)
+})

@@ -1,0 +1,21 @@
+// Helpers for scenarios in a counter, set or map bucket.
+
+import type { UpdateOptions, UpdateOutcome } from '../../../../../src/dynamo/coordinator/operations.ts'
+import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
+import { BUCKET } from '../atomic/atomic-helpers.ts'
+import { KEY, nodeOf, type Scenario } from '../scenario.ts'
+
+export async function valueOf(scenario: Scenario, through: Host, r?: 'one' | 'all'): Promise<unknown> {
+  const [json] = (await scenario.shows(through, r && { r })) ?? []
+  return json && (JSON.parse(json) as { value: unknown }).value
+}
+
+export function update(scenario: Scenario, through: Host, options: Partial<UpdateOptions>): Promise<UpdateOutcome> {
+  const asked = { bucket: BUCKET, key: KEY, timeoutMs: 4000, remove: [], ...options }
+  return scenario.cluster.time.runToCompletion(nodeOf(through).coordinator.update(asked))
+}
+
+export async function heal(scenario: Scenario): Promise<void> {
+  await scenario.reunite()
+  await scenario.untilNoHints()
+}

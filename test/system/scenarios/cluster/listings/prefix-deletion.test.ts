@@ -1,0 +1,127 @@
+// A delete by prefix under faults: it either removes every acknowledged key, or fails and can be run again.
+
+import { expect, test } from 'vitest'
+import { PRESETS } from '../../../../../src/core/membership/bucket-settings.ts'
+import { ANONYMOUS } from '../../../../../src/server/service/access-control.ts'
+import { KvService } from '../../../../../src/server/service/kv-service.ts'
+import { deletePrefixPage, type PrefixRequest } from '../../../../../src/server/service/prefix-deletion.ts'
+import type { Host, SimulatedCluster } from '../../../../../src/simulator/simulated-cluster.ts'
+import { DamagedCluster } from '../damage/damaged-cluster.ts'
+import { BUCKET, configure, nodeOf, Scenario, type ScenarioOptions } from '../scenario.ts'
+
+const KEYS = Array.from({ length: 130 }, (_, at) => `k${at}`)
+
+/** Returns the count of each page, followed by the type of the failure if there is one. */
+async function pagesOf({ time }: SimulatedCluster, through: Host, options: Partial<PrefixRequest> = {}) {
+  const node = nodeOf(through)
+  const deps = { service: new KvService(node), node, redisBuckets: new Set<string>(), monotonic: () => time.now }
+  const pages: (number | string)[] = []
+  for (let cursor: string | null = ''; cursor !== null;) {
+    const request: PrefixRequest = { principal: ANONYMOUS, bucket: BUCKET, prefix: 'k', cursor, ...options }
+    const page = await time.runToCompletion(deletePrefixPage(deps, request))
+    if (page.type !== 'deleted') return [...pages, page.type]
+    pages.push(page.deleted)
+    cursor = page.cursor
+  }
+  return pages
+}
+
+function begin(bucket: ScenarioOptions['bucket'] = {}): Promise<Scenario> {
+  return Scenario.begin({ nodes: 3, bucket, repairOptions: { handoff: false, antiEntropy: false } })
+}
+
+test.each([{}, PRESETS.locks, PRESETS.cache])('with %j, one member may be away, but not two', async (bucket) => {
+  const s = await begin(bucket)
+  await s.cutOff(s.r0)
+  await s.write(s.r1, 'missed by r0')
+  expect(await pagesOf(s.cluster, s.r0, { r: 1, w: 1 })).toEqual(['quorum-not-met'])
+  await s.reunite()
+  await s.kill(s.r2)
+  expect(await pagesOf(s.cluster, s.r0)).toEqual([1])
+  expect([await s.shows(s.r0), await s.shows(s.r1)]).toEqual([null, null])
+})
+
+test.each([false, true])('a write with w=1 is not missed (w raised since: %s)', async (isRaised) => {
+  const s = await begin({ r: 1, w: 1 })
+  await s.cutOff(s.r2)
+  await s.write(s.r2, 'only copy')
+  if (isRaised) await s.cluster.time.runToCompletion(nodeOf(s.r0).putBucket(BUCKET, { r: 'quorum', w: 'quorum' }))
+  expect(await pagesOf(s.cluster, s.r0)).toEqual(['quorum-not-met'])
+  await s.reunite()
+  expect([await pagesOf(s.cluster, s.r0), await s.shows(s.r2)]).toEqual([[1], null])
+})
+
+test('a key that only one replica of a cache holds is counted and deleted', async () => {
+  const s = await begin(PRESETS.cache)
+  await s.cutOff(s.r2)
+  await s.write(s.r2, 'only copy', { w: 1 })
+  await s.reunite()
+  expect(await pagesOf(s.cluster, s.r0, { isDryRun: true })).toEqual([1])
+  expect([await pagesOf(s.cluster, s.r0), await s.shows(s.r2)]).toEqual([[1], null])
+})
+
+test('with n=1 it stops at a member that is down, and a second run deletes the rest', async () => {
+  const s = await begin()
+  await s.cluster.time.runToCompletion(nodeOf(s.r0).putBucket('single', { n: 1 }))
+  for (const key of KEYS) await s.write(s.r0, 'v', { bucket: 'single' }, key)
+  await s.kill(s.r2)
+  const first = await pagesOf(s.cluster, s.r0, { bucket: 'single' })
+  expect(first.pop()).toBe('quorum-not-met')
+  await s.restart(s.r2)
+  expect(await pagesOf(s.cluster, s.r0, { bucket: 'single' })).toEqual([KEYS.length - Number(first[0] ?? 0)])
+})
+
+test('a replica that may have lost writes in a crash does not count', async () => {
+  const s = await begin({ durability: 'memory' })
+  await s.cutOff(s.r0)
+  await s.write(s.r1, 'on r1 and r2')
+  await s.kill(s.r1, s.r2)
+  s.cluster.network.healAll()
+  await s.restart(s.r1)
+  expect(await pagesOf(s.cluster, s.r0)).toEqual(['quorum-not-met'])
+})
+
+test('a member that has just fallen silent does not stop it', async () => {
+  for (const bucket of [{}, PRESETS.locks, PRESETS.cache]) {
+    const s = await begin(bucket)
+    await s.write(s.r0, 'v')
+    for (const { name } of [s.r0, s.r2]) s.cluster.network.cut(s.r1.name, name)
+    expect((await pagesOf(s.cluster, s.r0)).filter((page) => page !== 0)).toEqual([1])
+  }
+})
+
+test('a page that runs out of time ends early', async () => {
+  const s = await begin()
+  for (const key of KEYS) await s.write(s.r0, 'v', { w: 'all' }, key)
+  for (const host of s.cluster.hosts) configure(host, { dev: true })
+  await s.kill(...s.cluster.hosts)
+  await s.restart(...s.cluster.hosts)
+  for (const host of s.cluster.hosts) nodeOf(host).devLinks!({ cut: [], delayMs: 50, dropRate: 0 })
+  const { time } = s.cluster
+  const startedAt = time.now
+  await pagesOf(s.cluster, s.r0, { isDryRun: true })
+  // A batch takes two round trips of 100 ms, which is more than half of what the listing leaves.
+  const timeoutMs = Math.ceil(time.now - startedAt) + 380
+  expect(await pagesOf(s.cluster, s.r0, { timeoutMs })).toEqual([128, 2])
+})
+
+test('it works on full nodes', async () => {
+  const s = await begin()
+  await s.write(s.r0, 'v'.repeat(5000), { w: 'all' })
+  await s.fill(s.r0, s.r1, s.r2)
+  expect((await s.put(s.r0, 'v', {}, 'other')).type).toBe('storage-full')
+  expect(await pagesOf(s.cluster, s.r0)).toEqual([1])
+})
+
+test('it fails while keys may be in damaged files', async () => {
+  const cluster = await DamagedCluster.begin(2, { n: 1 })
+  const node = () => nodeOf(cluster.first)
+  const [lost, later] = KEYS.filter((key) => node().status.place(BUCKET, key).preferenceList[0] === 'node-0')
+  await cluster.put(lost!, 'the only copy')
+  await cluster.put(later!, 'later')
+  await cluster.corrupt('the only copy')
+  await cluster.restart(cluster.first)
+  expect(await pagesOf(cluster, cluster.first)).toEqual(['keys-lost'])
+  await cluster.time.runToCompletion(node().acceptLoss())
+  expect(await pagesOf(cluster, cluster.first)).toEqual([1])
+})

@@ -1,0 +1,132 @@
+// What transactions read: at one instant without locks, within a limit, and their own results after a lost reply.
+
+import { expect, test } from 'vitest'
+import type { KeyOperation } from '../../../../../src/dynamo/coordinator/operations.ts'
+import type { Cells } from '../../../../../src/core/atomic/steps.ts'
+import type { CommandReply } from '../../../../../src/support/protocol/atomic-messages.ts'
+import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
+import { beginAtomic } from '../atomic/atomic-helpers.ts'
+import { configure, MIB, type Scenario } from '../scenario.ts'
+import { ABSENT, add, begin, get, intercept, put, run, valuesOf } from './transaction-helpers.ts'
+
+const remove = (key: string): KeyOperation => ({ op: 'delete', key })
+const lost = (reply: CommandReply): CommandReply => ({ ...reply, verdict: 'no-quorum', mayApply: true, results: [] })
+
+function entriesOf({ cluster }: Scenario): number[] {
+  return cluster.serving.map(({ node }) => node!.components!.storage.status.stats.entries)
+}
+
+test('transactions that only read missing keys leave no records while a member is down', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r0, r1, r2 } = scenario
+  await scenario.kill(r2)
+  const program = async (cells: Cells) => cells
+  for (const [at, host] of [r0, r1].entries()) {
+    const outcomes = [
+      await run(scenario, host, [get(`a${at}`), get(`b${at}`), { op: 'check', key: `c${at}`, ...ABSENT }]),
+      await run(scenario, host, [get(`d${at}`)]),
+      await run(scenario, host, [], { keys: [`e${at}`, `f${at}`], program }),
+    ]
+    expect(outcomes.map(({ type }) => type)).toEqual(['committed', 'committed', 'committed'])
+  }
+  expect([scenario.records(r0), scenario.records(r1)]).toEqual([0, 0])
+  expect(await run(scenario, r0, [add('a0', 1), add('b0', 1)])).toMatchObject({
+    results: [{ value: 1n }, { value: 1n }],
+  })
+  expect(await valuesOf(scenario, r1, 'a0', 'b0')).toEqual(['1', '1'])
+})
+
+test.each([4, 3])('a transaction that only reads locks only if it needs a member below level 4 (%i)', async (level) => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { cluster, r0, r1, r2 } = scenario
+  await scenario.kill(r0, r2)
+  configure(r0, { featureLevel: level })
+  await scenario.restart(r0)
+  await scenario.put(r1, 'x', {}, 'a')
+  await cluster.time.runFor(100)
+  const before = entriesOf(scenario)
+  expect(await run(scenario, r1, [get('a'), get('b')])).toMatchObject({
+    receipt: { guarantee: 'linearizable' },
+    results: [{ type: 'found' }, { type: 'not-found' }],
+  })
+  expect(entriesOf(scenario).join() === before.join()).toBe(level === 4)
+})
+
+/** Holds back each read of the host's node until the test lets it go. */
+function gateReads(host: Host) {
+  const { locks } = host.node!.components!.atomic
+  const observe = locks.observe.bind(locks)
+  const gates = new Map<string, () => Promise<unknown>>()
+  locks.observe = (route, bucket, key) =>
+    new Promise((resolve) => void gates.set(key, () => observe(route, bucket, key).then(resolve)))
+  return { gates, open: () => void (locks.observe = observe) }
+}
+
+test('a read notices that a missing key was written, deleted and swept between its passes', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { cluster, r0, r1 } = scenario
+  const { gates, open } = gateReads(r1)
+  /** Exactly one of the two keys has a value at any time. */
+  const moveAway = async (from: string, to: string) => {
+    await run(scenario, r0, [remove(from), put(to, 'token')])
+    await scenario.until(() => cluster.hosts.every((host) => scenario.records(host) === 1))
+  }
+  const reading = begin(r1, [get('a'), get('b')], { timeoutMs: 600_000 })
+  for (const [at, key] of ['a', 'b', 'a', 'b'].entries()) {
+    await moveAway(key, key === 'a' ? 'b' : 'a')
+    if (at === 3) open()
+    await cluster.time.runToCompletion(gates.get(key)!())
+  }
+  expect(await cluster.time.runToCompletion(reading)).toMatchObject({
+    results: [{ type: 'found' }, { type: 'not-found' }],
+  })
+})
+
+test('checked values count as read, and large values are locked a few at a time', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { r0 } = scenario
+  const keys = Array.from({ length: 17 }, (_, at) => `large-${at}`)
+  for (const key of keys) await scenario.put(r0, 'x'.repeat(MIB), {}, key)
+  const checks = keys.map((key): KeyOperation => ({ op: 'check', key, precondition: { type: 'match', etags: '*' } }))
+  expect(await run(scenario, r0, checks)).toMatchObject({ type: 'transaction-too-large' })
+  expect(await run(scenario, r0, checks.slice(1))).toMatchObject({ type: 'committed' })
+  let inFlight = 0
+  let inFlightMax = 0
+  intercept(r0, (_, send) => {
+    inFlightMax = Math.max(inFlightMax, ++inFlight)
+    return send().finally(() => inFlight--)
+  })
+  expect(await run(scenario, r0, [put('a', '1'), ...checks])).toMatchObject({ type: 'transaction-too-large' })
+  await scenario.until(() => r0.node!.components!.atomic.locks.running.size === 0)
+  expect(inFlightMax).toBeLessThanOrEqual(4)
+})
+
+test.each([[['a']], [['a', 'b']]])(
+  'a request on %j gets its results if the reply to its decision is lost',
+  async (keys) => {
+    const scenario = await beginAtomic()
+    const { f, r0 } = scenario
+    intercept(f, ({ action }, send) => (action === 'decide' ? send().then(lost) : send()))
+    const ops = keys.map((key) => add(key, 5))
+    expect(await run(scenario, f, ops, { idempotencyKey: 'one' })).toMatchObject({
+      results: keys.map(() => ({ value: 5n })),
+    })
+    expect(await valuesOf(scenario, r0, ...keys)).toEqual(keys.map(() => '5'))
+  },
+)
+
+test('a request whose decision was lost does not report its own results for the commit of its duplicate', async () => {
+  const scenario = await beginAtomic()
+  const { cluster, f, r0 } = scenario
+  const ops = [add('a', 1), add('b', 1)]
+  const decision = Promise.withResolvers<void>()
+  intercept(f, ({ action }, send) => (action === 'decide' ? decision.promise.then(send).then(lost) : send()))
+  const first = begin(f, ops, { idempotencyKey: 'one' })
+  await cluster.time.runFor(100)
+  // The coordinator disowns its attempt, so that the others abort it.
+  f.node!.components!.atomic.locks.running.clear()
+  await run(scenario, r0, [add('b', 10)])
+  expect(await run(scenario, r0, ops, { idempotencyKey: 'one' })).toMatchObject({ results: [{}, { value: 11n }] })
+  decision.resolve()
+  expect(await cluster.time.runToCompletion(first)).toMatchObject({ type: 'committed', results: null })
+})
