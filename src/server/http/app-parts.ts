@@ -23,7 +23,7 @@ import { refusalOnArrival } from './connections/incoming-request.ts'
 import { HTTP_LIMITS, type HttpLimits, WATCHERS_SHARE } from './limits.ts'
 import { NODE_EVENT_LOOP } from './guards/overload.ts'
 import type { BuiltFiles } from './pages/built-files.ts'
-import { Refusal } from './errors/problems.ts'
+import type { Refusal } from './errors/problems.ts'
 import { refusalOfHead } from './guards/request-head.ts'
 import type { ServerCertificate } from './connections/tls-termination.ts'
 
