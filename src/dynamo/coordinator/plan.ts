@@ -92,7 +92,7 @@ export function planIn(
 }
 
 /** The name of another key of the plan's bucket, for a call whose keys share one plan. */
-export function nameOfOtherKey({ ring, settings, name: { bucket } }: KeyPlan, key: string): KeyName {
+export function keyNameIn({ ring, settings, name: { bucket } }: KeyPlan, key: string): KeyName {
   return { partition: ring.partitionIdOf(bucket, key, settings.n), bucket, key }
 }
 

@@ -83,7 +83,7 @@ export class AntiEntropy {
       requests: new SyncRequests(this.#deps, this.#throttle, peer),
       throttle: this.#throttle,
       skips: this.#skips,
-      isPartial: bootstrap.isActive,
+      hasMetBootstrap: bootstrap.isActive,
       hasPulledAll: true,
       noteWalk: (partition, walk) => this.treeWalks.set(partition, walk),
     }
@@ -101,12 +101,13 @@ export class AntiEntropy {
 
     this.#waitsForSpace.delete(peer)
     if (round.hasPulledAll) this.#syncedAt.set(peer, startedAt)
-    const isWhole = !round.isPartial
+    const isWhole = !round.hasMetBootstrap
     if (isWhole && requireClusterView(this.#deps).syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
-    // A removed member hands nothing over, so a participant must wait until it has rebuilt and sends all its records.
+    // A removed member hands nothing over, so a member that stays must have pulled all its records. The removed
+    // member withholds some for as long as it is rebuilding.
     const { participants, self } = requireClusterView(this.#deps)
-    const isLastChance = participants.includes(self) && !participants.includes(peer)
-    if (round.hasPulledAll || !isLastChance) await rebuildTracker.noteCompared(peer)
+    const isPeerBeingRemoved = participants.includes(self) && !participants.includes(peer)
+    if (round.hasPulledAll || !isPeerBeingRemoved) await rebuildTracker.noteCompared(peer)
     return { differing: partitions.length, keysMerged, startedAt, membersDigest, isWhole }
   }
 

@@ -41,7 +41,7 @@ export interface AntiEntropyRound {
   /** What the round has skipped for lack of room. */
   readonly skips: Skips
   /** Whether the round has found a partition bootstrapping on either side. */
-  isPartial: boolean
+  hasMetBootstrap: boolean
   /** False once the peer has withheld the records of a partition, because it is bootstrapping there. */
   hasPulledAll: boolean
   /** Receives each walk that has repaired a complete replica. */
@@ -104,7 +104,7 @@ export class PartitionSync {
 
     // A peer that is bootstrapping has no clock to join, so the three steps do not apply.
     if (first.bootstrapping || first.clock === null) {
-      this.#round.isPartial = true
+      this.#round.hasMetBootstrap = true
       reported.retract(partition, requests.peer)
       if (!this.#wasBootstrapping) {
         this.#round.hasPulledAll = false

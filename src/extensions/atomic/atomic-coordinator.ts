@@ -31,7 +31,7 @@ import type {
 import { heldSince, heldUpRefusal } from '../../dynamo/coordinator/write/paused-writes.ts'
 import type { Pauses } from '../../dynamo/coordinator/write/pauses.ts'
 import { commandTokenOf } from '../../dynamo/coordinator/write/idempotency.ts'
-import { type KeyPlan, nameOfOtherKey, receiptOf, startPlan } from '../../dynamo/coordinator/plan.ts'
+import { type KeyPlan, keyNameIn, receiptOf, startPlan } from '../../dynamo/coordinator/plan.ts'
 import { majorityOf, newestOf } from '../../core/atomic/paxos.ts'
 import { isReadOnly } from '../../core/atomic/proposal.ts'
 import type { Step, StepResult } from '../../core/atomic/steps.ts'
@@ -135,7 +135,7 @@ export class AtomicCoordinator {
     if ('type' in plan) return (_item, at) => call.resolve(plan, at)
     const { precondition, expiresAtMs, ignoresContext, returnRepresentation, combines } = call.options
     return ({ key, content, ttlMs }, at) => {
-      const name = key === plan.name.key ? plan.name : nameOfOtherKey(plan, key)
+      const name = key === plan.name.key ? plan.name : keyNameIn(plan, key)
       const fields = { key, content, ttlMs, precondition, expiresAtMs, ignoresContext, returnRepresentation, combines }
       this.#startOne(plan, name, 'put', fields, call, at)
     }

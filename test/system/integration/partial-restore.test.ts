@@ -24,7 +24,9 @@ test('a second run finishes a prune that was killed', { timeout: WITHIN_MS }, as
   const file = join(cluster.folder, 'backup')
   using redis = await RawClient.connect(respPort)
   const binary = (text: string): Buffer => Buffer.from(text, 'latin1')
-  const [old, added, foreign] = [binary('t/\xff'), binary('t/\xfe'), binary('u/\xff')]
+  const old = binary('t/\xff')
+  const added = binary('t/\xfe')
+  const foreign = binary('u/\xff')
   const read = () =>
     redis.pipeline('HGETALL t/h', 'SMEMBERS t/s', 'ZSCORE t/z a', 'PEXPIRETIME t/h', ['MGET', old, added])
   const size = async (): Promise<number> => Number(String(await redis.send('DBSIZE')).slice(1))

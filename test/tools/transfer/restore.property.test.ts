@@ -95,7 +95,8 @@ function cases(mode: string, contents: readonly object[]) {
 }
 
 function model(mode: string, saved: State, held: State, isChosen: (key: string) => boolean, policy: readonly string[]) {
-  const [overwrites, prunes] = [policy.includes('--overwrite'), policy.includes('--prune')]
+  const overwrites = policy.includes('--overwrite')
+  const prunes = policy.includes('--prune')
   const state = new Map(held)
   const counts = { created: 0, replaced: 0, unchanged: 0, kept: 0, deleted: 0, expired: 0, failed: 0 }
   for (const key of new Set([...saved.keys(), ...held.keys()])) {
@@ -153,12 +154,14 @@ test.each(MODES)(
   { timeout: 180_000 },
   async (mode, settings, contents) => {
     const folder = scratchDirectory()
-    const [file, check] = [join(folder, 'backup'), join(folder, 'check')]
+    const file = join(folder, 'backup')
+    const check = join(folder, 'check')
     let runs = 0
     const property = fc.asyncProperty(
       cases(mode, contents),
       async ({ stem, rows, hasPrefix, into, policy, concurrency }) => {
-        const [saved, held] = [new Map<string, Value[]>(), new Map<string, Value[]>()]
+        const saved = new Map<string, Value[]>()
+        const held = new Map<string, Value[]>()
         const withStem = new Set<string>()
         for (const row of rows) {
           const bytes = Buffer.concat([Buffer.from(row.hasStem ? stem : ''), Buffer.from(row.rest)])

@@ -146,7 +146,7 @@ export class TokenSource {
     return this.#latest
   }
 
-  /** Of calls that overlap, the first to end counts. */
+  /** If several calls overlap, the result of the one that ends first is used. */
   async #ask(): Promise<void> {
     const before = this.#latest
     const provide = this.#provide

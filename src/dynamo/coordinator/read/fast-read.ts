@@ -19,7 +19,7 @@ import type { Item } from '../../../core/receiver.ts'
 import type { EarlyHedges } from '../replicas/early-hedges.ts'
 import type { FanOut, Timed } from '../replicas/fan-out.ts'
 import { FastReadRequest } from './fast-read-request.ts'
-import { type KeyPlan, nameOfOtherKey } from '../plan.ts'
+import { type KeyPlan, keyNameIn } from '../plan.ts'
 import { afterFastAnswer, type FastReadState } from './read-decisions.ts'
 import { asksAll, slowLast } from './read-targets.ts'
 import type { ReadingDeps } from './quorum-read.ts'
@@ -75,7 +75,7 @@ export class ReadFastPath {
   /** Starts the read of one item. Returns false, having done nothing, if it needs a full round anyway. */
   tryStart({ key }: Item, at: number): boolean {
     const { ring, self } = this.plan
-    const name = nameOfOtherKey(this.plan, key)
+    const name = keyNameIn(this.plan, key)
     const { readers, others } = ring.quorumsOf(name.partition)
     if (others !== null || this.#local === null) return false
     const isPrimary = readers.includes(self)
@@ -94,6 +94,7 @@ class FastRead extends FastReadRequest implements Timed {
   readonly name: KeyName
   /** What the replicas that have answered hold. */
   keyState: KeyState | null = null
+  /** These two tell a peer what to expect. `FastReadRequest` sends them, and calls `take` with each reply. */
   digest: string | null = null
   expect: Expectation | null = null
   readonly #fastPath: ReadFastPath

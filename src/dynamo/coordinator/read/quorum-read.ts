@@ -78,6 +78,7 @@ export async function read(
   explanation: Explanation | null,
   setUpFirst: SetUpRound = setUpRound,
 ): Promise<ReadResult | Failure> {
+  // The versions that primaries have left out of an earlier round's write-back, because they are superseded.
   const refused: Dot[] = []
   for (let round = 1; ; round++) {
     invariant(round <= ROUNDS_MAX, 'a read has a limited number of rounds')
@@ -182,9 +183,9 @@ function confirmHolders(
 }
 
 /**
- * Leaves the hints out whole. If only the refused version went, the result would have seen its writes without holding
- * them or their successor, and a set or map would count its elements as removed. The write-back gives the other hinted
- * versions to the primaries, where the next round or read finds them.
+ * Merges only the primaries' answers. Dropping just the superseded version of a hint would leave its dots in the
+ * context, and a set or map would then count its elements as removed. The write-back gives the other hinted versions to
+ * the primaries, where the next round or read finds them.
  */
 function withoutHints(
   plan: KeyPlan,

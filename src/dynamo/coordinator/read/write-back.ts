@@ -45,6 +45,7 @@ export function writeBack(
       return heldBy(agreeing)
     case 'wait-for-strict':
     case 'wait-to-check-hint':
+      // The answers also show whether a version that only a hint holds was superseded long ago.
       return writeBackAndWait(deps, plan, result.keyState, behind, agreeing)
   }
 }
@@ -74,7 +75,8 @@ function writeBackAndWait(
   const nowMs = msFromHybrid(deps.hybrid.read(deps.clock.now()))
   const soFar = (answers: ReadonlyMap<string, WriteAnswer>): WrittenBack =>
     tallyWriteBack(keyState, agreeing, answers, nowMs)
-  // After a refusal the result cannot be strict, and the caller may need the time to read again.
+  // If a primary knows that a version is superseded, the result cannot be strict. The caller may then need the time to
+  // read again.
   const isEnough = ({ holding, refused }: WrittenBack): boolean => holding >= needed || refused.length > 0
   const answered = repairUntil(deps, plan, keyState, { first: members }, (answers) => isEnough(soFar(answers)))
   return answered.then(soFar)
@@ -97,10 +99,12 @@ function tallyWriteBack(
   for (const answer of answers.values()) {
     if (answer.type === 'refused' && answer.reason === 'storage-full') back.isAnyFull = true
     if (answer.type !== 'written') continue
+    // The primary has accepted the request, but may have left out versions that it knows to be superseded.
+    const superseded = answer.refused
     // A primary that has purged these tombstones or expired versions, and holds no live value, agrees with the result.
-    const hasPurged = !answer.hadLiveValue && answer.refused.every(isDead)
-    if (answer.refused.length === 0 || hasPurged) back.holding++
-    else back.refused.push(...answer.refused)
+    const hasPurged = !answer.hadLiveValue && superseded.every(isDead)
+    if (superseded.length === 0 || hasPurged) back.holding++
+    else back.refused.push(...superseded)
   }
   return back
 }
