@@ -4,9 +4,8 @@ import { execFile } from 'node:child_process'
 import { resolve } from 'node:path'
 import { onTestFinished } from 'vitest'
 
-export const WITH_COMPILE_CACHE: NodeJS.ProcessEnv = {
-  ...process.env,
-  NODE_COMPILE_CACHE: resolve('node_modules/.cache/quorate'),
+export function withCompileCache(): NodeJS.ProcessEnv {
+  return { ...process.env, NODE_COMPILE_CACHE: resolve('node_modules/.cache/quorate') }
 }
 
 export interface Ended {
@@ -16,7 +15,7 @@ export interface Ended {
 }
 
 export function runScript(script: string, ...args: readonly string[]): Promise<Ended> {
-  const env = WITH_COMPILE_CACHE
+  const env = withCompileCache()
   return new Promise((settle) => {
     const child = execFile(process.execPath, [script, ...args], { env, maxBuffer: 1 << 28 }, (_, stdout, stderr) =>
       settle({ status: child.exitCode, stdout, stderr }),

@@ -5,14 +5,14 @@ import { expect, test } from 'vitest'
 import { MEMBERSHIP_MUTANTS } from '../../../scripts/mutants/membership.ts'
 import { whyUnavailable } from '../../../scripts/release/checkout.ts'
 import { releaseOf } from '../../../scripts/release/releases.ts'
-import { WITH_COMPILE_CACHE } from '../../simulator/run-script.ts'
+import { withCompileCache } from '../../simulator/run-script.ts'
 
 const TIMEOUT_MS = 240_000
 const hasRelease = whyUnavailable(releaseOf().commit) === null
 
 function explore(...args: string[]) {
   const command = ['--disable-warning=ExperimentalWarning', 'scripts/explore/run.ts', ...args]
-  return spawnSync(process.execPath, command, { env: WITH_COMPILE_CACHE, encoding: 'utf8', timeout: TIMEOUT_MS })
+  return spawnSync(process.execPath, command, { env: withCompileCache(), encoding: 'utf8', timeout: TIMEOUT_MS })
 }
 
 test.for(MEMBERSHIP_MUTANTS)('$name breaks rule $rule', { timeout: TIMEOUT_MS }, ({ name, rule, search }, { skip }) => {
