@@ -110,7 +110,8 @@ test('a request that could be misread deletes nothing', async () => {
     'key=t1',
     'limit=0',
   ]
-  for (const query of ['', 'prefix', 'prefix=', 'Prefix=t', ...others.map((other) => `prefix=t&${other}`)])
+  expect(await page('b?')).toMatchObject({ status: 405, code: 'method-not-allowed' })
+  for (const query of ['prefix', 'prefix=', 'Prefix=t', ...others.map((other) => `prefix=t&${other}`)])
     expect(await page(`b?${query}`), query).toMatchObject({ status: 400, code: 'bad-query' })
   expect(await page('b?prefix=t', { payload: { dryRun: true } })).toMatchObject({ code: 'bad-body' })
   expect(await page('b?prefix=t', { headers: { 'if-match': '"1"' } })).toMatchObject({ code: 'bad-header' })

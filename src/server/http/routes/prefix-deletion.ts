@@ -61,6 +61,7 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
     preValidation: checkSelection,
     answer: jsonDoc('One page is deleted.', DeletedJson),
     problems: [
+      'method-not-allowed',
       'bad-key',
       'bad-quorum',
       'bad-cursor',
@@ -102,8 +103,11 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
 }
 
 const checkSelection: preValidationHookHandler = ({ query, headers }, _reply, done) => {
-  if (!Reflect.get(query as object, 'prefix'))
-    return done(new Refusal('bad-query', NO_PREFIX, { fields: { parameter: 'prefix' } }))
+  const prefix: unknown = Reflect.get(query as object, 'prefix')
+  // Without the parameter, the URL names the whole listing, which can only be read.
+  if (prefix === undefined)
+    return done(new Refusal('method-not-allowed', NO_PREFIX, { headers: { allow: 'GET, HEAD' } }))
+  if (prefix === '') return done(new Refusal('bad-query', NO_PREFIX, { fields: { parameter: 'prefix' } }))
   const header = KEY_HEADERS.find((name) => headers[name] !== undefined && headers[name] !== 'latest')
   if (header === undefined) return done()
   const detail = `the header ${header} applies only to one key, so nothing was deleted; leave it out, or delete each key on its own`
