@@ -255,9 +255,12 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
    * hint, this node stores it.
    */
   #requestToFallback(fallback: string, primary: string): PendingWrite {
-    const { sloppy, silent } = this.#plan
+    const { sloppy, silent, fallbacks } = this.#plan
     invariant(sloppy, 'only a sloppy write goes to a fallback')
-    const timeout = this.after(silent.has(fallback) ? 0 : this.fanOut.hedgeDelayMs(), () => {
+    // The remaining fallbacks share the remaining time, because only the last one may be reachable.
+    const shareMs = this.fanOut.leftMs / (fallbacks.length - fallbacks.indexOf(fallback))
+    const waitMs = silent.has(fallback) ? 0 : Math.min(shareMs, this.fanOut.hedgeDelayMs())
+    const timeout = this.after(waitMs, () => {
       silent.add(fallback)
       if (this.#isCallerWaiting) this.#replace(fallback, primary)
     })
