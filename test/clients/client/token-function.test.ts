@@ -190,6 +190,37 @@ test('a watch, a feed, a lock and its waiter outlast many rotations and a failur
   expect(await waiting).toMatchObject([{ value: { value: 7 } }, [{ key: 'k', value: 7 }], { key: 'lock' }])
 })
 
+describe('a waiter for a lock, without a timeout of its own', () => {
+  const cause = new Error('the vault is down')
+
+  /** The function fails from the moment at which the waiter watches the held lock. */
+  async function waitingWithoutToken(options: ClientOptions) {
+    const { admin, client, token, rotate, polls } = await rotating()
+    const held = await (await admin.atomic('b')).lock('lock')
+    const waiting = client({ ...options, token })
+      .bucket('b')
+      .lock('lock')
+      .catch((error: unknown) => error)
+    await vi.waitUntil(() => polls() > 0, POLL)
+    token.mockRejectedValue(cause)
+    rotate()
+    return { held, waiting, token }
+  }
+
+  test('outlasts several failures of the function', async () => {
+    const { held, waiting, token } = await waitingWithoutToken({})
+    await Promise.race([waiting, vi.waitUntil(() => token.mock.calls.length > 5, POLL)])
+    token.mockReset()
+    await held.release()
+    expect(await waiting).toMatchObject({ key: 'lock' })
+  })
+
+  test("reports a function that fails for as long as the client's timeout", async () => {
+    const { waiting } = await waitingWithoutToken({ timeout: '2s' })
+    expect(await waiting).toMatchObject({ name: 'AuthError', outcome: 'not-applied', cause })
+  })
+})
+
 test('every adapter takes the function', async () => {
   const { url, token, rotate } = await rotating()
   const keyv = new KeyvQuorate({ url, token })

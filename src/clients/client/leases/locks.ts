@@ -7,9 +7,9 @@
 import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { Lock } from '../api/bucket-api.ts'
-import { shown, shownKey } from '../arguments.ts'
+import { shown, shownKey, timeoutMsOf } from '../arguments.ts'
 import type { Call } from '../call.ts'
-import { QuorateError, TimeoutError } from '../errors/errors.ts'
+import { AuthError, QuorateError, TimeoutError } from '../errors/errors.ts'
 import { pollKey } from '../buckets/following.ts'
 import { type Grant, HeldLock } from './held-lock.ts'
 import { create } from '../keys/key-operations.ts'
@@ -90,23 +90,37 @@ export class Locks {
   }
 
   async #wait(call: Call, waiter: Waiter): Promise<Lock> {
+    let failingSince: number | null = null
     for (let retries = 0; ; retries++) {
       call.throwIfStopped()
       try {
         const grant = retries === 0 ? await this.#create(call, waiter) : await this.#poll(call, waiter)
         const lock = grant && (await this.#hold(call, waiter, grant))
         if (lock !== null) return lock
+        failingSince = null
       } catch (error) {
         if (!this.#session.isOutage(error)) throw error
         waiter.holder = null
         waiter.pollsUntil = clock.now() + WATCH_RETRY_MS
         call.isInDoubt ||= error.outcome === 'unknown'
-        if (!waiter.waitMs) throw Object.assign(error, { outcome: call.isInDoubt ? 'unknown' : 'not-applied' })
+        failingSince ??= clock.now()
+        if (!this.#triesAgain(waiter, error, failingSince))
+          throw Object.assign(error, { outcome: call.isInDoubt ? 'unknown' : 'not-applied' })
       }
       if (waiter.waitMs === 0 && retries > 0) throw stillHeld(waiter, 'not-applied')
       if (clock.now() < waiter.pollsUntil)
         await call.pause(Math.min(POLL_MS_MAX, POLL_MS_MIN * 2 ** retries) * (0.5 + Math.random() / 2))
     }
+  }
+
+  /**
+   * A waiter without a limit of its own gives up once an outage has lasted for the time limit of a request. A request
+   * tries the cluster for that long itself, but it fails at once if the token function does.
+   */
+  #triesAgain({ waitMs, timeout }: Waiter, outage: QuorateError, failingSince: number): boolean {
+    if (waitMs !== undefined) return waitMs > 0
+    const requestMs = timeout === undefined ? this.#session.timeoutMs : timeoutMsOf(timeout)
+    return outage instanceof AuthError && clock.now() - failingSince < requestMs
   }
 
   async #create(outer: Call, waiter: Waiter): Promise<Grant | null> {
