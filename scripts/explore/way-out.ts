@@ -28,9 +28,11 @@ async function checkHealed(state: State): Promise<void> {
 
   const [first] = takersIn(state)
   if (first === undefined || !isNothingAtRisk(state, first)) return
-  const { names, transitions } = state.node(first).table
+  // A member that is being removed may be the only one that has stored a request, which the others take over later.
+  const askedToGo = state.on('near').flatMap((name) => state.node(name).table.transitions.leaving)
+  const { names } = state.node(first).table
   const staying = names.filter(
-    (name) => state.areLinked(first, name) && !transitions.leaving.includes(name) && !state.named.has(name),
+    (name) => state.areLinked(first, name) && !askedToGo.includes(name) && !state.named.has(name),
   )
   for (let round = 0; round < ROUNDS && deadIn(state).length > 0; round++) await tryEverything(state)
 

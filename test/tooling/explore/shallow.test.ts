@@ -35,6 +35,19 @@ test.for([
   expect(states).toBeGreaterThan(300)
 })
 
+test('a member counts as asked to go if only one that is being removed has stored the request', async () => {
+  const first = [
+    'x asks to join, through c, which dies before it tells the others',
+    'c returns',
+    'replace a --with x, through c, which dies before it tells the others',
+    'replace c --with x --force, through b',
+    'c returns',
+  ]
+  const options = { first, stepsMax: 1, commandsMax: 3, rules: [1, 2, 3, 4, 5], checkTable: () => {} }
+  const { counterexample } = await search({ members: 3, level: FEATURE_LEVEL, w: 'quorum', disks: 0 }, options)
+  expect(counterexample).toBeNull()
+})
+
 test('the shares of a search and of its walks together reach the tables of the whole', async () => {
   const setup = { members: 3, level: FEATURE_LEVEL, w: 'quorum', disks: 0 } as const
   const tablesOf = async (isInShare: (index: number) => boolean): Promise<Set<string>> => {
