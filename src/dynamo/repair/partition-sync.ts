@@ -10,8 +10,8 @@
 // for the writes that the peer has evicted. It never joins the clock of a bootstrapping peer.
 //
 // While the disk or memory is full, a sync skips the records that do not fit, and so joins no clock. It still merges the
-// deletes, which are what frees the room. Tombstones that take space are purged only once their partition is synced
-// completely, so a disk's last room goes to one partition at a time. Spread over many, it would complete none.
+// deletes, which are what frees the room. A partition's tombstones can be purged only after it has synced completely, so
+// a nearly full node uses its remaining space to finish one partition before it starts another (`page-merge.ts`).
 
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet } from '../../core/causality/dot-set-bytes.ts'
@@ -92,7 +92,7 @@ export class PartitionSync {
 
   /** Resolves with the number of records that changed. */
   async run(): Promise<number> {
-    const { replica, storage, indexes, reported, clock } = this.#deps
+    const { replica, storage, indexes, clock } = this.#deps
     const { requests, throttle } = this.#round
     const partition = this.#partition
     if (!this.#wasBootstrapping) throttle.charge(ROUTINE_SYNC_MS)
@@ -103,19 +103,7 @@ export class PartitionSync {
     const first = await requests.page(query)
 
     // A peer that is bootstrapping has no clock to join, so the three steps do not apply.
-    if (first.bootstrapping || first.clock === null) {
-      this.#round.hasMetBootstrap = true
-      reported.retract(partition, requests.peer)
-      if (!this.#wasBootstrapping) {
-        this.#round.hasPulledAll = false
-        return 0
-      }
-      // Take the peer's records even if complete replicas exist, because it may hold the only copy of a write that it
-      // accepted while bootstrapping. The peer counts as synced only after that.
-      const taken = await this.#takeFromBootstrappingPeer(query, first)
-      if (!this.#hasSkipped) this.#noteTaken()
-      return taken
-    }
+    if (first.bootstrapping || first.clock === null) return this.#syncWithBootstrappingPeer(query, first)
 
     // 1. Merge the peer's records.
     const theirs = decodeDotSet(first.clock)
@@ -183,21 +171,33 @@ export class PartitionSync {
   }
 
   /** Merges the records of a bootstrapping peer, without using or joining its clock. */
-  async #takeFromBootstrappingPeer(query: PageQuery, first: SyncReply): Promise<number> {
+  async #syncWithBootstrappingPeer(query: PageQuery, first: SyncReply): Promise<number> {
+    this.#round.hasMetBootstrap = true
+    // Tombstone GC must no longer rely on a clock that the peer reported earlier.
+    this.#deps.reported.retract(this.#partition, this.#round.requests.peer)
+    if (!this.#wasBootstrapping) {
+      this.#round.hasPulledAll = false
+      return 0
+    }
+
+    // This replica is bootstrapping too. It merges the peer's records even if complete replicas exist, because the peer
+    // may hold the only copy of a write that it accepted while bootstrapping.
     let page = first
     let merged = await this.#merge(page)
     while (page.next !== null) {
       page = await this.#round.requests.page(query, page.next)
       merged += await this.#merge(page)
     }
+    if (!this.#hasSkipped) this.#noteBootstrappingPeerMerged()
     return merged
   }
 
-  #noteTaken(): void {
+  /** If no replica is complete, the bootstrap ends once the records of all of them are merged. */
+  #noteBootstrappingPeerMerged(): void {
     const { rebuildTracker } = this.#deps
     const { peer } = this.#round.requests
     rebuildTracker.note(peer, this.#partition, 'bootstrapping')
-    if (rebuildTracker.noReplicaIsComplete(this.#partition)) rebuildTracker.note(peer, this.#partition, 'taken')
+    if (rebuildTracker.noReplicaIsComplete(this.#partition)) rebuildTracker.note(peer, this.#partition, 'merged')
   }
 
   /**

@@ -14,9 +14,9 @@ import type { SourceCheck, WasComplete } from './source-check.ts'
  * The result of syncing a partition with one peer.
  * - `done`: the peer is complete and the sync finished.
  * - `bootstrapping`: the peer is bootstrapping too.
- * - `taken`: no other primary is complete either, and the peer's records were merged.
+ * - `merged`: no other primary is complete either, and the peer's records were merged.
  */
-type SyncResult = 'done' | 'bootstrapping' | 'taken'
+type SyncResult = 'done' | 'bootstrapping' | 'merged'
 
 export interface RebuildTrackerDeps {
   readonly storage: Storage
@@ -124,7 +124,7 @@ export class RebuildTracker {
   noReplicaIsComplete(partition: PartitionId): boolean {
     return this.#others(partition).every((primary) => {
       const status = this.#statuses.get(partition)?.get(primary)
-      return status === 'bootstrapping' || status === 'taken'
+      return status === 'bootstrapping' || status === 'merged'
     })
   }
 
@@ -203,5 +203,5 @@ export class RebuildTracker {
 function provesComplete(results: readonly (SyncResult | undefined)[]): boolean {
   const hasCompletePeer = results.includes('done')
   if (hasCompletePeer) return results.every((result) => result !== undefined)
-  return results.every((result) => result === 'taken')
+  return results.every((result) => result === 'merged')
 }

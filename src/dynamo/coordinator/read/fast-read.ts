@@ -61,9 +61,9 @@ export class ReadFastPath {
     this.rules = rules
     this.width = !ofVotes && asksAll(deps, plan) ? plan.n : quorum
     const mayRepair = this.width > quorum
-    const mayTravelAlone = sizeOf(call) === 1
+    const isSingleKeyCall = sizeOf(call) === 1
     const needsContext = call.options.ignoresContext !== true
-    this.withSeen = !ofVotes && (mayRepair || mayTravelAlone || needsContext)
+    this.withSeen = !ofVotes && (mayRepair || isSingleKeyCall || needsContext)
     this.#local = deps.replicas.localReader(plan.name.bucket, {
       ofVotes,
       withSeen: this.withSeen,
@@ -92,9 +92,12 @@ export class ReadFastPath {
 /** The read of one key. It counts equal answers until they are a quorum, and hands over at any other event. */
 class FastRead extends FastReadRequest implements Timed {
   readonly name: KeyName
-  /** What the replicas that have answered hold. */
+  /** What the replicas that have answered hold. `expectState` sets it to the local copy. */
   keyState: KeyState | null = null
-  /** These two tell a peer what to expect. `FastReadRequest` sends them, and calls `take` with each reply. */
+  /**
+   * These two tell a peer which versions this node has, so that it need not send equal ones. The base class sets and
+   * sends them, and calls `take` with each reply.
+   */
   digest: string | null = null
   expect: Expectation | null = null
   readonly #fastPath: ReadFastPath
@@ -179,7 +182,8 @@ class FastRead extends FastReadRequest implements Timed {
     const held = this.keyState ?? EMPTY_KEY_STATE
     switch (afterFastAnswer(this.#state, reply)) {
       case 'compare':
-        return this.#mergeIfEqual(reply, held) ? this.#count(reply) : this.#handOver()
+        if (!this.#mergeIfEqual(reply, held)) return this.#handOver()
+        return this.#count(reply)
       case 'hand-over':
         return this.#handOver()
       case 'repair-if-behind':
@@ -199,12 +203,19 @@ class FastRead extends FastReadRequest implements Timed {
     const { plan, withSeen } = this.#fastPath
     const theirs = reply.keyState ?? EMPTY_KEY_STATE
     const isFirst = this.#agreeing === 0
-    // A replica answers `same`, and sends no value, if it holds what the request told it to expect.
+    // The first answer is adopted as it is, unless it has token tombstones, which only a merge applies.
+    if (isFirst && theirs.tokenTombstones.length === 0) {
+      this.keyState = theirs
+      return true
+    }
+
+    // A later answer must have the same versions. With `same`, the replica has compared them itself.
     if (!isFirst && !reply.same && !sameVersions(theirs, held)) return false
-    // Equal versions are still merged, for their `seen` and their token tombstones.
-    if (isFirst && theirs.tokenTombstones.length === 0) this.keyState = theirs
-    else if (!reply.same && reply.keyState && (withSeen || isFirst))
-      this.keyState = mergeKeyStates(held, theirs, policyOf(plan.settings).rule)
+
+    // Equal versions can come with a different `seen`, which the merge adds.
+    const sentState = reply.same ? null : reply.keyState
+    if (sentState && (withSeen || isFirst))
+      this.keyState = mergeKeyStates(held, sentState, policyOf(plan.settings).rule)
     // A token tombstone may have dropped a version in that merge.
     return sameVersions(this.keyState ?? EMPTY_KEY_STATE, theirs)
   }

@@ -64,8 +64,13 @@ export interface RoundSetup {
 
 export type SetUpRound = (deps: ReadingDeps, plan: KeyPlan, round: number) => RoundSetup
 
-/** Nearly every read needs one round. Disputed expiry, a newer write and an old hint are the reasons for another. */
+/**
+ * Nearly every read needs one round. It is repeated if the replicas disagree on whether a version has expired, or if the
+ * write-back shows that a version from a primary or from a hint was superseded.
+ */
 const ROUNDS_MAX = 4
+/** A receipt is strict only if enough primaries count as holding the result, so this rules it out. */
+const NO_HOLDERS = 0
 
 /**
  * `mustInclude` are the dots of the client's context, which the result has to cover. Only a read that has begun
@@ -97,18 +102,21 @@ export async function read(
 
     // 3. Answer, or read again.
     switch (afterWriteBack(merged, back, refused, mustInclude, nowMs, mayRepeat(deps, plan, round))) {
+      // The usual case. The answer is strict if the primaries that hold it still count.
       case 'answer': {
-        const confirming = confirmHolders(deps, plan, setup, merged, nowMs)
-        const isConfirmed = confirming instanceof Promise ? await confirming : confirming
-        const holding = isConfirmed && isPrompt(deps, plan, setup.startedAt) ? back.holding : 0
-        return readResultOf(plan, merged, nowMs, holding)
+        const preparing = prepareStrictAnswer(deps, plan, setup, merged, nowMs)
+        const isPrepared = preparing instanceof Promise ? await preparing : preparing
+        const holdersCount = isPrepared && !mayRepliesBeVoid(deps, plan, setup.startedAt)
+        return readResultOf(plan, merged, nowMs, holdersCount ? back.holding : NO_HOLDERS)
       }
+      // The read needs another round, and has none left.
       case 'answer-not-strict':
-        return readResultOf(plan, merged, nowMs, 0)
+        return readResultOf(plan, merged, nowMs, NO_HOLDERS)
+      // A fallback's hint had a version that is or may be superseded, so only the primaries' answers are used.
       case 'answer-without-hints': {
         const ofPrimaries = withoutHints(plan, merged, mustInclude, nowMs)
         const shortfall = failureOf(plan, ofPrimaries, explanation)
-        if (shortfall === null) return readResultOf(plan, ofPrimaries, nowMs, 0)
+        if (shortfall === null) return readResultOf(plan, ofPrimaries, nowMs, NO_HOLDERS)
         if (!mayRepeat(deps, plan, round)) return shortfall
         // A fallback's answer ended the round early, so another primary may still be able to answer.
         break
@@ -164,8 +172,8 @@ function mayRepeat({ clock }: ReadingDeps, plan: KeyPlan, round: number): boolea
   return round < ROUNDS_MAX && clock.monotonic() < plan.deadlineAt
 }
 
-/** Whether the primaries that hold the result count towards a strict receipt. */
-function confirmHolders(
+/** Makes any further write-back that a strict receipt needs. Returns whether the receipt may be strict. */
+function prepareStrictAnswer(
   deps: ReadingDeps,
   plan: KeyPlan,
   { membersDigest }: RoundSetup,
@@ -200,7 +208,6 @@ function withoutHints(
   return { ...result, keyState, contextReached, verdict }
 }
 
-/** `primariesHolding` is 0 for a result that must not be strict. */
 function readResultOf(plan: KeyPlan, result: ReadRoundResult, asOfMs: number, primariesHolding: number): ReadResult {
   const { state, counts } = result.verdict
   invariant(state === 'met' && result.contextReached, "a result has R replies, and includes the client's context")
@@ -239,14 +246,14 @@ export function agreedResult(
 ): ReadResult | null {
   for (const { expiresAtMs } of keyState.versions) if (expiresAtMs !== null && expiresAtMs <= latestMs) return null
   const { n, r, bucketW } = plan
-  const primariesHolding = isPrompt(deps, plan, startedAt) ? r : 0
+  const primariesHolding = mayRepliesBeVoid(deps, plan, startedAt) ? NO_HOLDERS : r
   const guarantee = readGuarantee({ n, requestR: r, bucketW, primariesCounted: r, fallbackCount: 0, primariesHolding })
   return { type: 'read', keyState, evictedUpTo: 0, asOfMs, guarantee, replied: r, hinted: 0, mayMissWrites: false }
 }
 
-/** Whether the replies since `startedAt` still count. In a memory-only bucket, a replica may since have crashed. */
-function isPrompt({ clock }: Pick<ReadingDeps, 'clock'>, { settings }: KeyPlan, startedAt: number): boolean {
-  return settings.durability !== 'memory' || clock.monotonic() - startedAt <= VOLATILE_QUORUM_MS_MAX
+/** In a memory-only bucket, a replica that answered early in a slow round may since have crashed. */
+function mayRepliesBeVoid({ clock }: Pick<ReadingDeps, 'clock'>, { settings }: KeyPlan, startedAt: number): boolean {
+  return settings.durability === 'memory' && clock.monotonic() - startedAt > VOLATILE_QUORUM_MS_MAX
 }
 
 // A read is repeated only if the settings changed again during the previous attempt.

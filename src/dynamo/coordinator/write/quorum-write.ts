@@ -143,8 +143,8 @@ class QuorumWrite implements RoundOwner {
   }
 
   /**
-   * Checks that the verdict still holds. If a storage was replaced during the round, its acknowledgement is void. If
-   * the bucket's settings have changed, W may differ.
+   * Checks that the verdict still holds. A member that returns with an empty disk changes `membersDigest`, and its
+   * acknowledgement then no longer counts. If the bucket's settings have changed, W may differ.
    */
   onVerdict(answered: WriteRoundResult): void {
     const { clock, clusterView } = this.#deps
@@ -176,11 +176,16 @@ class QuorumWrite implements RoundOwner {
   /** What to send in another round, or null if that would end like this one. */
   async #attemptAfter(result: WriteRoundResult, nextPlan: KeyPlan, isCurrent: boolean): Promise<WriteAttempt | null> {
     const attempt = this.#attempt
+
+    // The cluster has changed, so the round may have asked the wrong replicas, even if they acknowledged.
     if (!isCurrent && (result.verdict.state === 'met' || isRefusedAs(MISDIRECTED, result))) return attempt
+
+    // Links broke during the round, and may come back in time.
     const mayReconnect = this.#round <= LINK_RETRIES_MAX && isInterrupted(result)
     if (mayReconnect && (await linksRecover(this.#deps, this.#reach, nextPlan))) return attempt
-    // Every primary already knows the retried write, so the refusal concerns other versions in the key state.
-    // Anti-entropy delivers those, and an empty state is enough to collect the acknowledgements.
+
+    // A client is retrying a write whose actor has since been retired. Every primary has that write, so the refusal is
+    // about other versions in the key state. Anti-entropy delivers those, and an empty state gets the acknowledgements.
     if (isRefusedAs(TOO_LATE, result) && isRetiredResend(attempt, this.#deps.clusterView()))
       return { ...attempt, keyState: EMPTY_KEY_STATE }
     return null
@@ -266,6 +271,7 @@ function isRefusedAs(reasons: ReadonlySet<RefusalReason>, { verdict, tally }: Wr
 
 /** Refusals that mean the replica may no longer be a primary for the key. */
 const MISDIRECTED: ReadonlySet<RefusalReason> = new Set(['not-home', 'stale-members'])
+/** The key state has a write of an actor that is being retired or is retired, so its writes are final. */
 const TOO_LATE: ReadonlySet<RefusalReason> = new Set(['too-late'])
 
 /** Whether this resends a write of a retired actor. Every primary has seen all writes of such an actor. */
