@@ -106,8 +106,8 @@ export async function read(
       case 'answer': {
         const preparing = prepareStrictAnswer(deps, plan, setup, merged, nowMs)
         const isPrepared = preparing instanceof Promise ? await preparing : preparing
-        const holdersCount = isPrepared && !mayRepliesBeVoid(deps, plan, setup.startedAt)
-        return readResultOf(plan, merged, nowMs, holdersCount ? back.holding : NO_HOLDERS)
+        const mayBeStrict = isPrepared && !mayRepliesBeVoid(deps, plan, setup.startedAt)
+        return readResultOf(plan, merged, nowMs, mayBeStrict ? back.holding : NO_HOLDERS)
       }
       // The read needs another round, and has none left.
       case 'answer-not-strict':
