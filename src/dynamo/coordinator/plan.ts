@@ -9,7 +9,7 @@ import type { Ring } from '../../core/ring/ring.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Failure, KeyOptions, Receipt } from './operations.ts'
-import { SilentMembers } from './replicas/silent-members.ts'
+import { OverdueMembers } from './replicas/overdue-members.ts'
 
 export interface KeyPlan {
   readonly name: KeyName
@@ -49,9 +49,9 @@ export interface KeyPlan {
    */
   readonly isBinding: boolean
   /** The members that did not answer a round of this request in time. Its later writes ask fallbacks at once. */
-  readonly silent: SilentMembers
+  readonly overdue: OverdueMembers
   /** Whether a read treats those members as unreachable. */
-  readonly skipsSilent: boolean
+  readonly skipsOverdue: boolean
 }
 
 /**
@@ -145,8 +145,8 @@ export function planFor(
     deadlineAt,
     writeBackUntil: deadlineAt,
     isBinding: true,
-    silent: new SilentMembers(),
-    skipsSilent: false,
+    overdue: new OverdueMembers(),
+    skipsOverdue: false,
   }
 }
 
@@ -178,7 +178,7 @@ export function baseReadPlan(plan: KeyPlan, monotonicNow: number): KeyPlan {
 /** An advisory read gets half of the remaining time, leaving the rest to the write. */
 export function withHalfTimeout(plan: KeyPlan, now: number): KeyPlan {
   const { writeBackUntil } = baseReadPlan(plan, now)
-  return { ...plan, deadlineAt: writeBackUntil, writeBackUntil, isBinding: false, skipsSilent: true }
+  return { ...plan, deadlineAt: writeBackUntil, writeBackUntil, isBinding: false, skipsOverdue: true }
 }
 
 /** The plan for an internal write: it goes to the bucket's W primaries, whatever W the request asked for. */
@@ -202,7 +202,7 @@ export function planAgain(plan: KeyPlan, clusterView: ClusterView | null): KeyPl
   if (!clusterView || version === NOT_FINALIZED) return plan
   if (version === plan.settingsVersion && clusterView.ring === plan.ring) return plan
   const again = planFor(clusterView, plan.options, plan.deadlineAt - plan.options.timeoutMs)
-  return 'badQuorum' in again ? plan : { ...again, silent: plan.silent }
+  return 'badQuorum' in again ? plan : { ...again, overdue: plan.overdue }
 }
 
 /** Whether the member table or the ring has changed since a round began under `plan` and `membersDigest`. */

@@ -13,7 +13,7 @@ import type { ReadRoundResult } from '../../../src/dynamo/coordinator/read/read-
 import { ReadRound } from '../../../src/dynamo/coordinator/read/read-round.ts'
 import type { ReadAnswer, WriteAnswer } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'
-import { SilentMembers } from '../../../src/dynamo/coordinator/replicas/silent-members.ts'
+import { OverdueMembers } from '../../../src/dynamo/coordinator/replicas/overdue-members.ts'
 import type { WriteRoundResult } from '../../../src/dynamo/coordinator/write/round-result.ts'
 import { WriteRound } from '../../../src/dynamo/coordinator/write/write-round.ts'
 import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
@@ -167,7 +167,7 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
           others: null,
           w: required,
           sloppy,
-          silent: new SilentMembers(),
+          overdue: new OverdueMembers(),
           deadlineAt: DEADLINE_MS,
         },
         {

@@ -159,8 +159,8 @@ function runRound(
     overlap: readOverlapNeeded(plan.n, plan.r, plan.bucketW),
     askAll,
     mustInclude,
-    silent: plan.silent,
-    skipsSilent: plan.skipsSilent,
+    overdue: plan.overdue,
+    skipsOverdue: plan.skipsOverdue,
     trace: plan.options.trace ?? null,
     isLive: (keyState) => hasLiveVersion(keyState, msFromHybrid(deps.hybrid.read(deps.clock.now()))),
   }

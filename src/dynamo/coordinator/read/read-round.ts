@@ -31,7 +31,7 @@ import { type RoundState, whileInFlight } from './read-decisions.ts'
 import type { PrimaryAnswer, ReadRoundResult } from './read-result.ts'
 import { type Answered, type Expectation, NOTHING_MISSING, type ReadAnswer } from '../replicas/replica-answers.ts'
 import type { Replicas } from '../replicas/replicas.ts'
-import type { SilentMembers } from '../replicas/silent-members.ts'
+import type { OverdueMembers } from '../replicas/overdue-members.ts'
 
 export interface ReadRoundParams extends ReadParams {
   readonly self: string
@@ -43,8 +43,8 @@ export interface ReadRoundParams extends ReadParams {
   readonly askAll: boolean
   readonly mustInclude: DotSet | null
   /** See `KeyPlan`. */
-  readonly silent?: SilentMembers
-  readonly skipsSilent?: boolean
+  readonly overdue?: OverdueMembers
+  readonly skipsOverdue?: boolean
   /** The client's `traceparent`, forwarded with every request. */
   readonly trace: string | null
   /** Whether a key state has a live version. */
@@ -174,8 +174,8 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   }
 
   #offer(member: string, role: ReadRole): void {
-    const { silent, skipsSilent } = this.#params
-    const isSkipped = !this.#replicas.reachable(member) || (skipsSilent && silent?.has(member))
+    const { overdue, skipsOverdue } = this.#params
+    const isSkipped = !this.#replicas.reachable(member) || (skipsOverdue && overdue?.has(member))
     if (!isSkipped) return this.ask(member, role)
     this.#explanation?.note(member, standsInFor(role), 'unreachable', this.fanOut.clock.monotonic())
     this.#note({ type: 'unreachable', replica: member })
@@ -206,7 +206,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
       this.#note(answer.type === 'refused' ? { ...answer, replica: member } : { type: answer.type, replica: member })
       return
     }
-    this.#params.silent?.delete(member)
+    this.#params.overdue?.delete(member)
     if (this.#tally.closed) {
       if (role === 'primary' && !answer.bootstrapping) this.#onLate(member, answer, this.#keyState)
       return
@@ -299,11 +299,11 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     })
   }
 
-  // ── a replica is slow or silent ───────────────────────────────────────────────────────────────────────────────────
+  // ── a replica is overdue or silent ────────────────────────────────────────────────────────────────────────────────
 
   protected hedge(): void {
     this.#state = 'hedged'
-    this.#noteSilent()
+    this.#noteOverdue()
     this.#askEveryPrimary()
     if (this.open === 0) return
     // A primary is slow or down, so ask one fallback for each primary that has not answered.
@@ -315,12 +315,13 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   }
 
   protected expire(): void {
-    this.#noteSilent()
+    this.#noteOverdue()
     this.#close()
   }
 
-  #noteSilent(): void {
-    for (const { replica, state } of this.#tally.replicas) if (state === 'in-flight') this.#params.silent?.add(replica)
+  #noteOverdue(): void {
+    const { overdue } = this.#params
+    for (const { replica, state } of this.#tally.replicas) if (state === 'in-flight') overdue?.add(replica)
   }
 
   /** Asks the remaining primaries if the round could not end without a silent member. */

@@ -75,7 +75,7 @@ export class Forwarder {
     const { self, deadlineAt, effect } = request
     let mayApply = false
     // Primaries that did not reply are not asked again: they may still have the first copy queued, and would run both.
-    const silent: string[] = []
+    const failed: string[] = []
     for (;;) {
       const primaries = request.startPass()
       const losses = new Map<string, Loss>()
@@ -83,7 +83,7 @@ export class Forwarder {
       let reply: Reply | null = direct ? await direct : null
       if (reply !== null) return { reply, losses, mayApply }
       for (const member of primaries) {
-        if (deadlineAt <= clock.monotonic() || !request.canAsk(member) || silent.includes(member)) continue
+        if (deadlineAt <= clock.monotonic() || !request.canAsk(member) || failed.includes(member)) continue
         invariant(!mayApply || effect === 'idempotent', 'a request that may have run is sent again only if repeatable')
         const isForwarded = member !== self
         let answer: Reply | Loss = NOT_SENT
@@ -101,7 +101,7 @@ export class Forwarder {
         if (effect === 'none' || !mayHaveRun) continue
         mayApply = true
         if (effect !== 'idempotent') return { reply, losses, mayApply }
-        if (verdict === 'failed') silent.push(member)
+        if (verdict === 'failed') failed.push(member)
       }
       if (clock.monotonic() + PAUSE_MS >= Math.min(deadlineAt, request.retriesUntil(reply)))
         return { reply, losses, mayApply }

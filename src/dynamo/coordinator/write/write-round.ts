@@ -34,7 +34,7 @@ export interface RoundDeps {
   readonly onFullyReplicated: (elapsedMs: number) => void
 }
 
-type WritePlan = WriteQuorum & Pick<KeyPlan, 'deadlineAt' | 'silent'>
+type WritePlan = WriteQuorum & Pick<KeyPlan, 'deadlineAt' | 'overdue'>
 
 /** The write that a round belongs to. */
 export interface RoundOwner {
@@ -107,8 +107,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     const plan = this.#plan
     this.#deferIfRoomIsShort()
     for (const primary of plan.writeTargets) this.#offer(primary, null)
-    // A primary that was slow in an earlier round of this request gets a fallback without another wait.
-    for (const primary of plan.writeTargets) if (plan.silent.has(primary)) this.#fallbacks.replacePrimary(primary)
+    // A primary that was overdue in an earlier round of this request gets a fallback without another wait.
+    for (const primary of plan.writeTargets) if (plan.overdue.has(primary)) this.#fallbacks.replacePrimary(primary)
   }
 
   /** Asks the member, unless it is unreachable or the request is deferred because another member is full. */
@@ -136,8 +136,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   protected take(member: string, hintFor: HintFor, answer: WriteAnswer): void {
-    // A member that was replaced for its silence no longer counts as slow once it accepts the write.
-    if (this.#fallbacksInUse !== null && isAccepted(answer)) this.#plan.silent.delete(member)
+    // A member that was replaced is no longer overdue once it accepts the write.
+    if (this.#fallbacksInUse !== null && isAccepted(answer)) this.#plan.overdue.delete(member)
     this.#noteRoom(member, answer)
     switch (answer.type) {
       case 'written':
@@ -207,10 +207,10 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   // ── a replica is slow, absent or refuses ─────────────────────────────────────────────────────────────────────────
 
   protected hedge(): void {
-    const { sloppy, fallbacks, silent } = this.#plan
+    const { sloppy, fallbacks, overdue } = this.#plan
     if (!sloppy || fallbacks.length === 0) return
     for (const primary of this.#answers.unanswered()) {
-      silent.add(primary)
+      overdue.add(primary)
       this.#fallbacks.replacePrimary(primary)
     }
   }
@@ -251,17 +251,17 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   /**
-   * While the caller waits, a fallback that is silent for one hedge delay is replaced. If no fallback accepts the
-   * hint, this node stores it.
+   * While the caller waits, a fallback that does not answer within one hedge delay is replaced. If no fallback accepts
+   * the hint, this node stores it.
    */
   #requestToFallback(fallback: string, primary: string): PendingWrite {
-    const { sloppy, silent, fallbacks } = this.#plan
+    const { sloppy, overdue, fallbacks } = this.#plan
     invariant(sloppy, 'only a sloppy write goes to a fallback')
     // The remaining fallbacks share the remaining time, because only the last one may be reachable.
     const shareMs = this.fanOut.leftMs / (fallbacks.length - fallbacks.indexOf(fallback))
-    const waitMs = silent.has(fallback) ? 0 : Math.min(shareMs, this.fanOut.hedgeDelayMs())
+    const waitMs = overdue.has(fallback) ? 0 : Math.min(shareMs, this.fanOut.hedgeDelayMs())
     const timeout = this.after(waitMs, () => {
-      silent.add(fallback)
+      overdue.add(fallback)
       if (this.#isCallerWaiting) this.#replace(fallback, primary)
     })
     const done = (answer: WriteAnswer): void => {

@@ -1,7 +1,7 @@
 // The members that did not answer a round of one request in time. Every request has such a set and nearly all stay
 // empty, so the `Set` is created for the first member.
 
-export class SilentMembers {
+export class OverdueMembers {
   #members: Set<string> | null = null
 
   has(member: string): boolean {
