@@ -13,7 +13,7 @@ import type { Verdict } from '../verdict.ts'
 
 /** This mutant is not in `scripts/mutants`, because the simulator uses its own disk and never runs this file. */
 const FILE = 'src/server/io/file-disk.ts'
-const WITHOUT_FSYNC: Mutant = {
+export const WITHOUT_FSYNC: Mutant = {
   name: 'without-fsync',
   guarantee: 'G1',
   edits: [
@@ -24,7 +24,7 @@ const WITHOUT_FSYNC: Mutant = {
     },
     {
       file: FILE,
-      find: '        if (this.#isLog && SYNCED_WRITES === 0) await this.#handle.datasync()\n',
+      find: '        if (this.#isLog && SYNCED_WRITES === 0) await this.#watchdog.timed(this.#handle.datasync())\n',
       replace: '',
     },
   ],

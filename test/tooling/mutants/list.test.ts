@@ -6,8 +6,9 @@ import { MUTANTS } from '../../../scripts/mutants/list.ts'
 import { MEMBERSHIP_MUTANTS } from '../../../scripts/mutants/membership.ts'
 import { PARTITION_MUTANTS } from '../../../scripts/mutants/partitions.ts'
 import { shareOf } from '../../../scripts/mutants/selection.ts'
+import { WITHOUT_FSYNC } from '../../../scripts/torture/scenarios/without-fsync.ts'
 
-test.each([...MUTANTS, ...MEMBERSHIP_MUTANTS])('$name still fits the sources', ({ edits }) => {
+test.each([...MUTANTS, ...MEMBERSHIP_MUTANTS, WITHOUT_FSYNC])('$name still fits the sources', ({ edits }) => {
   for (const { file, find } of edits)
     expect(readFileSync(file, 'utf8').split(find).length - 1, `${file}: ${find}`).toBe(1)
 })
