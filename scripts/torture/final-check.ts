@@ -2,7 +2,7 @@
 // compares the replicas with each other. A read that fails is a violation too.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Answer, kvPath } from '../harness/http-client.ts'
+import { type Answer, kvPath, problemCode } from '../harness/http-client.ts'
 import { repeat } from '../harness/load/loop.ts'
 import { type AuditedClient, visibleOf } from './audited-client.ts'
 import { converge, type ConvergenceParams } from './convergence.ts'
@@ -53,7 +53,7 @@ export async function judgeKeys(
   keys: readonly string[],
   more: (key: string, index: number, answer: Answer) => Promise<void> = async () => {},
 ): Promise<void> {
-  const { cluster, audit, verdict } = client
+  const { cluster, verdict } = client
   const giveUpAt = performance.now() + TIMEOUT_MS
   await repeat(keys.length, AT_A_TIME, async (index) => {
     const key = keys[index] as string
@@ -66,16 +66,21 @@ export async function judgeKeys(
       answer = await cluster.http.call(node.url, 'GET', path, { headers: { ...PRIMARIES_ONLY, 'quorate-r': 'all' } })
     }
     const visible = visibleOf(answer)
-    if (visible === null) {
-      verdict.violate(`${key}: read at all replicas through ${node.name}: ${answer.status} ${answer.body.toString()}`)
-      return
+    if (visible !== null) {
+      judgeVisible(client, key, visible)
+      return more(key, index, answer)
     }
-    for (const wrong of audit.judge(key, visible, audit.acknowledged(key))) {
-      verdict.violate(`final check: ${wrong}`)
-      if (wrong.includes(' is missing')) verdict.count(MISSING)
-    }
-    await more(key, index, answer)
+    verdict.violate(`${key}: read at all replicas through ${node.name}: ${answer.status} ${answer.body.toString()}`)
+    // Writes count as missing even if the store has noticed their loss.
+    if (problemCode(answer) === 'value-lost') judgeVisible(client, key, [])
   })
+}
+
+function judgeVisible({ audit, verdict }: AuditedClient, key: string, visible: readonly string[]): void {
+  for (const wrong of audit.judge(key, visible, audit.acknowledged(key))) {
+    verdict.violate(`final check: ${wrong}`)
+    if (wrong.includes(' is missing')) verdict.count(MISSING)
+  }
 }
 
 /** The versions that each replica returned, taken from the `Quorate-Explain` header. */
