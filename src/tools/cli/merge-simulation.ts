@@ -19,7 +19,7 @@ import {
 import { MergeLaws } from '../../simulator/merge/merge-laws.ts'
 import { MergeReport } from '../../simulator/merge/merge-report.ts'
 import { type MergeResult, runMergeSeed } from '../../simulator/merge/merge-run.ts'
-import { type CommandIo, print } from './terminal/command-io.ts'
+import { type ProcessIo, print } from './terminal/command-io.ts'
 import type { Seeds } from './arguments/seed-range.ts'
 
 const TIME_LIMIT_MS = 2000
@@ -49,7 +49,7 @@ function exportsOf(namespace: Exports): Exports {
 }
 
 /** If the module is unusable, prints the reason to stderr and returns null. */
-async function loadMerge(file: string, io: CommandIo): Promise<MergeModule | null> {
+async function loadMerge(file: string, io: ProcessIo): Promise<MergeModule | null> {
   const path = resolve(file)
   const refuse = (why: string): null => {
     io.stderr.write(`--merge: ${escapeDocument(why)}\n\n${MERGE_CONTRACT}\n`)
@@ -99,7 +99,7 @@ function isTimeout(error: unknown): boolean {
 }
 
 /** Resolves with the exit status. */
-export async function simulateMerge(file: string, { from, count }: Seeds, io: CommandIo): Promise<number> {
+export async function simulateMerge(file: string, { from, count }: Seeds, io: ProcessIo): Promise<number> {
   const module = await loadMerge(file, io)
   if (module === null) return EXIT.usage
   const merging = new MergeFunction(module, limitOf(TIME_LIMIT_MS))

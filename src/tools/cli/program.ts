@@ -7,14 +7,25 @@ import { isClosedPipe } from '../command/file-errors.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { reasonOf, systemCode } from '../../server/io/system-error.ts'
 import { COMMANDS, commandOf } from './catalogue.ts'
-import { printJson, printRaw, processIo, printStatus, styled, warn, type CommandIo } from './terminal/command-io.ts'
+import {
+  printJson,
+  printRaw,
+  processIo,
+  printStatus,
+  styled,
+  warn,
+  type CommandIo,
+  type ProcessIo,
+} from './terminal/command-io.ts'
+import { JsonResult } from './terminal/json-result.ts'
 import { readCommandLine } from './arguments/command-line.ts'
 import { addNodeFlags } from './connection/node-command.ts'
 import { withoutUrlCredentials } from './connection/proxy-address.ts'
 import { packageVersion } from './version.ts'
 
 /** Runs one command line (without `node` and the script) to its end. Never throws; the result is the exit status. */
-export async function run(argv: readonly string[], io: CommandIo = processIo()): Promise<number> {
+export async function run(argv: readonly string[], streams: ProcessIo = processIo()): Promise<number> {
+  const io = { ...streams, result: new JsonResult() }
   let hasLostMessages = false
   io.stderr.on('error', (error) => (hasLostMessages ||= !isClosedPipe(error)))
   // The function that writes a result reports its failure.
@@ -37,6 +48,7 @@ async function execute(argv: readonly string[], io: CommandIo): Promise<void> {
     const { words, warnings } = readCommandLine(program, argv)
     for (const warning of warnings) warn(io, warning)
     await program.parseAsync([...words], { from: 'user' })
+    await io.result.flush()
   } finally {
     if (help !== '') await printRaw(io, help)
   }
@@ -94,7 +106,14 @@ Exit status: 0 done, 1 the operation failed, 2 usage, 3 not found, 4 quorum not 
   quorate put greetings hello 'good day'    through the node at QUORATE_URL
   quorate get greetings hello --r 3`
 
+async function printJsonOfFailure(error: unknown, io: CommandIo): Promise<void> {
+  if (error instanceof CommandError && error.json instanceof Object) await printJson(io, error.json)
+  await io.result.flush()
+}
+
 async function conclude(error: unknown, io: CommandIo): Promise<number> {
+  // The command's own failure decides the status, even if its JSON cannot be written.
+  await printJsonOfFailure(error, io).catch((failure: unknown) => conclude(failure, io))
   if (error instanceof CommanderError) {
     // Commander has already printed its message. Explicitly requested help or version output is a success.
     return ['commander.helpDisplayed', 'commander.version'].includes(error.code) || isHelpCommand(error)
@@ -102,8 +121,6 @@ async function conclude(error: unknown, io: CommandIo): Promise<number> {
       : EXIT.usage
   }
   if (error instanceof CommandError) {
-    // The command's own failure decides the status, even if its JSON cannot be written.
-    if (error.json !== undefined) await printJson(io, error.json).catch((failure: unknown) => conclude(failure, io))
     if (error.message !== '') printError(io, error.message.split('\n'))
     return error.status
   }

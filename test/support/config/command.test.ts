@@ -7,6 +7,7 @@ import { Command } from 'commander'
 import fc from 'fast-check'
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { processIo } from '../../../src/tools/cli/terminal/command-io.ts'
+import { JsonResult } from '../../../src/tools/cli/terminal/json-result.ts'
 import { addSettingFlags, configurationOf } from '../../../src/tools/cli/arguments/setting-flags.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 
@@ -43,7 +44,7 @@ async function refusal(args: readonly string[], env: Env = {}): Promise<string> 
 }
 
 function secretsOf(env: Env): readonly string[] {
-  const io = { ...processIo(), env }
+  const io = { ...processIo(), env, result: new JsonResult() }
   vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   return configurationOf(addSettingFlags(new Command()).parse([], { from: 'user' }), io).settings.secret
 }

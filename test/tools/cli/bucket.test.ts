@@ -32,7 +32,11 @@ test('--clear drops the keys after the same question, and does not go with --del
   expect((await runCli(words, { terminal: true, stdin: '\n' })).status).toBe(1)
   for (const more of ['--delete', 'n=2']) expect((await runCli([...words, more])).status).toBe(2)
   expect(node.seen).toEqual([])
-  expect(JSON.parse((await runCli([...words, '--json'])).stdout)).toEqual({ bucket: 'a/b', cleared: true })
+  expect(JSON.parse((await runCli([...words, '--json'])).stdout)).toEqual({
+    bucket: 'a/b',
+    cleared: true,
+    warnings: [],
+  })
   expect(node.seen).toMatchObject([{ method: 'POST', url: '/v1/buckets/a%2Fb/clear' }])
 })
 

@@ -21,7 +21,7 @@ test('a dry run counts what the real run deletes', async () => {
   const { remove, left } = await begin()
   expect(await remove('b --prefix t: --dry-run')).toMatchObject({ status: 0, stdout: saying('would delete 2 keys') })
   const { stdout } = await remove('b --prefix t: --json')
-  expect(JSON.parse(stdout)).toEqual({ bucket: 'b', prefix: 't:', deleted: 2, dryRun: false })
+  expect(JSON.parse(stdout)).toEqual({ bucket: 'b', prefix: 't:', deleted: 2, dryRun: false, warnings: [] })
   expect(await left()).toEqual(['false', 't'])
 })
 

@@ -284,7 +284,7 @@ it('cluster, ring, hints and repair print plain rows, and the answer itself with
   expect(node.seen.at(-1)?.method).toBe('POST')
   await cli('repair', '--status')
   expect(node.seen.at(-1)?.method).toBe('GET')
-  expect(JSON.parse((await cli('hints', '--json')).stdout)).toEqual(bodies['/v1/hints'])
+  expect(JSON.parse((await cli('hints', '--json')).stdout)).toEqual({ ...bodies['/v1/hints'], warnings: [] })
 })
 
 it('hot-keys lists the rates, escapes the keys and names the members that are not counted', async () => {
@@ -294,5 +294,5 @@ it('hot-keys lists the rates, escapes the keys and names the members that are no
   expect(node.seen.at(-1)?.url).toBe('/v1/hot-keys?limit=5')
   expect(stdout.split('\n')[1]?.split(/ +/)).toEqual(['b', '"a\\u001b[2J\\nb"', '900.3', '0.0'])
   expect(stderr).toContain('node-2')
-  expect(JSON.parse((await cli('hot-keys', '--json')).stdout)).toEqual({ keys, unreported: ['node-2'] })
+  expect(JSON.parse((await cli('hot-keys', '--json')).stdout)).toEqual({ keys, unreported: ['node-2'], warnings: [] })
 })

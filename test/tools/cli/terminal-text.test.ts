@@ -128,7 +128,7 @@ test('a progress bar escapes its text', async () => {
 test('JSON on a terminal keeps its meaning', async () => {
   node = await fakeNode(success)
   const { stdout } = await runCli(['hints', '--json', '--url', node.url], { terminal: true })
-  expect(JSON.parse(stdout)).toEqual(everything)
+  expect(JSON.parse(stdout)).toEqual({ ...everything, warnings: [] })
 })
 
 test('a pipe gets values unchanged; a terminal gets their lines, and no binary data', async () => {

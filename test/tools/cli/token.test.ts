@@ -57,7 +57,7 @@ test('create stores only a hash, in a private file; list and revoke work by name
   const byValue = await token('revoke', secret)
   expect([byValue.status, byValue.stderr.includes(secret)]).toEqual([2, false])
   expect(await token('revoke', 'app')).toMatchObject({ status: 0, stderr: saying('no token is left') })
-  expect(JSON.parse((await token('list', '--json')).stdout)).toEqual({ tokens: [] })
+  expect(JSON.parse((await token('list', '--json')).stdout)).toEqual({ tokens: [], warnings: [] })
   expect(readdirSync(directory)).toEqual(['auth.json'])
 })
 

@@ -24,6 +24,8 @@ export async function followChange(
   shownWarnings: readonly string[] = [],
 ): Promise<void> {
   const { node, io } = options
+  // The wait can take hours, so the plan is printed first.
+  await io.result.flush()
   const observer = new ChangeObserver({ ...options, departing: departingIn(goal) })
   const tracker = new GoalTracker(goal)
   const progress = await startProgress(io, false)

@@ -21,12 +21,12 @@ import {
   propertyOf,
   suggestPropertiesForOptions,
 } from '../arguments/bucket-properties.ts'
-import { printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
+import { printExactJson, printJson, printStatus, warn, type CommandIo } from '../terminal/command-io.ts'
 import { confirm, isInteractive } from '../terminal/confirm.ts'
 import { printFacts, printTable, type Cell } from '../terminal/display.ts'
 import { collectOffering, oneOf } from '../arguments/flag-values.ts'
 import type { NodeClient } from '../connection/node-client.ts'
-import { addNodeFlags, nodeFlags, present, withNode } from '../connection/node-command.ts'
+import { addNodeFlags, nodeFlags, withNode } from '../connection/node-command.ts'
 import { settingsOf, warnAboutBucket } from '../admin/replica-shortage.ts'
 
 const LISTED = ['n', 'r', 'w', 'sloppy', 'conflict', 'durability', 'ttlSeconds'] as const
@@ -88,7 +88,7 @@ export function register(command: Command, io: CommandIo): void {
 
 async function showBucket(node: NodeClient, io: CommandIo, bucket: string): Promise<void> {
   const answer = await node.ask('GET', bucketPath(bucket))
-  await present(node, io, expectJson(answer, 'n', node.isJson), showSettings)
+  await showSettings(node, io, expectJson(answer, 'n', node.isJson))
   // A node answers with the defaults for any name, also a mistyped one. Only its listing tells the two apart.
   const listing = await node.lookUp('/v1/buckets', 'buckets')
   if (listing === null || objectsAt(listing, 'buckets').some((one) => nameOf(one) === bucket)) return
@@ -105,7 +105,7 @@ function aboutFirstWrite(policy: string | undefined): string {
 
 async function configureBucket(node: NodeClient, io: CommandIo, bucket: string, changes: object): Promise<void> {
   const settings = await node.askJson('PUT', bucketPath(bucket), 'n', { json: changes })
-  await present(node, io, settings, showSettings)
+  await showSettings(node, io, settings)
   await warnAboutBucket(node, io, bucket, numberAt(settings, 'n') ?? 0)
 }
 
@@ -156,7 +156,12 @@ function nameOf(bucket: JsonObject): string | null {
   return textAt(bucket, 'name') ?? textAt(bucket, 'bucket')
 }
 
-function showSettings(io: CommandIo, settings: JsonObject): Promise<void> {
+function showSettings(node: NodeClient, io: CommandIo, settings: JsonObject): Promise<void> {
+  if (node.isJson) {
+    // A program may send the settings back to a node, which refuses unknown fields.
+    const fields = Object.fromEntries(settings)
+    return io.result.hold(fields, (result) => printExactJson(io, result.warnings.length > 0 ? result : fields))
+  }
   const facts = [...withValues(settings)].map(([name, value]) => [name, cell(value)] as const)
   return printFacts(io, facts)
 }

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { describeConfig } from '../../../support/config/describe.ts'
-import { printJson, type CommandIo } from '../terminal/command-io.ts'
+import { printExactJson, type CommandIo } from '../terminal/command-io.ts'
 import { printTable } from '../terminal/display.ts'
 import { nodeFlags } from '../connection/node-command.ts'
 import { addSettingFlags, configurationOf } from '../arguments/setting-flags.ts'
@@ -13,7 +13,8 @@ export function register(command: Command, io: CommandIo): void {
     .action(async () => {
       const described = describeConfig(configurationOf(command, io))
       const entries = described.map(({ name, value, source, from }) => [name, { value, source, from }] as const)
-      if (nodeFlags(command).json) return printJson(io, Object.fromEntries(entries))
+      // A program may take each field for a setting, so the warnings go only to stderr.
+      if (nodeFlags(command).json) return printExactJson(io, Object.fromEntries(entries))
       const rows = described.map(({ name, value, from }) => [
         name,
         Array.isArray(value) ? value.join(', ') : String(value),

@@ -85,6 +85,7 @@ async function create(flags: TokenFlags & { name: string; scope: string[] }, io:
   try {
     if (flags.json) await printJson(io, { name, scopes, createdAt, token })
     else await print(io, `${token}\n`)
+    await io.result.flush()
   } catch (error) {
     // Nobody has the token, and its name would keep the command from being run again.
     const outcome = await remove(name, path).then(

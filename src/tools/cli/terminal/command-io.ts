@@ -7,30 +7,35 @@ import type { Readable, Writable } from 'node:stream'
 import { stripVTControlCharacters, styleText } from 'node:util'
 import { isClosedPipe, unwritableStream } from '../../command/file-errors.ts'
 import { counted, escapeDocument, escapeText } from '../../command/text.ts'
+import type { JsonResult } from './json-result.ts'
 import { checkedStream } from './standard-streams.ts'
 
-export interface CommandIo {
+export interface ProcessIo {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly stdin: Readable & { readonly isTTY?: boolean }
   readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number; readonly fd?: number }
   readonly stderr: Writable & { readonly isTTY?: boolean; readonly bytesWritten?: number }
 }
 
+export interface CommandIo extends ProcessIo {
+  readonly result: JsonResult
+}
+
 export type Style = 'bold' | 'dim' | 'red' | 'yellow' | 'green'
 
-export function processIo(): CommandIo {
+export function processIo(): ProcessIo {
   const stdout = checkedStream(process.stdout)
   const stderr = checkedStream(process.stderr)
   return { env: process.env, stdin: process.stdin, stdout, stderr }
 }
 
 /** Writes a result: unchanged to a pipe or file, with control characters escaped to a terminal. */
-export async function print(io: CommandIo, text: string): Promise<void> {
+export async function print(io: ProcessIo, text: string): Promise<void> {
   await printIfRead(io, text)
 }
 
 /** Like `print`, for a command that stops when its reader does. Returns false if the reader has closed the pipe. */
-export function printIfRead(io: CommandIo, text: string): Promise<boolean> {
+export function printIfRead(io: ProcessIo, text: string): Promise<boolean> {
   return printRawIfRead(io, io.stdout.isTTY ? escapeDocument(text) : text)
 }
 
@@ -49,12 +54,18 @@ export async function printValue(io: CommandIo, bytes: Buffer): Promise<void> {
   await print(io, text.endsWith('\n') ? text : `${text}\n`)
 }
 
-export async function printJson(io: CommandIo, value: unknown): Promise<void> {
+/** Prints a result with the command's `warnings`, once the command has ended or called `io.result.flush`. */
+export function printJson(io: CommandIo, fields: object): Promise<void> {
+  return io.result.hold(fields, (result) => printExactJson(io, result))
+}
+
+/** Prints at once, and adds no field. */
+export async function printExactJson(io: CommandIo, value: unknown): Promise<void> {
   await print(io, `${JSON.stringify(value, null, io.stdout.isTTY ? 2 : 0)}\n`)
 }
 
 /** Writes without escaping, and waits for a slow reader. Use it for output whose parts are already escaped. */
-export async function printRaw(io: CommandIo, data: string | Uint8Array): Promise<void> {
+export async function printRaw(io: ProcessIo, data: string | Uint8Array): Promise<void> {
   await printRawIfRead(io, data)
 }
 
@@ -62,7 +73,7 @@ export async function printRaw(io: CommandIo, data: string | Uint8Array): Promis
  * Every result is written here. It rejects with a CommandError unless all of `data` was written, or the reader has closed
  * the pipe (`quorate keys b | head`).
  */
-export function printRawIfRead(io: CommandIo, data: string | Uint8Array): Promise<boolean> {
+export function printRawIfRead(io: ProcessIo, data: string | Uint8Array): Promise<boolean> {
   return new Promise((resolve, reject) => {
     io.stdout.write(data, (error) => {
       // A stream that has failed refuses later writes without the cause.
@@ -74,13 +85,14 @@ export function printRawIfRead(io: CommandIo, data: string | Uint8Array): Promis
 }
 
 /** Writes one line to stderr, escaped. A line that `styled` has made red or yellow as a whole keeps its colour. */
-export function printStatus(io: CommandIo, line: string): void {
+export function printStatus(io: ProcessIo, line: string): void {
   const plain = stripVTControlCharacters(line)
   const isStyled = line === styled(io.stderr, 'red', plain) || line === styled(io.stderr, 'yellow', plain)
   io.stderr.write(`${isStyled ? line : escapeText(line)}\n`)
 }
 
 export function warn(io: CommandIo, line: string): void {
+  io.result.addWarning(line)
   printStatus(io, styled(io.stderr, 'yellow', `warning: ${line}`))
 }
 

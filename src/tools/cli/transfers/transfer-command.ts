@@ -43,7 +43,9 @@ export function environmentOf(command: Command, io: CommandIo): Environment {
     hasPrintedMessages: () => (io.stderr.bytesWritten ?? 0) > 0,
     async summarize(json, text, usesOutput) {
       if (!usesOutput) await (flags.json ? printJson(io, json) : print(io, `${text}\n`))
-      else if (!flags.quiet) printStatus(io, flags.json ? JSON.stringify(json) : text)
+      else if (flags.quiet) return
+      else if (flags.json) await io.result.hold(json, (result) => printStatus(io, JSON.stringify(result)))
+      else printStatus(io, text)
     },
     // A bar would mix with records that go to the same terminal.
     startProgress: (usesOutput = false) =>
