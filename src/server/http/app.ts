@@ -11,7 +11,7 @@ import type { RouteLatency } from '../../support/telemetry/latency.ts'
 import type { TrafficKind } from '../../support/telemetry/traffic.ts'
 import { PREFLIGHT_ROUTE } from './guards/allowed-origins.ts'
 import { documentPermission, refusalOfAccess } from './guards/authorization.ts'
-import { refuseBodyFieldsInQuery } from './guards/body-fields.ts'
+import { refuseMisplacedParameters } from './guards/misplaced-parameters.ts'
 import { endUnread, keepsAlive } from './connections/connections.ts'
 import { isTemporary, sendRetry, wantsEvents } from './responses/event-stream.ts'
 import { problemOfError, refusalOfRejected } from './errors/failures.ts'
@@ -62,7 +62,7 @@ export async function assembleHttpApp(options: HttpAppOptions): Promise<HttpApp>
   app.decorateRequest('routedAtMs', 0)
   app.decorateRequest('principal')
   app.addHook('onRoute', documentPermission)
-  app.addHook('onRoute', refuseBodyFieldsInQuery)
+  app.addHook('onRoute', refuseMisplacedParameters)
   const document = openApiDocument(app, node.version)
   const record = measureResponses(app, parts)
   app.setNotFoundHandler(errors.answerUnmatched)

@@ -37,7 +37,13 @@ const LEASE = ['renew', 'release'] as const
 export type OperationName = (typeof KEY | typeof LEASE)[number] | 'list' | 'delete-prefix' | 'watch' | 'changes'
 
 /** An option's name as a header, as a query parameter, and as a field of an operation in a batch. */
-type Names = Readonly<Partial<Record<'header' | 'parameter' | 'field', string | undefined>>>
+interface Names extends Readonly<Partial<Record<'header' | 'parameter' | 'field', string | undefined>>> {
+  /**
+   * What the client and other stores call the option. It is set, even if empty, for each option that a write must not
+   * ignore. A write refuses all names of such an option in its query, except for `parameter`.
+   */
+  readonly synonyms?: readonly string[] | undefined
+}
 
 export interface Option<T> extends Names {
   readonly type: OptionType<T>
@@ -48,7 +54,8 @@ export interface Option<T> extends Names {
 /** All options have one shape, which keeps their readers monomorphic. */
 function option<T>(names: Names, type: OptionType<T>, operations: readonly OperationName[], about: string): Option<T> {
   const description = type.wanted === '' ? about : `${about} It must be ${type.wanted}.`
-  return { header: names.header, parameter: names.parameter, field: names.field, type, operations, description }
+  const { header, parameter, field, synonyms } = names
+  return { header, parameter, field, synonyms, type, operations, description }
 }
 
 /** A single request parses its tags once, so only the size of its headers limits them. */
@@ -57,6 +64,21 @@ const ENTITY_TAGS: OptionType<string> = {
   schema: Type.String({ maxLength: BATCH_TAGS_CHARS_MAX }),
   pattern: /^(?:\*|[\t ,]*(?:W\/)?"[^"]*"[\s\S]*)$/,
 }
+
+/** `expires` is not among them, because signed URLs have it. */
+const EXPIRY_NAMES = [
+  'ttlSeconds',
+  'ttlMs',
+  'timeToLive',
+  'expiresAt',
+  'expiresAtMs',
+  'expiresIn',
+  'expireAt',
+  'expire',
+  'expiry',
+  'expiration',
+  'expirationTtl',
+]
 
 export const OPTIONS = {
   r: option(
@@ -96,25 +118,25 @@ export const OPTIONS = {
     'When the client stops waiting, in milliseconds since 1970 on the node’s clock. It shortens the timeout. An operation that would start later is refused with `deadline-passed`, whose `nowMs` is the node’s time.',
   ),
   ttl: option(
-    { header: 'quorate-ttl', parameter: 'ttl', field: 'ttl' },
+    { header: 'quorate-ttl', parameter: 'ttl', field: 'ttl', synonyms: EXPIRY_NAMES },
     orNoExpiry(duration(1, TTL_SECONDS_MAX * 1000, 'seconds', '500ms, 60s, 5m, 1h or 7d')),
     EXPIRING,
     'Time until the value expires. Default: the bucket’s.',
   ),
   context: option(
-    { header: 'quorate-context', field: 'context' },
+    { header: 'quorate-context', field: 'context', synonyms: ['causalContext', 'vclock'] },
     token(4096),
     KEY,
     'The causal context from an earlier response for this key. On PUT and DELETE: the versions that this write supersedes, or `latest`. On GET and HEAD: the writes that the response must reflect. An increment ignores it.',
   ),
   expectConflict: option(
-    { header: 'quorate-expect-conflict', field: 'expectConflict' },
+    { header: 'quorate-expect-conflict', field: 'expectConflict', synonyms: [] },
     word(CONFLICT_MODES),
     [...KEY, ...LEASE, 'list', 'delete-prefix', 'watch', 'changes'],
     'The request is refused with `wrong-bucket-mode`, and changes nothing, unless the bucket has this mode. A bucket that is not configured has the default mode.',
   ),
   expectCluster: option(
-    { header: 'expect-cluster' },
+    { header: 'expect-cluster', synonyms: [] },
     TEXT,
     [...KEY, ...LEASE, 'list', 'delete-prefix', 'watch', 'changes'],
     'On any route: the request is refused with `wrong-cluster` unless this is the `id` in `/v1/cluster`.',
@@ -133,7 +155,7 @@ export const OPTIONS = {
     'Lets a copy of a key exceed the limits on siblings, collections and counters, as concurrent writes can. A batch then also stores content types and metadata that do not fit in headers.',
   ),
   idempotencyKey: option(
-    { header: 'idempotency-key', field: 'idempotencyKey' },
+    { header: 'idempotency-key', field: 'idempotencyKey', synonyms: ['idempotencyToken'] },
     quotable(IDEMPOTENCY_KEY_MAX),
     WRITE,
     'Requests with the same key within 24 h count as one write. In an atomic bucket the window is 5 minutes, or the key’s last 4096 such writes. A counter remembers its last 2048, and a set or map its last 128. Only the header takes quotes.',
@@ -151,19 +173,23 @@ export const OPTIONS = {
     'How long the caller would hold the lease to compute the value. It needs a bucket with eviction. A read may then return a token, a stale value or a negative entry. On a miss it waits for another holder, except in a batch.',
   ),
   leaseToken: option(
-    { header: 'quorate-lease-token', field: 'leaseToken' },
+    { header: 'quorate-lease-token', field: 'leaseToken', synonyms: [] },
     token(128),
     ['put', 'delete', ...LEASE, 'batch'],
     'The token from a lease read of this key. A PUT with it stores the computed value, and a DELETE records that the value does not exist. Both fail with `lease-lost` if the key was written or deleted since the grant.',
   ),
   ifMatch: option(
-    { header: 'if-match', field: 'ifMatch' },
+    {
+      header: 'if-match',
+      field: 'ifMatch',
+      synonyms: ['cas', 'ifExists', 'ifRevision', 'ifVersion', 'ifUnmodifiedSince', 'prevIndex', 'prevValue'],
+    },
     ENTITY_TAGS,
     KEY,
     '`*` or entity tags. The request succeeds only if the current ETag is one of them. Weak tags never match.',
   ),
   ifNoneMatch: option(
-    { header: 'if-none-match', field: 'ifNoneMatch' },
+    { header: 'if-none-match', field: 'ifNoneMatch', synonyms: ['cas', 'ifAbsent', 'ifNotExists', 'prevExist'] },
     ENTITY_TAGS,
     KEY,
     'On PUT and DELETE: `*`, to write only if the key has no live value. On GET and HEAD: `*` or entity tags; a match returns 304.',

@@ -88,3 +88,24 @@ test('mode is another name for conflict', async () => {
   expect(await put({ mode: 'lww', conflict: 'lww' })).toEqual(created)
   expect(await put({ mode: 'set' })).toMatchObject({ code: 'bucket-fixed' })
 })
+
+test.each(['cache', 'locks', 'sessions'])('the preset %s is named when it is given as a mode', async (preset) => {
+  for (const name of ['mode', 'conflict'])
+    expect(await ask(`PUT /v1/buckets/new-${preset}`, { [name]: preset })).toMatchObject(
+      refusal('bad-body', `preset=${preset}`),
+    )
+})
+
+test('ttl is another name for ttlSeconds', async () => {
+  const put = (settings: object): Promise<object> => ask('PUT /v1/buckets/brief', settings)
+  for (const [ttl, ttlSeconds] of [
+    ['1h', 3600],
+    ['none', null],
+    [90, 90],
+    [null, null],
+  ])
+    expect(await put({ ttl })).toMatchObject({ status: 200, ttlSeconds })
+  expect(await put({ ttl: '1m', ttlSeconds: 60 })).toEqual(await put({ ttlSeconds: 60 }))
+  expect(await put({ ttl: 60, ttlSeconds: null })).toMatchObject(refusal('bad-body', 'contradicts'))
+  expect(await put({ ttl: 'soon' })).toMatchObject(refusal('bad-body', 'ttl must be'))
+})

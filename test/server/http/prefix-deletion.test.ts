@@ -109,6 +109,15 @@ test('a request that could be misread deletes nothing', async () => {
     'end=t2',
     'key=t1',
     'limit=0',
+    'T:',
+    '=1',
+    'olderThan=30d',
+    'dry=true',
+    'sloppy=true',
+    'ifMatch=1',
+    'id=7',
+    'beforeRequestId=7',
+    '_dryRun=true',
   ]
   expect(await page('b?')).toMatchObject({ status: 405, code: 'method-not-allowed' })
   for (const query of ['prefix', 'prefix=', 'Prefix=t', ...others.map((other) => `prefix=t&${other}`)])
@@ -121,6 +130,22 @@ test('a request that could be misread deletes nothing', async () => {
   expect(await page('b?prefix=%FF')).toMatchObject({ code: 'bad-url' })
   expect(await page(`b?prefix=${'t'.repeat(1025)}`)).toMatchObject({ code: 'key-too-long' })
   expect(await keysOf('b')).toEqual(['t1', 't2'])
+})
+
+test('the parameters that clients and proxies add are ignored', async () => {
+  for (const name of [
+    '_',
+    '_t',
+    'X-Amz-Date',
+    'utm_source',
+    'requestId',
+    'trace_id',
+    'correlation-id',
+    'traceparent',
+  ]) {
+    await write('tagged', ['AT&T:1', 'ATLAS:1'])
+    expect(await page(`tagged?prefix=AT%26T:&${name}=1`), name).toEqual({ deleted: 1, cursor: null })
+  }
 })
 
 test('a cursor belongs to its bucket and prefix, and that of a dry run deletes nothing', async () => {

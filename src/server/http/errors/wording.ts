@@ -24,3 +24,8 @@ export function bucketCommand(bucket: string, setting: string): string {
   const name = /^[\w.:@-]+$/.test(bucket) ? bucket : `'${printable(bucket).replaceAll("'", "'\\''")}'`
   return `quorate bucket ${bucket.startsWith('-') ? '-- ' : ''}${name} ${setting}`
 }
+
+/** A header's name with its usual capitals, such as `Quorate-TTL`. */
+export function headerTitle(name: string): string {
+  return name.replace(/ttl|\b\w/g, (start) => start.toUpperCase())
+}

@@ -5,11 +5,9 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { editDistance } from '../../../support/config/nearest.ts'
 import { HEADER_NAMES } from '../options.ts'
 import { Refusal } from '../errors/problems.ts'
-import { bucketCommand, quoted } from '../errors/wording.ts'
+import { bucketCommand, headerTitle, quoted } from '../errors/wording.ts'
 
-const REQUEST_HEADERS = HEADER_NAMES.filter((name) => /^quorate-(?!meta-)/.test(name)).map((name) =>
-  name.replace(/ttl|\b\w/g, (start) => start.toUpperCase()),
-)
+const REQUEST_HEADERS = HEADER_NAMES.filter((name) => /^quorate-(?!meta-)/.test(name)).map(headerTitle)
 /** Accepted and ignored, so that a client may send a response's headers back with a changed value. */
 const RESPONSE_HEADERS = [
   'Quorate-Receipt',

@@ -6,9 +6,14 @@ import { BOOLEAN } from '../option-values.ts'
 import { Refusal } from '../errors/problems.ts'
 import type { RequestSchema } from '../errors/schema-mismatch.ts'
 import { quoted } from '../errors/wording.ts'
+import { refusalOfNearMiss } from './misspellings.ts'
 
 const NARROWING = /^(?:prefix|start|end|keys?|match|pattern|filter|limit|dryrun)$/
 const TRIAL = /^dryrun$/
+/** What clients and proxies add by themselves: cache busters, signatures, campaign tags, and ids of requests and traces. */
+const INCIDENTAL = /^(?:_|x-|utm_)/i
+const TRACING =
+  /^(?:(?:x|client|parent)?(?:req|request|correlation|trace|span)id|rid|traceparent|tracestate|baggage|b3|sentrytrace)$/
 
 /** `advice` says what the route does, and what to use instead. A route honours the parameters in its schema. */
 export function refuseNarrowing(schema: FastifySchema, advice: string): preValidationHookHandler {
@@ -38,6 +43,16 @@ export function refuseTrial(advice: string): preValidationHookHandler {
     }
     done()
   }
+}
+
+/** For a route whose query selects what it destroys. Any unknown parameter may be a filter, or a part of a value. */
+export function refusalOfUnknownParameter(query: object, honoured: readonly string[], advice: string): Refusal | null {
+  const parameter = Object.keys(query).find(
+    (name) =>
+      !honoured.includes(name) && !INCIDENTAL.test(name) && !TRACING.test(name.toLowerCase().replace(/[-_.]/g, '')),
+  )
+  if (parameter === undefined) return null
+  return refusalOfNearMiss([parameter], honoured) ?? refusalOfParameter(parameter, advice)
 }
 
 function refusalOfParameter(parameter: string, advice: string): Refusal {

@@ -49,6 +49,8 @@ const LevelJson = Type.Union([
   Type.Literal('all'),
 ])
 
+const ttlSeconds = Type.Number({ exclusiveMinimum: 0, maximum: TTL_SECONDS_MAX })
+
 export const BucketJson = only({
   n: Type.Integer({
     minimum: 1,
@@ -66,7 +68,7 @@ export const BucketJson = only({
     DURABILITIES,
     'Whether a write waits until it is on disk (`durable`) or only until it is in memory. Fixed under the same conditions as `n`.',
   ),
-  ttlSeconds: orNull(Type.Number({ exclusiveMinimum: 0, maximum: TTL_SECONDS_MAX })),
+  ttlSeconds: orNull(ttlSeconds),
   ttlJitter: Type.Number({ minimum: 0, maximum: 1 }),
   eviction: optional(
     flag(
@@ -127,12 +129,14 @@ const preset = oneOf(
 export type BucketChangesShape = Partial<BucketSettings> & {
   readonly preset?: Preset
   readonly mode?: BucketSettings['conflict']
+  readonly ttl?: BucketSettings['ttlSeconds']
 }
 
 export const BucketChangesJson = only({
   preset: optional(preset),
   ...bucketChanges.properties,
   mode: optional(oneOf(CONFLICT_MODES, 'Another name for `conflict`. If both are given, the two must agree.')),
+  ttl: optional(orNull(ttlSeconds, 'Another name for `ttlSeconds`. If both are given, the two must agree.')),
 })
 
 // Fails to compile if the schema and the `BucketSettings` type disagree.

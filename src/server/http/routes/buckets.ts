@@ -36,12 +36,18 @@ import {
   BucketsJson,
   BucketsQuery,
 } from '../openapi/schemas.ts'
-import { quoted } from '../errors/wording.ts'
+import { bucketCommand, quoted } from '../errors/wording.ts'
 
 const CONDITIONS = Type.Object({
   'if-match': optional(text('The ETag of the bucket’s settings, or `*` for any configured bucket.')),
   'if-none-match': optional(text('`*`: only if the bucket is not configured.')),
 })
+
+/** The other names that a request may use for a setting. */
+const ALIASES = [
+  ['mode', 'conflict'],
+  ['ttl', 'ttlSeconds'],
+] as const
 
 /** What deleting and clearing a bucket have in common. */
 const DROPPING = {
@@ -155,7 +161,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     preValidation: function authorizeChanges(request, reply, done) {
       const { principal, params, headers, body } = request
       normalizeSpellings(body)
-      if (service.access.allows(principal, 'admin')) return done()
+      if (service.access.allows(principal, 'admin')) return done(refusalOfPresetAsMode(params.bucket, body))
       // A request without admin rights is answered here, so it never reaches the handler that makes changes.
       throwIfRejected(service.admit(params.bucket))
       const current = node.getBucket(params.bucket)
@@ -225,14 +231,30 @@ function sendSettings(reply: FastifyReply, state: BucketState): FastifyReply {
 }
 
 /** The body may not have been validated yet. An unknown preset stays in the result, as an unknown setting does. */
-function changesIn({ mode, ...others }: BucketChangesShape): Partial<BucketSettings> {
-  if (mode !== undefined && others.conflict !== undefined && mode !== others.conflict) {
-    const detail = `mode (${quoted(mode)}) contradicts conflict (${quoted(others.conflict)}), which is the same setting; send only one of them`
-    throw new Refusal('bad-body', detail)
+function changesIn(sent: BucketChangesShape): Partial<BucketSettings> {
+  const body = { ...sent }
+  for (const [alias, name] of ALIASES) {
+    const value = body[alias]
+    if (value === undefined) continue
+    if (body[name] !== undefined && body[name] !== value) {
+      const detail = `${alias} (${quoted(value)}) contradicts ${name} (${quoted(body[name])}), which is the same setting; send only one of them`
+      throw new Refusal('bad-body', detail)
+    }
+    Reflect.set(body, name, value)
+    Reflect.deleteProperty(body, alias)
   }
-  const body = mode === undefined ? others : { ...others, conflict: mode }
   const { preset, ...given } = body
   return typeof preset === 'string' && Object.hasOwn(PRESETS, preset) ? { ...PRESETS[preset], ...given } : body
+}
+
+/** The schema would only list the modes, none of which is what the sender wants. */
+function refusalOfPresetAsMode(bucket: string, body: unknown): Refusal | undefined {
+  if (typeof body !== 'object' || body === null) return undefined
+  const modes: unknown[] = [Reflect.get(body, 'mode'), Reflect.get(body, 'conflict')]
+  const preset = Object.keys(PRESETS).find((name) => modes.includes(name))
+  if (preset === undefined) return undefined
+  const detail = `"${preset}" is a preset, not a mode; send {"preset": "${preset}"}, or run: ${bucketCommand(bucket, `preset=${preset}`)}`
+  return new Refusal('bad-body', detail)
 }
 
 function preconditionFailed({ headers }: Pick<FastifyRequest, 'headers'>, current: BucketState): Problem {
@@ -263,11 +285,11 @@ function normalizeSpellings(body: unknown): void {
     if (name === 'r' || name === 'w') {
       const level = parseLevel(given)
       if (typeof level === 'string') Reflect.set(body, name, level)
-    } else if ((name === 'ttlSeconds' || name === 'maxBytes') && given.toLowerCase() === 'none') {
+    } else if (['ttl', 'ttlSeconds', 'maxBytes'].includes(name) && given.toLowerCase() === 'none') {
       Reflect.set(body, name, null)
     } else if (name === 'maxBytes') {
       Reflect.set(body, name, parseSize(given) ?? given)
-    } else if (name.endsWith('Seconds') || name.endsWith('Ms')) {
+    } else if (name === 'ttl' || name.endsWith('Seconds') || name.endsWith('Ms')) {
       const ms = parseDurationMs(given)
       if (ms !== undefined) Reflect.set(body, name, name.endsWith('Ms') ? ms : ms / 1000)
     }
