@@ -1,14 +1,21 @@
 // Keeps a value that is read from files up to date. The files are polled and compared by content: change notifications
 // miss a swapped symbolic link, as in Kubernetes volumes, and do not work on network file systems.
+//
+// A read during a rewrite can return a part that is valid by itself, such as a certificate without its issuer. So
+// contents count only once two reads in a row agree.
 // Invariant: files that cannot be read or parsed never replace the last good value.
 
 import { constants } from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
 import { messageOf, QuorateError } from '../../errors.ts'
 import { open } from './open-file.ts'
 import { reasonOf } from './system-error.ts'
 
 export const WATCHED_FILE_BYTES_MAX: number = 4 * 2 ** 20
-const POLL_MS = 1000
+/** A change takes two polls, and so applies within a second. */
+const POLL_MS = 500
+/** A node's start waits for the first reads, so they are closer together. */
+const FIRST_READS = { pauseMs: 20, attempts: 250 }
 /** How often a problem that persists is reported again. */
 const REMINDER_MS = 60_000
 
@@ -32,6 +39,8 @@ export class WatchedFiles<T> {
   readonly #options: WatchedFilesOptions<T>
   /** What `#value` was parsed from. Null while the files have a problem. */
   #contents: readonly Buffer[] | null
+  /** What the last poll has read. Null if it could not read the files. */
+  #lastRead: readonly Buffer[] | null
   #value: T
   #reported = { problem: '', atMs: 0 }
   #timer: NodeJS.Timeout | null = null
@@ -39,7 +48,7 @@ export class WatchedFiles<T> {
   /** Rejects with `config` if the files cannot be read or parsed. */
   static async open<T>(options: WatchedFilesOptions<T>): Promise<WatchedFiles<T>> {
     try {
-      const contents = await Promise.all(options.paths.map(readSmallFile))
+      const contents = await readUntilSame(options.paths)
       return new WatchedFiles(options, contents, options.parse(contents))
     } catch (error) {
       throw new QuorateError('config', messageOf(error), { cause: error })
@@ -49,6 +58,7 @@ export class WatchedFiles<T> {
   private constructor(options: WatchedFilesOptions<T>, contents: readonly Buffer[], value: T) {
     this.#options = options
     this.#contents = contents
+    this.#lastRead = contents
     this.#value = value
   }
 
@@ -71,9 +81,12 @@ export class WatchedFiles<T> {
   }
 
   async #poll({ onChange, onProblem }: FileListener<T>): Promise<void> {
+    const before = this.#lastRead
+    this.#lastRead = null
     try {
       const contents = await Promise.all(this.#options.paths.map(readSmallFile))
-      if (contents.every((content, index) => this.#contents?.[index]?.equals(content))) return
+      this.#lastRead = contents
+      if (!areSame(contents, before) || areSame(contents, this.#contents)) return
       this.#value = this.#options.parse(contents, this.#value)
       this.#contents = contents
       this.#reported.problem = ''
@@ -86,6 +99,21 @@ export class WatchedFiles<T> {
       onProblem(now.problem)
     }
   }
+}
+
+async function readUntilSame(paths: readonly string[]): Promise<readonly Buffer[]> {
+  let before: readonly Buffer[] | null = null
+  for (let attempt = 0; attempt < FIRST_READS.attempts; attempt++) {
+    const contents = await Promise.all(paths.map(readSmallFile))
+    if (areSame(contents, before)) return contents
+    before = contents
+    await delay(FIRST_READS.pauseMs)
+  }
+  throw new Error(`${paths.join(' or ')} keeps changing; start again once it is written`)
+}
+
+function areSame(contents: readonly Buffer[], others: readonly Buffer[] | null): boolean {
+  return contents.every((content, index) => others?.[index]?.equals(content))
 }
 
 /** Throws an error that names the path and the cause, and has the system's error as its `cause`. */

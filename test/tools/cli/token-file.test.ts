@@ -3,6 +3,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { tokenFromFile } from '../../../src/tools/cli/connection/token-file.ts'
 import { serve } from '../../clients/client/served-node.ts'
 import { fakeNode, problem, runCli, saying } from './fake-node.ts'
 import { scratchDirectory } from './started-node.ts'
@@ -57,6 +58,15 @@ test('a command says so if the file is gone when it needs a new token', async ()
   const { url } = await refusing(() => rmSync(path))
   const ran = await runCli(['hints', '--url', url], { env: { QUORATE_TOKEN_FILE: path } })
   expect(ran).toMatchObject({ status: 1, stderr: saying(/cannot read .*401 unauthenticated/s) })
+})
+
+test('the beginning of a token that is being written is not taken', async () => {
+  const path = tokenFile('old')
+  const reread = tokenFromFile(path, expect.unreachable) as () => Promise<string>
+  writeFileSync(path, 'new-')
+  const token = reread()
+  writeFileSync(path, 'new-token')
+  expect(await token).toBe('new-token')
 })
 
 test('a node ignores the variable', async () => {

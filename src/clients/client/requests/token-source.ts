@@ -24,7 +24,7 @@ const WAIT_SHARE = 0.8
 const SHARED_MS = 1000
 /** A request renews its token once. It may do so this often if the new tokens work and are then revoked too. */
 const RENEWALS_MAX = 3
-/** Nodes read their auth file every second, each at its own time, so some may not know a new token yet. */
+/** Nodes load a changed auth file within a second, each at its own time, so some may not know a new token yet. */
 const SPREAD = { withinMs: 3000, pauseMs: 200 }
 
 interface Token {

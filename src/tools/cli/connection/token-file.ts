@@ -13,7 +13,7 @@ import { decodeText } from '../../../support/config/text-file.ts'
 import { looksLikeToken } from '../startup/auth-file.ts'
 
 const FILE_BYTES_MAX = 16 * 1024
-/** A file that is being replaced may be missing or empty for a moment. */
+/** A file that is being replaced may be missing, empty or incomplete for a moment. */
 const REREAD = { attempts: 20, pauseMs: 100 }
 
 type Reading = { readonly token: string } | { readonly problem: string }
@@ -29,15 +29,23 @@ export function tokenFromFile(path: string, warn: (line: string) => void): NonNu
   if ('problem' in first) throw new UsageError(`QUORATE_TOKEN_FILE: ${first.problem}`)
   let { token } = first
   return async () => {
-    let reading = read(path)
-    for (let attempt = 1; 'problem' in reading && attempt < REREAD.attempts; attempt++) {
-      await delay(REREAD.pauseMs)
-      reading = read(path)
-    }
+    const reading = await readUntilSame(path, token)
     if ('problem' in reading) warn(`the token stays the same: ${reading.problem}`)
     else token = reading.token
     return token
   }
+}
+
+/** The beginning of a token looks like a token, so another than `current` counts only once two reads in a row agree. */
+async function readUntilSame(path: string, current: string): Promise<Reading> {
+  let before: Reading = { token: current }
+  for (let attempt = 0; attempt < REREAD.attempts; attempt++) {
+    const reading = read(path)
+    if ('token' in reading && 'token' in before && reading.token === before.token) return reading
+    before = reading
+    await delay(REREAD.pauseMs)
+  }
+  return 'problem' in before ? before : { problem: `${quote(path)} keeps changing` }
 }
 
 function read(path: string): Reading {
