@@ -111,6 +111,10 @@ export const LEVEL_OF = {
   // Release 0.7.0.
   /** A step may say how many writes it `combines`. */
   combinedWrites: 6,
+
+  // Release 0.8.0.
+  /** The cursor of a delete by prefix may say that hints were pending. An older node refuses such a cursor. */
+  hintsInCursors: 7,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

@@ -45,6 +45,11 @@ export class Warnings {
     this.#warn('QUORATE_RESERVED_KEY', bucket, `${reason}: ${effect}; use another key`)
   }
 
+  hintsPending(bucket: string): void {
+    const effect = 'has writes that wait as hints, so keys may come back after deletePrefix'
+    this.#warn('QUORATE_HINTS_PENDING', bucket, `${effect}; call it again when all members are up`)
+  }
+
   /** `keeper` is the option or the call that has left the settings alone. */
   settingsKept(bucket: string, differences: readonly string[], keeper: string): void {
     if (differences.length === 0) return

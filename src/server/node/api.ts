@@ -141,6 +141,12 @@ export interface PeerStatus {
   readonly reachable: boolean
 }
 
+/**
+ * What is left of a bucket's hints. `undeliverable`: all are for unreachable members. `delivering`: some may be for a
+ * reachable member, or such a member has not said what it holds.
+ */
+export type RemainingHints = 'none' | 'undeliverable' | 'delivering'
+
 export interface StatusApi {
   /** Why the node is not ready, or fails one of these further checks. Null if it passes. */
   whyNotReady(checks: ReadinessChecks): Promise<string | null>
@@ -166,6 +172,8 @@ export interface StatusApi {
   /** The known names of these actors. It asks the members for missing ones, and waits only briefly. */
   actorNames(actors: readonly Actor[]): Promise<readonly ActorName[]>
   hints(): HintStatus
+  /** Waits up to `waitMs` for the reachable members to deliver their hints of the bucket. */
+  awaitHints(bucket: string, waitMs: number): Promise<RemainingHints>
   repair(): RepairStatus
   /** Asks every member for the keys that were requested most through it. */
   hotKeys(): Promise<HotKeyReport>

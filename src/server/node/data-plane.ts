@@ -26,6 +26,7 @@ import { ReplicaService } from '../../dynamo/replica/replica-service.ts'
 import { reportPossibleLoss } from './absent-keys.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
 import { type FinalizingDeps, onceFinalized } from './bucket-finalization.ts'
+import { hintTargetsHere } from './status/bucket-hints.ts'
 import { bucketsHeldHere } from './status/bucket-listing.ts'
 import { sizeHere } from './status/bucket-size.ts'
 import type { ControlPlane } from './control-plane.ts'
@@ -80,6 +81,10 @@ export function buildDataPlane(
   registerReplicaHandlers(below.requests, { service, listHere, featureLevels })
   below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
   below.requests.registerGuarded('size', (_from, { bucket }) => sizeHere(below, bucket, nowMs()))
+  below.requests.register('hint-targets', (_from, { bucket }) => ({
+    type: 'hint-targets',
+    targets: hintTargetsHere(below, bucket),
+  }))
 
   const { hybridNow } = below.peerClocks
   const replicas = new Replicas({

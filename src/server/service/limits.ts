@@ -18,6 +18,8 @@ export { GROWTH_MAX } from '../../support/protocol/bounds.ts'
 
 /** The timeout of a request that does not set one. */
 export const OPERATION_TIMEOUT_MS = 5000
+/** The longest that a request waits for the delivery of a bucket's hints. */
+export const HINT_WAIT_MS_MAX = 2000
 export const OPERATION_TIMEOUT_MS_MAX = 60_000
 
 /** A hundred years, which keeps every expiry date within four-digit years. */

@@ -4,6 +4,9 @@
 // Invariants: a cursor never passes a key whose delete has not succeeded. A page that has deleted a key is never an
 // error: it ends early, and the next page meets the failure. So the counts of the pages add up, and a refusal still
 // means that nothing was applied.
+//
+// A hint that outlasts a page's wait can put a key behind the cursor, and be gone by the last page. So the cursor
+// remembers that hints were pending.
 
 import { hashOfFields, hexOf } from '../../core/hash64.ts'
 import type { DeletionQuorums } from '../../dynamo/coordinator/write/deletion-quorums.ts'
@@ -14,7 +17,7 @@ import type { NodeApi } from '../node/api.ts'
 import { checkPrefix } from './checks.ts'
 import { DeleteBatches, FIRST_PAGE, nextPage, type PagePosition } from './key-pages.ts'
 import type { KvService } from './kv-service.ts'
-import { LIST_LIMIT_MAX, OPERATION_TIMEOUT_MS } from './limits.ts'
+import { HINT_WAIT_MS_MAX, LIST_LIMIT_MAX, OPERATION_TIMEOUT_MS } from './limits.ts'
 import {
   type BucketRequest,
   type DeleteRequest,
@@ -27,7 +30,7 @@ import {
 
 export interface PrefixDeletionDeps {
   readonly service: KvService
-  readonly node: Pick<NodeApi, 'getBucket' | 'largestValueBytes'>
+  readonly node: Pick<NodeApi, 'getBucket' | 'largestValueBytes' | 'knownMembersWithout' | 'status'>
   readonly redisBuckets: ReadonlySet<string>
   readonly monotonic: () => number
 }
@@ -53,11 +56,19 @@ interface KeyFailure {
 }
 
 export type PrefixResult =
-  | { readonly type: 'deleted'; readonly deleted: number; readonly cursor: string | null }
+  | {
+      readonly type: 'deleted'
+      readonly deleted: number
+      readonly cursor: string | null
+      readonly hintsPending: boolean
+    }
   | PrefixFailure
 
 /** As many as `POST /v1/batch` runs at once. Smaller batches take more CPU time for each key. */
 const BATCH_KEYS_FIRST = 128
+
+/** Begins the cursors of a delete that has found pending hints. It is no hexadecimal digit, unlike a cursor's tag. */
+const HINTS_MARK = 'h'
 
 const NO_PREFIX = rejected('bad-option', 'the prefix is empty')
 
@@ -100,8 +111,12 @@ class PageDeletion {
   }
 
   async run(): Promise<PrefixResult> {
-    this.#position = this.#request.cursor ? this.#decode(this.#request.cursor) : FIRST_PAGE
+    const { cursor: given = '' } = this.#request
+    const isMarked = given.startsWith(HINTS_MARK)
+    this.#position = given === '' ? FIRST_PAGE : this.#decode(isMarked ? given.slice(HINTS_MARK.length) : given)
     if (this.#position === null) return { type: 'bad-cursor' }
+    const canMark = this.#deps.node.knownMembersWithout('hintsInCursors').length === 0
+    const hintsPending = isMarked || (await this.#areHintsPending(given !== '' && canMark))
     while (this.#position !== null) {
       const from: PagePosition = this.#position
       const failure = await this.#advance(from)
@@ -109,7 +124,17 @@ class PageDeletion {
       const isListingDone = this.#position?.listing !== from.listing
       if (!isListingDone || this.#room === 0 || this.#leftMs < this.#timeoutMs / 2) break
     }
-    return { type: 'deleted', deleted: this.#deleted, cursor: this.#encode(this.#position) }
+    const cursor = this.#encode(this.#position)
+    if (hintsPending && cursor !== null && canMark)
+      return { type: 'deleted', deleted: this.#deleted, cursor: HINTS_MARK + cursor, hintsPending: false }
+    return { type: 'deleted', deleted: this.#deleted, cursor, hintsPending }
+  }
+
+  /** If the first page found no hints, undeliverable ones do not count: the deletes of earlier pages leave such hints. */
+  async #areHintsPending(wereNoneAtFirst: boolean): Promise<boolean> {
+    const waitMs = Math.min(HINT_WAIT_MS_MAX, this.#timeoutMs / 3)
+    const remaining = await this.#deps.node.status.awaitHints(this.#request.bucket, waitMs)
+    return wereNoneAtFirst ? remaining === 'delivering' : remaining !== 'none'
   }
 
   /** Lists keys from this position on, and deletes as many of them as the time allows. */

@@ -29,7 +29,7 @@ import {
   SNAPSHOT_SCAN,
   SNAPSHOT_TAKE,
 } from './snapshot-messages.ts'
-import { ACTOR_NAMES, BUCKETS, PROGRESS, RATES, SIZE, STALLS } from './status-messages.ts'
+import { ACTOR_NAMES, BUCKETS, HINT_TARGETS, PROGRESS, RATES, SIZE, STALLS } from './status-messages.ts'
 import { VITALS } from './vitals-messages.ts'
 import { CHANGES, CLOCKS, CURSOR, NUDGE, WATCH } from './watch-messages.ts'
 
@@ -136,6 +136,7 @@ export const MESSAGES = {
   losses: { code: 110, level: 6, ...LOSSES },
   'actor-names': { code: 111, level: 6, ...ACTOR_NAMES },
   compaction: { code: 112, level: 6, ...COMPACTION },
+  'hint-targets': { code: 118, level: 7, ...HINT_TARGETS },
 } satisfies Record<string, Row>
 
 type Table = typeof MESSAGES

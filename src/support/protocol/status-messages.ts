@@ -59,6 +59,12 @@ export const SIZE = {
 }
 export type SizeReply = Message<'size', typeof SIZE.reply>
 
+/** Asks whether the receiver holds hints of a bucket, by its stored name (node/status/bucket-hints.ts). */
+export const HINT_TARGETS = {
+  request: { bucket: BUCKET },
+  reply: { targets: listOf(NAME) },
+}
+
 const KEY_RATE = tuple({ bucket: BUCKET, key: KEY, readsPerSecond: AMOUNT, writesPerSecond: AMOUNT })
 export type KeyRate = ValueOf<typeof KEY_RATE>
 

@@ -160,6 +160,8 @@ export interface DeletePrefixOptions extends Omit<CallOptions, 'sloppy'> {
   readonly dryRun?: boolean | undefined
   /** Gets the number of keys so far, after each page. */
   readonly onProgress?: ((deleted: number) => void) | undefined
+  /** Called at the end, in place of a process warning, if writes were waiting as hints, so that keys may come back. */
+  readonly onHintsPending?: (() => void) | undefined
 }
 
 export interface KeysOptions extends ListOptions {

@@ -85,7 +85,7 @@ const COMPUTE = [...VALUE, 'lease', 'onError']
 const GET = ['context', ...CALL]
 const SET = [...VALUE, 'context', 'idempotencyKey', 'ifMatch', 'ifNoneMatch']
 const DELETE = ['context', 'ifMatch', ...CALL]
-const DELETE_PREFIX = ['dryRun', 'onProgress', 'r', 'w', ...WAIT]
+const DELETE_PREFIX = ['dryRun', 'onProgress', 'onHintsPending', 'r', 'w', ...WAIT]
 const TRANSACTION = ['idempotencyKey', ...WAIT]
 const TRANSACTION_SET = ['keepTtl', ...STORED]
 const LOCK = ['ttl', ...CALL]
@@ -372,13 +372,25 @@ export class BucketHandle<T> implements Bucket<T> {
       checkOptions(options, DELETE_PREFIX)
       checkQuorum(options)
       checkFlag('dryRun', options.dryRun)
-      if (options.onProgress !== undefined && typeof options.onProgress !== 'function')
-        throw invalid(`onProgress must be a function (got ${shown(options.onProgress)})`)
+      for (const name of ['onProgress', 'onHintsPending'] as const)
+        if (options[name] !== undefined && typeof options[name] !== 'function')
+          throw invalid(`${name} must be a function (got ${shown(options[name])})`)
     })
     const defaults = this.#defaults
     const { r = defaults.r, w = defaults.w, timeout = defaults.timeout, signal, dryRun, onProgress } = options
+    const { onHintsPending = () => this.#session.warnings.hintsPending(this.name) } = options
     const target = { bucket: this.name, prefix, expectConflict: defaults.expectConflict }
-    const job = { ...target, r, w, timeout, signal, dryRun, onProgress, deleteKey: this.delete.bind(this) }
+    const job = {
+      ...target,
+      r,
+      w,
+      timeout,
+      signal,
+      dryRun,
+      onProgress,
+      onHintsPending,
+      deleteKey: this.delete.bind(this),
+    }
     try {
       return await new PrefixDeletion(this.#session, job).run()
     } finally {

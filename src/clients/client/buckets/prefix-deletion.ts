@@ -22,7 +22,9 @@ export interface PrefixJob extends DeletePrefixOptions {
   readonly deleteKey: (key: string, options: CallOptions) => Promise<boolean>
 }
 
-type PageReply = { readonly ok: true; readonly deleted: number; readonly cursor: string | null } | typeof NO_ROUTE
+type PageReply =
+  | { readonly ok: true; readonly deleted: number; readonly cursor: string | null; readonly hintsPending: boolean }
+  | typeof NO_ROUTE
 
 const NO_ROUTE = { ok: true } as const
 const OLDER_NODE: Failure = { ...NOT_SENT, code: 'upgrade-required', message: 'this node cannot delete by prefix' }
@@ -36,6 +38,7 @@ export class PrefixDeletion {
   #deleted = 0
   /** Whether a delete that is not counted may have been applied. */
   #isInDoubt = false
+  #hintsPending = false
 
   constructor(session: Session, job: PrefixJob) {
     this.#session = session
@@ -48,6 +51,7 @@ export class PrefixDeletion {
     try {
       // As one group, so that `close` waits for all pages.
       await this.#session.inGroups([null], () => this.#onNodes())
+      if (this.#hintsPending) this.#job.onHintsPending?.()
       return this.#deleted
     } catch (error) {
       throw error instanceof QuorateError ? this.#withProgress(error) : error
@@ -78,6 +82,7 @@ export class PrefixDeletion {
       const page = await this.#call(!this.#job.dryRun, (call) => this.#deletePage(call, from))
       if (!('cursor' in page)) return this.#inClient()
       this.#count(page.deleted)
+      this.#hintsPending ||= page.hintsPending
       cursor = page.cursor
     }
   }
@@ -181,9 +186,11 @@ export class PrefixDeletion {
   }
 }
 
-function pageOf({ json: { deleted, cursor } }: JsonReply): PageReply | Failure {
+function pageOf({ json: { deleted, cursor, hintsPending } }: JsonReply): PageReply | Failure {
   const isPage = typeof deleted === 'number' && (cursor === null || typeof cursor === 'string')
-  return isPage ? { ok: true, deleted, cursor } : malformed('it has no count and cursor')
+  return isPage
+    ? { ok: true, deleted, cursor, hintsPending: hintsPending === true }
+    : malformed('it has no count and cursor')
 }
 
 /** The first releases refuse an unknown header before they look for the route. */

@@ -5,7 +5,7 @@ import { request, segment } from '../api/http.ts'
 import { useAction, useLoad } from '../state/hooks.ts'
 import { Dialog, Form, Submit, TextField } from '../ui/form.tsx'
 import { counted } from '../ui/format.ts'
-import { Failure } from '../ui/parts.tsx'
+import { Failure, Notice } from '../ui/parts.tsx'
 
 interface Props {
   readonly bucket: string
@@ -19,30 +19,38 @@ export function DeletePrefixDialog({ bucket, prefix, onClose, onDeleted }: Props
   const [typed, setTyped] = useState('')
   const [found, setFound] = useState(0)
   const [deleted, setDeleted] = useState<number | null>(null)
+  const [mayComeBack, setMayComeBack] = useState(false)
   const [closed] = useState(() => new AbortController())
   useEffect(() => () => closed.abort(), [closed])
   const action = useAction()
   const total = useLoad((signal) => runPages(bucket, { prefix, dryRun: 'true' }, signal, setFound), [bucket, prefix])
   // Not every prefix can be typed.
   const word = /^[!-~]{1,40}$/.test(prefix) ? prefix : 'delete'
-  const isReady = typed === word && (total.value ?? 0) > 0
+  const isReady = typed === word && (total.value?.count ?? 0) > 0
   const remove = async (): Promise<void> => {
     const before = deleted ?? 0
     setDeleted(before)
-    await runPages(bucket, { prefix }, closed.signal, (count) => setDeleted(before + count)).finally(onDeleted)
-    if (!closed.signal.aborted) onClose()
+    const deletion = runPages(bucket, { prefix }, closed.signal, (count) => setDeleted(before + count))
+    const { hintsPending } = await deletion.finally(onDeleted)
+    setMayComeBack(hintsPending)
+    if (!closed.signal.aborted && !hintsPending) onClose()
   }
   return (
     <Dialog title="Delete the keys that begin with" name={prefix} onClose={onClose}>
       <Form onSubmit={() => isReady && action.run(remove)}>
         {total.isLoading && <p role="status">Counting: {counted(found, 'key')} so far.</p>}
-        {total.value !== undefined && <p>This deletes {counted(total.value, 'key')}. It cannot be undone.</p>}
+        {total.value !== undefined && <p>This deletes {counted(total.value.count, 'key')}. It cannot be undone.</p>}
         <Failure error={total.error} retry={total.reload} />
         <TextField label={`Type ${word} to confirm`} value={typed} onChange={setTyped} autofocus />
         {deleted !== null && (
           <p role="status">
             Deleted {counted(deleted, 'key')} so far. {action.error && 'Delete again to remove the rest.'}
           </p>
+        )}
+        {(mayComeBack || total.value?.hintsPending) && (
+          <Notice tone="warn">
+            Writes to this bucket wait as hints, so keys may come back. Delete again when all members are up.
+          </Notice>
         )}
         <Submit action={action} onCancel={onClose} isDanger isReady={isReady}>
           Delete keys
@@ -58,14 +66,18 @@ async function runPages(
   query: Readonly<Record<string, string>>,
   signal: AbortSignal,
   onProgress: (count: number) => void,
-): Promise<number> {
+): Promise<{ count: number; hintsPending: boolean }> {
   let count = 0
+  let hintsPending = false
   for (let cursor: string | null = ''; cursor !== null && !signal.aborted;) {
     const path: string = `v1/kv/${segment(bucket)}?${new URLSearchParams({ ...query, cursor }).toString()}`
-    const page = await request<{ deleted: number; cursor: string | null }>(path, { method: 'DELETE' })
+    const page = await request<{ deleted: number; cursor: string | null; hintsPending?: true }>(path, {
+      method: 'DELETE',
+    })
     count += page.deleted
+    hintsPending ||= page.hintsPending === true
     cursor = page.cursor
     onProgress(count)
   }
-  return count
+  return { count, hintsPending }
 }

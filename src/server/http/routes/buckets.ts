@@ -19,6 +19,7 @@ import { optional, text } from '../../../support/schemas/parts.ts'
 import { BucketSizeJson } from '../../../support/schemas/status.ts'
 import { checkNames } from '../../service/checks.ts'
 import type { KvService } from '../../service/kv-service.ts'
+import { HINT_WAIT_MS_MAX } from '../../service/limits.ts'
 import { refusalOfAccess } from '../guards/authorization.ts'
 import { whyPreconditionFailed } from '../requests/conditions.ts'
 import { headerDocs, jsonDoc } from '../openapi/docs.ts'
@@ -136,6 +137,21 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     handler: ({ params: { bucket } }) => {
       throwIfRejected(service.admit(bucket))
       return node.status.bucketSize(bucket)
+    },
+  })
+  route<BucketRoute>('GET', '/v1/buckets/:bucket/hints', {
+    permission: 'read',
+    summary: 'Waits briefly for the delivery of a bucket’s hints',
+    operationId: 'getBucketHints',
+    params: BucketPath,
+    answer: jsonDoc(
+      'Whether a reachable member may still hold writes of the bucket as hints, which listings and feeds can miss.',
+      Type.Object({ hintsPending: Type.Boolean() }),
+    ),
+    problems: ['bad-key', 'key-too-long'],
+    handler: async ({ params: { bucket } }) => {
+      throwIfRejected(service.admit(bucket))
+      return { hintsPending: (await node.status.awaitHints(bucket, HINT_WAIT_MS_MAX)) !== 'none' }
     },
   })
   route<BucketRoute & { Body: BucketChangesShape }>('PUT', '/v1/buckets/:bucket', {

@@ -2,7 +2,7 @@
 
 import type { FastifyInstance, preValidationHookHandler } from 'fastify'
 import { Type } from 'typebox'
-import { count, optional, orNull, type Shape, text } from '../../../support/schemas/parts.ts'
+import { count, flag, optional, orNull, type Shape, text } from '../../../support/schemas/parts.ts'
 import { CURSOR_CHARS_MAX, LIST_LIMIT_MAX } from '../../service/limits.ts'
 import { deletePrefixPage, type PrefixDeletionDeps, type PrefixFailure } from '../../service/prefix-deletion.ts'
 import { jsonDoc } from '../openapi/docs.ts'
@@ -39,6 +39,7 @@ const PrefixQuery = Type.Object({
 const DeletedJson = Type.Object({
   deleted: count('The keys that this page has deleted, or with `dryRun` would delete.'),
   cursor: orNull(text('Null at the end. Until then a page may be short, even empty.')),
+  hintsPending: optional(flag('True on the last page if writes were waiting as hints, so keys may come back.')),
 })
 
 /** Each restricts the delete of one key, so ignoring it would delete what its sender meant to keep. */
@@ -97,7 +98,8 @@ export function prefixDeletionRoute(app: FastifyInstance, deps: PrefixDeletionDe
         expectConflict: readOption(OPTIONS.expectConflict, headers),
         trace: readTrace(headers),
       })
-      if (result.type === 'deleted') return { deleted: result.deleted, cursor: result.cursor }
+      if (result.type === 'deleted')
+        return { deleted: result.deleted, cursor: result.cursor, ...(result.hintsPending && { hintsPending: true }) }
       const problem = problemOf(result, bucket)
       const key = result.type === 'not-deleted' ? result.key : undefined
       const fields = { ...problem.fields, key, deleted: 0, ...(result.type !== 'bad-cursor' && { cursor }) }

@@ -17,10 +17,11 @@ import type {
   RingStatus,
   TransfersStatus,
 } from '../../../support/schemas/status.ts'
-import type { KeyEstimate, MembersOverview, PeerStatus, ReadinessChecks, StatusApi } from '../api.ts'
+import type { KeyEstimate, MembersOverview, PeerStatus, ReadinessChecks, RemainingHints, StatusApi } from '../api.ts'
 import type { Components } from '../components.ts'
 import type { NodeLifecycle } from '../lifecycle.ts'
 import type { NodeOptions } from '../options.ts'
+import { awaitHints } from './bucket-hints.ts'
 import { bucketSize } from './bucket-size.ts'
 import { clusterStatus, keyPlacement, ringStatus } from './cluster-status.ts'
 import { EventLog } from './event-log.ts'
@@ -147,6 +148,10 @@ export class NodeStatus implements StatusApi {
 
   hints(): HintStatus {
     return hintStatus(this.#lifecycle.requireComponents(), this.#options)
+  }
+
+  async awaitHints(bucket: string, waitMs: number): Promise<RemainingHints> {
+    return awaitHints(this.#joined(), this.#options, bucket, waitMs)
   }
 
   repair(): RepairStatus {

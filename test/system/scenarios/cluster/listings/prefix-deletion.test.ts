@@ -12,7 +12,12 @@ import { BUCKET, configure, nodeOf, Scenario, type ScenarioOptions } from '../sc
 const KEYS = Array.from({ length: 130 }, (_, at) => `k${at}`)
 
 /** Returns the count of each page, followed by the type of the failure if there is one. */
-async function pagesOf({ time }: SimulatedCluster, through: Host, options: Partial<PrefixRequest> = {}) {
+async function pagesOf(
+  { time }: SimulatedCluster,
+  through: Host,
+  options: Partial<PrefixRequest> = {},
+  onPage?: (page: { hintsPending: boolean }) => Promise<void>,
+) {
   const node = nodeOf(through)
   const deps = { service: new KvService(node), node, redisBuckets: new Set<string>(), monotonic: () => time.now }
   const pages: (number | string)[] = []
@@ -21,6 +26,7 @@ async function pagesOf({ time }: SimulatedCluster, through: Host, options: Parti
     const page = await time.runToCompletion(deletePrefixPage(deps, request))
     if (page.type !== 'deleted') return [...pages, page.type]
     pages.push(page.deleted)
+    await onPage?.(page)
     cursor = page.cursor
   }
   return pages
@@ -103,6 +109,56 @@ test('a page that runs out of time ends early', async () => {
   // A batch takes two round trips of 100 ms, which is more than half of what the listing leaves.
   const timeoutMs = Math.ceil(time.now - startedAt) + 380
   expect(await pagesOf(s.cluster, s.r0, { timeoutMs })).toEqual([128, 2])
+})
+
+const beginWithHints = () => Scenario.begin({ nodes: 3, repairOptions: { handoff: true, antiEntropy: false } })
+
+/** Returns `hintsPending` of each page. */
+async function hintsOfPages(s: Scenario, options: Partial<PrefixRequest>, afterPage = async () => {}) {
+  const flags: boolean[] = []
+  await pagesOf(s.cluster, s.r0, options, ({ hintsPending }) => {
+    flags.push(hintsPending)
+    return afterPage()
+  })
+  return flags
+}
+
+test('it waits for the hints of a member that has returned, and deletes their keys too', async () => {
+  const s = await beginWithHints()
+  await s.cluster.time.runToCompletion(nodeOf(s.r0).putBucket('single', { n: 1 }))
+  for (const host of s.cluster.hosts) configure(host, { dev: true })
+  await s.kill(...s.cluster.hosts)
+  await s.restart(...s.cluster.hosts)
+  const setHandoff = (handoff: boolean) => {
+    for (const host of s.cluster.hosts) nodeOf(host).devRepair!.set({ handoff, antiEntropy: false })
+  }
+  setHandoff(false)
+  await s.cutOff(s.r2)
+  for (const key of KEYS) await s.write(s.r0, 'v', { bucket: 'single' }, key)
+  await s.reunite()
+  expect(await hintsOfPages(s, { bucket: 'single', isDryRun: true })).toEqual([true])
+  expect(await hintsOfPages(s, { bucket: 'another' })).toEqual([false])
+  setHandoff(true)
+  expect(await pagesOf(s.cluster, s.r0, { bucket: 'single' })).toEqual([KEYS.length])
+})
+
+test('the last page reports the hints that were delivered after the first', async () => {
+  const s = await beginWithHints()
+  await s.cutOff(s.r2)
+  for (const key of KEYS) await s.write(s.r1, 'v', {}, key)
+  const deliver = async () => {
+    await s.reunite()
+    expect(await s.cluster.time.runToCompletion(nodeOf(s.r0).status.awaitHints(BUCKET, 60_000))).toBe('none')
+  }
+  expect(await hintsOfPages(s, { limit: 100 }, deliver)).toEqual([false, true])
+})
+
+test('it does not report the hints of its own deletes', async () => {
+  const s = await beginWithHints()
+  for (const key of KEYS) await s.write(s.r0, 'v', { w: 'all' }, key)
+  await s.cutOff(s.r2)
+  expect(await hintsOfPages(s, { limit: 100 })).toEqual([false, false])
+  expect(nodeOf(s.r0).status.hints().hints).toBeGreaterThan(0)
 })
 
 test('it works on full nodes', async () => {

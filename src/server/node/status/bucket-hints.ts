@@ -1,0 +1,53 @@
+// Waits for the delivery of a bucket's hints. Listings and feeds read only primary replicas, so a job that deletes or
+// copies all keys can miss an acknowledged write that is still a hint.
+//
+// Unreachable members are not asked. A write is on W members, so with fewer than W away, a reachable one has it too.
+
+import { storedNameOf } from '../../../core/bucket-generation.ts'
+import { sleep } from '../../../support/ports/clock.ts'
+import type { RemainingHints } from '../api.ts'
+import type { ControlPlane } from '../control-plane.ts'
+import type { NodeOptions } from '../options.ts'
+import type { StorageLayer } from '../storage-layer.ts'
+import { poll } from './poll.ts'
+
+const PAUSE_MS = 50
+
+type HintDeps = StorageLayer & ControlPlane
+
+/** Returns no targets unless this node has hints of the bucket. Some may have only hints of other buckets. */
+export function hintTargetsHere({ storage: { hints } }: StorageLayer, storedName: string): readonly string[] {
+  return hints.holdsBucket(storedName) ? hints.targets() : []
+}
+
+/** Does not wait for hints whose targets are unreachable, so that an outage does not slow down every job. */
+export async function awaitHints(
+  deps: HintDeps,
+  { clock, name: self }: NodeOptions,
+  bucket: string,
+  waitMs: number,
+): Promise<RemainingHints> {
+  const { links, featureLevels, membership, buckets } = deps
+  if (buckets.stateOf(bucket).settings.conflict === 'atomic') return 'none'
+  const storedName = storedNameOf(bucket, buckets.generationOf(bucket))
+  const endsAt = clock.monotonic() + waitMs
+  const isReachable = (member: string): boolean => member === self || links.reachable(member)
+  /** Resolves with undefined if the member does not answer. An older member reports the hints of all its buckets. */
+  const targetsAt = async (member: string): Promise<readonly string[] | undefined> => {
+    const budgetMs = Math.max(1, Math.ceil(endsAt - clock.monotonic()))
+    if (member === self) return hintTargetsHere(deps, storedName)
+    if (featureLevels.supports(member, 'hint-targets'))
+      return (await poll(links, member, { type: 'hint-targets', bucket: storedName }, budgetMs))?.targets
+    if (!featureLevels.supports(member, 'vitals')) return []
+    return (await poll(links, member, { type: 'vitals' }, budgetMs))?.vitals.hints.map(({ node }) => node)
+  }
+  for (;;) {
+    const members = (membership.table?.names ?? []).filter(isReachable)
+    const replies = await Promise.all(members.map(targetsAt))
+    const isKnown = members.every((member, at) => replies[at] !== undefined || !isReachable(member))
+    const targets = replies.flatMap((reply) => reply ?? [])
+    if (isKnown && !targets.some(isReachable)) return targets.length === 0 ? 'none' : 'undeliverable'
+    if (clock.monotonic() + PAUSE_MS >= endsAt) return 'delivering'
+    await sleep(clock, PAUSE_MS)
+  }
+}
