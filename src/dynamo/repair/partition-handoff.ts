@@ -36,7 +36,8 @@ export class PartitionHandoff {
   async pass(signal: AbortSignal): Promise<void> {
     const { clusterView, storage, bootstrap } = this.#deps
     const viewAtStart = clusterView()
-    if (!viewAtStart) return
+    // A node that has left keeps its data, which the operator may still want to read.
+    if (!viewAtStart || viewAtStart.storageOf(viewAtStart.self) === undefined) return
     const turns = new TimeSlicer(this.#deps.clock)
     for (const target of storage.hints.targets())
       if (!viewAtStart.participants.includes(target)) await this.#forwardAll(target, viewAtStart, turns, signal)

@@ -136,6 +136,7 @@ export class Storage {
   #wal: WriteAheadLog | null = null
   #checkpoints: CheckpointScheduler | null = null
   #memoryLsn: Lsn = 0
+  #isDetached = false
   #closing: Promise<void> | null = null
   readonly #capacity: Capacity
   readonly #memory: MemoryBudget
@@ -528,6 +529,22 @@ export class Storage {
   async quarantineDone(): Promise<void> {
     await this.#checkpoints?.replaceCorrupted()
     this.#state.forgetLosses()
+  }
+
+  /**
+   * Closes the WAL, so that later changes stay in memory and the files stay as they are. Values on disk remain readable.
+   * Call it before anything else uses the storage.
+   */
+  async detach(): Promise<void> {
+    await Promise.all([this.#checkpoints?.stop(), this.values?.stopWork()])
+    await this.#wal?.close()
+    this.#memoryLsn = this.lastLsn
+    this.#wal = this.#checkpoints = this.compaction = this.directory = null
+    this.#isDetached = true
+  }
+
+  get isDetached(): boolean {
+    return this.#isDetached
   }
 
   /** Syncs everything and records a clean shutdown. A storage that has failed writes nothing more. */

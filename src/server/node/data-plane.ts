@@ -218,7 +218,7 @@ export function buildDataPlane(
   const snapshots = buildSnapshotPlane(options, lifecycle, below, replicas)
   const listPage: Operations['list'] = (asked) =>
     asked.snapshot === undefined ? list(listing, asked) : snapshots.list(asked, asked.snapshot)
-  const run = dispatcher({ ...deps, buckets, engines, hotKeys, leases, list: listPage })
+  const run = dispatcher({ ...deps, storage, buckets, engines, hotKeys, leases, list: listPage })
   const coordinator = coordinatorOf(onceFinalized(finalizing, run))
   return {
     ...buildWatchLayer(options, lifecycle, { ...below, coordinator, replicas, listDeps }),

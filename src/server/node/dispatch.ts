@@ -16,6 +16,8 @@ import {
   singlesOf,
   sizeOf,
 } from '../../dynamo/coordinator/calls.ts'
+import { READS_KEPT_DIRECTORY } from '../../dynamo/cluster/members/kept-directory.ts'
+import type { Storage } from '../../dynamo/storage/storage.ts'
 import { emptyReceipt, type StartDeps } from '../../dynamo/coordinator/plan.ts'
 import { answer, type Item } from '../../core/receiver.ts'
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
@@ -44,6 +46,7 @@ export interface Engines extends Record<MergePolicy['servedBy'], Engine> {
 export interface DispatchDeps extends StartDeps {
   readonly buckets: BucketRegistry
   readonly replicas: Replicas
+  readonly storage: Pick<Storage, 'isDetached'>
   readonly engines: Engines
   readonly hotKeys: HotKeys
   readonly leases: Leases
@@ -72,9 +75,15 @@ export function dispatcher(deps: DispatchDeps): Run {
     const batch = new RequestBatch(deps)
     for (const call of calls) {
       const isAlone = calls.length === 1 && sizeOf(call) === 1
-      if (!refuseForMode(deps, call, conflict, batch.view)) start(deps, call as AnyCall, conflict, batch, isAlone)
+      if (deps.storage.isDetached && isWrite(call)) refuseWrite(call, batch.view)
+      else if (!refuseForMode(deps, call, conflict, batch.view)) start(deps, call as AnyCall, conflict, batch, isAlone)
     }
   }
+}
+
+function refuseWrite(call: Call, view: ClusterView | null): void {
+  const receipt = emptyReceipt(0, view?.self ?? '', 0)
+  for (const one of singlesOf(call)) one.resolve({ type: 'not-serving', detail: READS_KEPT_DIRECTORY, receipt })
 }
 
 /** Answers a call that needs a bucket of another mode, and returns whether it did. */

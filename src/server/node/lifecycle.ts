@@ -6,6 +6,7 @@
 
 import { ClockWatch } from '../../dynamo/cluster/clocks/clock-watch.ts'
 import { TIME_AHEAD_BOUNDS } from '../../dynamo/cluster/clocks/peer-clocks.ts'
+import { READS_KEPT_DIRECTORY } from '../../dynamo/cluster/members/kept-directory.ts'
 import { Pauses } from '../../dynamo/coordinator/write/pauses.ts'
 import { HybridClock } from '../../core/causality/hybrid-clock.ts'
 import { nodeNameOf } from '../../core/ring/hosts.ts'
@@ -108,8 +109,10 @@ export class NodeLifecycle implements LifecycleState {
     this.#throwIfStopped()
     components.lostCluster.load()
     components.diskHistory.load()
+    await membership.detachIfKept()
     membership.load()
-    await components.links.start()
+    if (storage.isDetached) logger.warn({}, READS_KEPT_DIRECTORY)
+    else await components.links.start()
 
     // Become a member, unless this node is one already (cluster/members/cluster-entry.ts).
     await membership.entry?.start()
@@ -351,6 +354,10 @@ export class NodeLifecycle implements LifecycleState {
     if (this.#components?.membership.isRemovalDisputed)
       return this.whyNotChangingMembers() ?? 'the members do not agree yet on the removal of this node'
     return this.whyNotChangingMembers()
+  }
+
+  whyNotChangingBuckets(): string | null {
+    return this.#components?.storage.isDetached ? READS_KEPT_DIRECTORY : this.whyNotServing()
   }
 
   whyNotChangingMembers(): string | null {

@@ -161,7 +161,7 @@ export class QuorateNode implements NodeApi {
     changes: Partial<BucketSettings>,
     precondition?: BucketPrecondition,
   ): Promise<BucketOutcome> {
-    const why = this.lifecycle.whyNotServing()
+    const why = this.lifecycle.whyNotChangingBuckets()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, atomic } = this.lifecycle.requireComponents()
     const upgradeRequired = this.#upgradeRequiredBy(bucket, changes)
@@ -205,7 +205,7 @@ export class QuorateNode implements NodeApi {
     kind: 'delete' | 'clear',
     options: DeletionOptions = {},
   ): Promise<DeleteBucketOutcome> {
-    const why = this.lifecycle.whyNotServing()
+    const why = this.lifecycle.whyNotChangingBuckets()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, atomic } = this.lifecycle.requireComponents()
     const outcome = await buckets.delete(bucket, kind, options)

@@ -8,6 +8,7 @@ import type { Identity } from '../../../core/membership/identity.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import type { PeerAdmission } from '../../link/settings.ts'
 import type { HelloFrame } from '../../../support/protocol/messages.ts'
+import { HOW_TO_READ } from './kept-directory.ts'
 import { decodeTable, type Table } from './table-encoding.ts'
 
 export interface PeerPresence {
@@ -88,7 +89,7 @@ function ofNonMember(hello: HelloFrame, theirs: Table, table: MemberTable): Peer
   if (hello.clusterId === null || merged.member(hello.name)) return ACCEPTED
   return refused(
     'unknown-member',
-    `${hello.name} is no longer a member of ${table.clusterId}; move its directory aside and keep it, and with an empty directory it may join again`,
+    `${hello.name} is no longer a member of ${table.clusterId}; move its directory aside and keep it, and with an empty directory it may join again. ${HOW_TO_READ}`,
   )
 }
 

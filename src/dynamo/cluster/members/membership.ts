@@ -27,6 +27,7 @@ import { Departure } from './departure.ts'
 import { ClusterEntry, type ClusterEntryDeps } from './cluster-entry.ts'
 import { type Approval, HeldChanges } from './held-changes.ts'
 import { isHostZone, zonesToAdd } from './host-zones.ts'
+import { confirmClusterName, HOW_TO_READ, isNewClusterName, soleMemberTable } from './kept-directory.ts'
 import { PlacementCache } from '../placement-cache.ts'
 import { PersistentRefusal } from './persistent-refusal.ts'
 import { decodeTable, encodeTable, type Table } from './table-encoding.ts'
@@ -103,6 +104,28 @@ export class Membership {
 
   #notify(before: MemberTable | null): void {
     for (const listener of this.#listeners) listener(before)
+  }
+
+  /** Call before `load`. Detaches the storage if this run only reads a kept directory (`kept-directory.ts`). */
+  async detachIfKept(): Promise<void> {
+    const { storage, params } = this.#deps
+    const stored = storage.catalog(TABLE)
+    const table = stored && decodeStoredTable(stored)
+    if (!table || !isNewClusterName(storage, params.clusterName, table.params)) return
+    this.#requireOwn(table)
+    const { name } = this.#self
+    const { transitions } = table
+    const isDisputed = isRemovalDisputed(transitions, name, Number(storage.catalogText(NAMED_IN_REMOVAL) ?? 0))
+    if (table.member(name) && !transitions.isLeaving(name) && !transitions.isBeingRemoved(name) && !isDisputed) return
+    await storage.detach()
+    storage.setCatalog(TABLE, soleMemberTable(table, this.#self, params.clusterName).encode())
+  }
+
+  /** Whether this node runs under a cluster name that none of its peers has confirmed. */
+  get isUnderNewName(): boolean {
+    const { storage, params } = this.#deps
+    const table = this.#table
+    return table !== null && table.members.length > 1 && isNewClusterName(storage, params.clusterName, table.params)
   }
 
   /** Restores the member table, or else the frozen formation view. Throws `cluster` or `config`. */
@@ -203,7 +226,8 @@ export class Membership {
   /** What this node is waiting for, as text for operators; null once it is a member. */
   get waitingFor(): string | null {
     if (this.belongs) return null
-    if (this.#table) return 'this node has left the cluster and will exit once the other members know it'
+    if (this.#table)
+      return `this node has left the cluster and will exit once the other members know it. ${HOW_TO_READ}`
     return this.#entry?.waitingFor ?? null
   }
 
@@ -240,6 +264,7 @@ export class Membership {
    * the old storage.
    */
   onLinked(member: string): void {
+    if (this.params) confirmClusterName(this.#deps.storage, this.#deps.params.clusterName, this.params)
     if (this.belongs) this.#nameTaken.accept(member)
   }
 
@@ -277,7 +302,7 @@ export class Membership {
     if (hasLeft)
       return new QuorateError(
         'cluster',
-        `${name} has left this cluster; move its directory aside and keep it, and with an empty directory it may join again`,
+        `${name} has left this cluster; move its directory aside and keep it, and with an empty directory it may join again. ${HOW_TO_READ}`,
       )
     const explanation = peer === null ? detail : `${peer}: ${detail}`
     return new QuorateError('cluster', `this node may not join: ${reason} (${explanation})`)
@@ -455,7 +480,7 @@ export class Membership {
     const listedStorage = given.storageOf(name)
     const isReplaced = listedStorage !== undefined && listedStorage !== this.#self.storage
     if (before && isReplaced) {
-      const detail = `${name} has another storage now: ${listedStorage}; move this directory aside and keep it, and start with an empty directory`
+      const detail = `${name} has another storage now: ${listedStorage}; move this directory aside and keep it, and start with an empty directory. ${HOW_TO_READ}`
       return onFatal(new QuorateError('cluster', detail))
     }
     const table = before ? this.#withOwnAddresses(given) : given

@@ -310,10 +310,15 @@ export class ValueStore {
     }
   }
 
-  async stop(): Promise<void> {
+  /** Ends the background work for good, also if it has not begun. Reads go on. */
+  async stopWork(): Promise<void> {
     this.#abort.abort()
     for (const wake of this.#wakers.values()) wake()
     await Promise.all(this.#loops)
+  }
+
+  async stop(): Promise<void> {
+    await this.stopWork()
     await this.#files.close()
   }
 }

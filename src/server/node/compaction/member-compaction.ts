@@ -109,6 +109,7 @@ export class MemberCompaction {
     const { options, lifecycle, membership, bootstrap, storage } = this.#deps
     const whyNotServing = lifecycle.whyNotServing()
     if (whyNotServing !== null) return `is not serving: ${whyNotServing}`
+    if (storage.isDetached) return 'only reads a kept directory; delete that instead'
     if (options.disk?.isHung) return 'has a disk that does not answer'
     if (storage.compaction?.isBlocked) return 'has a full disk; free some space'
     if (membership.table?.transitions.step !== 'committed')

@@ -69,7 +69,8 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
           waitingFor: transitions.waitingFor,
         }
   return {
-    id: table.clusterId,
+    // With the live cluster's id, a backup of a kept directory would find the live members, and read from them.
+    id: components.membership.isUnderNewName ? components.identity : table.clusterId,
     name: table.params.clusterName,
     partitions: table.params.partitions,
     featureLevel: featureLevels.cluster,
