@@ -6,7 +6,9 @@ import { count, flag, oneOf, orNull, rows, type Shape, text, texts } from './par
 export const CompactionJson = Type.Object({
   id: text('Names the run in the next request.'),
   done: flag('Whether the run has ended.'),
-  erased: flag('Whether it has ended without any problem, so that no member’s files hold an old value.'),
+  erased: flag(
+    'Whether it has ended without any problem, so that no member’s files hold an old value, except as its `warnings` say.',
+  ),
   step: orNull(
     oneOf(['writes', 'hints', 'sync', 'records', 'files']),
     'The step that the members are taking. Null at the end.',

@@ -42,8 +42,8 @@ export class HiddenValues {
   /** The buckets in which the last pass has found something, by its kind. */
   readonly remaining: Map<Kind, Set<string>> = new Map()
   readonly withTransactionRecords: Set<string> = new Set()
-  /** By bucket, one key whose map has a field with concurrent values. */
-  readonly withConcurrentFields: Map<string, string> = new Map()
+  /** The buckets in which a map has a field with concurrent values. */
+  readonly withConcurrentFields: Set<string> = new Set()
   readonly #maps: ReadonlySet<string>
   readonly #deps: HiddenValuesDeps
   readonly #expiredBeforeMs: number
@@ -137,7 +137,7 @@ export class HiddenValues {
     const { replica, storage } = this.#deps
     const { versions } = decodeRecord(entry.bytes)
     if (mode === 'map' && hasConcurrentFieldValues(versions, expiredBeforeMs))
-      this.withConcurrentFields.set(name.bucket, name.key)
+      this.withConcurrentFields.add(name.bucket)
     // Unlike tombstone GC, this also replaces a value that is smaller than its marker.
     const marked = withExpiryMarkers(versions, mode, expiredBeforeMs, -Infinity)
     const cleaned = mode === 'set' || mode === 'map' ? withoutRemovedElements(marked) : marked

@@ -41,6 +41,7 @@ const PATIENCE_BUDGETS = 3
 const PAUSE_MS_MIN = 10
 /** A UTF-16 unit takes at most three bytes. */
 const REMARK_CHARS_MAX = Math.floor(DETAIL_BYTES_MAX / 3)
+const LISTED_BUCKETS_MAX = 100
 const MEMBERS_CHANGED = 'has seen the members change during the compaction'
 
 export class MemberCompaction {
@@ -197,10 +198,9 @@ export class MemberCompaction {
       run.warnings.push(
         `keeps the results of transactions for 24 hours, as live keys under ${RECORD_PREFIX} in ${bucketNames(hidden.withTransactionRecords)}; if a result holds a deleted value, use "quorate delete BUCKET --prefix" on them`,
       )
-    const [example] = hidden.withConcurrentFields.values()
-    if (example !== undefined)
-      run.problems.push(
-        `still holds map values that concurrent writes have replaced in ${bucketNames(hidden.withConcurrentFields.keys())}; write the fields of those maps again, beginning with the key ${JSON.stringify(example)}`,
+    for (const buckets of bucketLists(hidden.withConcurrentFields))
+      run.warnings.push(
+        `keeps the concurrent values of map fields in ${buckets}, although reads show only the newest; to erase one, set or remove its field, and compact again`,
       )
   }
 
@@ -255,6 +255,19 @@ export class MemberCompaction {
 
 function bucketNames(stored: Iterable<string>): string {
   return named([...stored].map((name) => JSON.stringify(bucketNameOf(name))))
+}
+
+/** Names the buckets in lists that each fit in a remark. */
+function bucketLists(stored: Iterable<string>): string[] {
+  const names = [...stored].map((name) => JSON.stringify(bucketNameOf(name))).sort()
+  const more = names.splice(LISTED_BUCKETS_MAX).length
+  if (more > 0) names.push(`${more} more`)
+  const lists: string[] = []
+  for (const name of names) {
+    const fits = (lists.at(-1)?.length ?? Infinity) + name.length < REMARK_CHARS_MAX / 2
+    lists.push(fits ? `${lists.pop()}, ${name}` : name)
+  }
+  return lists
 }
 
 function clipped(remark: string): string {

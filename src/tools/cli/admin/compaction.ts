@@ -29,7 +29,9 @@ export async function compact(node: NodeClient, io: CommandIo): Promise<void> {
     const problems = remarks('problems').map((problem) => `\n  ${escapeText(problem)}`)
     throw new CommandError(`deleted values may remain on disk; resolve this, and compact again:${problems.join('')}`)
   }
-  if (!node.isJson) printStatus(io, "deleted, overwritten and expired values are erased from all members' files")
+  const exception = remarks('warnings').length > 0 ? ', except as the warnings say' : ''
+  if (!node.isJson)
+    printStatus(io, `deleted, overwritten and expired values are erased from all members' files${exception}`)
 }
 
 async function runToEnd(node: NodeClient, io: CommandIo): Promise<JsonObject> {

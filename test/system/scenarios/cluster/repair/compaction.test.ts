@@ -186,7 +186,7 @@ test('a removed element leaves a concurrent sibling, whose other elements keep t
   expect(await valueOf(s, s.r1)).toEqual(['<<added>>', '<<kept>>'])
 })
 
-test('concurrent values of a field fail the run, and a delete that a compacted member has missed still holds', async () => {
+test('concurrent values of a field get a warning, and a delete that a compacted member has missed still holds', async () => {
   const s = await Scenario.begin({ nodes: 3, bucket: { conflict: 'map' }, timings: NO_REPAIR })
   await update(s, s.r0, { set: [['a', '"<<removed>>"']], w: 'all' })
   await s.cutOff(s.r2)
@@ -194,10 +194,12 @@ test('concurrent values of a field fail the run, and a delete that a compacted m
   await update(s, s.r2, { set: [['b', '2']], w: 'one', r: 'one' })
   await s.reunite()
   for (const host of s.cluster.hosts) await s.cluster.time.runToCompletion(nodeOf(host).repairNow())
+  const { erased, members } = await s.cluster.time.runToCompletion(beginCompaction([s.r2]))
+  expect(erased).toBe(true)
+  expect(members[0]?.warnings).toEqual([expect.stringMatching(`concurrent values.* in "${BUCKET}"`)])
   await s.cutOff(s.r2)
   await s.delete(s.r0)
-  const { members } = await s.cluster.time.runToCompletion(beginCompaction([s.r2]))
-  expect(members.flatMap(({ problems }) => problems)).toContainEqual(expect.stringContaining('concurrent writes'))
+  await s.cluster.time.runToCompletion(beginCompaction([s.r2]))
   await s.reunite()
   expect(await compact(s.cluster)).toEqual([])
   expect(await s.shows(s.r2, { r: 'all' })).toBeNull()
