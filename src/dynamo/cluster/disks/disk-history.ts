@@ -174,6 +174,7 @@ function explain(name: string, markId: string): string {
   return (
     `this data directory is an older copy of that of ${name}: another member has seen later writes from it. ` +
     `Move it aside and keep it, then start ${name} with an empty directory, and it will be rebuilt. ` +
+    'Buckets with n=1 have no other replica: to save their keys, start a node on the old directory with another --cluster name and other ports, run "quorate backup FILE --r 1 --bucket NAME" there, and restore that file. ' +
     'To restore the whole cluster instead, stop all nodes, and restore this directory again together with all the others. ' +
     `If this is the true directory, stop any nodes that run on copies of the cluster's volumes, and start once with --pardon ${markId}`
   )
