@@ -498,6 +498,8 @@ export interface Page {
   readonly found?: readonly SnapshotValue[]
   /** With `forDeletion`: the quorums for the deletes, or that the bucket may have further keys in damaged files. */
   readonly deletion?: DeletionQuorums | 'keys-lost'
+  /** With `forDeletion`, in a cache: those of `keys` that have no value to serve, such as negative entries. */
+  readonly valueless?: ReadonlySet<string>
   /** With `cursorPerKey`: for each key, the cursor that continues after it. */
   readonly cursors?: readonly string[]
   /** With `fromOffset`, unless the listing has ended: the next offset, and how many of `keys` lie before it. */

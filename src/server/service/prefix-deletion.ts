@@ -96,6 +96,8 @@ class PageDeletion {
   /** How many more keys the page may list. */
   #room: number
   #deleted = 0
+  /** The keys of the last listing that are deleted but not counted, such as a cache's negative entries. */
+  #valueless: ReadonlySet<string> | undefined
 
   constructor(deps: PrefixDeletionDeps, request: PrefixRequest) {
     const { bucket, prefix, isDryRun, limit = LIST_LIMIT_MAX, timeoutMs = OPERATION_TIMEOUT_MS } = request
@@ -146,7 +148,8 @@ class PageDeletion {
     if (deletion === 'keys-lost') return { type: deletion }
     this.#room -= page.keys.length
     const keys = page.keys.filter(this.#scope.includes)
-    if (this.#request.isDryRun) this.#deleted += keys.length
+    this.#valueless = page.valueless
+    if (this.#request.isDryRun) this.#deleted += keys.filter((key) => !page.valueless?.has(key)).length
     const stop = this.#request.isDryRun ? null : await this.#deleteAll(keys, deletion)
     const cursorsBefore = [from.cursor, ...cursors]
     const cursor = stop === null ? page.cursor : (cursorsBefore[page.keys.indexOf(stop.key)] as string)
@@ -215,7 +218,7 @@ class PageDeletion {
     if (result.type !== 'deleted') return { type: 'not-deleted', key, cause: result }
     const { superseded, guarantee } = result.receipt
     // The read of a cache may miss a value that the listing has found.
-    if (superseded !== 0 || this.#isCache) this.#deleted++
+    if (superseded !== 0 || (this.#isCache && !this.#valueless?.has(key))) this.#deleted++
     // The next listing shows whether the key is gone.
     if (expectsStrict && guarantee === 'eventual') return { type: 'not-deleted', key, cause: { type: 'not-strict' } }
     return null

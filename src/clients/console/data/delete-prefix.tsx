@@ -26,7 +26,8 @@ export function DeletePrefixDialog({ bucket, prefix, onClose, onDeleted }: Props
   const total = useLoad((signal) => runPages(bucket, { prefix, dryRun: 'true' }, signal, setFound), [bucket, prefix])
   // Not every prefix can be typed.
   const word = /^[!-~]{1,40}$/.test(prefix) ? prefix : 'delete'
-  const isReady = typed === word && (total.value?.count ?? 0) > 0
+  // Even with no keys, a cache may have negative entries to drop.
+  const isReady = typed === word && total.value !== undefined
   const remove = async (): Promise<void> => {
     const before = deleted ?? 0
     setDeleted(before)

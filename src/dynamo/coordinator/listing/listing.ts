@@ -5,7 +5,8 @@
 // disagree are then listed, so the number is the one that a listing would give.
 //
 // The replicas of a cache evict on their own, and each may answer a read alone. So a salvage listing of a cache has every
-// key for which any reachable replica could return a value. A flush relies on that.
+// key for which any reachable replica could return a value. A flush relies on that. For a deletion, it
+// also has the keys with only a negative entry, a placeholder or an expired value, because a delete invalidates those.
 //
 // Invariant: a key that was acknowledged before the first page and stays live is listed exactly once. The cursor is a
 // position in that order, so membership changes do not move it.
@@ -24,7 +25,7 @@ import { ListingCursors, offsetOf, positionAt } from './listing-cursor.ts'
 import type { GetOptions, GetOutcome, ListOptions, ListOutcome, Page } from '../operations.ts'
 import { planFor } from '../plan.ts'
 import { read } from '../read/quorum-read.ts'
-import { mayHoldValue, salvage } from './salvage.ts'
+import { heldInCache, salvage } from './salvage.ts'
 import { partitionAt, startOf } from './scan-order.ts'
 import { type Candidate, type ScanDeps, type Scanned, type ScanPlan, ScanRound, type ScanScope } from './scan-round.ts'
 import { recordsPerPartition, spanToCount, spanToList } from './scan-span.ts'
@@ -157,6 +158,7 @@ function pageOf(listing: Listing, stop: ListingStop, options: ListOptions, curso
     more,
   }
   if (listing.counted > 0) page = { ...page, counted: listing.counted }
+  if (listing.valueless.size > 0) page = { ...page, valueless: listing.valueless }
   if (listing.mayMissWrites) page = { ...page, resyncing: true }
   if (options.salvage === true) page = { ...page, partial: listing.answeredMin === 0 }
   if (more && options.fromOffset !== undefined) {
@@ -177,11 +179,13 @@ function noQuorum(at: ListPosition, acknowledged: number): ListingStop {
 }
 
 /** Whether a key belongs on the page. It is `unknown` if the replicas disagree and a read of the key has failed. */
-type Liveness = 'live' | 'absent' | 'unknown'
+type Liveness = 'live' | 'valueless' | 'absent' | 'unknown'
 
 /** One page while it is being filled. */
 class Listing {
   readonly keys: ListPosition[] = []
+  /** See `Page`. */
+  readonly valueless = new Set<string>()
   counted = 0
   /** Every live key up to here is either in `keys` or in `counted`. */
   position: ListPosition
@@ -195,6 +199,8 @@ class Listing {
   readonly #isSalvageOfCache: boolean
   /** Whether expired values count, because the cache serves them as stale. */
   readonly #listsStale: boolean
+  /** Whether keys without a live value are read. A scan does not tell a tombstone from a stale value or a negative entry. */
+  readonly #readsMisses: boolean
   readonly #deadlineAt: number
   #turnBeganAt: number
 
@@ -207,6 +213,7 @@ class Listing {
     const { eviction, staleWhileRevalidateSeconds } = plan.view.settingsOf(plan.question.bucket).settings
     this.#isSalvageOfCache = plan.isSalvage && eviction
     this.#listsStale = this.#isSalvageOfCache && staleWhileRevalidateSeconds > 0
+    this.#readsMisses = this.#listsStale || (this.#isSalvageOfCache && plan.isForDeletion)
     this.#turnBeganAt = deps.clock.monotonic()
     this.#deadlineAt = this.#turnBeganAt + timeoutMs
   }
@@ -287,14 +294,15 @@ class Listing {
 
   /** Adds the live keys of a round to the page. Returns null if another round can follow. */
   async #add({ candidates, end, acknowledged }: Scanned): Promise<ListingStop | null> {
-    const pending = candidates.filter(({ isLive }) => isLive !== false || this.#listsStale)
+    const pending = candidates.filter(({ isLive }) => isLive !== false || this.#readsMisses)
     while (pending.length > 0) {
       if (this.#room === 0) return { type: 'page-full' }
       const next = pending.splice(0, this.#room)
       const liveness = await Promise.all(next.map((candidate) => this.#livenessOf(candidate)))
       for (const [at, candidate] of next.entries()) {
         if (liveness[at] === 'unknown') return noQuorum(candidate, this.#plan.required - 1)
-        if (liveness[at] === 'live') this.keys.push(candidate)
+        if (liveness[at] === 'valueless') this.valueless.add(candidate.key)
+        if (liveness[at] !== 'absent') this.keys.push(candidate)
         this.position = candidate
       }
     }
@@ -321,8 +329,7 @@ class Listing {
   async #livenessOf({ key, isLive, isLiveAnywhere }: Candidate): Promise<Liveness> {
     if (this.#isSalvageOfCache) {
       if (isLiveAnywhere) return 'live'
-      // A scan does not tell an expired value from a tombstone.
-      return this.#listsStale ? this.#readLiveness(key) : 'absent'
+      return this.#readsMisses ? this.#readLiveness(key) : 'absent'
     }
     if (isLive === null) return this.#readLiveness(key)
     return isLive ? 'live' : 'absent'
@@ -341,7 +348,11 @@ class Listing {
     }
     const plan = planFor(view, { bucket, key, r: required, sloppy: false, timeoutMs }, clock.monotonic())
     if ('badQuorum' in plan) return 'unknown'
-    if (this.#listsStale) return (await mayHoldValue(this.#deps, plan)) ? 'live' : 'absent'
+    if (this.#readsMisses) {
+      const held = await heldInCache(this.#deps, plan)
+      if (held === 'value' && this.#listsStale) return 'live'
+      return held !== 'nothing' && this.#plan.isForDeletion ? 'valueless' : 'absent'
+    }
     if (isSalvage) {
       const { type } = await salvage(this.#deps, plan)
       return type === 'not-found' ? 'absent' : 'live'

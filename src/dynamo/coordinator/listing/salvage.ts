@@ -3,6 +3,7 @@
 
 import { msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
 import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../../core/causality/key-state.ts'
+import { isLeaseWrite } from '../../../core/causality/lease-write.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
 import { answerOf, emptyResult, isValueLost, readReceipt } from '../answers.ts'
 import type { Failure, GetOutcome } from '../operations.ts'
@@ -31,12 +32,16 @@ export async function salvage(deps: ReadingDeps, plan: KeyPlan): Promise<GetOutc
   return isValueLost(found) ? { type: 'value-lost', receipt: readReceipt(plan, found) } : answerOf(plan, found)
 }
 
-/** Whether a reachable primary replica may hold a value of the key, even one that has expired or is superseded. */
-export async function mayHoldValue(deps: ReadingDeps, plan: KeyPlan): Promise<boolean> {
+/**
+ * The most that a reachable primary replica of a cache may hold of the key. A `value` may be expired or superseded. A
+ * `lease-write` is a negative entry or a placeholder.
+ */
+export async function heldInCache(deps: ReadingDeps, plan: KeyPlan): Promise<'value' | 'lease-write' | 'nothing'> {
   const reachable = plan.primaries.filter((member) => deps.replicas.reachable(member))
   const states = statesIn(await readEach(deps, plan, reachable))
-  if (states.length < reachable.length) return true
-  return states.some(({ versions }) => versions.some(({ content }) => content !== null))
+  const versions = states.flatMap((state) => state.versions)
+  if (states.length < reachable.length || versions.some(({ content }) => content !== null)) return 'value'
+  return versions.some(isLeaseWrite) ? 'lease-write' : 'nothing'
 }
 
 function statesIn(answers: ReadonlyMap<string, ReadAnswer>): KeyState[] {

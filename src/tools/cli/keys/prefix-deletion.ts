@@ -31,7 +31,9 @@ export async function deletePrefix(name: string, prefix: string, flags: PrefixFl
     if (expected > 0 && !(await confirm(io, `Delete ${keys(expected)}? This cannot be undone.`)))
       throw new CommandError('nothing was deleted')
   }
-  const deleted = expected === 0 ? 0 : await runPages(bucket, prefix, flags, io, expected)
+  // The count leaves out a cache's negative entries, which need no question.
+  const hasNothing = expected === 0 && !(await cluster.client.bucketSettings(name)).eviction
+  const deleted = hasNothing ? 0 : await runPages(bucket, prefix, flags, io, expected || null)
   if (json) await printJson(io, { bucket: name, prefix, deleted, dryRun })
   else if (dryRun) await print(io, `would delete ${keys(deleted)}\n`)
   else if (!quiet) printStatus(io, `deleted ${keys(deleted)}`)

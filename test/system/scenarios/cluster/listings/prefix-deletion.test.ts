@@ -32,6 +32,13 @@ async function pagesOf(
   return pages
 }
 
+async function leaseRead({ cluster }: Scenario, through: Host, key: string) {
+  const options = { bucket: BUCKET, key, timeoutMs: 2000, leaseMs: 30_000 }
+  const outcome = await cluster.time.runToCompletion(nodeOf(through).coordinator.leaseRead(options))
+  if (!('lease' in outcome)) throw new Error(`the lease read failed with ${outcome.type}`)
+  return outcome.lease
+}
+
 function begin(bucket: ScenarioOptions['bucket'] = {}): Promise<Scenario> {
   return Scenario.begin({ nodes: 3, bucket, repairOptions: { handoff: false, antiEntropy: false } })
 }
@@ -64,6 +71,39 @@ test('a key that only one replica of a cache holds is counted and deleted', asyn
   await s.reunite()
   expect(await pagesOf(s.cluster, s.r0, { isDryRun: true })).toEqual([1])
   expect([await pagesOf(s.cluster, s.r0), await s.shows(s.r2)]).toEqual([[1], null])
+})
+
+test.each([0, 60])(
+  'a cache with a stale window of %i s loses its negative entries, which are not counted',
+  async (staleWhileRevalidateSeconds) => {
+    const s = await begin({ ...PRESETS.cache, negativeTtlSeconds: 600, staleWhileRevalidateSeconds })
+    await s.cutOff(s.r0)
+    for (const key of ['k1', 'k2', 'other']) {
+      const { granted } = await leaseRead(s, s.r1, key)
+      await s.cluster.time.runToCompletion(
+        nodeOf(s.r1).coordinator.delete({ bucket: BUCKET, key, timeoutMs: 2000, lease: granted! }),
+      )
+    }
+    await s.reunite()
+    await s.write(s.r0, 'v', {}, 'k3')
+    expect(await pagesOf(s.cluster, s.r0, { isDryRun: true })).toEqual([1])
+    expect(await leaseRead(s, s.r1, 'k1')).toEqual({ isNegative: true })
+    expect((await pagesOf(s.cluster, s.r0, { limit: 1 })).filter((count) => count !== 0)).toEqual([1])
+    expect(await leaseRead(s, s.r1, 'k1')).toHaveProperty('granted')
+    expect(await leaseRead(s, s.r2, 'k2')).toHaveProperty('granted')
+    expect(await leaseRead(s, s.r1, 'other')).toEqual({ isNegative: true })
+    // Tombstones are not deleted again, so they fill no page.
+    expect(await pagesOf(s.cluster, s.r0, { limit: 1 })).toEqual([0])
+  },
+)
+
+test('the refresh of a stale value loses its lease', async () => {
+  const s = await begin({ ...PRESETS.cache, staleWhileRevalidateSeconds: 60 })
+  await s.write(s.r0, 'old', { ttlMs: 100 }, 'k1')
+  await s.cluster.time.runFor(200)
+  const { granted } = await leaseRead(s, s.r1, 'k1')
+  expect(await pagesOf(s.cluster, s.r0)).toEqual([1])
+  expect(await s.put(s.r1, 'computed before', { lease: granted! }, 'k1')).toMatchObject({ type: 'lease-lost' })
 })
 
 test('with n=1 it stops at a member that is down, and a second run deletes the rest', async () => {
