@@ -36,6 +36,8 @@ export type ReaderEvent =
   | Records
   /** Keys may be missing, because no complete replica of some partition answered. */
   | { readonly type: 'gap' }
+  /** Keys may be missing, because the listing had to count a replica that may have lost writes in a crash. */
+  | { readonly type: 'resyncing' }
   /** All records before the cursor have been yielded. It is null after the last page. */
   | { readonly type: 'page-end'; readonly cursor: string | null; readonly fraction: number }
 
@@ -72,6 +74,7 @@ export async function* readBucket(connection: Connection, options: ReaderOptions
     while (pages.length <= PAGES_AHEAD) pages.push(inBackground(Promise.resolve(pages.at(-1) ?? null).then(pageAfter)))
     const page = await pages.shift()
     if (!page) return
+    if (page.mayLackKeys) yield { type: 'resyncing' }
     let bytes = 0
     for (let next = await page.first; next.done !== true; next = await page.records.next()) {
       for (const record of next.value.records) bytes += sizeOf(record)

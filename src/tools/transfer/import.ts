@@ -13,6 +13,7 @@ import type { Bucket } from './buckets.ts'
 import { type Connection, ReplacedError } from './connection.ts'
 import { dryRunOfFile } from './dry-run.ts'
 import type { Environment } from './environment.ts'
+import { warnOfEvictions } from './evictions.ts'
 import type { Input } from './import-input.ts'
 import { InputWarnings } from './input-warnings.ts'
 import { toUtf8 } from './input/decoding.ts'
@@ -186,7 +187,10 @@ export class Import {
       // A read of a named pipe cannot be cancelled.
       await Promise.race([this.#feed(writer), interruption.promise])
       await writer.finish()
-      if (tally.failed === 0 && !this.#isInterrupted) await this.#connection.confirm()
+      if (tally.failed === 0 && !this.#isInterrupted) {
+        await warnOfEvictions(this.#connection, this.#bucket, tally.stored - this.#warnings.duplicates, this.#env.warn)
+        await this.#connection.confirm()
+      }
     } catch (error) {
       const isAborted = this.#isInterrupted && error instanceof CommandError && !(error instanceof ReplacedError)
       if (!isAborted) throw error

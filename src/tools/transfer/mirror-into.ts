@@ -17,6 +17,7 @@ import { generationOf } from './mirror-target.ts'
 
 /** The settings that applications would miss after they have switched to the target. */
 const KEPT_SETTINGS = ['ttlSeconds', 'ordered', 'maxBytes']
+const QUORUM_SETTINGS = ['r', 'w', 'sloppy']
 
 /** Refuses a target that is not configured in the source's mode, or that evicts. */
 export async function lookUpNamedTarget(connection: Connection, source: Bucket, name: string): Promise<Bucket> {
@@ -61,18 +62,26 @@ export async function claimTarget({
   const heads = await to.ask(store.heads())
   const ifCurrent = (state: MirrorState | 'damaged' | null): MirrorState | null =>
     state !== 'damaged' && state?.targetId === targetId && state.generation === generation ? state : null
-  const own = ifCurrent(await to.ask(store.load()))
+  const stored = await to.ask(store.load())
+  const own = ifCurrent(stored)
+  const shards = Number(options.shard?.split('/')[1] ?? 1)
   let claim = own
-  for (const { key, sourceId } of heads)
-    if (sourceId === store.sourceId) claim ??= ifCurrent(await to.ask(store.load(key)))
+  // Whether this shard's keys were copied under a cursor from which it cannot continue.
+  let isCursorLost = stored === 'damaged'
+  for (const head of own === null ? heads : []) {
+    const other = head.sourceId === store.sourceId ? ifCurrent(await to.ask(store.load(head.key))) : null
+    claim ??= other
+    isCursorLost ||= other !== null && head.shards !== shards
+  }
   if (claim !== null) refuseClearedSource({ source, target }, claim.sourceGeneration, sourceGeneration)
   else if (!isEmpty)
     throw new CommandError(
       `the bucket ${quote(bucket.name)} is not empty, and no cursor shows that its keys were mirrored from ${quote(source.name)}, so nothing was changed; give --into an empty bucket`,
     )
   if (claim === null) warnOfLostSettings(source, bucket, warn)
-  const cursor = isEmpty || options.fromStart ? null : (own?.cursor ?? null)
-  const state = { ...(own ?? NO_STATE), cursor, targetId, generation, sourceGeneration }
+  const cursor = isEmpty ? null : (own?.cursor ?? null)
+  const needsPrune = isEmpty ? undefined : isCursorLost || own?.needsPrune
+  const state = { ...(own ?? NO_STATE), cursor, targetId, generation, sourceGeneration, needsPrune }
   await to.ask(store.save(state))
   if (isEmpty) await to.ask(store.forget(heads.filter(({ sourceId }) => sourceId !== store.sourceId)))
   return state
@@ -83,10 +92,27 @@ function warnOfLostSettings(source: Bucket, target: Bucket, warn: Warn): void {
   const unset = KEPT_SETTINGS.filter((setting) => !target.settings[setting])
   const pairs = pairsOf(source, unset)
   if (pairs !== '') warn(`${name} lacks settings of the source; to keep them, run: quorate bucket ${name} ${pairs}`)
+  warnOfOtherQuorums(source, target, warn)
   if (source.settings['durability'] === 'durable' && target.settings['durability'] !== 'durable')
     warn(
       `the source is durable, but ${name} has ${pairsOf(target, ['durability'])}, so it can lose keys when nodes stop`,
     )
+}
+
+function warnOfOtherQuorums(source: Bucket, target: Bucket, warn: Warn): void {
+  const wanted = (setting: string): unknown => {
+    const value = source.settings[setting]
+    return typeof value === 'number' ? Math.min(value, Number(target.settings['n'])) : value
+  }
+  const differing = QUORUM_SETTINGS.filter((setting) => wanted(setting) !== target.settings[setting])
+  // An atomic bucket always uses strict majorities.
+  if (differing.length === 0 || source.isAtomic) return
+  const pairs = (valueOf: (setting: string) => unknown): string =>
+    escapeText(differing.map((setting) => `${setting}=${String(valueOf(setting))}`).join(' '))
+  const name = quote(target.name)
+  warn(
+    `${name} has other quorums than the source: ${pairs((setting) => target.settings[setting])}; if the applications rely on the source's, run: quorate bucket ${name} ${pairs(wanted)}`,
+  )
 }
 
 /** Those of the settings that the bucket has, as arguments of `quorate bucket`. */

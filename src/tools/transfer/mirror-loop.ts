@@ -21,6 +21,7 @@ import { listPage, readKeys } from './bucket-reader.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
+import { hasPendingHints } from './hints.ts'
 import { valuesIn } from './key-store.ts'
 import type { MirrorState, StateStore } from './mirror-state.ts'
 import { generationOf, type MirrorTarget } from './mirror-target.ts'
@@ -91,10 +92,13 @@ export function refuseClearedSource(
 export class MirrorLoop {
   fullCopies = 0
   isCaughtUp = false
-  /** See `MirrorState`. */
-  needsPrune: boolean
+  /** With `--once`: whether the source had hints when the second pass began. */
+  hintsPending = false
   readonly parts: MirrorParts
+  #needsPrune: boolean
   #cursor: string | null
+  /** With `--into --from-start`: the stored cursor. The mirror returns to it after the full copy, to miss no delete. */
+  #earlierCursor: string | null
   #syncedAtMs: number
   /** The source would have answered a long poll by this time if it had a change. */
   #idleUntilMs = 0
@@ -116,15 +120,22 @@ export class MirrorLoop {
     { cursor, doubts, skipped, syncedAtMs, generation, sourceGeneration, needsPrune = false }: MirrorState,
   ) {
     this.parts = parts
-    this.#cursor = cursor
+    const { fromStart, into, prune } = parts.options
+    this.#cursor = fromStart ? null : cursor
+    this.#earlierCursor = fromStart && into !== undefined ? cursor : null
     this.#generation = generation
     this.#sourceGeneration = sourceGeneration
-    this.needsPrune = needsPrune
+    this.#needsPrune = needsPrune
     this.#syncedAtMs = syncedAtMs ?? Date.now()
     for (const key of doubts) parts.target.doubts.add(key)
     for (const key of skipped) parts.target.skipped.set(key, '')
-    if (cursor === null) this.fullCopies++
-    if (parts.options.prune) this.#pruneCursor = null
+    if (this.#cursor === null) this.fullCopies++
+    if (prune) this.#pruneCursor = null
+  }
+
+  /** See `MirrorState`. */
+  get needsPrune(): boolean {
+    return this.#needsPrune || this.#earlierCursor !== null
   }
 
   /** The age of the newest state of the source that the target is known to have. */
@@ -188,7 +199,10 @@ export class MirrorLoop {
     const known = this.#generation
     const current = (await to.ask(generationOf(to.connection, target.bucket.name))) ?? known
     const isDropped = known !== null && current !== known
-    if (isDropped) await this.#startOver('the target was cleared or deleted, so all keys are copied again')
+    if (isDropped) {
+      await this.#startOver('the target was cleared or deleted, so all keys are copied again')
+      this.#needsPrune = false
+    }
     this.#generation = current
     this.#generationCheckAt = performance.now() + RECHECK_MS
     return isDropped
@@ -220,7 +234,7 @@ export class MirrorLoop {
       warn(warning)
       this.fullCopies++
     }
-    this.#cursor = this.#passBeganAtMs = null
+    this.#cursor = this.#earlierCursor = this.#passBeganAtMs = null
     this.#passes = 0
     this.isCaughtUp = false
     if (options.prune) this.#pruneCursor = null
@@ -249,7 +263,7 @@ export class MirrorLoop {
     this.#idleUntilMs = 0
     const code = answer.status === 200 ? null : textAt(jsonObject(jsonBody(answer)), 'code')
     if (this.#cursor !== null && (code === 'cursor-expired' || code === 'bad-cursor')) {
-      this.needsPrune = options.into !== undefined
+      this.#needsPrune = options.into !== undefined
       const rest = options.prune ? '' : '; keys that were deleted meanwhile stay in the target until a run with --prune'
       return await this.#startOver(
         `the source cannot continue from the cursor (${code}), so all keys are compared again${rest}`,
@@ -280,11 +294,15 @@ export class MirrorLoop {
       )
     }
     this.#cursor = textAt(page, 'cursor')
-    if (!flagAt(page, 'more')) {
+    if (!flagAt(page, 'more') && this.#earlierCursor !== null) {
+      this.#cursor = this.#earlierCursor
+      this.#earlierCursor = null
+    } else if (!flagAt(page, 'more')) {
       this.#syncedAtMs = this.#passBeganAtMs
       this.#passBeganAtMs = null
       this.#passes++
       this.isCaughtUp = true
+      if (options.once && this.#passes === 1) this.hintsPending = await from.ask(hasPendingHints(from.connection, source))
     }
     // The next page with changes stores the cursor anyway.
     if (values.size === 0) await this.save()
@@ -330,6 +348,8 @@ export class MirrorLoop {
     const { retries } = to.connection
     const isWhole = await to.ask(target.isWhole())
     if (isWhole) await this.#copyKeys([...target.doubts], 'all')
+    // After a crash within the first page, no cursor leads to the deletes of that page's keys.
+    else if (this.#recheckAt === 0) await this.#copyKeys([...target.doubts], 'quorum')
     this.#wholeSince = isWhole ? (this.#wholeSince ?? beganAt) : null
     const quietMs = beganAt - Math.max(this.#wholeSince ?? beganAt, target.doubtedAt)
     if (quietMs >= SETTLE_MS && to.connection.retries === retries) {
@@ -352,6 +372,6 @@ export class MirrorLoop {
     await this.save(keys)
     await this.#copyKeys(keys, 'quorum')
     this.#pruneCursor = page.cursor ?? undefined
-    if (page.cursor === null) this.needsPrune = false
+    if (page.cursor === null) this.#needsPrune = false
   }
 }

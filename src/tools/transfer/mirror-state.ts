@@ -25,7 +25,7 @@ export interface MirrorState {
   readonly targetId: string | null
   /** With `--into`: the generation of the source bucket that the target is a copy of. */
   readonly sourceGeneration?: number | undefined
-  /** With `--into`: a cursor has expired since the last prune, so deletes may have been missed. */
+  /** With `--into`: a cursor has expired or was lost since the last prune, so deletes may have been missed. */
   readonly needsPrune?: boolean | undefined
 }
 
@@ -42,6 +42,8 @@ export const NO_STATE: MirrorState = {
 export interface Head {
   readonly key: string
   readonly sourceId: string
+  /** The number of shards into which that mirror had divided the bucket. */
+  readonly shards: number
 }
 
 /** The part size is halved while the target refuses it as too large. The head record is below the minimum. */
@@ -121,8 +123,8 @@ export class StateStore {
     do {
       const page = await listPage(this.#connection, { ...listing, cursor }, 1000)
       for (const key of page.keys) {
-        const sourceId = /^([^/]+)\/\d+-of-\d+$/.exec(key.slice(this.#prefix.length))?.[1]
-        if (sourceId !== undefined) heads.push({ key, sourceId })
+        const [, sourceId, shards] = /^([^/]+)\/\d+-of-(\d+)$/.exec(key.slice(this.#prefix.length)) ?? []
+        if (sourceId !== undefined) heads.push({ key, sourceId, shards: Number(shards) })
       }
       cursor = page.cursor
     } while (cursor !== null)

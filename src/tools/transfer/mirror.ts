@@ -1,10 +1,12 @@
 // Sets up a mirror: checks both buckets, and finds the stored position from which `mirror-loop.ts` continues.
 
 import { CommandError, UsageError } from '../command/exit-status.ts'
+import { hintsWarning } from '../command/hints-warning.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { holdsKeys } from './bucket-reader.ts'
 import { type Bucket, lookUpBucket } from './buckets.ts'
 import type { Warn } from './environment.ts'
+import { hasPendingHints } from './hints.ts'
 import { claimTarget, lookUpNamedTarget } from './mirror-into.ts'
 import { MirrorLoop, type MirrorOptions, type MirrorParts, refuseDamagedSource, type Side } from './mirror-loop.ts'
 import { type MirrorState, namedSourceId, NO_STATE, StateStore } from './mirror-state.ts'
@@ -28,6 +30,9 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
     return [bucket, await to.ask(target)]
   }
   const [source, bucket] = await prepare()
+  // This comes before the mirror's own writes, whose hints do no harm.
+  if (options.prune && (await to.ask(hasPendingHints(to.connection, bucket))))
+    warn(`target: ${hintsWarning(bucket.name, 'keys that the source lacks may come back')}`)
   const sourceId = into === undefined ? clusterId : namedSourceId(clusterId, source.name)
   const store = new StateStore(to.connection, cursorBucket, bucket.name, sourceId, shard)
   const parts = {
@@ -66,7 +71,7 @@ async function startingState({ from, to, source, store, options, warn }: MirrorP
     warn('the stored cursor was written for a different target cluster, so all keys are compared again')
     state = NO_STATE
   }
-  if (isEmpty || options.fromStart) state = { ...state, cursor: null }
+  if (isEmpty) state = { ...state, cursor: null }
   // The target must name a source at all times, so the new one is stored before the old one is deleted.
   if (foreign.length > 0) await to.ask(store.save(state))
   if (isConfirmed) await to.ask(store.forget(isEmpty ? heads : foreign))

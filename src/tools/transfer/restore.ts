@@ -5,12 +5,14 @@ import { CommandError, EXIT } from '../command/exit-status.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { BackupFile } from './backup-format.ts'
 import type { BucketEntry } from './buckets.ts'
+import { warnOfEvictions } from './evictions.ts'
 import { BrokenInput } from './input/item.ts'
 import { checkFitForPruning, checkPacking, type Contents, describe, verify, warnOfCaveats } from './restore/contents.ts'
 import { KeyFilter } from './restore/key-filter.ts'
 import { load } from './restore/load.ts'
 import { checkOptions, type RestoreOptions, withPrefix } from './restore/options.ts'
 import { Pruner } from './restore/prune.ts'
+import { questionOf } from './restore/question.ts'
 import { Report } from './restore/report.ts'
 import type { RestoreEnvironment, Run } from './restore/run.ts'
 import { openScratch } from './restore/scratch.ts'
@@ -68,7 +70,12 @@ async function restoreAndPrune(run: Run, planned: readonly Target[]): Promise<vo
   await using setFile = await openScratch()
   await using listFile = await openScratch()
   const pruner = new Pruner(run, planned, setFile, listFile)
-  await pruner.plan()
+  const deletes = await pruner.plan()
+  const { agrees } = run.env
+  if (agrees !== null && !run.options.dryRun) {
+    const question = await questionOf(run, planned, deletes)
+    if (question !== null && !(await agrees(question))) throw new CommandError('nothing was restored or deleted')
+  }
   await restore(run, planned, pruner)
 }
 
@@ -79,6 +86,8 @@ async function restore(run: Run, planned: readonly Target[], pruner: Pruner | nu
   if (report.tally.failed === 0) {
     await run.connection.confirm()
     await pruner?.prune(targets, report)
+    for (const { bucket } of run.options.dryRun ? [] : targets)
+      await warnOfEvictions(run.connection, bucket, report.storedIn.get(bucket.name) ?? 0, run.env.warn)
   }
   await report.finish()
 }

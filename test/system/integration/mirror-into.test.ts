@@ -9,6 +9,7 @@ import { type BucketChanges, createClient } from '../../../src/clients/client/in
 import { serve } from '../../clients/client/served-node.ts'
 import { slowDown } from '../../server/http/in-memory-node.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
+import { advisedCommand } from '../../tools/transfer/advice.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 import { keyUrl, send, storedTexts, storedValues } from './stored-values.ts'
 
@@ -118,15 +119,56 @@ test('names the settings that the target lacks, and leaves them', async () => {
   expect(await run('--once', '--into', 'volatile')).toMatchObject({ status: 0, stderr: saying('durability=memory') })
 })
 
-test('after its cursor has expired, every run asks for a prune until one has finished', async () => {
+test('after its cursor has expired, every run fails and asks for a prune until one has finished', async () => {
   const { source, target, run, catchUp } = await move(['gone', 'kept'])
   await catchUp()
   await db.bucket(source).delete('gone')
   vi.spyOn(node, 'changes').mockResolvedValueOnce({ type: 'cursor-expired' })
-  const asksForPrune = async (...flags: string[]) => (await run('--once', ...flags)).stderr.includes('--once --prune')
+  const asksForPrune = async (...flags: string[]) => {
+ const { status, stderr } = await run('--once', ...flags)
+ expect(status).toBe(stderr.includes('--once --prune') ? 1 : 0)
+ return status === 1
+}
   expect([await asksForPrune(), await asksForPrune()]).toEqual([true, true])
   expect([await asksForPrune('--prune'), await asksForPrune()]).toEqual([false, false])
   expect(await keysOf(target)).toEqual(['kept'])
+})
+
+test('--from-start does not hide that the stored cursor cannot be continued', async () => {
+  const { target, run, catchUp } = await move(['a'])
+  await catchUp()
+  expect(await catchUp('--from-start')).toMatchObject({ unchanged: 1, warnings: [] })
+  const [head] = (await keysOf(CURSORS)).filter((key) => key.startsWith(`${target}/`))
+  const [state] = await storedTexts(url, CURSORS, head!)
+  await put(CURSORS, head!, state!.replace(/"cursor":"[^"]*"/, '"cursor":"unusable"'), { 'quorate-context': 'latest' })
+  expect(await run('--once', '--from-start')).toMatchObject({ status: 1, stderr: saying('--once --prune') })
+})
+
+test('after a change of the number of shards, a run fails until it has pruned', async () => {
+  const { run, catchUp } = await move(['a', 'b', 'c', 'd'])
+  for (const shard of ['0/2', '1/2']) await catchUp('--shard', shard)
+  expect(await run('--once')).toMatchObject({ status: 1, stderr: saying('--once --prune') })
+  await catchUp('--prune')
+  expect(await catchUp()).toMatchObject({ warnings: [] })
+})
+
+test('names the quorums that differ, with a command that the target accepts', async () => {
+  const { target, run } = await move([])
+  await db.createBucket('careful', { n: 5, w: 4, sloppy: false, changesSeconds: 3600 })
+  const { status, stderr } = await run('--once', '--bucket', 'careful')
+  expect([status, stderr]).toEqual([0, saying('other quorums than the source: w=quorum sloppy=true')])
+  await runCli([...advisedCommand(stderr), '--url', url])
+  expect(await db.bucketSettings(target)).toMatchObject({ w: 3, sloppy: false })
+})
+
+test('--once copies what arrives while it waits for hints, and warns of those that remain', async () => {
+  const { source, target, catchUp } = await move([])
+  const awaitHints = vi.spyOn(node.status, 'awaitHints')
+  awaitHints.mockImplementationOnce(() => put(source, 'hinted').then(() => 'none'))
+  expect(await catchUp()).toMatchObject({ written: 1, warnings: [] })
+  awaitHints.mockResolvedValue('undeliverable')
+  const warnings = [target, source].map((name) => saying(`"${name}" were still waiting as hints`))
+  expect(await catchUp('--prune')).toMatchObject({ warnings })
 })
 
 describe.for(['clear', 'deletion'])('after a %s of the source', (kind) => {

@@ -25,6 +25,7 @@ import {
   type Seen,
 } from '../cli/fake-node.ts'
 import { scratchDirectory } from '../cli/started-node.ts'
+import { advisedCommand } from './advice.ts'
 import { type Extras, type Line, writeBackup } from './backups.ts'
 import { servedNode } from './served-node.ts'
 
@@ -171,12 +172,56 @@ test('values are converted to the mode of the bucket that they go into', async (
 test('a prune asks before it changes anything, and says if the backup is of another cluster', async () => {
   save({ settings: { ttlSeconds: 60 } })
   const declined = await restore('--overwrite --prune', { terminal: true, stdin: 'n\n' })
-  expect(declined).toMatchObject({ status: 1, stderr: saying(/another cluster.*Delete 2 keys in "b\d+"/s) })
+  expect(declined).toMatchObject({ status: 1, stderr: saying(/another cluster.*Replace 1 key and delete 2 keys in "b\d+"/s) })
   expect(await stored()).toEqual(HELD)
   expect(await send('GET', `${url}/v1/buckets/${bucket}`)).toContain('"ttlSeconds":null')
   save({ header: { clusterId: node.clusterId ?? '' } })
-  expect((await restore(`${PRUNE} --yes`, { terminal: true })).stderr).not.toMatch(/another cluster|Delete/)
+  expect((await restore(`${PRUNE} --yes`, { terminal: true })).stderr).not.toMatch(/another cluster|Replace/)
   expect(await stored()).toEqual(RESTORED)
+})
+
+test('a prune asks if it only replaces values, with the date of the backup, and not if it only adds', async () => {
+  save({ header: { startedAt: '2026-03-04T05:06:07.000Z' } })
+  const decline = (prefix: string) => restore(`--overwrite --prune --prefix ${prefix}`, { terminal: true, stdin: 'n\n' })
+  expect(await decline('t/changed')).toMatchObject({ status: 1, stderr: saying(/2026-03-04.*Replace 1 key and delete 0 keys/) })
+  expect((await decline('t/lost')).status).toBe(0)
+  expect(await stored()).toEqual({ ...HELD, 't/lost': 'old' })
+})
+
+test('the question, the dry run and the result name each changed setting, and the advice brings them back', async () => {
+  await restore('--overwrite --prune')
+  await configure(url, bucket, { ttlSeconds: 60, sloppy: false, changesSeconds: 3600 })
+  const settings = () => send('GET', `${url}/v1/buckets/${bucket}`)
+  const before = await settings()
+  const question = await restore('--overwrite --prune', { terminal: true, stdin: 'n\n' })
+  const dryRun = await restore('--overwrite --dry-run')
+  expect(await settings()).toBe(before)
+  const result = await restore('--overwrite')
+  for (const text of [question.stderr, dryRun.stdout, result.stdout])
+    for (const change of ['ttlSeconds from 60 to none', 'sloppy from false to true', 'changesSeconds from 3600 to 0'])
+      expect(text).toContain(change)
+  await runCli([...advisedCommand(result.stderr), '--url', url])
+  expect(await settings()).toBe(before)
+  const { settingChanges } = JSON.parse((await restore('--overwrite --json')).stdout) as { settingChanges: unknown }
+  expect(settingChanges).toContainEqual({ bucket, setting: 'ttlSeconds', from: 60, to: null })
+})
+
+test('a prune succeeds with a warning while hints of its target remain', async () => {
+  const awaitHints = vi.spyOn(node.status, 'awaitHints').mockResolvedValueOnce('undeliverable')
+  expect(await restore(`${PRUNE} --into hinted`)).toMatchObject({ status: 0, stderr: saying('may come back') })
+  expect(awaitHints.mock.calls).toEqual([['hinted', expect.any(Number)]])
+  expect((await restore(PRUNE)).stderr).not.toContain('hints')
+})
+
+test('a restore and an import warn only if a cache has not kept their keys', async () => {
+  await configure(url, 'small', { preset: 'cache', maxBytes: 65_536 })
+  expect((await restore('--into small')).stderr).not.toContain('evicted')
+  const lines = Array.from({ length: 100 }, (_, at) => ({ key: `k${at}`, text: 'x'.repeat(2000) }))
+  save({}, lines)
+  const warned = { status: 0, stderr: saying(/holds only \d+ keys after 100 were stored/) }
+  expect(await restore('--into small')).toMatchObject(warned)
+  const stdin = lines.map((line) => JSON.stringify(line)).join('\n')
+  expect(await runCli(['import', '-', '--bucket', 'small', '--url', url], { stdin })).toMatchObject(warned)
 })
 
 test('a prune spares what is written after it has counted the keys', async () => {
@@ -258,6 +303,13 @@ test.each([
 ])('a prune does not begin if its listing %s', async (_, page) => {
   const onKey = vi.fn<() => Reply>(() => FOUND)
   expect([(await pruneOnFake(page, onKey)).status, onKey.mock.calls]).toEqual([4, []])
+})
+
+test('a backup warns if its listing relies on a resyncing replica', async () => {
+  const fake = await fakeCluster(() => ({ status: 200, body: { keys: [], resyncing: true } }))
+  onTestFinished(() => fake.close())
+  const ran = await runCli(['backup', `${file}.new`, '--bucket', bucket, '--url', fake.url])
+  expect(ran).toMatchObject({ status: 0, stderr: saying('replicas are resyncing') })
 })
 
 test('a prune whose delete fails says how far it got', async () => {

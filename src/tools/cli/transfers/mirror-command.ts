@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { hintsWarning } from '../../command/hints-warning.ts'
 import { counted, quote } from '../../command/text.ts'
 import { explainingListen, joinAddress } from '../../../server/io/listen-address.ts'
 import { MIRROR_BUCKET } from '../../../server/service/new-buckets.ts'
@@ -25,7 +26,7 @@ interface MirrorFlags extends SideFlags {
 }
 
 const HOW_TO_SWITCH =
-  'when the mirror is no longer behind: stop the writers, stop the mirror, run it again with --once, and then switch the applications to the new bucket'
+  'when the mirror is no longer behind: stop the writers, stop the mirror, run it again with --once, and then switch the applications to the new bucket. A mirror that is left running can delete their new values as the old ones expire'
 const REPORT_MS = 500
 /** After a signal, the page in progress has this long to reach the target. */
 const STOP_MS = 5000
@@ -85,10 +86,11 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
       io,
       `${counted(inDoubt, 'key')} may still get a late write; run the mirror again while all nodes of the target are up`,
     )
+  if (loop.hintsPending) warn(io, `source: ${hintsWarning(flags.bucket, 'the target may lack them')}`)
   if (loop.needsPrune)
     warn(
       io,
-      'a cursor has expired, so the target may still have deleted keys; run with --once --prune before you switch',
+      'a cursor has expired or was dropped, so the target may still have deleted keys; run with --once --prune before you switch',
     )
   const retries = from.connection.retries + to.connection.retries
   const into = flags.into === undefined ? '' : ` into ${quote(flags.into)}`
@@ -113,6 +115,7 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
     throw new CommandError(
       `${counted(skipped, 'key')} could not be copied, and the target has all others; fix the cause and run the mirror again`,
     )
+  if (flags.once && loop.needsPrune) throw new CommandError('the move is incomplete, because it may have missed deletes')
 }
 
 function describe({ counts: { written, deleted, unchanged }, skipped }: MirrorTarget): string {

@@ -31,6 +31,7 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
   // The line waits for the first page, so that a pipe that loses its snapshot before then does not get it twice.
   let bucketLine = cursor === null ? layout.bucketLine(bucket) : ''
   let hasGap = false
+  let isResyncing = false
   for await (const event of await readerOf(run, position, bucket)) {
     await write(bucketLine)
     bucketLine = ''
@@ -46,6 +47,10 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
       await endPage(run, position, event.cursor)
       const text = `${bucket}: ${counted(position.keys, 'key')}, ${stopwatch.rate(position.keys)}/s`
       progress.update((index + event.fraction) / position.buckets.length, text)
+    } else if (event.type === 'resyncing') {
+      if (!isResyncing)
+        env.warn(`keys of ${quote(bucket)} may be missing, because replicas are resyncing; run this again when all members are up`)
+      isResyncing = true
     } else {
       if (!hasGap) env.warn(`keys of ${quote(bucket)} may be missing, because their replicas are out of reach`)
       hasGap = true

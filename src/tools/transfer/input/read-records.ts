@@ -5,6 +5,7 @@ import { quote } from '../../command/text.ts'
 import type { ExportRecord } from '../../../support/export-record.ts'
 import { ByteWindow } from './byte-window.ts'
 import { toUtf8 } from './decoding.ts'
+import { conversionAdvice } from './foreign-exports.ts'
 import { type BadItem, type Item, needsOption, type Notify, TOO_LARGE } from './item.ts'
 import { readJson } from './json-reader.ts'
 import { looksLikeTable } from './table-layout.ts'
@@ -62,10 +63,12 @@ export async function* readRecords(
   let hasNoticed = false
   let lookalikes = 0
   for await (const item of await itemsOf(new ByteWindow(toUtf8(chunks, options.encoding, notify)), options, notify)) {
+    const conversion = item.type === 'item' && !item.isRow && position === 0 ? conversionAdvice(item.value) : null
+    if (conversion !== null) notify(conversion)
     if (item.type === 'item' && rule === null && !hasNoticed && !hasKey(item, rule)) {
       hasNoticed = true
       notify(
-        `line ${item.line} has no "key", so its position (${position}) is its key, as for all such items${keyAdvice(item)}`,
+        `line ${item.line} has no "key", so its position (${position}) is its key, as for all such items${conversion === null ? keyAdvice(item) : ''}`,
       )
     }
     const entry = entryOf(item, position++, options)
@@ -169,7 +172,7 @@ async function* unlessWrapper(
   } else if (isNamedLines || hasKey(first, rule)) yield first
   else {
     const { value: second } = await items.next()
-    if (second === undefined) throw needsOption(wrapperAdvice(first, rule))
+    if (second === undefined) throw needsOption(conversionAdvice(first.value) ?? wrapperAdvice(first, rule))
     yield* [first, second]
   }
   yield* items

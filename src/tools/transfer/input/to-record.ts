@@ -7,6 +7,7 @@ import { jsonObject, type JsonObject } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
 import { KEY_BYTES_MAX } from '../../../server/service/limits.ts'
 import type { ExportRecord, Value } from '../../../support/export-record.ts'
+import { conversionAdvice } from './foreign-exports.ts'
 import { type Item, TOO_LARGE, VALUE_BYTES_MAX } from './item.ts'
 import { memberOf } from './json-scanner.ts'
 import { columnOf } from './table-layout.ts'
@@ -162,7 +163,7 @@ function valueOf(fields: JsonObject, item: Item): Value {
   for (const name of fields.keys()) {
     if (name !== 'key' && name !== field && !ATTRIBUTES.has(name))
       throw new ItemError(
-        `its field ${quote(name)} would be lost beside "${field}": --key-field key stores whole items`,
+        `its field ${quote(name)} would be lost beside "${field}": ${conversionAdvice(item.value) ?? '--key-field key stores whole items'}`,
       )
   }
   const given = field === 'value' ? '' : String(fields.get(field))

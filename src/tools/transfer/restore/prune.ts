@@ -11,13 +11,14 @@
 import type { FileHandle } from 'node:fs/promises'
 import type { Failure } from '../../../clients/client/operations.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { hintsWarning } from '../../command/hints-warning.ts'
 import { counted, quote } from '../../command/text.ts'
 import { fractionAt, headersOf, listPage, PAGE_KEYS_MAX, type ReaderOptions, readResults } from '../bucket-reader.ts'
 import type { Bucket } from '../buckets.ts'
 import type { Progress } from '../environment.ts'
+import { hasPendingHints } from '../hints.ts'
 import { type Deletion, type Found, KeyStore, readInGroups } from '../key-store.ts'
 import { wantedValues } from '../write-plan.ts'
-import { withPrefix } from './options.ts'
 import type { Report } from './report.ts'
 import type { Run } from './run.ts'
 import { ScratchList, ScratchSet } from './scratch.ts'
@@ -47,14 +48,17 @@ export class Pruner {
     this.#surplus = new ScratchList(listFile)
   }
 
-  /** Makes the list, and throws unless the user agrees to it. It changes nothing. */
-  async plan(): Promise<void> {
-    const { connection, filter, contents, options, env } = this.#run
+  /** Makes the list, and returns its length. It changes nothing. */
+  async plan(): Promise<number> {
+    const { connection, filter, contents, env } = this.#run
     const { clusterId } = contents.header
     if (clusterId !== connection.clusterId)
       env.warn(
         `the backup is of another cluster: it has the id ${quote(clusterId)}, and this one has ${quote(connection.clusterId)}`,
       )
+    for (const { bucket } of this.#targets)
+      if (await hasPendingHints(connection, bucket))
+        env.warn(hintsWarning(bucket.name, 'keys and values that the backup lacks may come back'))
     const progress = await env.startProgress()
     try {
       await this.#readBackup(progress)
@@ -64,11 +68,7 @@ export class Pruner {
     } finally {
       progress.stop()
     }
-    if (options.dryRun || this.#count === 0) return
-    const names = this.#targets.map(({ bucket }) => quote(bucket.name)).join(', ')
-    const keys = `${counted(this.#count, 'key')}${withPrefix(options)} in ${names}`
-    if (!(await env.agrees(`Delete ${keys} that the backup lacks? This cannot be undone.`)))
-      throw new CommandError('nothing was restored or deleted')
+    return this.#count
   }
 
   async #readBackup(progress: Progress): Promise<void> {

@@ -7,7 +7,7 @@ import { Stopwatch, Tally } from '../summary.ts'
 import { jsonOf, snapshotLines } from './contents.ts'
 import { sharesTarget } from './options.ts'
 import type { Run } from './run.ts'
-import type { Target } from './settings.ts'
+import { describeChanges, type Target } from './settings.ts'
 
 /** The most keys of one kind that warnings name; the rest are only counted. */
 const WARNINGS_MAX = 10
@@ -37,6 +37,8 @@ export class Report {
   /** The keys that a prune has left, because a client wrote them meanwhile. */
   #spared = 0
   readonly #examples: Record<Effect, Example[]> = { created: [], replaced: [], kept: [], deleted: [], unchanged: [] }
+  /** The number of stored keys, by bucket. */
+  readonly storedIn: Map<string, number> = new Map()
   readonly #run: Run
   readonly #targets: readonly Target[]
 
@@ -49,6 +51,8 @@ export class Report {
   add(outcome: Outcome, bucket: string, key: string): void {
     const { options, env } = this.#run
     this.tally.add(outcome, () => subjectOf(bucket, key))
+    if (outcome.type === 'written' || outcome.type === 'unchanged')
+      this.storedIn.set(bucket, (this.storedIn.get(bucket) ?? 0) + 1)
     if (outcome.type === 'written') this.#offer(outcome.created ? 'created' : 'replaced', bucket, key)
     else if (outcome.type === 'kept' || outcome.type === 'unchanged') this.#offer(outcome.type, bucket, key)
     if (outcome.type === 'kept' && !options.dryRun && this.tally.kept <= WARNINGS_MAX)
@@ -72,7 +76,7 @@ export class Report {
     if (examples.length > EXAMPLES_MAX) examples.pop()
   }
 
-  get #counts(): Record<Effect | 'keys' | 'stored' | 'expired' | 'failed', number> {
+  get counts(): Record<Effect | 'keys' | 'stored' | 'expired' | 'failed', number> {
     const { counts } = this.#run.contents
     const keys = this.#targets.reduce((sum, { source }) => sum + (counts.get(source.name)?.keys ?? 0), 0)
     const { stored, created, unchanged, kept, expired, failed } = this.tally
@@ -95,8 +99,9 @@ export class Report {
       prefix,
       into,
       buckets: this.#targets.length,
-      ...this.#counts,
+      ...this.counts,
       ...(prune && { spared: this.#spared }),
+      settingChanges: this.#targets.flatMap(({ bucket, changes }) => changes.map((one) => ({ bucket: bucket.name, ...one }))),
       retries: connection.retries,
       ...this.stopwatch.json(stored),
       failures: Object.fromEntries(reasons),
@@ -104,7 +109,7 @@ export class Report {
       ...(dryRun && { dryRun, configures: this.#unconfigured, examples: this.#examples }),
     }
     const sources = this.#targets.map(({ source }) => source)
-    const lines = [...(dryRun ? this.#linesOfDryRun() : this.#lines()), ...snapshotLines(contents, sources)]
+    const lines = [...(dryRun ? this.#linesOfDryRun() : this.#lines()), ...this.#linesOfSettings(), ...snapshotLines(contents, sources)]
     await env.summarize(json, lines.map(escapeText).join('\n'))
     if (!dryRun) this.#warnOfDifferences()
     if (failed === 0) return
@@ -116,7 +121,7 @@ export class Report {
 
   #lines(): string[] {
     const { options } = this.#run
-    const { keys, stored, created, replaced, unchanged, kept, deleted, expired, failed } = this.#counts
+    const { keys, stored, created, replaced, unchanged, kept, deleted, expired, failed } = this.counts
     const done = `${stored} of ${counted(keys, 'key')} restored into ${counted(this.#targets.length, 'bucket')}`
     const details = `${stored - unchanged} written, ${unchanged} unchanged, ${kept} kept, ${expired} expired, ${failed} failed`
     const lines = [`${done} ${this.stopwatch.describe(stored)}: ${details}`]
@@ -125,7 +130,7 @@ export class Report {
   }
 
   #linesOfDryRun(): string[] {
-    const counts = this.#counts
+    const counts = this.counts
     const buckets = this.#targets.length
     const lines = [
       `${counts.stored} of ${counted(counts.keys, 'key')} would be restored into ${counted(buckets, 'bucket')}; nothing was changed`,
@@ -138,7 +143,16 @@ export class Report {
       lines.push(`  ${counts[effect]} ${words}${shown.length > 0 ? ': ' : ''}${shown.join(', ')}`)
     }
     lines.push(`  ${counts.expired} expired, ${counts.failed} would fail`)
-    return [...lines, ...this.#unconfigured.map((name) => `the bucket ${quote(name)} would get the backup's settings`)]
+    return lines
+  }
+
+  #linesOfSettings(): string[] {
+    const verb = this.#run.options.dryRun ? 'would get' : 'got'
+    return this.#targets.flatMap((target) => {
+      const line = `the bucket ${quote(target.bucket.name)} ${verb} the backup's settings`
+      if (target.changes.length > 0) return `${line}: ${describeChanges(target)}`
+      return target.change === null ? [] : line
+    })
   }
 
   #warnOfDifferences(): void {

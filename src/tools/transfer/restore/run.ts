@@ -8,8 +8,8 @@ import type { KeyFilter } from './key-filter.ts'
 import type { RestoreOptions } from './options.ts'
 
 export interface RestoreEnvironment extends Environment {
-  /** Asks the user. It is true without a question if the user has agreed beforehand, or is not there to answer. */
-  readonly agrees: (question: string) => Promise<boolean>
+  /** Asks the user. It is null if the user has agreed beforehand, or is not there to answer. */
+  readonly agrees: ((question: string) => Promise<boolean>) | null
 }
 
 export interface Run {

@@ -22,11 +22,40 @@ export interface Target {
   readonly bucket: Bucket
   /** The settings that must still be sent. */
   readonly change: Settings | null
+  /** Whether the restore gives the bucket its first settings, instead of replacing ones that were in use. */
+  readonly isNew: boolean
+  readonly changes: readonly SettingChange[]
+}
+
+export interface SettingChange {
+  readonly setting: string
+  readonly from: unknown
+  readonly to: unknown
 }
 
 /** A node leaves out settings that have their default and that older nodes do not know. */
 const DEFAULTS: Settings = { ...DEFAULT_BUCKET }
 const FIXED: readonly string[] = FIXED_SETTINGS
+
+function changesBetween(before: Settings, after: Settings): SettingChange[] {
+  const valueIn = (settings: Settings, name: string): unknown => settings[name] ?? DEFAULTS[name]
+  return Object.keys({ ...after, ...before })
+    .map((setting) => ({ setting, from: valueIn(before, setting), to: valueIn(after, setting) }))
+    .filter(({ from, to }) => !isDeepStrictEqual(from, to))
+}
+
+/** Spells a value as `quorate bucket` takes it. */
+function textOf(value: unknown): string {
+  return typeof value === 'string' ? value : (JSON.stringify(value ?? undefined) ?? 'none')
+}
+
+/** A new bucket has had no other values, so only its differences from the defaults are named. */
+export function describeChanges({ isNew, changes }: Target): string {
+  const each = changes.map(({ setting, from, to }) =>
+    isNew ? `${setting}=${textOf(to)}` : `${setting} from ${textOf(from)} to ${textOf(to)}`,
+  )
+  return escapeText(each.join(', '))
+}
 
 /** Changes nothing. Throws if a bucket cannot take the backup's keys. */
 export async function planTargets(
@@ -45,11 +74,12 @@ export async function planTargets(
     if (decision.type === 'conflict') conflicts.push(decision.message)
     else if (decision.type === 'keep') {
       if (decision.warning !== undefined) warn(decision.warning)
-      targets.push({ source, bucket: current, change: null })
+      targets.push({ source, bucket: current, change: null, isNew: false, changes: [] })
     } else {
-      const { change } = decision
+      const { change, isNew } = decision
       const changed = bucketOf(name, jsonObject({ ...current.settings, ...change }), current.replicas)
-      targets.push({ source, bucket: { ...changed, readLevels: current.readLevels }, change })
+      const changes = changesBetween(current.settings, changed.settings)
+      targets.push({ source, bucket: { ...changed, readLevels: current.readLevels }, change, isNew, changes })
     }
   }
   if (conflicts.length === 0) return targets
@@ -64,7 +94,7 @@ export async function planTargets(
 
 type Decision =
   | { readonly type: 'keep'; readonly warning?: string }
-  | { readonly type: 'configure'; readonly change: Settings }
+  | { readonly type: 'configure'; readonly change: Settings; readonly isNew: boolean }
   | { readonly type: 'conflict'; readonly message: string }
 
 async function decide(
@@ -74,15 +104,11 @@ async function decide(
   isConfigured: boolean,
   options: RestoreOptions,
 ): Promise<Decision> {
-  const wanted = (setting: string): unknown => settings[setting] ?? DEFAULTS[setting]
-  const held = (setting: string): unknown => current.settings[setting] ?? DEFAULTS[setting]
-  const differing = Object.keys({ ...settings, ...current.settings }).filter(
-    (one) => !isDeepStrictEqual(wanted(one), held(one)),
-  )
-  const fixed = differing.filter((one) => FIXED.includes(one))
-  const describe = (names: readonly string[], state = 'exists with'): string => {
-    const each = names.map(
-      (one) => `${one}=${JSON.stringify(held(one))} (the backup has ${JSON.stringify(wanted(one))})`,
+  const differing = changesBetween(current.settings, settings)
+  const fixed = differing.filter(({ setting }) => FIXED.includes(setting))
+  const describe = (changes: readonly SettingChange[], state = 'exists with'): string => {
+    const each = changes.map(
+      ({ setting, from, to }) => `${setting}=${JSON.stringify(from)} (the backup has ${JSON.stringify(to)})`,
     )
     return escapeText(`the bucket ${quote(current.name)} ${state} ${each.join(', ')}`)
   }
@@ -99,12 +125,12 @@ async function decide(
   if (differing.length === 0) {
     // Under `--new-buckets`, the first write would not give the bucket the default settings.
     const needsSettings = !isConfigured && (wasConfigured || (await policyFor(connection, current)) !== null)
-    return needsSettings ? { type: 'configure', change: settings } : { type: 'keep' }
+    return needsSettings ? { type: 'configure', change: settings, isNew: true } : { type: 'keep' }
   }
-  if (!(await exists())) return { type: 'configure', change: settings }
+  if (!(await exists())) return { type: 'configure', change: settings, isNew: true }
   if (fixed.length > 0) return { type: 'conflict', message: describe(fixed) }
   if (options.overwrite)
-    return { type: 'configure', change: Object.fromEntries(differing.map((one) => [one, wanted(one)])) }
+    return { type: 'configure', change: Object.fromEntries(differing.map(({ setting, to }) => [setting, to])), isNew: false }
   return { type: 'keep', warning: `${describe(differing)}; it keeps its settings, which --overwrite would replace` }
 }
 
@@ -115,10 +141,13 @@ export async function configureTargets(
   warn: Warn,
 ): Promise<Target[]> {
   const targets: Target[] = []
-  for (const { source, bucket, change } of planned) {
+  for (const target of planned) {
+    const { bucket, change } = target
     // Other nodes may not have heard of a change yet, so the bucket is looked up on the node that made it.
     const node = change === null ? undefined : await configure(connection, bucket.name, change)
-    targets.push({ source, bucket: await lookUpTarget(connection, bucket.name, node), change: null })
+    // The restore may end before its summary, and the next run would find nothing to change.
+    if (change !== null && !target.isNew) warn(warningOfChanges(target))
+    targets.push({ ...target, bucket: await lookUpTarget(connection, bucket.name, node), change: null })
   }
   const short = targets.map(({ bucket }) => bucket).filter(({ replicas, settings }) => replicas < Number(settings['n']))
   if (short[0] !== undefined) {
@@ -127,6 +156,12 @@ export async function configureTargets(
     warn(`the cluster has only ${members}, so keys get fewer replicas than n until more nodes join: ${names}`)
   }
   return targets
+}
+
+function warningOfChanges({ bucket, changes }: Target): string {
+  const name = quote(bucket.name)
+  const pairs = escapeText(changes.map(({ setting, from }) => `${setting}=${textOf(from)}`).join(' '))
+  return `the backup has replaced settings of ${name}; to get them back, run: quorate bucket ${name} ${pairs}`
 }
 
 /** Returns the origin of the node that made the change. */
