@@ -110,7 +110,7 @@ export class QuorateNode implements NodeApi {
   }
 
   get clusterId(): string | null {
-    return this.lifecycle.components?.membership.table?.clusterId ?? null
+    return this.lifecycle.components?.membership.publicClusterId ?? null
   }
 
   /** Exposed for the simulator's checkers. */

@@ -76,6 +76,8 @@ export class Membership {
   #pendingAttributes: Change | null = null
   /** The number of ring layouts when this node last saw a table that removes it. */
   #namedInRemovalAt = 0
+  /** Whether this node has peers, and none has confirmed the cluster name of this run. */
+  #isUnderNewName = false
   readonly #listeners: ((before: MemberTable | null) => void)[] = []
 
   constructor(deps: MembershipDeps) {
@@ -121,11 +123,12 @@ export class Membership {
     storage.setCatalog(TABLE, soleMemberTable(table, this.#self, params.clusterName).encode())
   }
 
-  /** Whether this node runs under a cluster name that none of its peers has confirmed. */
-  get isUnderNewName(): boolean {
-    const { storage, params } = this.#deps
-    const table = this.#table
-    return table !== null && table.members.length > 1 && isNewClusterName(storage, params.clusterName, table.params)
+  /**
+   * The id that clients see; null until the cluster is known. Under a new cluster name it is not the table's, because a
+   * backup of a kept directory would otherwise find the live members, and read from them.
+   */
+  get publicClusterId(): string | null {
+    return this.#isUnderNewName ? this.#self.storage : (this.#table?.clusterId ?? null)
   }
 
   /** Restores the member table, or else the frozen formation view. Throws `cluster` or `config`. */
@@ -136,6 +139,8 @@ export class Membership {
     this.#requireOwn(table)
     if (!table) return this.#entry?.load()
     this.#namedInRemovalAt = Number(storage.catalogText(NAMED_IN_REMOVAL) ?? 0)
+    this.#isUnderNewName =
+      table.members.length > 1 && isNewClusterName(storage, this.#deps.params.clusterName, table.params)
     this.#placements.load(table.params.partitions)
     const announced = table.announce(this.#self)
     this.#noteAttributes(table.member(this.#self.name))
@@ -264,6 +269,7 @@ export class Membership {
    * the old storage.
    */
   onLinked(member: string): void {
+    this.#isUnderNewName = false
     if (this.params) confirmClusterName(this.#deps.storage, this.#deps.params.clusterName, this.params)
     if (this.belongs) this.#nameTaken.accept(member)
   }

@@ -69,8 +69,7 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
           waitingFor: transitions.waitingFor,
         }
   return {
-    // With the live cluster's id, a backup of a kept directory would find the live members, and read from them.
-    id: components.membership.isUnderNewName ? components.identity : table.clusterId,
+    id: components.membership.publicClusterId ?? table.clusterId,
     name: table.params.clusterName,
     partitions: table.params.partitions,
     featureLevel: featureLevels.cluster,

@@ -84,7 +84,8 @@ test('a member that knows of no departure does not lead clients to the live clus
   await scenario.kill(r0)
   await startAs(scenario, 'rescue', r0)
   expect(await scenario.shows(r0, { salvage: true })).toEqual(['kept'])
-  expect(nodeOf(r0).status.cluster().id).not.toBe(nodeOf(r1).status.cluster().id)
+  expect(nodeOf(r0).status.cluster().id).toBe(nodeOf(r0).clusterId)
+  expect(nodeOf(r0).clusterId).not.toBe(nodeOf(r1).clusterId)
 })
 
 test('a renamed cluster keeps its id, and a member that has left it does not serve again', async () => {
