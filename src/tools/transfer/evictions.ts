@@ -8,7 +8,12 @@ import type { Connection } from './connection.ts'
 import type { Warn } from './environment.ts'
 
 /** `stored` counts distinct keys. The listing ends at that number, so a small job never reads all of a large cache. */
-export async function warnOfEvictions(connection: Connection, bucket: Bucket, stored: number, warn: Warn): Promise<void> {
+export async function warnOfEvictions(
+  connection: Connection,
+  bucket: Bucket,
+  stored: number,
+  warn: Warn,
+): Promise<void> {
   if (bucket.settings['eviction'] !== true || stored <= 0) return
   const name = quote(bucket.name)
   const listing = { bucket: bucket.name, prefix: '', levels: bucket.readLevels }

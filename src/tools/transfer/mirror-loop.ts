@@ -302,7 +302,8 @@ export class MirrorLoop {
       this.#passBeganAtMs = null
       this.#passes++
       this.isCaughtUp = true
-      if (options.once && this.#passes === 1) this.hintsPending = await from.ask(hasPendingHints(from.connection, source))
+      if (options.once && this.#passes === 1)
+        this.hintsPending = await from.ask(hasPendingHints(from.connection, source))
     }
     // The next page with changes stores the cursor anyway.
     if (values.size === 0) await this.save()

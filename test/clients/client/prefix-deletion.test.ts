@@ -5,6 +5,7 @@ import { createClient } from '../../../src/clients/client/index.ts'
 import { SystemClock } from '../../../src/server/io/system-clock.ts'
 import { recordingProxy } from '../../helpers/recording-proxy.ts'
 import { RECEIPT, startNode } from '../../server/http/in-memory-node.ts'
+import { runCli, saying } from '../../tools/cli/fake-node.ts'
 import { serve } from './served-node.ts'
 
 /** An address at which the route answers 405. */
@@ -16,6 +17,20 @@ async function withoutRoute(port: number): Promise<string> {
   onTestFinished(() => proxy.close())
   return `127.0.0.1:${proxy.port}`
 }
+
+test('hints that remain give a process warning, unless the caller handles them, as the command does', async () => {
+  const node = await startNode({ clock: new SystemClock() })
+  const url = `127.0.0.1:${(await serve('siblings', node)).port}`
+  const db = createClient(url, { token: 'write:*', discover: false, timeout: '30s' })
+  onTestFinished(() => db.close())
+  vi.spyOn(node.status, 'awaitHints').mockResolvedValue('undeliverable')
+  using emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  const ran = await runCli(['delete', 'b', '--prefix', 't', '--json', '--url', url, '--token', 'write:*'])
+  expect(ran).toMatchObject({ status: 0, stdout: saying('may come back') })
+  expect(emitWarning).not.toHaveBeenCalled()
+  await db.bucket('b').deletePrefix('t')
+  expect(emitWarning.mock.calls).toMatchObject([[saying('may come back'), { code: 'QUORATE_HINTS_PENDING' }]])
+})
 
 describe.each(['newer', 'older'])('through a node that is %s', (age) => {
   async function begin() {

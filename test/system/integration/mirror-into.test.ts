@@ -125,10 +125,10 @@ test('after its cursor has expired, every run fails and asks for a prune until o
   await db.bucket(source).delete('gone')
   vi.spyOn(node, 'changes').mockResolvedValueOnce({ type: 'cursor-expired' })
   const asksForPrune = async (...flags: string[]) => {
- const { status, stderr } = await run('--once', ...flags)
- expect(status).toBe(stderr.includes('--once --prune') ? 1 : 0)
- return status === 1
-}
+    const { status, stderr } = await run('--once', ...flags)
+    expect(status).toBe(stderr.includes('--once --prune') ? 1 : 0)
+    return status === 1
+  }
   expect([await asksForPrune(), await asksForPrune()]).toEqual([true, true])
   expect([await asksForPrune('--prune'), await asksForPrune()]).toEqual([false, false])
   expect(await keysOf(target)).toEqual(['kept'])

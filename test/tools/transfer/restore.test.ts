@@ -172,7 +172,10 @@ test('values are converted to the mode of the bucket that they go into', async (
 test('a prune asks before it changes anything, and says if the backup is of another cluster', async () => {
   save({ settings: { ttlSeconds: 60 } })
   const declined = await restore('--overwrite --prune', { terminal: true, stdin: 'n\n' })
-  expect(declined).toMatchObject({ status: 1, stderr: saying(/another cluster.*Replace 1 key and delete 2 keys in "b\d+"/s) })
+  expect(declined).toMatchObject({
+    status: 1,
+    stderr: saying(/another cluster.*Replace 1 key and delete 2 keys in "b\d+"/s),
+  })
   expect(await stored()).toEqual(HELD)
   expect(await send('GET', `${url}/v1/buckets/${bucket}`)).toContain('"ttlSeconds":null')
   save({ header: { clusterId: node.clusterId ?? '' } })
@@ -182,8 +185,12 @@ test('a prune asks before it changes anything, and says if the backup is of anot
 
 test('a prune asks if it only replaces values, with the date of the backup, and not if it only adds', async () => {
   save({ header: { startedAt: '2026-03-04T05:06:07.000Z' } })
-  const decline = (prefix: string) => restore(`--overwrite --prune --prefix ${prefix}`, { terminal: true, stdin: 'n\n' })
-  expect(await decline('t/changed')).toMatchObject({ status: 1, stderr: saying(/2026-03-04.*Replace 1 key and delete 0 keys/) })
+  const decline = (prefix: string) =>
+    restore(`--overwrite --prune --prefix ${prefix}`, { terminal: true, stdin: 'n\n' })
+  expect(await decline('t/changed')).toMatchObject({
+    status: 1,
+    stderr: saying(/2026-03-04.*Replace 1 key and delete 0 keys/),
+  })
   expect((await decline('t/lost')).status).toBe(0)
   expect(await stored()).toEqual({ ...HELD, 't/lost': 'old' })
 })

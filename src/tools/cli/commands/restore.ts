@@ -37,7 +37,7 @@ To resume an interrupted restore, run it again: stored keys are not written twic
     )
   addWriteFlags(command).action(async (file: string, { yes }: { yes?: boolean }) => {
     const { runRestore } = await import('../../transfer/restore.ts')
-    const agrees = async (question: string): Promise<boolean> => yes || !isInteractive(io) || confirm(io, question)
+    const agrees = yes || !isInteractive(io) ? null : (question: string) => confirm(io, question)
     await runRestore(file, command.optsWithGlobals(), { ...environmentOf(command, io), agrees })
   })
 }

@@ -2,8 +2,9 @@
 
 import { type Bucket, InvalidRequestError, type Level, QuorateError } from '../../../clients/client/index.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
+import { hintsWarning } from '../../command/hints-warning.ts'
 import { counted, quote } from '../../command/text.ts'
-import { type CommandIo, print, printJson, printStatus } from '../terminal/command-io.ts'
+import { type CommandIo, print, printJson, printStatus, warn } from '../terminal/command-io.ts'
 import { confirm, isInteractive } from '../terminal/confirm.ts'
 import { onSignals } from '../processes/guarded-command.ts'
 import type { KeyFlags } from './key-command.ts'
@@ -53,11 +54,15 @@ async function runPages(
     const fraction = expected === null ? null : Math.min(1, count / expected)
     progress.update(fraction, `${dryRun ? 'counted' : 'deleted'} ${counted(count, 'key')} so far`)
   }
+  let hintsPending = false
+  const onHintsPending = (): void => {
+    hintsPending = true
+  }
   const interrupted = new AbortController()
   const { signal } = interrupted
   const stopListening = onSignals(io, (name) => interrupted.abort(name))
   try {
-    return await bucket.deletePrefix(prefix, { r, w, timeout, dryRun, signal, onProgress })
+    return await bucket.deletePrefix(prefix, { r, w, timeout, dryRun, signal, onProgress, onHintsPending })
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     const { code, message, problem, outcome, deleted = 0 } = error
@@ -67,6 +72,7 @@ async function runPages(
   } finally {
     stopListening()
     progress.stop()
+    if (hintsPending) warn(io, hintsWarning(bucket.name, 'keys with the prefix may come back'))
   }
 }
 

@@ -115,7 +115,8 @@ async function supervise(loop: MirrorLoop, flags: MirrorFlags, io: CommandIo): P
     throw new CommandError(
       `${counted(skipped, 'key')} could not be copied, and the target has all others; fix the cause and run the mirror again`,
     )
-  if (flags.once && loop.needsPrune) throw new CommandError('the move is incomplete, because it may have missed deletes')
+  if (flags.once && loop.needsPrune)
+    throw new CommandError('the move is incomplete, because it may have missed deletes')
 }
 
 function describe({ counts: { written, deleted, unchanged }, skipped }: MirrorTarget): string {

@@ -49,7 +49,9 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
       progress.update((index + event.fraction) / position.buckets.length, text)
     } else if (event.type === 'resyncing') {
       if (!isResyncing)
-        env.warn(`keys of ${quote(bucket)} may be missing, because replicas are resyncing; run this again when all members are up`)
+        env.warn(
+          `keys of ${quote(bucket)} may be missing, because replicas are resyncing; run this again when all members are up`,
+        )
       isResyncing = true
     } else {
       if (!hasGap) env.warn(`keys of ${quote(bucket)} may be missing, because their replicas are out of reach`)

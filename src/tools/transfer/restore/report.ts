@@ -101,7 +101,9 @@ export class Report {
       buckets: this.#targets.length,
       ...this.counts,
       ...(prune && { spared: this.#spared }),
-      settingChanges: this.#targets.flatMap(({ bucket, changes }) => changes.map((one) => ({ bucket: bucket.name, ...one }))),
+      settingChanges: this.#targets.flatMap(({ bucket, changes }) =>
+        changes.map((one) => ({ bucket: bucket.name, ...one })),
+      ),
       retries: connection.retries,
       ...this.stopwatch.json(stored),
       failures: Object.fromEntries(reasons),
@@ -109,7 +111,11 @@ export class Report {
       ...(dryRun && { dryRun, configures: this.#unconfigured, examples: this.#examples }),
     }
     const sources = this.#targets.map(({ source }) => source)
-    const lines = [...(dryRun ? this.#linesOfDryRun() : this.#lines()), ...this.#linesOfSettings(), ...snapshotLines(contents, sources)]
+    const lines = [
+      ...(dryRun ? this.#linesOfDryRun() : this.#lines()),
+      ...this.#linesOfSettings(),
+      ...snapshotLines(contents, sources),
+    ]
     await env.summarize(json, lines.map(escapeText).join('\n'))
     if (!dryRun) this.#warnOfDifferences()
     if (failed === 0) return
