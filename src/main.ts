@@ -40,7 +40,8 @@ if (major < MAJOR_MIN) {
     keepHeapSmall()
   }
   const { run } = await import('./tools/cli/program.ts')
-  process.exitCode = await run(args)
+  const { finishProcess } = await import('./tools/cli/processes/forced-exit.ts')
+  finishProcess(await run(args))
 }
 
 export {}

@@ -89,6 +89,18 @@ describe('an address that cannot be bound', () => {
     expect(node.stderr).toMatch(new RegExp(`^cannot listen on 127.0.0.1:${port}: the port is in use.* --${flag}$`, 'm'))
   })
 
+  test('the status is 1 even if the process stalls while it reports the cause', async () => {
+    const port = await freeBasePort(1)
+    const server = createServer().listen(port, '127.0.0.1')
+    onTestFinished(() => void server.close())
+    await once(server, 'listening')
+    const stall = `const { stderr } = process, write = stderr.write.bind(stderr)
+      stderr.write = (...args) => (Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300), write(...args))`
+    const preload = `export NODE_OPTIONS='--import=data:text/javascript;base64,${btoa(stall)}'`
+    const node = new StartedNode({ memory: true, port }, preload)
+    expect([await node.ended, node.stderr]).toEqual([1, expect.stringContaining('the port is in use')])
+  })
+
   test.each(['host', 'peer-host'])('a --%s that this machine does not have', async (flag) => {
     const node = new StartedNode({ memory: true, [flag]: '198.51.100.7' })
     expect(await node.ended).toBe(1)

@@ -19,7 +19,7 @@ import { onNpmGone } from '../processes/npm-parent.ts'
 import { receiveOrders, report } from '../processes/member-process.ts'
 import { processCount } from '../processes/plan.ts'
 import { addSettingFlags, configurationOf } from '../arguments/setting-flags.ts'
-import { exitAtOnce } from '../processes/signals.ts'
+import { requestForcedExit } from '../processes/forced-exit.ts'
 import { packageVersion } from '../version.ts'
 
 /** The part of the drain deadline that is reserved for exiting the process. */
@@ -67,10 +67,8 @@ export function register(command: Command, io: CommandIo): void {
         await runNode(node, own, io, outputs, stopRequests(io, withParent || orders !== null), orders ? report : null)
       } finally {
         await Promise.all([outputs.stdout.flush(FLUSH_MS), outputs.stderr.flush(FLUSH_MS)])
-        // A hung operation, such as a write to an unresponsive disk, must not keep the process alive.
         if (process.connected) process.disconnect()
-        const exit = (): void => (node?.isWaitingForDisk() ? exitAtOnce(Number(process.exitCode ?? 0)) : process.exit())
-        setTimeout(exit, EXIT_MS / 2).unref()
+        requestForcedExit(() => node?.isWaitingForDisk() === true)
       }
     })
 }
