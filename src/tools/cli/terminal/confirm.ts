@@ -1,17 +1,18 @@
 // Asks the user a yes-or-no question on a terminal.
 
+import { writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { escapeText } from '../../command/text.ts'
 import type { CommandIo } from './command-io.ts'
 
-/** Whether a user can see a question and answer it. */
+/** Whether a user can answer a question. Redirecting the output, as to a log, is no consent. */
 export function isInteractive(io: CommandIo): boolean {
-  return io.stdin.isTTY === true && io.stderr.isTTY === true
+  return io.stdin.isTTY === true
 }
 
 /** Only `y` and `yes` agree. Any other answer, and the end of the input, decline. */
 export async function confirm(io: CommandIo, question: string): Promise<boolean> {
-  io.stderr.write(`${escapeText(question)} [y/N] `)
+  show(io, `${escapeText(question)} [y/N] `)
   const lines = createInterface({ input: io.stdin, terminal: false })
   try {
     const answer = await lines[Symbol.asyncIterator]().next()
@@ -19,4 +20,14 @@ export async function confirm(io: CommandIo, question: string): Promise<boolean>
   } finally {
     lines.close()
   }
+}
+
+function show(io: CommandIo, prompt: string): void {
+  try {
+    // This flag never creates a file.
+    if (!io.stderr.isTTY) return writeFileSync('/dev/tty', prompt, { flag: 'r+' })
+  } catch {
+    // The process has no controlling terminal. It must still wait for an answer.
+  }
+  io.stderr.write(prompt)
 }
