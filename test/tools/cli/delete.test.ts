@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test } from 'vitest'
 import { serve } from '../../clients/client/served-node.ts'
-import { fakeCluster, problem, runCli, type RunOptions, saying } from './fake-node.ts'
+import { fakeCluster, fakeNode, problem, runCli, type RunOptions, saying } from './fake-node.ts'
 
 const KEYS = ['false', 't', 't:1', 't:2']
 
@@ -32,6 +32,19 @@ test('on a terminal it asks with the number of keys, unless --yes is given', asy
   await remove('b --prefix t:', { terminal: true, stdin: 'y\n' })
   await remove('b --prefix f --yes', { terminal: true })
   expect(await left()).toEqual(['t'])
+})
+
+test('a prefix that matches nothing is a success, with a warning if the bucket is unknown', async () => {
+  const node = await fakeNode(() => ({
+    status: 200,
+    headers: { 'quorate-receipt': 'ring=1' },
+    body: { id: 'c', members: [], conflict: 'lww', deleted: 0, cursor: null, buckets: [{ name: 'invoices' }] },
+  }))
+  onTestFinished(() => node.close())
+  for (const [bucket, warnings] of Object.entries({ invoices: [], invoces: [saying('did you mean "invoices"?')] })) {
+    const { status, stdout } = await runCli(['delete', bucket, '--prefix', 'a', '--json', '--url', node.url])
+    expect([status, JSON.parse(stdout)]).toMatchObject([0, { deleted: 0, warnings }])
+  }
 })
 
 test('several keys are deleted, and the value of a switch is not one of them', async () => {

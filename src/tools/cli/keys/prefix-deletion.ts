@@ -1,13 +1,22 @@
 // `quorate delete --prefix`: asks for confirmation, and runs the client's `deletePrefix` with a display of its progress.
 
-import { type Bucket, InvalidRequestError, type Level, QuorateError } from '../../../clients/client/index.ts'
+import {
+  type Bucket,
+  type Client,
+  InvalidRequestError,
+  type Level,
+  QuorateError,
+} from '../../../clients/client/index.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { hintsWarning } from '../../command/hints-warning.ts'
+import { flagAt, jsonObject, objectsAt, parseJson, textAt } from '../../command/json-object.ts'
+import { nearest } from '../../../support/config/nearest.ts'
 import { counted, quote } from '../../command/text.ts'
 import { type CommandIo, print, printJson, printStatus, warn } from '../terminal/command-io.ts'
 import { confirm, isInteractive } from '../terminal/confirm.ts'
 import { onSignals } from '../processes/guarded-command.ts'
 import type { KeyFlags } from './key-command.ts'
+import { LOOKUP_TIMEOUT_MS } from '../connection/node-client.ts'
 import { clientFor } from '../connection/node-command.ts'
 import { startProgress } from '../terminal/progress.ts'
 import { statusOfSignal } from '../processes/signals.ts'
@@ -38,7 +47,21 @@ export async function deletePrefix(name: string, prefix: string, flags: PrefixFl
   if (json) await printJson(io, { bucket: name, prefix, deleted, dryRun })
   else if (dryRun) await print(io, `would delete ${keys(deleted)}\n`)
   else if (!quiet) printStatus(io, `deleted ${keys(deleted)}`)
-  if (deleted === 0 && prefix.endsWith('*') && !quiet) printStatus(io, 'a prefix has no wildcards; leave out the *')
+  if (deleted > 0) return
+  if (prefix.endsWith('*')) warn(io, 'a prefix has no wildcards; leave out the *')
+  await warnOfUnknownBucket(name, cluster.client, io)
+}
+
+/** A node takes any name for that of an empty bucket, so only its listing reveals a mistyped one. */
+async function warnOfUnknownBucket(name: string, client: Client, io: CommandIo): Promise<void> {
+  const response = await client.request('GET', '/v1/buckets?all=true', { timeout: LOOKUP_TIMEOUT_MS }).catch(() => null)
+  if (response?.status !== 200) return
+  const listing = jsonObject(parseJson(Buffer.from(response.body).toString()))
+  const names = objectsAt(listing, 'buckets').flatMap((bucket) => textAt(bucket, 'name') ?? [])
+  if (names.includes(name) || flagAt(listing, 'more')) return
+  const meant = nearest(name, names)
+  const advice = meant === null ? '"quorate bucket --all" lists the buckets' : `did you mean ${quote(meant)}?`
+  warn(io, `the bucket ${quote(name)} is unknown: it is not configured and holds no keys; ${advice}`)
 }
 
 /** `expected` is the number of keys, if they have been counted. */
