@@ -84,3 +84,41 @@ export const COMMANDS: readonly CatalogueEntry[] = [
 export function commandOf(argv: readonly string[]): string | undefined {
   return argv.find((word) => COMMANDS.some(({ name }) => name === word))
 }
+
+const READING = [
+  'get',
+  'keys',
+  'watch',
+  'ring',
+  'hints',
+  'hot-keys',
+  'plan-capacity',
+  'simulate',
+  'config',
+  'completion',
+  'version',
+]
+
+/** Whether the parsed command, or subcommand, may change a cluster or a file. A command that is not named here does. */
+export function changesSomething(name: string, parsed: Command): boolean {
+  const has = (...options: string[]): boolean => options.some((option) => parsed.getOptionValue(option) !== undefined)
+  switch (name) {
+    case 'bucket':
+      return parsed.args.length > 1 || has('preset', 'clear', 'delete')
+    case 'cluster':
+    case 'token':
+      return !['status', 'plan', 'list'].includes(parsed.name())
+    case 'repair':
+      return !has('status')
+    case 'restore':
+      return !has('dryRun', 'verify')
+    case 'export':
+    case 'backup':
+      return (parsed.args[0] ?? '-') !== '-'
+    case 'start':
+      // The parent has decided to run this node, as a test does under `npm publish --dry-run`.
+      return !has('withParent', 'member')
+    default:
+      return !READING.includes(name) && !has('dryRun')
+  }
+}

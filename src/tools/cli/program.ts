@@ -6,7 +6,7 @@ import { CommandError, EXIT } from '../command/exit-status.ts'
 import { isClosedPipe } from '../command/file-errors.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { reasonOf, systemCode } from '../../server/io/system-error.ts'
-import { COMMANDS, commandOf } from './catalogue.ts'
+import { changesSomething, COMMANDS, commandOf } from './catalogue.ts'
 import {
   printJson,
   printRaw,
@@ -19,6 +19,7 @@ import {
 } from './terminal/command-io.ts'
 import { JsonResult } from './terminal/json-result.ts'
 import { readCommandLine } from './arguments/command-line.ts'
+import { refuseDryRunKeptByNpm, refuseOptionsAsValues, refuseOptionsKeptByNpm } from './arguments/swallowed-options.ts'
 import { addNodeFlags } from './connection/node-command.ts'
 import { withoutUrlCredentials } from './connection/proxy-address.ts'
 import { packageVersion } from './version.ts'
@@ -83,6 +84,11 @@ async function assemble(argv: readonly string[], io: CommandIo, writeOut: (text:
     const { register } = await load()
     register(command, io)
     showUsageAfterError(command, 'quorate')
+    refuseOptionsAsValues(command, argv)
+    refuseOptionsKeptByNpm(command, argv, io.env)
+    command.hook('preAction', (_command, parsed) => {
+      if (changesSomething(name, parsed)) refuseDryRunKeptByNpm(io.env)
+    })
   }
   program.addHelpText('after', HELP_AFTER)
   return program

@@ -37,7 +37,7 @@ test.each([
 test("a word that can be an argument or an option's value is not read as a switch or its value", async () => {
   await cli('put b k --sloppy false')
   await cli('put --create=false b k -- --quiet=1')
-  await cli('keys b --prefix --quiet=1')
+  await cli('keys b --prefix=--quiet=1')
   expect(node.seen.map(({ body }) => body.toString())).toEqual(['false', '--quiet=1', ''])
   expect(node.seen[1]?.headers['if-none-match']).toBeUndefined()
   expect(node.seen[2]?.url).toContain('prefix=--quiet%3D1')

@@ -21,7 +21,7 @@ export function register(command: Command, io: CommandIo): void {
     .usage('[options] <bucket> (<key>... | --prefix TEXT)')
     .option('--context <context>', 'the causal context that this delete supersedes (default: latest)', context)
     .option('--if-match <etag>', 'delete only if the key has this ETag', entityTag)
-    .option('--prefix <text>', 'delete all keys that begin with this; no wildcards, not repeatable', prefixOf(command))
+    .option('--prefix <text>', 'delete all keys that begin with this; no wildcards, not repeatable', onePrefix)
     .option('--dry-run', 'with --prefix: only count the keys')
     .option('-y, --yes', 'do not ask before deleting by prefix')
     .action(async (bucket: string, keys: readonly string[]) => {
@@ -38,16 +38,12 @@ export function register(command: Command, io: CommandIo): void {
     })
 }
 
-/** An unset shell variable makes the prefix empty or, without quotes, makes the next option the prefix. */
-function prefixOf(command: Command): (text: string, previous: string | undefined) => string {
-  return (text, previous) => {
-    if (previous !== undefined) throw new InvalidArgumentError('Give only one prefix.')
-    if (text === '')
-      throw new InvalidArgumentError('The prefix cannot be empty; "quorate bucket <bucket> --clear" drops all keys.')
-    if (command.options.some(({ long, short }) => text === long || text === short))
-      throw new InvalidArgumentError('That is an option, so the prefix is missing.')
-    return text
-  }
+/** An unset shell variable makes the prefix empty. */
+function onePrefix(text: string, previous: string | undefined): string {
+  if (previous !== undefined) throw new InvalidArgumentError('Give only one prefix.')
+  if (text === '')
+    throw new InvalidArgumentError('The prefix cannot be empty; "quorate bucket <bucket> --clear" drops all keys.')
+  return text
 }
 
 function checkSelection(keys: readonly string[], flags: PrefixFlags): void {

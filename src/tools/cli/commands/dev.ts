@@ -67,6 +67,8 @@ export function register(command: Command, io: CommandIo): void {
     .option('--tls-key <path>', 'the private key of the certificate')
     .argument('[options...]', 'after "--": more options of "quorate start", for every node')
     .action(async (startOptions: readonly string[], flags: DevFlags) => {
+      if (startOptions[0]?.startsWith('-') === false)
+        throw new UsageError('dev takes only options, as in "quorate dev --nodes 3" or "npm start -- --nodes 3"')
       if (flags.memory && flags.data !== undefined) throw new UsageError('give --data or --memory, not both')
       if (flags.basePort + PORT_STEP * (flags.nodes - 1) + 2 > PORT_MAX) {
         throw new UsageError(`${flags.nodes} nodes starting at port ${flags.basePort} need ports beyond ${PORT_MAX}`)

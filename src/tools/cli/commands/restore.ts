@@ -1,6 +1,6 @@
 // `quorate restore`: checks a backup, and loads it into a cluster.
 
-import { type Command, InvalidArgumentError } from 'commander'
+import type { Command } from 'commander'
 import type { CommandIo } from '../terminal/command-io.ts'
 import { confirm, isInteractive } from '../terminal/confirm.ts'
 import { collect } from '../arguments/flag-values.ts'
@@ -8,12 +8,6 @@ import { addNodeFlags } from '../connection/node-command.ts'
 import { addWriteFlags, environmentOf } from '../transfers/transfer-command.ts'
 
 export function register(command: Command, io: CommandIo): void {
-  // After `--into $UNSET --dry-run`, the switch would become the name, and the run a real one.
-  const value = (text: string): string => {
-    const [flag] = text.split('=')
-    if (command.options.every(({ long, short }) => long !== flag && short !== flag)) return text
-    throw new InvalidArgumentError('That is another option, so the value is missing.')
-  }
   addNodeFlags(command)
     .argument('<file>', 'a file from "quorate backup"; "-" reads standard input')
     .option(
@@ -22,8 +16,8 @@ export function register(command: Command, io: CommandIo): void {
     )
     .option('--unverified', 'accept a backup that was unpacked or packed again, and so has lost its checksum')
     .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
-    .option('--prefix <text>', 'only the keys that start with this', value)
-    .option('--into <bucket>', 'write the keys of the one --bucket to this bucket instead', value)
+    .option('--prefix <text>', 'only the keys that start with this')
+    .option('--into <bucket>', 'write the keys of the one --bucket to this bucket instead')
     .option('--overwrite', "replace other values and settings by the backup's (default: keep them)")
     .option('--keep-settings', 'configure no bucket, and restore into the buckets as they are')
     .option('--prune', 'then delete the keys that the backup lacks; needs --bucket and --overwrite')
