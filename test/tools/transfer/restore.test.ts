@@ -174,7 +174,7 @@ test('a prune asks before it changes anything, and says if the backup is of anot
   const declined = await restore('--overwrite --prune', { terminal: true, stdin: 'n\n' })
   expect(declined).toMatchObject({
     status: 1,
-    stderr: saying(/another cluster.*Replace 1 key and delete 2 keys in "b\d+"/s),
+    stderr: saying(/another cluster.*Replace 2 keys and delete 2 keys in "b\d+"/s),
   })
   expect(await stored()).toEqual(HELD)
   expect(await send('GET', `${url}/v1/buckets/${bucket}`)).toContain('"ttlSeconds":null')
