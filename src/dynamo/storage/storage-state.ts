@@ -105,6 +105,12 @@ export class StorageState implements EntryTarget {
     this.#clocks.set(partition, clock.clone())
   }
 
+  /** Whether `setCatalog` would change nothing. */
+  hasCatalogEntry(name: string, bytes: Uint8Array | null): boolean {
+    const held = this.catalog.get(name) ?? null
+    return held === null || bytes === null ? held === bytes : Buffer.compare(held, bytes) === 0
+  }
+
   setCatalog(name: string, bytes: Uint8Array | null): void {
     if (bytes === null) this.catalog.delete(name)
     else this.catalog.set(name, bytes)

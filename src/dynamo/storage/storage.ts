@@ -28,6 +28,7 @@ import {
   type Lsn,
 } from './format/entries.ts'
 import { FileCompaction } from './file-compaction.ts'
+import type { CatalogCopy } from './format/catalog-copy.ts'
 import { newKeys } from './format/file-header.ts'
 import { HintStore } from './hint-store.ts'
 import { WriteAheadLog } from './wal/wal.ts'
@@ -77,11 +78,19 @@ export interface StorageOptions extends Partial<ValueLimits> {
   readonly collectGarbage?: (() => void) | undefined
   /** Sets how much garbage may gather between major collections. */
   readonly allowGarbage?: ((bytes: number, heapBytes: number) => void) | undefined
-  /** Called if recovery finds damage, before any file is changed. It throws to refuse the start. */
+  /** The catalog entries of which the manifest keeps a second copy. Each change of one costs two more syncs. */
+  readonly copiedCatalogNames?: readonly string[]
+  /**
+   * Called if recovery finds damage, before any file is changed. It throws to refuse the start. If it changes a copied
+   * catalog entry of the state, that is durable once the storage is open.
+   */
   readonly onDamage?: (damage: Damage) => 'rebuild' | 'accept-loss'
 }
 
-export type Damage = Pick<Recovered, 'corrupted' | 'damageId' | 'hasReadErrors' | 'isEndLost' | 'state'>
+export type Damage = Pick<
+  Recovered,
+  'corrupted' | 'damageId' | 'hasReadErrors' | 'isEndLost' | 'catalogStatusOf' | 'state'
+>
 
 export type RecordChange = 'created' | 'replaced' | 'removed'
 
@@ -250,6 +259,7 @@ export class Storage {
         segmentBytes: () => storage.#checkpoints?.segmentBytes ?? options.segmentBytesMax,
         start: recovered.start,
         repeat,
+        catalogCopy: (lsn) => storage.#catalogCopy(lsn),
         onSynced: (bytes) => storage.#walSynced(bytes),
         onFailed: (error) => storage.#walFailed(error),
         onOutOfSpace: () => storage.#walOutOfSpace(),
@@ -481,8 +491,15 @@ export class Storage {
   setCatalog(name: string, bytes: Uint8Array | null): Lsn {
     const kept = bytes && Buffer.from(bytes)
     const lsn = this.#logged((sink) => encodeCatalogEntry(sink, name, kept))
+    if (this.#options.copiedCatalogNames?.includes(name) && !this.#state.hasCatalogEntry(name, kept))
+      this.#wal?.noteCopiedChange()
     this.#state.setCatalog(name, kept)
     return lsn
+  }
+
+  #catalogCopy(lsn: Lsn): CatalogCopy | null {
+    const names = this.#options.copiedCatalogNames
+    return names ? { lsn, entries: names.map((name) => [name, this.catalog(name) ?? null]) } : null
   }
 
   get lastLsn(): Lsn {

@@ -237,6 +237,8 @@ export interface NodeApi {
    */
   readiness(): Readiness
   listBuckets(): readonly ListedBucket[]
+  /** The buckets that are not served, because damage may have destroyed their settings. */
+  unknownModes(): readonly string[]
   /** Like `listBuckets`, but also asks each member for the unconfigured buckets that it holds keys of. */
   listAllBuckets(salvage?: boolean): Promise<AllBuckets>
   getBucket(bucket: string): BucketState

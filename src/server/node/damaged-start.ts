@@ -2,9 +2,10 @@
 // the only copy, and a start would make its loss final, so it needs the operator's consent.
 
 import { storedNameOf } from '../../core/bucket-generation.ts'
-import { decodeBucketTable } from '../../core/membership/bucket-entries.ts'
+import { type BucketTable, decodeBucketTable } from '../../core/membership/bucket-entries.ts'
 import { CATALOG as BUCKET_TABLE } from '../../dynamo/cluster/buckets/bucket-catalog.ts'
-import { decodeStoredTable, TABLE as MEMBER_TABLE } from '../../dynamo/cluster/members/membership.ts'
+import { markUnknownModes, UNKNOWN_MODES } from '../../dynamo/cluster/buckets/unknown-modes.ts'
+import { decodeStoredTable, OWNER, TABLE as MEMBER_TABLE } from '../../dynamo/cluster/members/membership.ts'
 import { UNREADABLE } from '../../dynamo/storage/format/file-header.ts'
 import type { Damage } from '../../dynamo/storage/storage.ts'
 import { QuorateError } from '../../errors.ts'
@@ -12,12 +13,17 @@ import type { NodeOptions } from './options.ts'
 
 type StartOptions = Pick<NodeOptions, 'name' | 'join' | 'expect' | 'acceptLoss'>
 
+/** The catalog entries that say whose the records are, where they belong and what they mean. */
+export const COPIED_CATALOG_NAMES: readonly string[] = [OWNER, MEMBER_TABLE, BUCKET_TABLE, UNKNOWN_MODES]
+
 /** The refusal names this many files. The log has all of them. */
 const NAMED_FILES_MAX = 5
 
-/** Throws `storage-damaged` if the node must not start. */
+/** Throws `storage-damaged` if the node must not start. It also marks the buckets whose settings may be lost. */
 export function decideOnDamage(damage: Damage, options: StartOptions): 'rebuild' | 'accept-loss' {
-  if (hasPeers(damage, options)) return 'rebuild'
+  const canRebuild = hasPeers(damage, options)
+  if (damage.catalogStatusOf(BUCKET_TABLE) === 'outdated') markUnknownModes(damage.state, bucketsOf(damage), canRebuild)
+  if (canRebuild) return 'rebuild'
   if (options.acceptLoss?.includes(damage.damageId)) return 'accept-loss'
   if (holdsOnlyCaches(damage)) return 'rebuild'
   throw new QuorateError('storage-damaged', explain(damage, options.name))
@@ -31,15 +37,21 @@ function hasPeers(damage: Damage, { name, join, expect }: StartOptions): boolean
   return mayHideMembers(damage) && isToldOfPeers
 }
 
-function mayHideMembers({ state, isEndLost }: Damage): boolean {
-  return isEndLost || !state.catalog.has(MEMBER_TABLE)
+function mayHideMembers({ state, isEndLost, catalogStatusOf }: Damage): boolean {
+  return !state.catalog.has(MEMBER_TABLE) || (isEndLost && catalogStatusOf(MEMBER_TABLE) === 'outdated')
 }
 
-function holdsOnlyCaches({ state }: Damage): boolean {
+function bucketsOf({ state }: Damage): BucketTable {
   const stored = state.catalog.get(BUCKET_TABLE)
-  if (stored === undefined) return false
+  return stored ? decodeBucketTable(stored) : new Map()
+}
+
+function holdsOnlyCaches(damage: Damage): boolean {
+  const { state, catalogStatusOf } = damage
+  // Only records show an unconfigured bucket, and damage that has taken the table may have taken all of them.
+  if (catalogStatusOf(BUCKET_TABLE) === 'repaired') return false
   const caches = new Set<string>()
-  for (const [bucket, entry] of decodeBucketTable(stored)) {
+  for (const [bucket, entry] of bucketsOf(damage)) {
     if (entry.settings.eviction) caches.add(storedNameOf(bucket, entry.generation))
     else if (entry.revision > 0) return false
   }
@@ -59,6 +71,8 @@ function explain(damage: Damage, name: string): string {
   ]
   if (hasReadErrors) sentences.push('A read error may pass: check the volume, and start again.')
   if (mayHideMembers(damage)) sentences.push('If the cluster has other members, start with --join.')
+  if (damage.state.catalog.has(UNKNOWN_MODES))
+    sentences.push('Some buckets may have lost their settings, and will not be served until those are restored.')
   sentences.push(
     `To go on with the intact records, copy the data directory, start once with --accept-loss ${damageId} and restore a backup.`,
   )

@@ -27,7 +27,7 @@ import { reportPossibleLoss } from './absent-keys.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
 import { type FinalizingDeps, onceFinalized } from './bucket-finalization.ts'
 import { hintTargetsHere } from './status/bucket-hints.ts'
-import { bucketsHeldHere } from './status/bucket-listing.ts'
+import { bucketsForPeer } from './status/bucket-listing.ts'
 import { sizeHere } from './status/bucket-size.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { dispatcher } from './dispatch.ts'
@@ -79,7 +79,7 @@ export function buildDataPlane(
   const listDeps = { memtable: storage.memtable, keyIndexes, bootstrap, service, clusterView, hybrid, clock }
   const listHere = listKeys.bind(null, listDeps)
   registerReplicaHandlers(below.requests, { service, listHere, featureLevels })
-  below.requests.registerGuarded('buckets', () => bucketsHeldHere(below))
+  below.requests.registerGuarded('buckets', () => bucketsForPeer(below))
   below.requests.registerGuarded('size', (_from, { bucket }) => sizeHere(below, bucket, nowMs()))
   below.requests.register('hint-targets', (_from, { bucket }) => ({
     type: 'hint-targets',

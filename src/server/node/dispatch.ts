@@ -5,6 +5,7 @@ import type { AtomicCoordinator } from '../../extensions/atomic/atomic-coordinat
 import type { HotKeys } from '../../extensions/cache/hot-keys.ts'
 import type { Leases } from '../../extensions/cache/leases.ts'
 import type { BucketRegistry } from '../../dynamo/cluster/buckets/bucket-registry.ts'
+import { adviceOnUnknownMode } from '../../dynamo/cluster/buckets/unknown-modes.ts'
 import { RequestBatch } from '../../dynamo/coordinator/request-batch.ts'
 import {
   type Call,
@@ -27,7 +28,7 @@ import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { bucketNameOf } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { type ConflictMode, MERGE_POLICIES, type MergePolicy } from '../../core/causality/merge-policy.ts'
-import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { hasMajorities } from '../../core/quorum/cover.ts'
 import type { DataTypeCoordinator } from '../../extensions/data-types/data-type-coordinator.ts'
 
@@ -71,19 +72,23 @@ const NOT_FOR_SIBLINGS: ReadonlySet<Method> = new Set([
 /** All calls of a batch are on one bucket. */
 export function dispatcher(deps: DispatchDeps): Run {
   return (calls) => {
-    const { conflict } = deps.buckets.settingsOf(calls[0]?.options.bucket ?? '').settings
+    const stored = calls[0]?.options.bucket ?? ''
+    const { settings, version } = deps.buckets.settingsOf(stored)
+    const { conflict } = settings
     const batch = new RequestBatch(deps)
+    const isModeUnknown = version === NOT_FINALIZED && deps.buckets.unknownModes.has(bucketNameOf(stored))
     for (const call of calls) {
       const isAlone = calls.length === 1 && sizeOf(call) === 1
-      if (deps.storage.isDetached && isWrite(call)) refuseWrite(call, batch.view)
+      if (isModeUnknown) refuse(call, adviceOnUnknownMode(bucketNameOf(stored)), batch.view)
+      else if (deps.storage.isDetached && isWrite(call)) refuse(call, READS_KEPT_DIRECTORY, batch.view)
       else if (!refuseForMode(deps, call, conflict, batch.view)) start(deps, call as AnyCall, conflict, batch, isAlone)
     }
   }
 }
 
-function refuseWrite(call: Call, view: ClusterView | null): void {
+function refuse(call: Call, detail: string, view: ClusterView | null): void {
   const receipt = emptyReceipt(0, view?.self ?? '', 0)
-  for (const one of singlesOf(call)) one.resolve({ type: 'not-serving', detail: READS_KEPT_DIRECTORY, receipt })
+  for (const one of singlesOf(call)) one.resolve({ type: 'not-serving', detail, receipt })
 }
 
 /** Answers a call that needs a bucket of another mode, and returns whether it did. */

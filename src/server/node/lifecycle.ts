@@ -24,6 +24,7 @@ import { QuorumCatchUp } from './membership/quorum-catch-up.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { openComponents, type Components } from './components.ts'
+import { recoverModes } from './mode-recovery.ts'
 import { hungDiskOf } from './status/stalls.ts'
 
 const SHUTTING_DOWN = 'this node is shutting down'
@@ -149,6 +150,7 @@ export class NodeLifecycle implements LifecycleState {
     while (membership.isContested && !this.#failure) await sleep(clock, timings.heartbeatMs / 5)
     this.#throwIfStopped()
     await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
+    await recoverModes(components, timings.heartbeatMs)
     components.buckets.reservation.withdrawBroken()
     // Reserving the mode needs all members. Do it before reporting ready, so that the cluster can lose a member right
     // afterwards.
@@ -198,6 +200,7 @@ export class NodeLifecycle implements LifecycleState {
     this.background.every('buckets', timings.failureTimeoutMs, async (signal) => {
       await components.buckets.tick()
       await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
+      await recoverModes(components, timings.heartbeatMs)
       await this.#reserveMode(components)
       await components.atomic.learnMissingRevisionFloors(signal)
     })

@@ -5,6 +5,7 @@
 
 import type { BucketPrecondition } from '../../dynamo/cluster/buckets/bucket-catalog.ts'
 import type { DeletionOptions } from '../../dynamo/cluster/buckets/bucket-deletion.ts'
+import { adviceOnUnknownMode } from '../../dynamo/cluster/buckets/unknown-modes.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
 import { type BucketSettings, changesNothing, newestFeatureIn } from '../../core/membership/bucket-settings.ts'
@@ -142,6 +143,10 @@ export class QuorateNode implements NodeApi {
     return [...buckets.configured.keys()].sort().map((name) => ({ name, ...buckets.stateOf(name) }))
   }
 
+  unknownModes(): readonly string[] {
+    return this.lifecycle.requireComponents().buckets.unknownModes.buckets
+  }
+
   async listAllBuckets(salvage: boolean = false): Promise<AllBuckets> {
     const why = this.lifecycle.whyNotServing()
     if (why !== null) return { type: 'not-serving', detail: why }
@@ -208,6 +213,9 @@ export class QuorateNode implements NodeApi {
     const why = this.lifecycle.whyNotChangingBuckets()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { buckets, atomic } = this.lifecycle.requireComponents()
+    // A clear must keep the settings.
+    if (kind === 'clear' && buckets.unknownModes.has(bucket))
+      return { type: 'not-serving', detail: adviceOnUnknownMode(bucket) }
     const outcome = await buckets.delete(bucket, kind, options)
     if (outcome.type === 'deleted') await atomic.learnRevisionFloor(bucket)
     return outcome

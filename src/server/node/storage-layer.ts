@@ -12,7 +12,7 @@ import { PartitionIndexes } from '../../dynamo/replica/partition-index.ts'
 import { Replica } from '../../dynamo/replica/replica.ts'
 import { ResyncState } from '../../dynamo/replica/resync-state.ts'
 import { Storage } from '../../dynamo/storage/storage.ts'
-import { decideOnDamage } from './damaged-start.ts'
+import { COPIED_CATALOG_NAMES, decideOnDamage } from './damaged-start.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { rereadQuarantined } from './reread.ts'
@@ -49,6 +49,7 @@ export async function openStorageLayer(options: NodeOptions, lifecycle: Lifecycl
     processMemory,
     collectGarbage,
     allowGarbage,
+    copiedCatalogNames: COPIED_CATALOG_NAMES,
     onDamage: (damage) => decideOnDamage(damage, options),
     ...limits,
   })

@@ -27,6 +27,7 @@ async function startWal() {
       segmentBytes: () => 1 << 20,
       start: { segment: 1, batch: 1, lsn: 1 },
       repeat: null,
+      catalogCopy: () => null,
       onSynced: () => {},
       onFailed: () => {},
       onOutOfSpace: outOfSpace.resolve,

@@ -32,13 +32,15 @@ import { BucketVoter, type BucketVoterDeps } from './bucket-voter.ts'
 import type { Intents } from '../intents.ts'
 import { LoweredQuorums } from './lowered-quorums.ts'
 import { RaisedQuorums } from './raised-quorums.ts'
+import { adviceOnUnknownMode, UnknownModes } from './unknown-modes.ts'
 
 export type BucketChange =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
   | { readonly type: 'precondition-failed'; readonly current: BucketState }
   | { readonly type: 'bucket-fixed'; readonly property: string }
-  /** The changes contradict those of a concurrent request. */
+  /** The changes contradict those of a concurrent request, or do not fit a bucket whose mode is unknown. */
   | { readonly type: 'contradictory'; readonly detail: string }
+  | { readonly type: 'not-serving'; readonly detail: string }
   | Exclude<FinalizationRefusal, { readonly type: 'holds-keys' }>
 
 export interface BucketRegistryDeps
@@ -61,6 +63,7 @@ export class BucketRegistry extends BucketCatalog {
   readonly reservation: BucketReservation
   readonly promises: BucketPromises
   readonly raisedQuorums: RaisedQuorums
+  readonly unknownModes: UnknownModes
   readonly #deps: BucketRegistryDeps
   readonly #peers: BucketPeers
   readonly #voter: BucketVoter
@@ -76,7 +79,9 @@ export class BucketRegistry extends BucketCatalog {
     this.#loweredQuorums = new LoweredQuorums(deps.storage, this, this.#peers)
     this.raisedQuorums = new RaisedQuorums(deps, this)
     this.promises = new BucketPromises(deps.storage, this, deps.self)
-    const parts = { ...deps, catalog: this, peers: this.#peers, promises: this.promises }
+    this.unknownModes = new UnknownModes(deps.storage, this)
+    const { promises, unknownModes } = this
+    const parts = { ...deps, catalog: this, peers: this.#peers, promises, unknownModes }
     this.#voter = new BucketVoter(parts)
     this.#finalizer = new BucketFinalizer({ ...parts, voter: this.#voter, raisedQuorums: this.raisedQuorums })
     this.reservation = new BucketReservation({ ...parts, finalizer: this.#finalizer })
@@ -109,7 +114,8 @@ export class BucketRegistry extends BucketCatalog {
   /** See `ClusterView.settingsOf`. */
   settingsOf(stored: string): SettingsInForce {
     const resolved = this.resolve(stored)
-    if (!this.isFinalized(resolved.bucket)) return { ...resolved, version: NOT_FINALIZED }
+    if (!this.isFinalized(resolved.bucket) || this.unknownModes.has(resolved.bucket))
+      return { ...resolved, version: NOT_FINALIZED }
     const earlierW = this.#loweredQuorums.earlierW(resolved.bucket)
     const lowestW = this.raisedQuorums.lowestW(resolved.bucket)
     return earlierW === undefined && lowestW === undefined ? resolved : { ...resolved, earlierW, lowestW }
@@ -181,6 +187,7 @@ export class BucketRegistry extends BucketCatalog {
 
   change(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketChange> {
     const attempt = async (isRetry: boolean): Promise<BucketChange> => {
+      if (this.unknownModes.has(bucket)) return this.#supply(bucket, changes, precondition)
       // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
       const current = this.stateOf(bucket)
       if (precondition?.(current) === false) return { type: 'precondition-failed', current }
@@ -208,6 +215,23 @@ export class BucketRegistry extends BucketCatalog {
       const yieldMs = Math.min(3 * rivalsAhead * attemptMs, YIELD_MS_MAX)
       await this.#backOff(attempt, yieldMs)
     }
+  }
+
+  /** Gives settings to a bucket whose mode is unknown. Its keys stay. */
+  async #supply(
+    bucket: string,
+    changes: Partial<BucketSettings>,
+    precondition?: BucketPrecondition,
+  ): Promise<BucketChange> {
+    // First writes and clients create a bucket on the condition that it is new, so their mode would be a guess.
+    if (precondition) return { type: 'not-serving', detail: adviceOnUnknownMode(bucket) }
+    const entry = this.unknownModes.entryWith(bucket, changes, this.#deps.clock.now())
+    if (typeof entry === 'string') return { type: 'contradictory', detail: entry }
+    const refusal = await this.#finalizer.finalize(bucket, entry)
+    if (refusal) return refusal.type === 'holds-keys' ? { type: 'bucket-fixed', property: 'conflict' } : refusal
+    await this.synced()
+    await this.#peers.exchangeTables(this.#peers.others)
+    return { type: 'ok', settings: entry.settings }
   }
 
   /** Two changes under one precondition would merge, so each first makes sure that it is the only one. */

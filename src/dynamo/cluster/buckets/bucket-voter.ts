@@ -33,11 +33,13 @@ import {
 import type { BucketPeers } from './bucket-peers.ts'
 import type { BucketPromises } from './bucket-promises.ts'
 import type { Placements } from '../placements.ts'
+import type { UnknownModes } from './unknown-modes.ts'
 
 export interface BucketVoterDeps {
   readonly catalog: BucketCatalog
   readonly peers: BucketPeers
   readonly promises: BucketPromises
+  readonly unknownModes: UnknownModes
   readonly placements: Pick<Placements, 'whenReady'>
   readonly self: string
   /** This node's storage identity. */
@@ -111,14 +113,15 @@ export class BucketVoter {
 
   /** Makes the promise if it can, and returns the reply to the proposal. */
   consider(bucket: string, proposed: BucketEntry, promise: OpenPromise): number {
-    const { catalog, promises, isRebuilding } = this.#deps
+    const { catalog, promises, unknownModes, isRebuilding } = this.#deps
     const { rollover } = promise
     const isApplicable = rollover ? this.#sharesBase(bucket, rollover) : this.#isUnconfigured(bucket, proposed)
     if (!isApplicable) return CONFLICT
     const open = promises.open.get(bucket)
     const isPromisedToRival = open !== undefined && !supersedes(promise, open)
     if (isPromisedToRival || promises.isGivenUp(promise)) return BEING_FINALIZED
-    if (pausesBucket(promise) && catalog.holdsKeys(bucket)) return HOLDS_KEYS
+    const suppliesMode = unknownModes.has(bucket) && proposed.revision > 0 && !rollover
+    if (pausesBucket(promise) && catalog.holdsKeys(bucket) && !suppliesMode) return HOLDS_KEYS
     promises.record(bucket, promise)
     return rollover && isRebuilding() ? GRANTED_WHILE_REBUILDING : GRANTED
   }

@@ -49,7 +49,7 @@ export const TABLE = 'members'
 /** Catalog entry that exists while the configured weight and zone still have to be proposed. Its name is on disk. */
 const ATTRIBUTES = 'traits'
 /** The name under which this storage was first started. */
-const OWNER = 'owner'
+export const OWNER = 'owner'
 /** See `#namedInRemovalAt`. */
 const NAMED_IN_REMOVAL = 'named-in-removal'
 

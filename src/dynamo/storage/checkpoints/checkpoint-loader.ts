@@ -198,6 +198,8 @@ export class ReplayFilter implements EntryTarget {
   readonly #layers: readonly Layer<Coverage>[]
   /** The highest LSN of any checkpoint. No change is skipped from here on. */
   readonly #lsn: Lsn
+  /** By name, the last replayed change of each catalog entry. */
+  readonly #catalogLsns = new Map<string, Lsn>()
 
   constructor(state: StorageState, layers: readonly Layer<Coverage>[]) {
     this.#state = state
@@ -212,6 +214,12 @@ export class ReplayFilter implements EntryTarget {
 
   entry(entry: Entry, lsn: Lsn): void {
     if (lsn < this.#lsn && lsn < layerAt(this.#layers, unitOfEntry(entry)).by.lsn) return
+    if (entry.type === 'catalog') this.#catalogLsns.set(entry.name, lsn)
     this.#state.entry(entry)
+  }
+
+  /** The catalog entry has every change up to this LSN. */
+  catalogLsnOf(name: string): Lsn {
+    return this.#catalogLsns.get(name) ?? layerAt(this.#layers, FACTS).by.lsn - 1
   }
 }

@@ -36,6 +36,7 @@ import {
 } from './inventory.ts'
 import type { Lsn } from '../format/entries.ts'
 import { isUnusedSegment, WalReader } from '../wal/wal-reader.ts'
+import { type CatalogReplay, type CatalogStatus, readCatalogCopy, repairCatalog } from './catalog-repair.ts'
 import { RecoveryProgress } from './recovery-progress.ts'
 import type { WalStart } from '../wal/segments.ts'
 import type { StorageState } from '../storage-state.ts'
@@ -62,6 +63,7 @@ export interface Recovered {
   readonly hasReadErrors: boolean
   /** Whether the damage reaches to the end of the WAL, so that the state may be far out of date. */
   readonly isEndLost: boolean
+  readonly catalogStatusOf: (name: string) => CatalogStatus
   /**
    * If corruption was found, the files to quarantine: those found corrupt now or marked by an earlier recovery. After a
    * read error these are all files, because one can be read again only together with the others.
@@ -156,7 +158,10 @@ class Recovery {
     })
     const { state } = loaded
     const from = loaded.isWhole ? firstNeeded(places, loaded.batch) : 0
-    const wal = await this.#readWal(ownFiles('segment', from), unusedSegment, loaded, keys, manifest)
+    const { wal, catalog } = await this.#readWal(ownFiles('segment', from), unusedSegment, loaded, keys, manifest)
+    const newestUsed = places.at(-1)?.number ?? 0
+    const copy = inventory.names.includes(MANIFEST) ? await readCatalogCopy(this.#work, keys, newestUsed) : null
+    const catalogStatusOf = repairCatalog(state, catalog, copy)
 
     const { nextBatch, nextLsn, replayLsn } = wal.position
     const corrupted = this.#corrupted.length > 0
@@ -189,6 +194,7 @@ class Recovery {
       damageId: damageIdOf(inventory, this.#corrupted),
       hasReadErrors,
       isEndLost: this.#isEndLost,
+      catalogStatusOf,
       inventory,
       leftovers: { tail: hasReadErrors ? null : this.#tail, unusedSegment: removed, outdated },
       start: corrupted ? startAfterCorruption(start, loaded) : start,
@@ -223,7 +229,7 @@ class Recovery {
     loaded: LoadedCheckpoints,
     keys: StorageKeys,
     manifest: FileHeader | null,
-  ): Promise<WalReader> {
+  ): Promise<{ readonly wal: WalReader; readonly catalog: CatalogReplay }> {
     const { state, layers, batch, isWhole } = loaded
     const segments = files.filter((file) => file !== unusedSegment)
     // The first segment may start before the first needed batch. The WAL must be contiguous from the start of that
@@ -238,10 +244,13 @@ class Recovery {
       mayHaveGapBeforeFirstBatch: !isWhole,
     }
     const target = new ReplayFilter(state, layers)
+    let lastLostLsn = 0
     // Do not trust the clock of a partition whose checkpoint may extend into the gap. It would cover changes that are
     // missing from records that replay has since set back to an older state.
-    const onLoss = (from: Lsn, to: Lsn): void =>
+    const onLoss = (from: Lsn, to: Lsn): void => {
+      lastLostLsn = Math.max(lastLostLsn, to - 1)
       state.noteLoss(to - 1, (partition) => loaded.throughOf(partition) < Math.max(from, loaded.lsnOf(partition)))
+    }
     const deps = { disk: this.#disk, saltCrc: saltChecksum(keys), target, onCorruption: this.#corruption, onLoss }
     const wal = new WalReader(deps, start)
     const gap = await this.#readSegments(segments, wal, state)
@@ -250,7 +259,7 @@ class Recovery {
     this.#judgeEnd(segments, wal, manifest, gap, loaded.reaches)
     const { replayLsn, mayHaveGapBeforeFirstBatch } = wal.position
     if (this.#corrupted.length > corruptions || mayHaveGapBeforeFirstBatch) onLoss(replayLsn, Infinity)
-    return wal
+    return { wal, catalog: { lsnOf: (name) => target.catalogLsnOf(name), lastLostLsn } }
   }
 
   readonly #corruption: CorruptionListener = (file, offset, bytes, what) => {

@@ -4,6 +4,7 @@
 
 import { invariant, reportIfBug } from '../../../errors.ts'
 import type { Disk, DiskFile } from '../../../support/ports/disk.ts'
+import type { CatalogCopy } from '../format/catalog-copy.ts'
 import type { Lsn } from '../format/entries.ts'
 import { encodeHeader, segmentName, type StorageKeys } from '../format/file-header.ts'
 import { writeManifest } from './manifest.ts'
@@ -25,6 +26,7 @@ export async function createSegment(
   keys: StorageKeys,
   start: WalStart,
   repeat: Uint8Array | null,
+  copy: CatalogCopy | null,
 ): Promise<DiskFile> {
   const name = segmentName(start.segment)
   const noSpace = (error: unknown): never => {
@@ -37,7 +39,7 @@ export async function createSegment(
     await file.append(repeat === null ? [header] : [header, repeat]).catch(noSpace)
     // Sync before the manifest names the segment, because recovery treats a named but missing segment as lost.
     await disk.syncDirectory()
-    await writeManifest(disk, keys, start.segment, 0)
+    await writeManifest(disk, keys, start.segment, 0, copy)
     return file
   } catch (error) {
     await file.close().catch(reportIfBug)

@@ -7,11 +7,12 @@
 import { invariant, messageOf, QuorateError, reportIfBug } from '../../../errors.ts'
 import { type Clock, sleep } from '../../../support/ports/clock.ts'
 import type { Disk } from '../../../support/ports/disk.ts'
+import type { CatalogCopy } from '../format/catalog-copy.ts'
 import { encodeCleanShutdownEntry, type EntrySink, type Lsn } from '../format/entries.ts'
 import { FORMAT_VERSION, type StorageKeys } from '../format/file-header.ts'
 import { FrameBuilder, saltChecksum } from '../format/frames.ts'
 import { GroupCommit } from './group-commit.ts'
-import { writeManifest } from './manifest.ts'
+import { renewCatalogCopy, writeManifest } from './manifest.ts'
 import { isNoSpace, NoSpaceError } from '../space/no-space.ts'
 import { createSegment, type WalStart, type OwnSegment, Segments } from './segments.ts'
 
@@ -32,6 +33,8 @@ export interface WalOptions {
    * it is written again under its old number before anything new.
    */
   readonly repeat: Uint8Array | null
+  /** Returns the manifest's copy of the catalog as it is now, after the change `lsn`. Null if nothing is copied. */
+  readonly catalogCopy: (lsn: Lsn) => CatalogCopy | null
   /** Called after every sync with the number of bytes synced. */
   readonly onSynced: (bytes: number) => void
   readonly onFailed: (error: QuorateError) => void
@@ -76,6 +79,9 @@ export class WriteAheadLog {
   #inFlight: WalBatch | null = null
   #running = false
   #hasDeferredTimer = false
+  /** The LSN of the last change to a copied catalog entry, and the LSN up to which the manifest is known to have them. */
+  #copyDueLsn: Lsn = 0
+  #copiedLsn: Lsn = 0
   #rotation: PromiseWithResolvers<WalStart> | null = null
   #failed: QuorateError | null = null
   /** `close` has been called, so no append waits for space. Entries are still accepted until all are synced. */
@@ -105,7 +111,7 @@ export class WriteAheadLog {
   /** Creates the first segment of this run. It is durable and named in the manifest before this resolves. */
   static async start(options: WalOptions): Promise<WriteAheadLog> {
     const { disk, keys, start, repeat } = options
-    const file = await createSegment(disk, keys, start, repeat)
+    const file = await createSegment(disk, keys, start, repeat, options.catalogCopy(start.lsn - 1))
     return new WriteAheadLog(options, new Segments(start, file))
   }
 
@@ -116,6 +122,15 @@ export class WriteAheadLog {
   /** Call for an entry that refers to a value file. It is written only after the manifest locks out older releases. */
   raiseFormat(): void {
     if (this.#keys.format !== FORMAT_VERSION) this.#keys = { ...this.#keys, format: FORMAT_VERSION }
+  }
+
+  /** Call after adding a change to a copied catalog entry. The copy is written first, so it is never behind the WAL. */
+  noteCopiedChange(): void {
+    this.#copyDueLsn = this.lastLsn
+  }
+
+  get #catalogCopy(): CatalogCopy | null {
+    return this.#options.catalogCopy(this.lastLsn)
   }
 
   get lastLsn(): Lsn {
@@ -263,7 +278,13 @@ export class WriteAheadLog {
     try {
       await this.synced(last)
       invariant(this.#syncedLsn === this.lastLsn, 'a clean shutdown is recorded only when every entry is synced')
-      await writeManifest(this.#options.disk, this.#keys, this.#segments.current, this.#nextBatch - 1)
+      await writeManifest(
+        this.#options.disk,
+        this.#keys,
+        this.#segments.current,
+        this.#nextBatch - 1,
+        this.#catalogCopy,
+      )
       await this.#segments.close()
       return true
     } catch (error) {
@@ -348,6 +369,7 @@ export class WriteAheadLog {
   async #append(chunks: readonly Uint8Array[]): Promise<void> {
     for (;;) {
       try {
+        if (this.#copiedLsn < this.#copyDueLsn) await this.#renewCopy()
         await this.#segments.append(chunks)
         this.#outOfSpace = null
         return
@@ -356,6 +378,12 @@ export class WriteAheadLog {
         await this.#waitForSpace()
       }
     }
+  }
+
+  async #renewCopy(): Promise<void> {
+    const { lastLsn } = this
+    await renewCatalogCopy(this.#options.disk, this.#segmentKeys, this.#segments.current, this.#catalogCopy)
+    this.#copiedLsn = lastLsn
   }
 
   async #waitForSpace(): Promise<void> {
@@ -385,7 +413,7 @@ export class WriteAheadLog {
     // Entries may arrive while the segment is being created. It starts with the batches that are queued now.
     const start = { segment: this.#segments.current + 1, batch: this.#nextBatch, lsn: this.#syncedLsn + 1 }
     try {
-      await this.#segments.switchTo(start, await createSegment(disk, keys, start, null))
+      await this.#segments.switchTo(start, await createSegment(disk, keys, start, null, this.#catalogCopy))
       this.#segmentKeys = keys
       this.#grace = 0
       rotation?.resolve(start)

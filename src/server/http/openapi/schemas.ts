@@ -144,6 +144,11 @@ void ((changes: Static<typeof bucketChanges>): Partial<BucketSettings> => change
 
 export const BucketsJson = Type.Object({
   buckets: rows({ name: text(), configured: flag(), settings: BucketJson }),
+  unknownModes: optional(
+    Type.Array(text(), {
+      description: 'The buckets that are not served until settings that damage has destroyed are supplied.',
+    }),
+  ),
   more: optional(flag('With `all`: whether unconfigured buckets after the first 10,000 were left out.')),
   partial: optional(flag('With `salvage`: whether some partition has no complete replica within reach.')),
 })

@@ -101,7 +101,9 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       const buckets = (all?.buckets ?? node.listBuckets())
         .filter(({ name }) => service.access.allows(principal, 'read', name))
         .map((bucket) => ({ ...bucket, settings: externalSettings(bucket.settings) }))
-      return all ? { buckets, more: all.more, partial: all.partial } : { buckets }
+      const unknownModes = node.unknownModes().filter((name) => service.access.allows(principal, 'read', name))
+      const listing = { buckets, ...(unknownModes.length > 0 && { unknownModes }) }
+      return all ? { ...listing, more: all.more, partial: all.partial } : listing
     },
   })
   route<BucketRoute>('GET', '/v1/buckets/:bucket', {

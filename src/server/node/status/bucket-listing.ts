@@ -30,6 +30,12 @@ export function bucketsHeldHere({ storage, buckets, bootstrap }: BucketListingDe
   return { type: 'buckets', names, bootstrapping: bootstrap.isOfStorage }
 }
 
+/** A member that has lost settings counts as bootstrapping, so that no peer takes its table for intact. */
+export function bucketsForPeer(deps: BucketListingDeps): BucketsReply {
+  const held = bucketsHeldHere(deps)
+  return deps.buckets.unknownModes.buckets.length > 0 ? { ...held, bootstrapping: true } : held
+}
+
 export interface HeldBuckets {
   /** The stored names that the members have reported. */
   readonly stored: ReadonlySet<string>

@@ -74,7 +74,11 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
     partitions: table.params.partitions,
     featureLevel: featureLevels.cluster,
     members,
-    warnings: [...losses.map(lossWarning), ...components.sharedHosts().warnings],
+    warnings: [
+      ...losses.map(lossWarning),
+      ...components.buckets.unknownModes.warnings,
+      ...components.sharedHosts().warnings,
+    ],
     ...(losses.length > 0 && { losses }),
     removals: components.removalNotices.current.filter(({ host }) => table.member(host)),
     change,

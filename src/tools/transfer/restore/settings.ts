@@ -4,11 +4,11 @@ import { isDeepStrictEqual } from 'node:util'
 import { bucketPath } from '../../../clients/client/requests/http.ts'
 import { expectJson } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
-import { jsonObject } from '../../command/json-object.ts'
+import { jsonObject, textsAt } from '../../command/json-object.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { DEFAULT_BUCKET, FIXED_SETTINGS } from '../../../core/membership/bucket-settings.ts'
 import { holdsKeys } from '../bucket-reader.ts'
-import { type Bucket, type BucketEntry, bucketOf, configuredBuckets, lookUpBucket, type Settings } from '../buckets.ts'
+import { type Bucket, type BucketEntry, bucketOf, entriesIn, lookUpBucket, type Settings } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
 import type { Warn } from '../environment.ts'
 import { lookUpTarget, policyFor } from '../new-bucket.ts'
@@ -64,13 +64,18 @@ export async function planTargets(
   options: RestoreOptions,
   warn: Warn,
 ): Promise<Target[]> {
-  const configured = await configuredBuckets(connection)
+  const listing = await connection.get('/v1/buckets', 'buckets')
+  const configured = new Set(entriesIn(listing).map(({ name }) => name))
+  const unknownModes = new Set(textsAt(listing, 'unknownModes'))
   const targets: Target[] = []
   const conflicts: string[] = []
   for (const source of sources) {
     const name = options.into ?? source.name
+    if (unknownModes.has(name)) requireOwnSettings(name, options)
     const current = await (options.keepSettings ? lookUpTarget : lookUpBucket)(connection, name)
-    const decision = await decide(connection, source, current, configured.has(name), options)
+    const decision: Decision = unknownModes.has(name)
+      ? { type: 'configure', change: source.settings, isNew: true }
+      : await decide(connection, source, current, configured.has(name), options)
     if (decision.type === 'conflict') conflicts.push(decision.message)
     else if (decision.type === 'keep') {
       if (decision.warning !== undefined) warn(decision.warning)
@@ -89,6 +94,16 @@ export async function planTargets(
   const advice = `delete such a bucket, or add --keep-settings to restore into it as it is${caveat}`
   throw new CommandError(
     `${conflicts.join('\n')}\nnothing was restored, because these settings cannot change; ${advice}`,
+  )
+}
+
+/** A bucket whose mode is unknown cannot be read before it gets settings, and only its own backup has those. */
+function requireOwnSettings(name: string, { dryRun, prune, keepSettings, into }: RestoreOptions): void {
+  const given = { '--dry-run': dryRun, '--prune': prune, '--keep-settings': keepSettings, '--into': into }
+  const flags = Object.entries(given).flatMap(([flag, value]) => (value ? [flag] : []))
+  if (flags.length === 0) return
+  throw new CommandError(
+    `nothing was restored, because damage has destroyed the settings of the bucket ${quote(name)}; first restore it without ${flags.join(' and ')}, or supply them with "quorate bucket NAME conflict=MODE"`,
   )
 }
 

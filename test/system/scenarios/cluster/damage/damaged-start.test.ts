@@ -1,6 +1,7 @@
 // A sole member starts on damaged files only with consent, and no start removes a file that it did not write.
 
 import { expect, test } from 'vitest'
+import { HEADER_BYTES } from '../../../../../src/dynamo/storage/format/file-header.ts'
 import { runLoneNode } from '../../../../../src/simulator/damage/lone-node.ts'
 import { DamagedCluster } from './damaged-cluster.ts'
 import { configure } from '../scenario.ts'
@@ -91,6 +92,7 @@ test('if the damage hides the members, a node has peers only with --join', async
   await cluster.put('a', 'note a')
   await cluster.stop(first)
   for (const name of first.disk.names()) if (name !== 'manifest') first.disk.lose(name)
+  first.disk.restore(new Map([['manifest', first.disk.image().get('manifest')!.subarray(0, HEADER_BYTES)]]))
   configure(first, { join: [], expect: 1 })
   await expectRefusal(cluster, /start with --join/)
   configure(first, { join: ['node-1:7481'], expect: null })

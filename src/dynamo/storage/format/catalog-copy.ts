@@ -1,0 +1,55 @@
+// The second copy of the catalog entries without which no record can be understood, such as the bucket table. It follows
+// the manifest's header. README.md has the layout.
+//
+// In a file of its own, the copy would fall behind while an older release runs. That release ignores what follows the
+// header, and drops it when it writes the manifest at its start.
+
+import { crc32 } from 'node:zlib'
+import { ByteReader, ByteWriter, MalformedBytes } from '../../../core/bytes.ts'
+import type { Lsn } from './entries.ts'
+import type { StorageKeys } from './file-header.ts'
+import { saltChecksum } from './frames.ts'
+
+const CRC_BYTES = 4
+
+export interface CatalogCopy {
+  /** The copy has every change up to this LSN. */
+  readonly lsn: Lsn
+  /** The bytes are null if the catalog has no entry of that name. */
+  readonly entries: readonly (readonly [name: string, bytes: Uint8Array | null])[]
+}
+
+export interface StoredCatalogCopy extends CatalogCopy {
+  /** The newest segment at the time. It repeats the header, so that the copy outlasts a corrupt one. */
+  readonly segment: number
+}
+
+export function encodeCatalogCopy(keys: StorageKeys, { segment, lsn, entries }: StoredCatalogCopy): Buffer[] {
+  const writer = new ByteWriter()
+  writer.varint(segment)
+  writer.varint(lsn)
+  writer.list(entries, ([name, bytes]) => {
+    writer.text(name)
+    writer.u8(Number(bytes !== null))
+    if (bytes !== null) writer.bytes(bytes)
+  })
+  const body = writer.finish()
+  return [checksumOf(keys, body), body]
+}
+
+/** Throws `MalformedBytes`, also for the copy of another storage. */
+export function decodeCatalogCopy(keys: StorageKeys, bytes: Uint8Array): StoredCatalogCopy {
+  const body = bytes.subarray(CRC_BYTES)
+  if (!checksumOf(keys, body).equals(bytes.subarray(0, CRC_BYTES))) throw new MalformedBytes('the checksum is wrong')
+  const reader = new ByteReader(body)
+  const segment = reader.varint()
+  const lsn = reader.varint()
+  const entries = reader.list(2, () => [reader.text(), reader.u8() === 0 ? null : reader.bytes()] as const)
+  return { segment, lsn, entries }
+}
+
+function checksumOf(keys: StorageKeys, body: Uint8Array): Buffer {
+  const checksum = Buffer.alloc(CRC_BYTES)
+  checksum.writeUInt32LE(crc32(body, saltChecksum(keys)))
+  return checksum
+}
