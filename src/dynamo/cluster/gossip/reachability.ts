@@ -47,6 +47,8 @@ export class Reachability {
   readonly #probing = new Set<string>()
   /** The last successful indirect probe of each member: the storage that answered, and when. */
   readonly #indirectAcks = new Map<string, { readonly storage: string; readonly at: number }>()
+  /** When this node learned of each member, to within a heartbeat interval. */
+  #knownSince = new Map<string, number>()
   readonly #listeners: (() => void)[] = []
 
   constructor(deps: ReachabilityDeps) {
@@ -65,6 +67,12 @@ export class Reachability {
     if (member === self || peers.reachable(member)) return 'here'
     if (this.storageElsewhere(member) !== null) return 'others'
     return detector.livenessOf(member) === 'unreachable' ? 'nowhere' : 'unknown'
+  }
+
+  /** Whether this node has known the member for so short a time that their first link may still be on its way. */
+  isNew(member: string): boolean {
+    const { clock, reportValidMs } = this.#deps
+    return clock.monotonic() - (this.#knownSince.get(member) ?? Infinity) < reportValidMs
   }
 
   /** The member's state according to the gossiped failure detector. */
@@ -97,6 +105,7 @@ export class Reachability {
   tick(): void {
     const { detector, clock, members } = this.#deps
     const names = members()
+    this.#knownSince = new Map(names.map((name) => [name, this.#knownSince.get(name) ?? clock.monotonic()]))
     detector.expire(clock.monotonic())
     for (const listener of this.#listeners) listener()
     for (const name of this.#indirectAcks.keys()) if (!names.includes(name)) this.#indirectAcks.delete(name)

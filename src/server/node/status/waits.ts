@@ -14,8 +14,9 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly handover
   if (self === undefined || !clusterViewCache.table) return []
   const { step, participants, waitingFor } = clusterViewCache.table.transitions
   const removals = pendingRemovals(clusterViewCache.table)
+  const isConnecting = (name: string): boolean => links.lastHeardAt(name) === null && reachability.isNew(name)
   const wait = (work: string, members: readonly string[], removal: string): string[] => {
-    const away = members.filter((name) => name !== self && !links.reachable(name))
+    const away = members.filter((name) => name !== self && !links.reachable(name) && !isConnecting(name))
     const dead = away.filter((name) => reachability.from(name) !== 'others')
     if (away.length === 0) return []
     if (dead.length === 0)
@@ -58,6 +59,6 @@ function describeHeld({ type, name }: Change, removals: readonly Change[], isUp:
   const what = type === 'join' ? `The join of ${name}` : `The new weight or zone of ${name}`
   const why = isUp(removed)
     ? 'which is up. Upgrade all members, and the replacement becomes a handover.'
-    : 'which could lose writes. Start that member, or run "quorate cluster cancel". If it is gone for good, run "quorate cluster remove --force".'
+    : `which could lose writes. Start that member, or run "quorate cluster cancel ${removed}". If it is gone for good, run "quorate cluster remove ${removed} --force".`
   return [`${what} is waiting, because it would carry out the pending removal of ${removed}, ${why}`]
 }
