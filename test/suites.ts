@@ -61,7 +61,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/system/scenarios/cluster/data-types/expired-removals.test.ts',
   'test/system/scenarios/cluster/keys/one-write.test.ts',
   'test/system/scenarios/cluster/listings/event-ids.test.ts',
-  'test/system/scenarios/cluster/members/{formation,handover,pending-replacements,raised-w,reads-while-primaries-move}.test.ts',
+  'test/system/scenarios/cluster/members/{failed-newcomers,formation,handover,pending-replacements,raised-w,reads-while-primaries-move}.test.ts',
   'test/system/scenarios/cluster/network/{reachability,silent-members,slow-members}.test.ts',
   'test/system/scenarios/cluster/repair/{actors,hints,tombstones,watched-repairs}.test.ts',
   'test/system/scenarios/cluster/resources/full-replica.test.ts',

@@ -2,10 +2,12 @@
 // after every step. Acknowledgements and anti-entropy take time, so they are steps of their own (`syncs.ts`).
 
 import { FEATURE_LEVEL } from '../../src/core/feature-levels.ts'
-import type { Change } from '../../src/core/membership/changes.ts'
+import { type Change, replacementOf } from '../../src/core/membership/changes.ts'
 import { namesInRemoval, withNewsOfRemoved } from '../../src/core/removal/disputes.ts'
 import type { MemberTable } from '../../src/core/membership/member-table.ts'
-import { type Proposer, withOverdueRemovals } from '../../src/core/membership/proposals.ts'
+import { withOverdueRemovals } from '../../src/core/membership/proposals.ts'
+import type { Proposer } from '../../src/core/membership/proposer.ts'
+import { withReopeningStep } from '../../src/core/membership/reopening.ts'
 import {
   dueRemovals,
   membersTakenForDead,
@@ -35,6 +37,7 @@ export function proposerOf(state: State, name: string): Proposer {
     name,
     reaches: (member) => state.areLinked(name, member),
     membersWithout: (feature) => membersWithout(state, table, feature),
+    replicationFactors: () => [bucketWith('quorum').n],
   }
 }
 
@@ -79,6 +82,8 @@ export function decisionAt(state: State, name: string, changes: readonly Change[
 export function adopt(state: State, name: string, table: MemberTable): boolean {
   const before = state.node(name).table
   if (table === before || table.revision === before.revision) return false
+  // A node exits if the others have taken back a transition that it has committed.
+  if (layoutsIn(table) < layoutsIn(before)) return state.nodes.delete(name)
   const { transitions } = table
   const isFirstToCommit = state.nodes.values().every((node) => layoutsIn(node.table) < layoutsIn(table))
   state.update(name, { table })
@@ -86,8 +91,29 @@ export function adopt(state: State, name: string, table: MemberTable): boolean {
   for (const member of transitions.removed)
     if (transitions.isBeingRemoved(member) && !state.removalsBegun.has(member))
       state.removalsBegun.set(member, state.areLinked(name, member) ? 'up' : 'away')
-  if (isFirstToCommit) dropMovedCopies(state, table)
+  if (isFirstToCommit) {
+    const canReopen = membersWithout(state, before, 'reopening').length === 0
+    const remaining = before.transitions.participants.filter((member) => canReopen && !state.named.has(member))
+    dropMovedCopies(state, table, (id) => remaining.filter((member) => ringIn(before).isPrimary(id, member)))
+    if (canReopen) checkNewcomers(state, before, table)
+  }
   return true
+}
+
+/** Checks rule 7 when `after` has committed the transition that was running in `before`. */
+function checkNewcomers(state: State, before: MemberTable, after: MemberTable): void {
+  const { changes } = before.transitions
+  const isRemoved = (name: string): boolean => [before, after].some(({ transitions }) => transitions.removed.has(name))
+  for (const change of changes) {
+    const { type, name } = change
+    const hasPlace = after.transitions.mayPropose(name)
+    if (type === 'join' && hasPlace && !before.transitions.mayPropose(name) && isRemoved(name))
+      state.breakRule(7, `${name} takes over partitions, although it was removed first`)
+    if (type !== 'leave' || hasPlace || isRemoved(name) || before.isWrittenOff(name)) continue
+    const leaves = changes.filter((other) => other.type === 'leave' && other.name === name)
+    if (leaves.every((leave) => isRemoved(replacementOf(leave) ?? '')))
+      state.breakRule(7, `${name} leaves, although its replacement was removed first`)
+  }
 }
 
 function noteRemovalOfSelf(state: State, name: string, seen: MemberTable): void {
@@ -129,7 +155,7 @@ function tell(state: State, from: string, to: string): boolean {
   if (!receiver.table.member(from) && !merged.member(from))
     return receiver.table.member(to) ? state.nodes.delete(from) : false
   if (sender.wVersion > receiver.wVersion) adoptW(state, to, sender)
-  if (!receiver.table.transitions.isBeingRemoved(from)) return adopt(state, to, merged)
+  if (!receiver.table.transitions.ignores(from, sender.table.transitions)) return adopt(state, to, merged)
   noteRemovalOfSelf(state, to, sender.table)
   return false
 }
@@ -149,6 +175,7 @@ async function proposeWhatIsDue(state: State): Promise<boolean> {
     for (const member of returned) if (!table.transitions.removed.has(member)) state.forced.delete(member)
     if (adopt(state, name, withReturns(table, by, returned))) return true
     if (adopt(state, name, withoutLeftoverRemovals(table, by))) return true
+    if (adopt(state, name, withReopeningStep(table, by))) return true
     if (adopt(state, name, withOverdueRemovals(table, by))) return true
     if (table.transitions.step === 'committed' || dueRemovals(table).length === 0) continue
     const { refusal, apply } = await decisionAt(state, name, [])

@@ -22,7 +22,7 @@ const USAGE = `npm run explore [-- OPTIONS]
   --disks N       how many disks a sequence may lose, one after another (default 1)
   --w LIST        the bucket's w at the start (default quorum,one)
   --first STEP    begin every sequence with this step, as it is printed; repeat it for several
-  --rules LIST    the rules to check (default 1,2,3,4,5,6); rule 6 takes the latest release from git
+  --rules LIST    the rules to check (default 1,2,3,4,5,6,7); rule 6 takes the latest release from git
   --mutant NAME   run with this deliberate bug: ${MEMBERSHIP_MUTANTS.map(({ name }) => name).join(', ')}`
 
 const { values: flags } = readArguments(
@@ -39,7 +39,7 @@ const { values: flags } = readArguments(
       disks: { type: 'string', default: '1' },
       w: { type: 'string', default: 'quorum,one' },
       first: { type: 'string', multiple: true, default: [] },
-      rules: { type: 'string', default: '1,2,3,4,5,6' },
+      rules: { type: 'string', default: '1,2,3,4,5,6,7' },
       mutant: { type: 'string' },
     },
   },
@@ -57,7 +57,7 @@ const { walkAtRandom } = await import('./walks.ts')
 
 const sizes = numbersIn('members', flags.members, 3, 6)
 const levels = numbersIn('levels', flags.levels ?? `${FEATURE_LEVEL},3`, 3, FEATURE_LEVEL)
-const rules = numbersIn('rules', flags.rules, 1, 6)
+const rules = numbersIn('rules', flags.rules, 1, 7)
 const quorums = flags.w
   .split(',')
   .map((w) => (w === 'quorum' || w === 'one' ? w : refuse('--w takes quorum and one', USAGE)))

@@ -108,13 +108,15 @@ function commandsThrough(state: State, by: string, subjects: readonly string[]):
   for (const name of subjects.filter((subject) => table.member(subject))) {
     const isUp = state.areLinked(by, name)
     add(`remove ${name}`, [name], (next) => request(next, by, { type: 'remove', name, isForced: false }))
+    if (state.nodes.get(name)?.place === 'dead' && transitions.step !== 'committed' && mayForce(state))
+      add(`remove ${name} --force`, [name], (next) => request(next, by, { type: 'remove', name, isForced: true }))
     if (!isUp) add(`--remove-after passes for ${name}`, [name], (next) => removeAutomatically(next, by, name))
     if (transitions.pendingReplacements.some((pending) => pending.name === name))
       add(`cancel ${name}`, [name], (next) => cancel(next, by, name))
     for (const spare of spares.filter((one) => one !== name && !transitions.mayPropose(one))) {
       const text = `replace ${name} --with ${spare}`
       add(text, [name, spare], (next) => replace(next, by, name, spare, false))
-      if (state.node(name).place === 'dead' && mayForce(state))
+      if (state.nodes.get(name)?.place === 'dead' && mayForce(state))
         add(`${text} --force`, [name, spare], (next) => replace(next, by, name, spare, true))
     }
   }

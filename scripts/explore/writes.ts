@@ -100,8 +100,12 @@ export function lacksWritesOf(state: State, name: string, holder: string, id: Pa
   return state.writes.some(({ partition, holders }) => (holders & both) === holderAlone && idOf(partition) === id)
 }
 
-/** Drops the copies that are outside the ring which `table` has just committed, and checks rule 1. */
-export function dropMovedCopies(state: State, table: MemberTable): void {
+/** Drops the copies that are outside the ring which `table` has just committed, and checks rule 1. No force excuses the copies of `guarded`. */
+export function dropMovedCopies(
+  state: State,
+  table: MemberTable,
+  guarded: (id: PartitionId) => readonly string[],
+): void {
   const ring = ringIn(table)
   const givenUp = bitsOf([...state.forced])
   state.writes = state.writes.flatMap(({ partition, holders }) => {
@@ -109,6 +113,9 @@ export function dropMovedCopies(state: State, table: MemberTable): void {
     if (left !== 0) return [{ partition, holders: left }]
     if ((holders & givenUp) === 0)
       state.breakRule(1, `a strict write on ${namesIn(holders).join(' and ')} is lost, although nothing was forced`)
+    const kept = namesIn(holders & bitsOf(guarded(idOf(partition))) & ~givenUp)
+    if (kept.length > 0)
+      state.breakRule(1, `a forced removal drops the last copy of a write from ${kept.join(' and ')}`)
     return []
   })
 }

@@ -10,6 +10,7 @@ export interface MembershipMutant extends Mutant {
 }
 
 const REPLACEMENTS = 'core/removal/replacements.ts'
+const REOPENING = 'core/membership/reopening.ts'
 const CHECK = 'core/removal/check.ts'
 const DECISION = 'core/removal/decision.ts'
 
@@ -172,6 +173,34 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
       ),
     ],
     edits: [edit(CHECK, '!transitions.participants.includes(name)', 'transitions.isBeingRemoved(name)')],
+  },
+  {
+    name: 'replaced-member-leaves-for-nobody',
+    guarantee: 'G12',
+    rule: 7,
+    search: [
+      '--members',
+      '3',
+      '--commands',
+      '3',
+      ...first('replace a --with x, through c', 'x asks to join, through c'),
+    ],
+    edits: [edit(REOPENING, 'removed.has(replacement) && !isGivenUp(name)', 'false')],
+  },
+  {
+    name: 'forced-removal-commits-cutover',
+    guarantee: 'G12',
+    rule: 1,
+    search: [
+      '--members',
+      '4',
+      '--w',
+      'one',
+      '--steps',
+      '6',
+      ...first('leave a, through a', 'streaming runs as far as it can', 'a acknowledges'),
+    ],
+    edits: [edit(REOPENING, 'losesNewReplicas || (isReceiving && !losesOldReplicas)', 'false')],
   },
   {
     name: 'plan-hides-removal',

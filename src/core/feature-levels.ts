@@ -115,6 +115,8 @@ export const LEVEL_OF = {
   // Release 0.8.0.
   /** The cursor of a delete by prefix may say that hints were pending. An older node refuses such a cursor. */
   hintsInCursors: 7,
+  /** A transition is reopened when a new replica is removed. An older member would commit it. */
+  reopening: 7,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

@@ -50,10 +50,8 @@ export function successorsOf({ self, transitions, ring }: Cutover, partition: Pa
   if (!former?.includes(self) || next.includes(self)) return []
 
   const remaining = next.filter((member) => transitions.participants.includes(member))
-  if (remaining.length === 0) {
-    const isLossAccepted = transitions.removals.some(({ name, isForced }) => isForced && next.includes(name))
-    return isLossAccepted ? [] : next
-  }
+  // If all new replicas are being removed, the cutover waits until one has the copy or the transition is reopened.
+  if (remaining.length === 0) return next
   // If every copy that goes is replaced, the other replicas may lag. A full one then does not hold up the join that
   // would relieve it.
   const arriving = remaining.filter((member) => !former.includes(member))

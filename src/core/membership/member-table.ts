@@ -26,6 +26,7 @@ import {
 import type { Change } from './changes.ts'
 import { ActorEpochs } from './actor-epochs.ts'
 import { Transitions } from './transitions.ts'
+import type { WriteOff } from './write-offs.ts'
 
 /** Parameters agreed at cluster formation. No node can change them on its own. */
 export interface ClusterParams {
@@ -121,6 +122,14 @@ export class MemberTable {
 
   storageOf(name: string): string | undefined {
     return this.#byName.get(name)?.storage
+  }
+
+  writeOffOf(name: string): WriteOff | undefined {
+    return this.transitions.writeOffs.get(this.storageOf(name) ?? '')
+  }
+
+  isWrittenOff(name: string): boolean {
+    return (this.writeOffOf(name)?.state ?? 'ended') !== 'ended'
   }
 
   ownerOf(storage: string): string | undefined {

@@ -5,6 +5,7 @@ import { type ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { RingLayout } from '../ring/placement.ts'
 import { type Change, changeOf, isSerial, textOf } from './changes.ts'
 import { isMemberName, sortedByName } from './identity.ts'
+import type { ReopeningStages } from './reopening-stages.ts'
 import { rankOf, writeOffOf, type WriteOff, type WriteOffs } from './write-offs.ts'
 
 export interface ProposedChange {
@@ -13,11 +14,11 @@ export interface ProposedChange {
   readonly change: Change
 }
 
-/** A member's acknowledgement in the current transition. Only that member advances it, and never to an earlier step. */
+/** A member's acknowledgement in the current transition. A higher revision replaces it. */
 export interface StepAck {
   readonly transition: number
   readonly step: 'has-all-data' | 'saw-cutover'
-  /** For `has-all-data`, the digest of the changes that were acknowledged. */
+  /** For `has-all-data`, the digest of the changes that were acknowledged, or the subject of a vote to reopen. */
   readonly of: string
   /** Incremented each time the member acknowledges again, for example after more changes were added. */
   readonly revision: number
@@ -35,6 +36,7 @@ export interface Facts {
   /** By member, how many times its replacement was cancelled. Requests with a lower `serial` are void. */
   readonly cancellations: ReadonlyMap<string, number>
   readonly writeOffs: WriteOffs
+  readonly reopenings: ReopeningStages
 }
 
 /**
@@ -48,6 +50,8 @@ const CANCELLATION = 0
  * therefore keep them, merge them in the same order and pass them on, so a write-off never stands in the way of a rollback.
  */
 const WRITE_OFF = 'write-off '
+/** The stages of reopened transitions are encoded in the same way, and for the same reason. */
+const REOPENED = 'reopened '
 
 export function encodeFacts(facts: Facts): Buffer {
   const { initialMembers, agreed, committed, proposals, cancellations, writeOffs } = facts
@@ -59,6 +63,8 @@ export function encodeFacts(facts: Facts): Buffer {
       of: '',
       revision: rankOf(writeOff),
     })
+  for (const [transition, stage] of facts.reopenings)
+    acks.set(REOPENED + transition, { transition, step: 'has-all-data', of: '', revision: stage })
   const writer = new ByteWriter(1024)
   const writeChange = (change: Change): void => writer.text(textOf(change))
   writer.list(initialMembers.ringMembers, ({ name, weight, zone }) => writeChange({ type: 'set', name, weight, zone }))
@@ -105,16 +111,23 @@ export function readFacts(reader: ByteReader): Facts {
   }
   const acks = new Map<string, StepAck>()
   const writeOffs = new Map<string, WriteOff>()
+  const reopenings = new Map<number, number>()
   for (let left = reader.count(1); left > 0; left--) {
     const name = reader.text()
     const ack = readAck(reader)
     if (name.startsWith(WRITE_OFF))
       writeOffs.set(name.slice(WRITE_OFF.length), writeOffOf(ack.transition, ack.revision))
+    else if (name.startsWith(REOPENED)) reopenings.set(ack.transition, stageIn(ack))
     else acks.set(name, ack)
   }
   if (ringMembers.length === 0 || committed > agreed.length || agreed.length > committed + 1)
     throw new MalformedBytes('invalid membership history')
-  return { initialMembers: { ringMembers }, agreed, committed, proposals, acks, cancellations, writeOffs }
+  return { initialMembers: { ringMembers }, agreed, committed, proposals, acks, cancellations, writeOffs, reopenings }
+}
+
+function stageIn({ transition, revision }: StepAck): number {
+  if (transition === 0 || !isSerial(revision)) throw new MalformedBytes('invalid stage of a reopening')
+  return revision
 }
 
 function readAck(reader: ByteReader): StepAck {

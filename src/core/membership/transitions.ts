@@ -13,13 +13,13 @@
 // The exception is the removal of a member that has not acknowledged, since otherwise data would be assigned to a dead
 // node. It is added only if all other members are reachable: an unreachable one may have received the missing
 // acknowledgement and agreed on the set. If the member had acknowledged, its removal goes into the next transition and
-// it is no longer awaited.
+// it is no longer awaited. If it was to receive data, the transition is reopened instead (`reopening.ts`).
 //
 // A replacement that is in no set yet can be cancelled. If it enters a set elsewhere at the same moment, the set shrinks
 // again. That is safe for the same reason as growth: the member that cancels never acknowledges the larger set, and the
 // cancellation changes the digest, so that all members acknowledge again.
 //
-// Invariants: `merge` is commutative, associative and idempotent, and an agreed set never changes.
+// Invariants: `merge` is commutative, associative and idempotent, and an agreed set changes only by a reopening.
 
 import { invariant } from '../../errors.ts'
 import type { ByteReader, ByteWriter } from '../bytes.ts'
@@ -40,8 +40,16 @@ import {
   layoutAfter,
   textOf,
 } from './changes.ts'
-import { sortedByName } from './identity.ts'
+import { compareText, sortedByName } from './identity.ts'
 import { LayoutHistory, type TransitionStep } from './layout-history.ts'
+import {
+  lacksDecision,
+  mergeStages,
+  nextStage,
+  type ReopeningStages,
+  type ReopeningState,
+  stateOf,
+} from './reopening-stages.ts'
 import { encodeFacts, type Facts, type ProposedChange, readFacts, type StepAck } from './transition-facts.ts'
 import { mergeWriteOffs, type WriteOff, type WriteOffs } from './write-offs.ts'
 
@@ -57,6 +65,8 @@ export class Transitions {
   readonly #joining: readonly string[]
   /** The initial layout, followed by the layout after each committed transition. */
   readonly layouts: readonly RingLayout[]
+  /** The last of them. */
+  readonly layout: RingLayout
   readonly step: TransitionStep
   /** The changes of the current transition. */
   readonly changes: readonly Change[]
@@ -64,7 +74,7 @@ export class Transitions {
   readonly next: RingLayout
   /**
    * The members whose acknowledgement each step needs: current and future ring members, except removed ones. A member
-   * that the next transition removes is no longer awaited once it has acknowledged its data.
+   * that the next transition removes is no longer awaited once it has acknowledged its data, or during a reopening.
    */
   readonly participants: readonly string[]
   /** Equal on two members iff they route, serve and store keys in the same way. */
@@ -83,6 +93,7 @@ export class Transitions {
     this.changes = agreed[committed] ?? readyChanges(inOrder(streamed), now)
     this.step = agreed.length > committed ? 'cutover' : this.changes.length > 0 ? 'streaming' : 'committed'
     this.layouts = layouts
+    this.layout = now
     this.next = layoutAfter(now, this.changes)
     invariant(this.next.ringMembers.length > 0, 'a ring keeps at least one member')
     // A node that joins and leaves in one transition never owns data, but it may hold hints, which it must hand off
@@ -91,8 +102,11 @@ export class Transitions {
     const holding = [...now.ringMembers, ...this.next.ringMembers].map(({ name }) => name)
     const names = [...new Set([...holding, ...(this.step === 'cutover' ? this.#joining : [])])]
     this.#facts = facts
-    const isWaitedFor = ({ type, name }: Change): boolean =>
-      type !== 'remove' || this.step === 'committed' || (this.step === 'streaming' && !this.hasAllData(name))
+    const isWaitedFor = ({ type, name }: Change): boolean => {
+      if (type !== 'remove') return true
+      if (this.isReopening) return false
+      return this.step === 'committed' || (this.step === 'streaming' && !this.hasAllData(name))
+    }
     const later = proposals.flatMap(({ change }) => (isWaitedFor(change) ? [] : [change]))
     const gone = removedBy([...this.changes, ...later], now)
     this.participants = names.filter((name) => !gone.has(name))
@@ -108,6 +122,7 @@ export class Transitions {
       acks: new Map(),
       cancellations: new Map(),
       writeOffs: new Map(),
+      reopenings: new Map(),
     })
   }
 
@@ -121,7 +136,7 @@ export class Transitions {
     const isAdded = change.type === 'remove' && areInReach && !this.hasAllData(change.name)
     // Outside a transition, an acknowledgement can only be left from a set that a cancellation has emptied.
     const hasAcknowledged = this.step === 'streaming' && this.#ackOf(by) !== null
-    const isLate = this.step === 'cutover' || (!isAdded && hasAcknowledged)
+    const isLate = this.isReopening || this.step === 'cutover' || (!isAdded && hasAcknowledged)
     const least = committed + (isLate ? 2 : 1)
     const joins = proposals.flatMap((other) =>
       other.change.type === 'join' && other.change.name === change.name ? [other.transition] : [],
@@ -138,6 +153,13 @@ export class Transitions {
     const replaced = proposals.flatMap((other) => (isReplacedBy(other.change, change) ? [other.transition + 1] : []))
     const transition = Math.max(least, ...replaced, joins.length > 0 ? Math.min(...joins) : 0)
     return this.#with({ proposals: [...proposals, { transition, change }] })
+  }
+
+  /** Lets streaming end without a member that receives nothing, and removes that member in the next transition. */
+  deferRemoval(change: MemberRemoval): Transitions {
+    const { proposals, committed } = this.#facts
+    const deferred = this.#with({ proposals: [...proposals, { transition: committed + 2, change }] })
+    return this.hasAllData(change.name) ? deferred : deferred.acknowledge(change.name)
   }
 
   /**
@@ -217,7 +239,81 @@ export class Transitions {
 
   /** Whether the member may add any change to the set that is streaming. */
   mayExtend(name: string): boolean {
-    return this.step === 'streaming' && this.mayCancel(name) && this.#ackOf(name) === null
+    return this.step === 'streaming' && !this.isReopening && this.mayCancel(name) && this.#ackOf(name) === null
+  }
+
+  /** Whether the current transition is paused, because it is being reopened. */
+  get isReopening(): boolean {
+    return stateOf(this.#reopeningStage) !== 'none'
+  }
+
+  /** Whether the current transition is being reopened, or has been. Only a node of feature level 7 can take part in it. */
+  get isReopened(): boolean {
+    return this.step !== 'committed' && this.#reopeningStage > 0
+  }
+
+  get #reopeningStage(): number {
+    return this.#facts.reopenings.get(this.#facts.committed + 1) ?? 0
+  }
+
+  #stagesWith(state: ReopeningState): ReopeningStages {
+    const { reopenings, committed } = this.#facts
+    if (stateOf(this.#reopeningStage) === state) return reopenings
+    return new Map(reopenings).set(committed + 1, nextStage(this.#reopeningStage, state))
+  }
+
+  requestReopening(): Transitions {
+    return this.isReopening ? this : this.#with({ reopenings: this.#stagesWith('requested') })
+  }
+
+  /** A vote replaces the member's acknowledgement, so it acknowledges every step again after the reopening. */
+  vote(name: string, subject: string): Transitions {
+    return this.#withAck(name, 'has-all-data', subject)
+  }
+
+  hasVoted(name: string, subject: string): boolean {
+    return this.#ackOf(name)?.of === subject
+  }
+
+  /** Returns to streaming with the same changes. All participants must have voted for that. */
+  undoCutover(): Transitions {
+    const { agreed, committed } = this.#facts
+    const proposals = this.#proposalsWith(this.changes)
+    return this.#with({ agreed: agreed.slice(0, committed), proposals, reopenings: this.#stagesWith('decided') })
+  }
+
+  /**
+   * Adds the deferred removals to the set that is streaming, cancels the replacements of the members in `kept`, and ends
+   * a reopening. All participants must have voted for that, unless the caller `mayExtend` the set.
+   */
+  amend(kept: readonly string[]): Transitions {
+    const cancellations = new Map(this.#facts.cancellations)
+    for (const name of kept) cancellations.set(name, this.cancellationsOf(name) + 1)
+    const proposals = this.#proposalsWith(this.removals)
+    return this.#with({ proposals, cancellations, reopenings: this.#stagesWith('none') })
+  }
+
+  /** What a reopening that keeps these members would lead to. It is for predictions, and is never published. */
+  asIfReopened(kept: readonly string[]): Transitions {
+    return this.requestReopening().#with({ acks: new Map() }).undoCutover().amend(kept)
+  }
+
+  #proposalsWith(current: readonly Change[]): readonly ProposedChange[] {
+    const { proposals, committed } = this.#facts
+    return [...proposals, ...current.map((change) => ({ transition: committed + 1, change }))]
+  }
+
+  /** Whether to leave the member's transitions unmerged, because they may hold an agreement or a commit that is void. */
+  ignores(member: string, theirs: Transitions): boolean {
+    if (this.isBeingRemoved(member) || (this.isReopening && !this.participants.includes(member))) return true
+    return theirs.#withoutStepsUndoneIn(this).layouts.length < theirs.layouts.length
+  }
+
+  /** Drops the last agreement, and its commit, if `other` has reopened that transition since. */
+  #withoutStepsUndoneIn(other: Transitions): Transitions {
+    const { agreed, reopenings } = this.#facts
+    if (!lacksDecision(reopenings, other.#facts.reopenings, agreed.length)) return this
+    return new Transitions({ ...this.#facts, agreed: agreed.slice(0, -1), committed: agreed.length - 1 })
   }
 
   /** Whether the transition now streaming removes `name` and does not wait for it. */
@@ -242,8 +338,9 @@ export class Transitions {
     return this.step === 'streaming' && (older.step === 'committed' || older.layouts.length < this.layouts.length)
   }
 
-  /** The participants that have not acknowledged the current step. */
+  /** The participants that have not acknowledged the current step. A reopening needs all of them. */
   get waitingFor(): readonly string[] {
+    if (this.isReopening) return this.participants
     const isAcknowledged = (name: string): boolean =>
       this.step === 'streaming' ? this.hasAllData(name) : this.#ackOf(name)?.step === 'saw-cutover'
     return this.step === 'committed' ? [] : this.participants.filter((name) => !isAcknowledged(name))
@@ -291,7 +388,8 @@ export class Transitions {
   }
 
   #digestIn(step: TransitionStep): string {
-    const digest = this.#layoutHistory.digestWith(step, this.changes)
+    let digest = this.#layoutHistory.digestWith(step, this.changes)
+    if (this.isReopened) digest = hexOf(hashOfFields([digest, String(this.#reopeningStage)]))
     const { cancellations } = this.#facts
     if (cancellations.size === 0) return digest
     return hexOf(hashOfFields([digest, JSON.stringify(sortedByName(cancellations))]))
@@ -314,7 +412,7 @@ export class Transitions {
   }
 
   #isInCurrentLayout(name: string): boolean {
-    return this.layouts.at(-1)?.ringMembers.some((ringMember) => ringMember.name === name) === true
+    return this.layout.ringMembers.some((ringMember) => ringMember.name === name)
   }
 
   #ackOf(name: string): StepAck | null {
@@ -324,19 +422,27 @@ export class Transitions {
 
   /** Records that `name` has all its data (during streaming) or has seen the cutover. */
   acknowledge(name: string): Transitions {
+    if (this.step === 'committed' || this.isReopening) return this
+    return this.#withAck(name, this.step === 'cutover' ? 'saw-cutover' : 'has-all-data', this.digest)
+  }
+
+  #withAck(name: string, step: StepAck['step'], of: string): Transitions {
     const { acks, committed } = this.#facts
     const before = this.#ackOf(name)
-    const step = this.step === 'cutover' ? 'saw-cutover' : 'has-all-data'
-    if (this.step === 'committed' || (before?.step === step && before.of === this.digest)) return this
-    const ack = { transition: committed + 1, step, of: this.digest, revision: (before?.revision ?? 0) + 1 } as const
+    if (before?.step === step && before.of === of) return this
+    const ack = { transition: committed + 1, step, of, revision: (before?.revision ?? 0) + 1 }
     return this.#with({ acks: new Map(acks).set(name, ack) })
   }
 
   /** Whether both share one history. The two halves of a cluster that forcibly removed each other do not. */
   hasSameOrigin(other: Transitions): boolean {
     if (this.#hasChangesOf(other)) return true
-    const mine = this.#facts
-    const theirs = other.#facts
+    const mine = this.#withoutStepsUndoneIn(other).#facts
+    const theirs = other.#withoutStepsUndoneIn(this).#facts
+    // A side that has built on a commit cannot take it back.
+    const hasVoidSet = (one: Facts, { reopenings }: Facts): boolean =>
+      one.agreed.some((_, i) => lacksDecision(one.reopenings, reopenings, i + 1))
+    if (hasVoidSet(mine, theirs) || hasVoidSet(theirs, mine)) return false
     const common = Math.min(mine.agreed.length, theirs.agreed.length)
     // A side that has committed a transition has built on it, so its set can no longer gain removals.
     const isCommon = mine.agreed.slice(0, common).every((changes, i) => {
@@ -361,14 +467,16 @@ export class Transitions {
 
   /** Both sides must satisfy `hasSameOrigin`. */
   merge(other: Transitions): Transitions {
-    const mine = this.#facts
-    const theirs = other.#facts
+    const mine = this.#withoutStepsUndoneIn(other).#facts
+    const theirs = other.#withoutStepsUndoneIn(this).#facts
     const later = [...theirs.acks].filter(([name, ack]) => {
       const known = mine.acks.get(name)
       return known === undefined || compareAcks(ack, known) > 0
     })
     const writeOffs = mergeWriteOffs(mine.writeOffs, theirs.writeOffs)
-    if (later.length === 0 && writeOffs === mine.writeOffs && this.#hasChangesOf(other)) return this
+    const reopenings = mergeStages(mine.reopenings, theirs.reopenings)
+    const hasNews = later.length > 0 || writeOffs !== mine.writeOffs || reopenings !== mine.reopenings
+    if (!hasNews && this.#hasChangesOf(other)) return this
     const acks = new Map([...mine.acks, ...later])
     const agreed = (theirs.agreed.length > mine.agreed.length ? theirs : mine).agreed.map(
       (changes, i) => withMoreRemovals(mine.agreed[i] ?? changes, theirs.agreed[i]) ?? changes,
@@ -389,11 +497,14 @@ export class Transitions {
       acks,
       cancellations,
       writeOffs,
+      reopenings,
     })
   }
 
   /** A delta without the acknowledgements that `older` already has. Merging it into `older` yields this value. */
   since(older: Transitions): Transitions {
+    // Without the votes, a member that has missed a delta would count the acknowledgements that they replace.
+    if (this.isReopened) return this
     const known = older.#facts.acks
     const acks = new Map([...this.#facts.acks].filter(([name, ack]) => known.get(name) !== ack))
     return acks.size === this.#facts.acks.size ? this : new Transitions({ ...this.#facts, acks })
@@ -403,9 +514,7 @@ export class Transitions {
   get names(): ReadonlySet<string> {
     if (this.#names !== null) return this.#names
     const joining = this.#facts.proposals.flatMap(({ change }) => (change.type === 'join' ? [change.name] : []))
-    const known = [this.layouts.at(-1) as RingLayout, this.next].flatMap(({ ringMembers }) =>
-      ringMembers.map(({ name }) => name),
-    )
+    const known = [this.layout, this.next].flatMap(({ ringMembers }) => ringMembers.map(({ name }) => name))
     return (this.#names = new Set([...known, ...this.#joining, ...joining]))
   }
 
@@ -444,6 +553,7 @@ export class Transitions {
   }
 
   #concluded(): Transitions {
+    if (this.isReopening) return this
     const { agreed, committed, acks } = this.#facts
     const all = (step: StepAck['step']): boolean =>
       this.participants.every((name) => {
@@ -500,5 +610,5 @@ function withMoreRemovals(one: readonly Change[], other: readonly Change[] = one
 }
 
 function compareAcks(a: StepAck, b: StepAck): number {
-  return a.transition - b.transition || a.revision - b.revision
+  return a.transition - b.transition || a.revision - b.revision || compareText(a.of, b.of)
 }

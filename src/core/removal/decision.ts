@@ -4,7 +4,8 @@
 import type { BucketSettings } from '../membership/bucket-settings.ts'
 import type { Change, MemberRemoval } from '../membership/changes.ts'
 import type { MemberTable } from '../membership/member-table.ts'
-import type { Proposer } from '../membership/proposals.ts'
+import type { Proposer } from '../membership/proposer.ts'
+import { effectOf, membersThatCannotReopen, membersToKeep, reopens } from '../membership/reopening.ts'
 import { asLeave, supersedes, withDueRemovals, withRequest, withReturns } from './replacements.ts'
 import {
   type MemberCondition,
@@ -83,9 +84,16 @@ export async function judge(facts: GuardFacts, request: readonly Change[], pause
   const pending = setOff.filter((change) => change.type === 'remove')
   const removed = [...requested, ...pending].map(({ name }) => name)
   const all = withSetOff(table, changes)
-  const prediction = await planOf(table, all, buckets, conditions, pause)
-  const keepsLeavingMember = mayKeepLeavingMember(table, by.name, all)
-  const stays = keepsLeavingMember ? null : memberThatMustStay(table, all)
+  const basis = basisOf(table, by, requested)
+  let prediction = await planOf(basis, all, buckets, conditions, pause)
+  // If the transition is committed somewhere, the removed members may have taken writes as its new replicas.
+  const mayBeTooLate = mayBeCommitted(table, by.name, conditions)
+  if (basis !== table && mayBeTooLate && prediction.quorumsAtRisk === 0) {
+    const { quorumsAtRisk, away } = await planOf(table, all, buckets, conditions, pause)
+    prediction = { ...prediction, quorumsAtRisk, away, needsForce: prediction.needsForce || quorumsAtRisk > 0 }
+  }
+  const keepsLeavingMember = mayKeepLeavingMember(basis, by.name, all)
+  const stays = keepsLeavingMember ? null : memberThatMustStay(basis, all)
   const isAtRisk = prediction.quorumsAtRisk > 0 && isGuarded(requested, pending, isForced)
   const returned = pending.map(({ name }) => name).filter((name) => up.includes(name))
   const plan = {
@@ -105,11 +113,37 @@ export async function judge(facts: GuardFacts, request: readonly Change[], pause
       returned,
     }
   }
+  refusal ??= refusalWithoutReopening(table, by, requested)
   const apply: Decision['apply'] = (current, withChanges = (before) => withRequest(before, by, changes)) => {
-    if (keepsLeavingMember && !mayKeepLeavingMember(current, by.name, all)) return current
+    if (basis !== table && !mayBeTooLate && mayBeCommitted(current, by.name, conditions)) return current
+    if (keepsLeavingMember && !mayKeepLeavingMember(basisOf(current, by, requested), by.name, all)) return current
     return withDueRemovals(withChanges(withReturns(current, by, up, ignored)), by, removed)
   }
   return { plan, refusal, apply }
+}
+
+/** The table in which the removals take effect. It differs from the present one if they reopen its transition. */
+function basisOf(table: MemberTable, by: Proposer, removals: readonly MemberRemoval[]): MemberTable {
+  if (removals.length === 0 || !reopens(table, by, removals)) return table
+  return table.moved(table.transitions.asIfReopened(membersToKeep(table, removals)))
+}
+
+/** A commit needs the acknowledgement of `proposer`. A vote or a lost disk can hide that it has given one. */
+function mayBeCommitted({ transitions }: MemberTable, proposer: string, conditions: GuardFacts['conditions']): boolean {
+  if (transitions.step !== 'cutover') return false
+  return (
+    transitions.isReopening || conditions.get(proposer) === 'rebuilding' || !transitions.waitingFor.includes(proposer)
+  )
+}
+
+/** Older members would commit a transition whose new replicas are removed, and so drop the last copies. */
+function refusalWithoutReopening(table: MemberTable, by: Proposer, removals: readonly MemberRemoval[]): Refusal | null {
+  const { transitions } = table
+  const members = membersThatCannotReopen(table, by, removals)
+  const isLate = ({ name }: MemberRemoval): boolean => transitions.step === 'cutover' || transitions.hasAllData(name)
+  if (members.length === 0 || transitions.mayExtend(by.name) || !removals.some(isLate)) return null
+  if (!effectOf(table, by, removals).losesNewReplicas) return null
+  return { type: 'upgrade-required', feature: 'taking back a membership change', members }
 }
 
 /**

@@ -12,26 +12,19 @@
 
 import { type Change, type Departure, isDeparture, type MemberRemoval } from '../membership/changes.ts'
 import type { MemberTable } from '../membership/member-table.ts'
-import { isHeard, type Proposer, withProposal } from '../membership/proposals.ts'
+import { isHeard, withProposal } from '../membership/proposals.ts'
+import type { Proposer } from '../membership/proposer.ts'
 import type { WriteOff } from '../membership/write-offs.ts'
-
-function writeOffOf(table: MemberTable, name: string): WriteOff | undefined {
-  return table.transitions.writeOffs.get(table.storageOf(name) ?? '')
-}
-
-function isWrittenOff(table: MemberTable, name: string): boolean {
-  return (writeOffOf(table, name)?.state ?? 'ended') !== 'ended'
-}
 
 /** An operator forces a replacement for a member that is gone, so the force ends with the write-off. */
 export function isStillForced(table: MemberTable, { name, isForced, replacement }: MemberRemoval): boolean {
-  return isForced && (replacement === undefined || writeOffOf(table, name)?.state !== 'ended')
+  return isForced && (replacement === undefined || table.writeOffOf(name)?.state !== 'ended')
 }
 
 function withWriteOff(table: MemberTable, name: string, state: WriteOff['state']): MemberTable {
   const storage = table.storageOf(name)
-  if (storage === undefined || (state === 'ended' && !isWrittenOff(table, name))) return table
-  const last = writeOffOf(table, name)?.request ?? 0
+  if (storage === undefined || (state === 'ended' && !table.isWrittenOff(name))) return table
+  const last = table.writeOffOf(name)?.request ?? 0
   const request = state === 'ended' ? last : last + 1
   return table.moved(table.transitions.writeOff(storage, { request, state }))
 }
@@ -40,8 +33,8 @@ function withWriteOff(table: MemberTable, name: string, state: WriteOff['state']
 export function dueRemovals(table: MemberTable): readonly MemberRemoval[] {
   const { replacements, removed } = table.transitions
   return replacements
-    .filter(({ name }) => isWrittenOff(table, name) && !removed.has(name))
-    .map((leave) => ({ ...leave, type: 'remove', isForced: writeOffOf(table, leave.name)?.state === 'forced' }))
+    .filter(({ name }) => table.isWrittenOff(name) && !removed.has(name))
+    .map((leave) => ({ ...leave, type: 'remove', isForced: table.writeOffOf(leave.name)?.state === 'forced' }))
 }
 
 function waitingRemovals({ transitions }: MemberTable): readonly MemberRemoval[] {
@@ -56,7 +49,7 @@ export function pendingRemovals(table: MemberTable): readonly MemberRemoval[] {
 /** The members whose return changes the table. */
 export function membersTakenForDead(table: MemberTable): readonly string[] {
   const waiting = waitingRemovals(table).map(({ name }) => name)
-  return table.names.filter((name) => isWrittenOff(table, name) || waiting.includes(name))
+  return table.names.filter((name) => table.isWrittenOff(name) || waiting.includes(name))
 }
 
 /** The members that are being removed or that the next change removes. */
@@ -86,7 +79,7 @@ export function withReturns(
 /** Turns the removals that came too late for the last transition back into intents. */
 export function withoutLeftoverRemovals(table: MemberTable, by: Proposer): MemberTable {
   if (table.transitions.step !== 'committed') return table
-  const leftover = waitingRemovals(table).filter(({ name }) => isWrittenOff(table, name) && storesIntents(by, name))
+  const leftover = waitingRemovals(table).filter(({ name }) => table.isWrittenOff(name) && storesIntents(by, name))
   return leftover.reduce((after, { name }) => withIntentOnly(after, by, name), table)
 }
 

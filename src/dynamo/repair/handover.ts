@@ -82,7 +82,7 @@ export class Handover {
   /** Null unless a cutover waits for this node. */
   #openCutover(): Cutover | null {
     const transitions = this.#deps.table()?.transitions
-    if (transitions?.step !== 'cutover') return null
+    if (transitions?.step !== 'cutover' || transitions.isReopening) return null
     const { self, ring } = this.#deps.clusterView()
     return transitions.waitingFor.includes(self) ? { self, transitions, ring } : null
   }

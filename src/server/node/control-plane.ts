@@ -15,7 +15,7 @@ import { Intents } from '../../dynamo/cluster/intents.ts'
 import { attachToLinks } from '../../dynamo/cluster/link-hooks.ts'
 import { LossGossip } from '../../dynamo/cluster/disks/loss-gossip.ts'
 import { LostCluster } from '../../dynamo/cluster/members/lost-cluster.ts'
-import { Membership } from '../../dynamo/cluster/members/membership.ts'
+import { Membership, type MembershipDeps } from '../../dynamo/cluster/members/membership.ts'
 import { MembershipChanges } from '../../dynamo/cluster/members/membership-changes.ts'
 import { PeerClocks } from '../../dynamo/cluster/clocks/peer-clocks.ts'
 import { registerClusterHandlers } from '../../dynamo/cluster/peer-handlers.ts'
@@ -79,7 +79,10 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
 
   const peers = buildPeerParts(base)
   const diskChecks = buildDiskChecks(base, peers)
-  const membership = buildMembership(base, peers, diskChecks, () => exchange.removedMembers)
+  const membership = buildMembership(base, peers, diskChecks, {
+    onTableOfRemoved: (member, theirs) => exchange.removedMembers.receiveTable(member, theirs),
+    replicationFactors: () => bucketParts.buckets.replicationFactors,
+  })
   const bucketParts = buildBucketParts(base, peers, membership)
   const exchange: TableExchange = buildTableExchange(base, peers, membership, bucketParts)
   const { links } = peers
@@ -204,12 +207,12 @@ function buildDiskChecks(base: Base, { links, featureLevels }: PeerParts): DiskC
   return { diskHistory, diskWatermarks, diskVerdictGossip, lostCluster }
 }
 
-/** `removedMembers` is a function because that part is built later, on top of the membership. */
+/** `later` calls the parts that are built on top of the membership. */
 function buildMembership(
   { options, lifecycle, below }: Base,
   { links, reachability, featureLevels }: PeerParts,
   { diskWatermarks, lostCluster }: DiskChecks,
-  removedMembers: () => RemovedMembers,
+  later: Pick<MembershipDeps, 'onTableOfRemoved' | 'replicationFactors'>,
 ): Membership {
   const { clock, random, logger, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
   const { heartbeatMs, failureTimeoutMs } = options.timings
@@ -234,7 +237,7 @@ function buildMembership(
     indirectStorageOf: (member) => reachability.storageElsewhere(member),
     isOutdated: (hello) => diskWatermarks.refuses(claimIn(hello)),
     featureLevels,
-    onTableOfRemoved: (member, table) => removedMembers().receiveTable(member, table),
+    ...later,
     isFree: () => lifecycle.inFlight + writes.count + storage.hints.count === 0,
     onFatal: lifecycle.fail,
     onFirstEntry: () => lostCluster.noteFirstMembership(),

@@ -28,6 +28,7 @@ import { recoverModes } from './mode-recovery.ts'
 import { hungDiskOf } from './status/stalls.ts'
 
 const SHUTTING_DOWN = 'this node is shutting down'
+export const LEAVING = 'this node is leaving the cluster'
 const JOIN_PROBLEMS_SHOWN_MAX = 3
 
 export class NodeLifecycle implements LifecycleState {
@@ -354,9 +355,11 @@ export class NodeLifecycle implements LifecycleState {
   }
 
   readonly whyNotServing = (): string | null => {
-    if (this.#components?.membership.isRemovalDisputed)
-      return this.whyNotChangingMembers() ?? 'the members do not agree yet on the removal of this node'
-    return this.whyNotChangingMembers()
+    const why = this.whyNotChangingMembers()
+    const membership = this.#components?.membership
+    if (why !== null || !membership) return why
+    if (membership.table?.transitions.isLeaving(this.#options.name)) return LEAVING
+    return membership.isRemovalDisputed ? 'the members do not agree yet on the removal of this node' : null
   }
 
   whyNotChangingBuckets(): string | null {
@@ -367,8 +370,6 @@ export class NodeLifecycle implements LifecycleState {
     if (this.#failure) return this.#failure.message
     if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
     if (this.#whyDirectoryIsRefused !== null) return this.#whyDirectoryIsRefused
-    if (this.#components?.membership.table?.transitions.isLeaving(this.#options.name))
-      return 'this node is leaving the cluster'
     if (this.#isNameTaken) return 'another node runs under this name'
     if (this.#state === 'starting') return this.#waitingFor ?? 'starting'
     if (this.clockWatch.isOff)

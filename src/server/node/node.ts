@@ -10,6 +10,7 @@ import { storedNameOf } from '../../core/bucket-generation.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
 import { type BucketSettings, changesNothing, newestFeatureIn } from '../../core/membership/bucket-settings.ts'
 import type { Change } from '../../core/membership/changes.ts'
+import { reopens } from '../../core/membership/reopening.ts'
 import { TAIL_BYTES_MIN } from '../../core/bytes.ts'
 import { afterMicrotasks } from '../../dynamo/link/outbox.ts'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
@@ -44,7 +45,7 @@ import { guardedChange } from './membership/change-guard.ts'
 import { advanceCompaction } from './compaction/cluster-compaction.ts'
 import { DevReplica } from './dev-replica.ts'
 import { FirstWrites } from './first-writes.ts'
-import { NodeLifecycle } from './lifecycle.ts'
+import { LEAVING, NodeLifecycle } from './lifecycle.ts'
 import { MicrosecondClock } from './microsecond-clock.ts'
 import type { NodeOptions } from './options.ts'
 import { cancelReplacement } from './membership/replacement-cancel.ts'
@@ -235,11 +236,15 @@ export class QuorateNode implements NodeApi {
   async changeMembers(changes: readonly Change[], isMade: boolean): Promise<MembersOutcome> {
     if (isMade && this.lifecycle.whyNotChangingMembers() === null) {
       const mayPropose = await this.#waitUntilMayPropose()
-      if (!mayPropose) return { type: 'not-serving', detail: 'this node holds no data yet: ask a member that does' }
+      if (!mayPropose) return { type: 'not-serving', detail: adviceWhileJoining(this.name) }
     }
     const why = this.lifecycle.whyNotChangingMembers()
-    const { table } = this.lifecycle.requireComponents().membership
+    const { table, proposer } = this.lifecycle.requireComponents().membership
     if (why !== null || !table) return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
+    // A leaving member may exit before it has passed a request on. But it may be the only one that can take its leave back.
+    const removals = changes.filter((change) => change.type === 'remove')
+    const takesChangeBack = (): boolean => removals.length > 0 && reopens(table, proposer, removals)
+    if (table.transitions.isLeaving(this.name) && !takesChangeBack()) return { type: 'not-serving', detail: LEAVING }
     if (isMade && table.transitions.isBeingRemoved(this.name))
       return { type: 'not-serving', detail: 'this node is being removed: ask another member' }
     const outcome = await guardedChange(this.lifecycle.requireComponents(), this.#options, table, changes, isMade)
@@ -331,4 +336,8 @@ export class QuorateNode implements NodeApi {
       set: (wanted) => this.lifecycle.requireComponents().repairSwitches.set(wanted),
     }
   }
+}
+
+function adviceWhileJoining(name: string): string {
+  return `${name} is still joining, so it cannot leave or change the members; use the --url of a node that has finished joining, where "quorate cluster remove ${name}" undoes this join`
 }

@@ -45,6 +45,7 @@ export class CarelessOperator {
       [() => this.#reweigh(), 2],
       [() => this.#restartWithOtherWeight(), 1],
       [() => this.#join(), 2],
+      [() => this.#undoJoin(), 2],
       [() => this.#createBucket(), 2],
       [() => this.#createOnBothSides(), 1],
       [() => this.#lowerWAndRemove(), 1],
@@ -221,6 +222,27 @@ export class CarelessOperator {
     const host = promised ?? cluster.add()
     if (random.chance(0.3)) await this.#desk.joinAndDie(host)
     else cluster.start(host)
+  }
+
+  /** Removes a new node that has its data, just before or after the commit. It may be dead, cut off or healthy. */
+  async #undoJoin(): Promise<void> {
+    const { random, world } = this.#desk
+    const { cluster } = world
+    if (cluster.hosts.length >= HOSTS_MAX) return
+    await this.#startStopped()
+    const replaced = random.chance(0.5) ? this.#desk.anyServing() : undefined
+    const host = cluster.add()
+    if (replaced) await this.#change({ type: 'leave', name: replaced.name, replacement: host.name })
+    cluster.start(host)
+    await this.#ambush(() => transitionsAt(host)?.hasAllData(host.name) === true)
+    await this.#desk.wait(random.exponential(10))
+    const fate = random.pick(['dead', 'cut off', 'healthy'] as const)
+    if (fate === 'dead') await this.#stop(host)
+    await Promise.all([
+      fate === 'cut off' ? this.#isolate(host) : undefined,
+      this.#change({ type: 'remove', name: host.name, isForced: false }),
+      this.#desk.writeToAllBuckets(),
+    ])
   }
 
   async #createBucket(): Promise<void> {

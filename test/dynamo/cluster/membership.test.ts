@@ -31,6 +31,7 @@ function membershipOf(self: Identity, storage: Storage, deps: Partial<Membership
   return new Membership({
     ...{ storage, self, params: PARAMS, logger: SILENT_LOGGER, expect: null, silenceMs: 4000, debounceMs: 0 },
     monotonic: () => 0,
+    replicationFactors: () => [3],
     linkedStorageOf: () => null,
     indirectStorageOf: () => null,
     isOutdated: () => false,

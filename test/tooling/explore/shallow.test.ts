@@ -16,7 +16,7 @@ test.for([
   'no sequence breaks a rule with %i members at feature level %i and w=%s in %i steps',
   { timeout: 180_000 },
   async ([members, level, w, stepsMax]) => {
-    const options = { first: [], stepsMax, commandsMax: 2, rules: [1, 2, 3, 4, 5], checkTable: () => {} }
+    const options = { first: [], stepsMax, commandsMax: 2, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
     const { states, counterexample } = await search({ members, level, w, disks: stepsMax > 3 ? 0 : 1 }, options)
     expect(counterexample).toBeNull()
     expect(states).toBeGreaterThan(500)
@@ -28,7 +28,7 @@ test.for([
   [4, 'quorum'],
   [5, 'quorum'],
 ] as const)('no random walk breaks a rule with %i members and w=%s', { timeout: 180_000 }, async ([members, w]) => {
-  const options = { first: [], stepsMax: 24, commandsMax: Infinity, rules: [1, 2, 3, 4, 5], checkTable: () => {} }
+  const options = { first: [], stepsMax: 24, commandsMax: Infinity, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
   const setup = { members, level: FEATURE_LEVEL, w, disks: 1 }
   const { states, counterexample } = await walkAtRandom(setup, { ...options, walks: 15, seed: 1 })
   expect(counterexample).toBeNull()
@@ -43,7 +43,7 @@ test('a member counts as asked to go if only one that is being removed has store
     'replace c --with x --force, through b',
     'c returns',
   ]
-  const options = { first, stepsMax: 1, commandsMax: 3, rules: [1, 2, 3, 4, 5], checkTable: () => {} }
+  const options = { first, stepsMax: 1, commandsMax: 3, rules: [1, 2, 3, 4, 5, 7], checkTable: () => {} }
   const { counterexample } = await search({ members: 3, level: FEATURE_LEVEL, w: 'quorum', disks: 0 }, options)
   expect(counterexample).toBeNull()
 })

@@ -62,6 +62,11 @@ export function refusalOfOlderNode(
       'unknown-member',
       `the cluster has cancelled a replacement, which needs feature level ${LEVEL_OF.cancellations}; upgrade this node`,
     )
+  if (featureLevel < LEVEL_OF.reopening && table?.transitions.isReopened)
+    return refused(
+      'unknown-member',
+      `the cluster is taking back a membership change, which needs feature level ${LEVEL_OF.reopening}; upgrade this node`,
+    )
   const feature = clusterId === null && featureLevel < LEVEL_OF.bucketModes ? buckets.newerFeature : undefined
   if (feature === undefined) return null
   return refused(

@@ -22,9 +22,9 @@ export class Departure {
   /** Once this is true, the others may commit the departure at any moment and then refuse this node's links. */
   hasSentFinalAck({ transitions }: MemberTable): boolean {
     const self = this.#self
-    return (
-      transitions.isLeaving(self) && transitions.participants.includes(self) && !transitions.waitingFor.includes(self)
-    )
+    // A vote to reopen hides the acknowledgement that it replaces.
+    const mayHaveAcknowledged = transitions.isReopening || !transitions.waitingFor.includes(self)
+    return transitions.isLeaving(self) && transitions.participants.includes(self) && mayHaveAcknowledged
   }
 
   /** Records that the member knows this node has left. Returns whether enough members know it. */

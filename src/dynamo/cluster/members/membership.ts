@@ -13,7 +13,9 @@ import type { Identity } from '../../../core/membership/identity.ts'
 import { type Change, isChange } from '../../../core/membership/changes.ts'
 import { isRemovalDisputed, namesInRemoval } from '../../../core/removal/disputes.ts'
 import { type ClusterParams, MemberTable } from '../../../core/membership/member-table.ts'
-import { isHeard, type Proposer, withOverdueRemovals, withProposal } from '../../../core/membership/proposals.ts'
+import { isHeard, withOverdueRemovals, withProposal } from '../../../core/membership/proposals.ts'
+import type { Proposer } from '../../../core/membership/proposer.ts'
+import { withReopeningStep } from '../../../core/membership/reopening.ts'
 import { pendingRemovals, withCancellation, withRequest } from '../../../core/removal/replacements.ts'
 import { Ring } from '../../../core/ring/ring.ts'
 import { invariant, QuorateError, reportIfBug } from '../../../errors.ts'
@@ -34,6 +36,7 @@ import { decodeTable, encodeTable, type Table } from './table-encoding.ts'
 
 export interface MembershipDeps extends PeerPresence, ClusterEntryDeps, Pick<AdmissionFacts, 'isOutdated'> {
   readonly featureLevels: FeatureSupport
+  readonly replicationFactors: Proposer['replicationFactors']
   readonly logger: Logger
   /** Whether this node may leave: it has no client request in progress and holds nothing for other members. */
   readonly isFree: () => boolean
@@ -88,6 +91,7 @@ export class Membership {
       name: this.#self.name,
       reaches: (member) => deps.linkedStorageOf(member) !== null,
       membersWithout: (feature) => deps.featureLevels.membersWithout(feature),
+      replicationFactors: deps.replicationFactors,
     }
     this.#nameTaken = new PersistentRefusal(deps.silenceMs)
     this.#departure = new Departure(this.#self.name, deps.linkedStorageOf)
@@ -323,9 +327,8 @@ export class Membership {
       return
     }
     if (!this.#table) return this.#entry?.find(theirs.table)
-    // Ignore the table of a member that is being removed: it may hold agreements that are obsolete. That member learns
-    // of its removal from the others.
-    if (this.#table.transitions.isBeingRemoved(from)) {
+    // A member whose table is ignored learns of its removal from the others.
+    if (this.#table.transitions.ignores(from, theirs.table.transitions)) {
       this.#noteRemovalOfSelf(theirs.table, this.#table)
       return this.#deps.onTableOfRemoved(from, theirs.table)
     }
@@ -489,10 +492,14 @@ export class Membership {
       const detail = `${name} has another storage now: ${listedStorage}; move this directory aside and keep it, and start with an empty directory. ${HOW_TO_READ}`
       return onFatal(new QuorateError('cluster', detail))
     }
+    // After its commit, this node may have dropped partitions that the reopened transition takes it to hold.
+    if (before && given.transitions.layouts.length < before.transitions.layouts.length) {
+      const detail = `${name} has completed a membership change that the other members have taken back; move this directory aside and keep it, and start with an empty directory`
+      return onFatal(new QuorateError('cluster', detail))
+    }
     const table = before ? this.#withOwnAddresses(given) : given
     if (before) {
       invariant(table.clusterId === before.clusterId, "the table is never replaced by another cluster's")
-      invariant(table.transitions.layouts.length >= before.transitions.layouts.length, 'a commit is never undone')
       invariant(table.epochs.current >= before.epochs.current, 'the actor epoch never decreases')
     }
     this.#table = table
@@ -534,7 +541,14 @@ export class Membership {
   /** Publishes whatever has become due. It runs periodically, and after every change of the table. */
   tick(): void {
     this.#proposeAttributes()
+    this.#takeReopeningStep()
     this.#proposeOverdueRemovals()
+  }
+
+  #takeReopeningStep(): void {
+    const transitions = this.#table?.transitions
+    if (transitions?.isReopening || transitions?.removals.length)
+      this.#publishInBackground((table) => withReopeningStep(table, this.proposer))
   }
 
   #proposeAttributes(): void {

@@ -408,7 +408,7 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
     case 'replacement-begun':
       return {
         code: outcome.type,
-        detail: `an earlier replacement of ${outcome.name} has begun to move data, so it cannot be changed; let it finish, or remove its new node if that is gone for good; then start another node with --join`,
+        detail: `an earlier replacement of ${outcome.name} has begun to move data, so it cannot be changed; let it finish, or undo it with "quorate cluster remove" on its new node`,
       }
     case 'upgrade-required':
       return upgradeRequired(outcome)
@@ -441,7 +441,7 @@ export function problemOfCancel(outcome: Exclude<CancelOutcome, { readonly type:
     case 'replacement-begun':
       return {
         code: outcome.type,
-        detail: `the replacement of ${outcome.name} has begun to move data, so it cannot be cancelled; when it has finished, ${outcome.name} can join again with an empty directory, after its old one is moved aside`,
+        detail: `the replacement of ${outcome.name} has begun to move data, so it cannot be cancelled; to undo it, use "quorate cluster remove" on its new node`,
       }
     case 'members-unreachable': {
       const { members } = outcome

@@ -159,7 +159,7 @@ export function memberRoutes(app: FastifyInstance, node: NodeApi): void {
     ...CHANGING,
     operationId: 'removeMember',
     summary: 'Removes a permanently failed member; data that only it held is lost',
-    problems: ['unknown-member', 'quorum-at-risk'],
+    problems: ['unknown-member', 'quorum-at-risk', 'upgrade-required'],
     params: MemberPath,
     body: removeBody,
     handler: ({ params: { member }, body }, reply) =>

@@ -6,7 +6,7 @@
 // (core/membership/transitions.ts). A last exchange of tables makes sure that every ring member knows.
 
 import type { MemberTable } from '../../../core/membership/member-table.ts'
-import type { Proposer } from '../../../core/membership/proposals.ts'
+import type { Proposer } from '../../../core/membership/proposer.ts'
 import { membersGivenUp } from '../../../core/removal/replacements.ts'
 import type { CancelOutcome } from '../api.ts'
 import type { Components } from '../components.ts'

@@ -74,7 +74,7 @@ export function register(command: Command, io: CommandIo): void {
         await awaitGoal(context, { type: 'leave', members: await requestLeave(context, named) })
       }),
     )
-  subcommand('remove', 'drop dead members, without a handover')
+  subcommand('remove', 'drop dead members without a handover, or undo the join of a new node')
     .argument('<member...>')
     .option('--force', 'proceed even if some partitions lose their quorum')
     .option('--wait', WAIT)
@@ -147,10 +147,11 @@ function weightOf(flag: string, text: string): number {
 async function confirmRemoval(cluster: JsonObject, io: CommandIo, name: string, yes: boolean): Promise<void> {
   const member = findMember(cluster, name)
   if (member === undefined || !isReachable(member)) return
-  warn(
-    io,
-    `${name} is reachable, and "remove" drops its replicas without a handover; "quorate cluster leave ${name}" hands them over first`,
-  )
+  const isJoining = textsAt(jsonObject(cluster.get('change')), 'joining').includes(name)
+  const effect = isJoining
+    ? 'undoes its join'
+    : `drops its replicas without a handover; "quorate cluster leave ${name}" hands them over first`
+  warn(io, `${name} is reachable, and "remove" ${effect}`)
   if (yes || !isInteractive(io) || (await confirm(io, `Remove ${name} anyway?`))) return
   throw new CommandError(`${escapeText(name)} was not removed`)
 }

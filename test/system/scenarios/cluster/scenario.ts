@@ -32,7 +32,7 @@ export type ScenarioOptions = Partial<SimulatedClusterOptions> & { readonly buck
 
 export class Scenario {
   readonly cluster: SimulatedCluster
-  /** The primary replicas of `KEY`, in preference order. */
+  /** The primary replicas of `KEY`, in preference order. In a smaller cluster the last one repeats. */
   readonly r0: Host
   readonly r1: Host
   readonly r2: Host
@@ -44,10 +44,10 @@ export class Scenario {
     this.cluster = cluster
     const placement = nodeOf(cluster.hosts[0]).status.place(BUCKET, KEY)
     const hosts = [...placement.preferenceList, ...placement.fallbacks].map((name) => cluster.host(name))
-    const [r0, r1, r2, f = r2] = hosts
+    const [r0, r1 = r0, r2 = r1, f = r2] = hosts
     invariant(
       r0 !== undefined && r1 !== undefined && r2 !== undefined && f !== undefined,
-      'the key has three primary replicas',
+      'the key has a primary replica',
     )
     this.r0 = r0
     this.r1 = r1

@@ -90,23 +90,22 @@ test('a member keeps its partitions for a joining node that loses its disk in th
 })
 
 test('the removal of the last awaited member does not end a cutover in which a new replica rebuilds', async () => {
-  const { scenario } = await begin()
+  const { scenario, expectKeys } = await begin()
   const { r0, r1, r2, cluster } = scenario
   await leaveUntilCutover(scenario, r2)
-  const received = scenario.records(r1)
   await scenario.cutOff(r2)
   await loseDisk(scenario, r1)
   const { storage } = membershipAt(r0).table!.member(r1.name)!
   cluster.start(r1)
   await scenario.until(() => membershipAt(r0).table!.storageOf(r1.name) !== storage)
   await cluster.time.runToCompletion(membershipAt(r0).propose({ type: 'remove', name: r2.name, isForced: true }))
-  expect(changeAt(r0).waitingFor).toEqual([r1.name])
+  expect(changeAt(r0).waitingFor).toContain(r1.name)
   await scenario.until(() => changeAt(r1).layouts.length > 1)
-  expect(scenario.records(r1)).toBe(received)
+  await expectKeys(r1)
 })
 
-test('only a forced removal gives up the partitions of a new replica that is gone', async () => {
-  const { scenario } = await begin()
+test('a leave whose new replica is gone waits for a forced removal, and then hands over to another', async () => {
+  const { scenario, expectKeys } = await begin()
   const { r0, r1, r2, cluster } = scenario
   const resume = await leaveUntilCutover(scenario, r0)
   await scenario.kill(r1)
@@ -117,6 +116,7 @@ test('only a forced removal gives up the partitions of a new replica that is gon
   expect(r0.node!.components!.repairScheduler.stalls.join()).toContain(`remove ${r1.name}" with --force`)
   expect((await change(scenario, r2, { type: 'remove', name: r1.name, isForced: true })).type).toBe('ok')
   await scenario.until(() => nodeOf(r2).status.cluster().members.length === 1)
+  await expectKeys(r2)
 })
 
 test('a leaving member hands over a write that the new replicas have missed', async () => {

@@ -591,7 +591,7 @@ test('if the only member that was to stay is removed by force, a leaving one sta
 })
 
 test.each([0, 1, 2, 4, 8, 16])(
-  'a node that acknowledges the leaves %i ms into that request stores the removal in their transition or refuses it',
+  'a node that acknowledges the leaves %i ms into that request still brings the removal into their transition',
   async (delayMs) => {
     const scenario = await withOnlyDeadMemberStaying()
     const { r0, r2, cluster } = scenario
@@ -599,17 +599,17 @@ test.each([0, 1, 2, 4, 8, 16])(
     await cluster.time.runFor(delayMs)
     await cluster.time.runToCompletion(acknowledge(r0))
     const { type } = await cluster.time.runToCompletion(request)
-    expect(type).toBe(transitionsAt(r0).removed.has(r2.name) ? 'ok' : 'quorum-at-risk')
-    expect(transitionsAt(r0).next.ringMembers.some(({ name }) => name === r2.name)).toBe(type !== 'ok')
+    expect(type).toBe('ok')
+    cluster.destroy(r2)
+    await scenario.until(() => cluster.hosts.length === 1 && !cluster.isChanging)
+    expect(await scenario.shows(cluster.hosts[0]!)).toEqual(['kept'])
   },
 )
 
-test('once the leaving members have acknowledged, the one that was to stay must return, if need be with an empty disk', async () => {
+test('once the leaving members have acknowledged, the one that was to stay can return with an empty disk', async () => {
   const scenario = await withOnlyDeadMemberStaying()
   const { r0, r1, r2, cluster } = scenario
   for (const host of [r0, r1]) await cluster.time.runToCompletion(acknowledge(host))
-  const removal = { type: 'remove', name: r2.name, isForced: true } as const
-  expect(await ask(scenario, r0, removal)).toMatchObject({ type: 'quorum-at-risk' })
   r2.disk.wipe()
   cluster.start(r2)
   await scenario.until(() => cluster.hosts.length === 1 && !cluster.isChanging)

@@ -1,0 +1,229 @@
+// A membership change whose new replica fails is taken back by removing that node, at every step before the commit.
+
+import { expect, test, vi } from 'vitest'
+import type { Change } from '../../../../../src/core/membership/changes.ts'
+import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
+import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
+
+const KEYS = Array.from({ length: 40 }, (_, i) => `key ${i}`)
+
+const membershipAt = (host: Host) => host.node!.components!.membership
+const changeAt = (host: Host) => membershipAt(host).table!.transitions
+const placesAt = (host: Host) => KEYS.map((key) => nodeOf(host).status.place(BUCKET, key).preferenceList)
+const warningsAt = (host: Host) => host.node!.components!.repairScheduler.stalls.join()
+
+type Step = 'streaming' | 'cutover'
+
+/** Keeps the host from acknowledging the step, until the result is called. */
+function delay(host: Host, step: Step): () => void {
+  const membership = membershipAt(host)
+  const method = step === 'streaming' ? 'acknowledgeStreaming' : 'acknowledgeCutover'
+  const spy = vi.spyOn(membership, method).mockResolvedValue()
+  return () => {
+    const digest = spy.mock.lastCall?.[0]
+    spy.mockRestore()
+    if (digest !== undefined && step === 'streaming') void membership.acknowledgeStreaming(digest)
+  }
+}
+
+async function begin(nodes: number) {
+  const scenario = await Scenario.begin({ nodes, partitions: 16, bucket: { n: 1, r: 1, w: 1 } })
+  const { cluster } = scenario
+  const members = [...cluster.hosts]
+  const first = members[0]!
+  for (const key of KEYS) await scenario.write(first, key, {}, key)
+  const places = placesAt(first)
+
+  const change = (one: Change, through = first) =>
+    cluster.time.runToCompletion(nodeOf(through).changeMembers([one], true))
+  const remove = (host: Host, isForced: boolean, through = first) =>
+    change({ type: 'remove', name: host.name, isForced }, through)
+
+  /** Starts the newcomer, and runs until the step waits only for `last`. */
+  const joinUntil = async (newcomer: Host, step: Step, last: Host) => {
+    cluster.start(newcomer)
+    while (!newcomer.node?.components) await cluster.time.runFor(0.1)
+    const resume = delay(last, step)
+    const waitsForLast = (host: Host) => changeAt(host).step === step && changeAt(host).waitingFor.join() === last.name
+    await scenario.until(() => members.filter(({ node }) => node).every(waitsForLast))
+    return resume
+  }
+  const untilMembers = (hosts: readonly Host[]) =>
+    scenario.until(() =>
+      hosts.every((host) => changeAt(host).step === 'committed' && changeAt(host).names.size === hosts.length),
+    )
+  const expectKeys = async (through: Host, keys = KEYS) => {
+    // Partitions are dropped in the background.
+    await cluster.time.runFor(5000)
+    for (const key of keys) expect(await scenario.shows(through, {}, key)).toEqual([key])
+  }
+  const expectUndone = async () => {
+    await untilMembers(members)
+    await expectKeys(first)
+    expect(placesAt(first)).toEqual(places)
+    expect(changeAt(first).replacements).toEqual([])
+    for (const host of members)
+      expect([host.fatal, warningsAt(host), host.node!.components!.losses.open]).toEqual([null, '', []])
+  }
+  return { scenario, cluster, members, first, change, remove, joinUntil, untilMembers, expectKeys, expectUndone }
+}
+
+const CASES = [1, 3].flatMap((nodes) =>
+  ['join', 'replacement'].flatMap((kind) =>
+    (['streaming', 'cutover'] as const).flatMap((step) =>
+      ['the newcomer', 'a member'].map((awaited) => ({ nodes, kind, step, awaited })),
+    ),
+  ),
+)
+
+test.each(CASES)(
+  'a $kind among $nodes nodes is undone while its $step waits for $awaited',
+  async ({ nodes, kind, step, awaited }) => {
+    const { scenario, cluster, members, first, change, remove, joinUntil, expectUndone } = await begin(nodes)
+    const newcomer = cluster.add()
+    if (kind === 'replacement') await change({ type: 'leave', name: first.name, replacement: newcomer.name })
+    const last = awaited === 'a member' ? members.at(-1)! : newcomer
+    const resume = await joinUntil(newcomer, step, last)
+    await scenario.write(newcomer, 'late')
+    await scenario.kill(newcomer)
+
+    // Once the member that is asked has acknowledged the cutover, the newcomer may have committed and taken writes alone.
+    const needsForce = step === 'cutover' && last !== first
+    if (needsForce) expect((await remove(newcomer, false)).type).toBe('quorum-at-risk')
+    expect((await remove(newcomer, needsForce)).type).toBe('ok')
+    if (last !== newcomer) resume()
+    await expectUndone()
+    expect(await scenario.shows(first)).toEqual(['late'])
+
+    cluster.start(newcomer)
+    await scenario.until(() => newcomer.fatal !== null)
+    await expectUndone()
+  },
+)
+
+test('a replacement can be undone while its new node runs, and then be tried again', async () => {
+  const { scenario, cluster, members, first, change, remove, joinUntil, ...checks } = await begin(3)
+  const newcomer = cluster.add()
+  const replacement = { type: 'leave', name: first.name, replacement: newcomer.name } as const
+  await change(replacement)
+  await joinUntil(newcomer, 'streaming', newcomer)
+  const leave = await change({ type: 'leave', name: newcomer.name }, newcomer)
+  expect(leave.type === 'not-serving' && leave.detail).toContain(`"quorate cluster remove ${newcomer.name}"`)
+  await remove(newcomer, false)
+  await checks.expectUndone()
+  await scenario.until(() => newcomer.node === null)
+
+  newcomer.disk.wipe()
+  await change(replacement)
+  cluster.start(newcomer)
+  await scenario.until(() => first.fatal !== null)
+  await checks.expectKeys(members[1]!)
+})
+
+test('a reopening waits for a member that is down, and survives the restart of all others', async () => {
+  const { scenario, cluster, members, first, change, remove, joinUntil, expectUndone } = await begin(3)
+  const newcomer = cluster.add()
+  await change({ type: 'leave', name: first.name, replacement: newcomer.name })
+  await joinUntil(newcomer, 'cutover', newcomer)
+  await scenario.kill(newcomer, members[2]!)
+  await remove(newcomer, true)
+  await cluster.time.runFor(10_000)
+  expect(warningsAt(first)).toContain(`waiting for ${members[2]!.name}.`)
+  await scenario.kill(first, members[1]!)
+  for (const host of members) cluster.start(host)
+  await scenario.until(() => members.every(({ serving }) => serving))
+  await expectUndone()
+})
+
+test.each([1, 3])('a newcomer that has committed alone cannot spread that among %i members', async (nodes) => {
+  const { scenario, cluster, first, change, remove, joinUntil, expectUndone } = await begin(nodes)
+  const newcomer = cluster.add()
+  await change({ type: 'leave', name: first.name, replacement: newcomer.name })
+  const resume = await joinUntil(newcomer, 'cutover', newcomer)
+  await scenario.until(() => changeAt(newcomer).waitingFor.length === 1)
+  await scenario.cutOff(newcomer)
+  resume()
+  await cluster.time.runToCompletion(membershipAt(newcomer).acknowledgeCutover(membershipAt(newcomer).table!.digest))
+  expect(changeAt(newcomer).step).toBe('committed')
+
+  const resumeStreaming = delay(first, 'streaming')
+  await remove(newcomer, true)
+  await scenario.until(() => !changeAt(first).isReopening)
+  cluster.network.healAll()
+  await scenario.until(() => newcomer.fatal !== null)
+  expect(newcomer.fatal).toContain('have taken back')
+  resumeStreaming()
+  await expectUndone()
+})
+
+test('the commit of a member that stays wins over a reopening', async () => {
+  const { scenario, cluster, members, first, remove, joinUntil, untilMembers } = await begin(3)
+  const newcomer = cluster.add()
+  const last = members[2]!
+  const resume = await joinUntil(newcomer, 'cutover', last)
+  await scenario.cutOff(last)
+  resume()
+  await cluster.time.runToCompletion(membershipAt(last).acknowledgeCutover(membershipAt(last).table!.digest))
+  await remove(newcomer, true)
+  await cluster.time.runFor(5000)
+  expect(changeAt(first).step).toBe('cutover')
+  cluster.network.healAll()
+  await untilMembers(members)
+  expect(changeAt(first).layouts.map(({ ringMembers }) => ringMembers.length)).toEqual([3, 4, 3])
+})
+
+test('a dead member is still removed when its replacement fails', async () => {
+  const { scenario, cluster, members, change, remove, joinUntil, untilMembers } = await begin(3)
+  const newcomer = cluster.add()
+  const dead = members[2]!
+  await scenario.kill(dead)
+  await change({ type: 'remove', name: dead.name, isForced: true, replacement: newcomer.name })
+  await joinUntil(newcomer, 'cutover', newcomer)
+  await scenario.kill(newcomer)
+  expect((await remove(newcomer, true)).type).toBe('ok')
+  await untilMembers(members.slice(0, 2))
+})
+
+test.each(['streaming', 'cutover'] as const)(
+  'a newcomer keeps what it has of a member that is removed by force during the %s',
+  async (step) => {
+    const { scenario, cluster, members, first, remove, joinUntil, untilMembers, expectKeys } = await begin(3)
+    const newcomer = cluster.add()
+    const dead = members[2]!
+    await joinUntil(newcomer, step, dead)
+    const ring = membershipAt(first).ring!
+    const held = KEYS.filter((key) => ring.primaries(ring.partitionIdOf(BUCKET, key, 1)).join() !== dead.name)
+    await scenario.kill(dead)
+    await remove(dead, true)
+    await untilMembers([first, members[1]!, newcomer])
+    await expectKeys(first, held)
+  },
+)
+
+test('beside an older member, a removal that would drop the last copies waits for the upgrade', async () => {
+  const { scenario, cluster, members, remove, joinUntil, expectUndone } = await begin(3)
+  const older = members[2]!
+  const restartWith = async (featureLevel: number) => {
+    await scenario.kill(older)
+    configure(older, { featureLevel })
+    await scenario.restart(older)
+  }
+  await restartWith(6)
+  const newcomer = cluster.add()
+  await joinUntil(newcomer, 'cutover', newcomer)
+  await scenario.kill(newcomer)
+  expect(await remove(newcomer, true)).toMatchObject({ type: 'upgrade-required', members: [older.name] })
+  await restartWith(7)
+  await remove(newcomer, true)
+  await expectUndone()
+})
+
+test('a healthy join gives no advice about members whose first link is on its way', async () => {
+  const { cluster } = await begin(5)
+  const newcomer = cluster.add()
+  cluster.start(newcomer)
+  while (!newcomer.serving || cluster.isChanging) {
+    await cluster.time.runFor(0.5)
+    for (const host of cluster.hosts) if (host.node?.components) expect(warningsAt(host)).toBe('')
+  }
+})
