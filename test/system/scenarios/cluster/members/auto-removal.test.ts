@@ -278,6 +278,17 @@ test('a host that may hold the only copy of a write stays', async () => {
   await expectBlocked(scenario, 'w=1')
 })
 
+test('a host with the only copies of keys stays, and has them all when it is started as advised', async () => {
+  const { scenario, cluster, a, e } = await begin({ bucket: { n: 1, r: 1, w: 1 } })
+  const keys = Array.from({ length: 30 }, (_, i) => `key ${i}`)
+  for (const key of keys) await scenario.write(a, key, {}, key)
+  await scenario.kill(e)
+  await expectBlocked(scenario, 'Start the dead host again')
+  await scenario.restart(e)
+  await scenario.until(() => cluster.hosts.flatMap(removalsAt).length === 0)
+  for (const key of keys) expect(await scenario.shows(a, {}, key)).toEqual([key])
+})
+
 test('a host stays until the others have synced', async () => {
   const { scenario, e } = await begin({ repairOptions: { antiEntropy: false } })
   await scenario.kill(e)
