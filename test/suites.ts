@@ -23,12 +23,12 @@ export const LONG_SUITES: readonly string[] = [
   'test/tooling/deploy/{image,monitoring,nginx}.test.ts',
   'test/clients/console/{cluster,data,editor,processes}.test.ts',
   'test/clients/client/{applications,atomic,buckets,calls,codecs,dispatcher-failover,failover,routing}.test.ts',
-  'test/tools/cli/{compile-cache,debugger,signals,start-addresses,start-disk,start-log,start-resources}.test.ts',
+  'test/tools/cli/{compile-cache,debugger,signals,start-addresses,start-disk,start-log,start-missing-files,start-resources}.test.ts',
   // Tests that need Linux, root, GNU tools, Helm or the Docker client.
   'test/tools/cli/{completion,output,questions}.test.ts',
   'test/tooling/deploy/{health-check,helm,stack,swarm-functions}.test.ts',
   'test/server/http/listeners.test.ts',
-  'test/server/io/{data-directory,descriptors,directory-lock,full-disk}.test.ts',
+  'test/server/io/{data-directory,descriptors,directory-guard,directory-lock,full-disk}.test.ts',
   // Fuzzing, and runs of many seeds.
   'test/system/fuzz/{engine,http}.test.ts',
   'test/simulator/{command-line,crash-points,seeds}.test.ts',

@@ -73,7 +73,7 @@ export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: n
   const steps = scan.run()
   while (!steps.next().done) await scan.pause()
   if (scan.refusal !== null) return scan.refusal
-  return await deps.service.synced(request.bucket, scan.reply, scan.leftMs)
+  return await deps.service.synced(request.bucket, scan.reply, scan.leftMs, request.salvage)
 }
 
 /** One page of a listing in (hash, key) order. Its generators yield wherever the caller must await `pause`. */
@@ -299,7 +299,7 @@ async function listRange(deps: ListDeps, request: ScanRequest, range: KeyRange, 
   if (index === undefined) return { type: 'refused', reason: 'stale-settings' }
 
   const reply = pageOfRange(deps, request, range, index)
-  return await service.synced(request.bucket, reply, Math.max(0, deadlineAt - clock.monotonic()))
+  return await service.synced(request.bucket, reply, Math.max(0, deadlineAt - clock.monotonic()), request.salvage)
 }
 
 /** Reads one page in key order. The index has the keys of all partitions, so those of the others are passed over. */

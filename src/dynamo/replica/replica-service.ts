@@ -128,6 +128,7 @@ export class ReplicaService {
     const { settings, clusterView } = admitted
     const primaries = clusterView.ring.primaries(name.partition)
     if (!primaries.includes(clusterView.self)) return { type: 'refused', reason: 'not-home' }
+    if (this.#storage.writeObstacle) return { type: 'refused', reason: 'not-serving' }
     if (isOfOtherMode(settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
     if (this.#isTooLate(name, keyState, intent, clusterView)) return { type: 'refused', reason: 'too-late' }
     const result = this.#replica.write(name, keyState, {
@@ -191,6 +192,7 @@ export class ReplicaService {
     const admitted = this.#admit(name, configVersion)
     if (admitted.type === 'refused') return admitted
     if (!admitted.clusterView.ring.isPrimary(name.partition, target)) return { type: 'refused', reason: 'not-home' }
+    if (this.#storage.writeObstacle) return { type: 'refused', reason: 'not-serving' }
     if (isOfOtherMode(admitted.settings, keyState, intent)) return { type: 'refused', reason: 'stale-settings' }
     // For repair writes, only the primary's clock can show whether the dots are new. It checks that when the hint is
     // delivered.
@@ -272,8 +274,12 @@ export class ReplicaService {
     return clusterView !== null && this.#isTooLate(name, keyState, 'client', clusterView)
   }
 
-  /** Resolves with what was found in a bucket, once everything written so far is durable and no snapshot holds it. */
-  synced<T>(bucket: string, found: T, budgetMs: number): Promise<T> {
+  /**
+   * Resolves with what was found in a bucket, once everything written so far is durable and no snapshot holds it. A
+   * salvage listing does not wait for a storage that cannot write.
+   */
+  synced<T>(bucket: string, found: T, budgetMs: number, isSalvage: boolean = false): Promise<T> {
+    if (isSalvage && this.#storage.writeObstacle) return Promise.resolve(found)
     const { waits, holds } = this.#replica
     return Promise.resolve(holds.whenReleased(bucket, waits.synced(this.#storage.lastLsn, found, budgetMs)))
   }

@@ -248,8 +248,11 @@ export class Replica {
     // Use `get`, which copies: the value may still be in use after later writes.
     const entry = this.#storage.memtable.get(name.partition, name.bucket, name.key)
     // Take the key state before waiting, so that it includes nothing written after `entry.lsn`.
-    const localRead = this.#readOf(name, entry, this.#recordRead(name, entry))
-    const mustWait = entry !== undefined && durable && entry.lsn > this.#storage.syncedLsn
+    const read = this.#readOf(name, entry, this.#recordRead(name, entry))
+    const isUnsynced = entry !== undefined && durable && entry.lsn > this.#storage.syncedLsn
+    const mustWait = isUnsynced && this.#storage.writeObstacle === null
+    // A record that cannot become durable is reported as by a bootstrapping replica, so only a salvage read uses it.
+    const localRead = isUnsynced && !mustWait ? { ...read, bootstrapping: true } : read
     const synced = mustWait ? this.waits.synced(entry.lsn, localRead, budgetMs) : localRead
     const hasValuesInFiles = entry !== undefined && hasRefs(entry.bytes)
     return hasValuesInFiles ? this.#withValuesFromFiles(name, localRead, synced, load) : synced

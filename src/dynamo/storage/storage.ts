@@ -11,7 +11,7 @@ import type { Version } from '../../core/causality/version.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import { codeOf, invariant, messageOf, QuorateError, reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { Disk } from '../../support/ports/disk.ts'
+import type { Disk, WriteObstacle } from '../../support/ports/disk.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import { CheckpointScheduler } from './checkpoints/checkpoint-scheduler.ts'
@@ -31,6 +31,7 @@ import { FileCompaction } from './file-compaction.ts'
 import type { CatalogCopy } from './format/catalog-copy.ts'
 import { newKeys } from './format/file-header.ts'
 import { HintStore } from './hint-store.ts'
+import { MissingFiles } from './missing-files.ts'
 import { WriteAheadLog } from './wal/wal.ts'
 import { GarbageAllowance } from './space/garbage-allowance.ts'
 import { MemoryBudget, type ProcessMemory } from './space/memory-budget.ts'
@@ -125,6 +126,8 @@ const WAL_SHARE_MAX = 1 / 16
  */
 const HINT_SHARE = { beside: 1 / 16, sampled: 1 / 8 }
 
+const UNUSED_CATALOG_NAME = 'no-op'
+
 export class Storage {
   /** A UUID. It changes when the directory is wiped, but a copy of the directory has the same one. */
   readonly identity: string
@@ -138,6 +141,8 @@ export class Storage {
   readonly #options: StorageOptions
   readonly #state: StorageState
   readonly #failureListeners: ((error: Error) => void)[] = []
+  /** Null unless other programs can change the directory. */
+  missingFiles: MissingFiles | null = null
   /** These five are null for an in-memory storage. */
   directory: Disk | null = null
   compaction: FileCompaction | null = null
@@ -282,13 +287,11 @@ export class Storage {
       onSpace: () => storage.#capacity.check(),
     })
     const values = storage.#openValues(disk, budget, storage.#wal, limits)
-    storage.compaction = new FileCompaction({
-      clock,
-      disk,
-      values,
-      wal: storage.#wal,
-      checkpoints: storage.#checkpoints,
-    })
+    const parts = { clock, disk, values, wal: storage.#wal, checkpoints: storage.#checkpoints }
+    storage.compaction = new FileCompaction(parts)
+    const watch = options.disk.fileWatch
+    const logNoOp = (): Lsn => storage.setCatalog(UNUSED_CATALOG_NAME, null)
+    if (watch) storage.missingFiles = new MissingFiles({ ...parts, logger, watch, logNoOp })
     storage.#checkpoints.consider()
     storage.#capacity.begin()
     return storage
@@ -349,6 +352,11 @@ export class Storage {
 
   get durable(): boolean {
     return this.#options.disk !== null
+  }
+
+  /** While this is set, memory may have the last copy of the data. No write may be taken, and `synced` may stall. */
+  get writeObstacle(): WriteObstacle | null {
+    return this.missingFiles?.obstacle ?? null
   }
 
   get memtable(): Memtable {
@@ -556,7 +564,7 @@ export class Storage {
     await Promise.all([this.#checkpoints?.stop(), this.values?.stopWork()])
     await this.#wal?.close()
     this.#memoryLsn = this.lastLsn
-    this.#wal = this.#checkpoints = this.compaction = this.directory = null
+    this.#wal = this.#checkpoints = this.compaction = this.missingFiles = this.directory = null
     this.#isDetached = true
   }
 

@@ -63,6 +63,10 @@ export class Acceptor {
 
   /** Why this node cannot act as an acceptor for the request, or run its command in a cache; null if it can. */
   whyNot(address: AtomicAddress, isAtomic: boolean = true): RefusalReason | null {
+    return this.#deps.storage.writeObstacle ? 'not-serving' : this.#whyNotRead(address, isAtomic)
+  }
+
+  #whyNotRead(address: AtomicAddress, isAtomic: boolean): RefusalReason | null {
     const { service, bootstrap } = this.#deps
     return (
       service.admitAtomic(address, address, isAtomic) ??
@@ -81,7 +85,7 @@ export class Acceptor {
   }
 
   prepare(request: PrepareRequest, budgetMs: number): Answered<PrepareReply> {
-    const reason = this.whyNot(request)
+    const reason = isReadOnlyPrepare(request) ? this.#whyNotRead(request, true) : this.whyNot(request)
     if (reason !== null) return { type: 'refused', reason }
     const { storage, ballots, replica } = this.#deps
     const { partition, bucket, key, purpose, ballot, known } = request
@@ -106,6 +110,8 @@ export class Acceptor {
       register,
       sweepStamp: purpose === 'stamped-read' ? this.#deps.run() + (this.#sweeps.get(partition) ?? 0) : undefined,
     }
+    // A register that cannot become durable is no vote, so only a salvage read uses it.
+    if (storage.writeObstacle && held.register && !storage.isSynced(lsn)) return { ...reply, isVote: false }
     return replica.holds.whenReleased(bucket, this.#onceSynced(lsn, reply, budgetMs))
   }
 

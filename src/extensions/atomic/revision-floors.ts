@@ -107,6 +107,8 @@ export class RevisionFloors {
     const isKnown = bucket !== null && this.isKnown(bucket)
     const isRebuilding = this.#deps.isRebuilding() && featureLevels.supports(from, 'rebuildingInFloors')
     const reply: FloorReply = { type: 'floor', highest: ballots.promises.highest, isKnown, isRebuilding }
+    // A backup only asks for the highest ballot, and must not wait for a storage that cannot write.
+    if (bucket === null && floor === null && storage.writeObstacle) return reply
     // The reply says that this node has stopped voting in earlier generations, which must still be true after a restart.
     await storage.synced(storage.lastLsn)
     return reply

@@ -2,7 +2,7 @@
 // Invariant: permissions are only ever removed, and only from Quorate's own files and from a directory that holds
 // nothing else.
 
-import { constants } from 'node:fs'
+import { constants, type Dirent } from 'node:fs'
 import { access, chmod, mkdir, readdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { QuorateError } from '../../errors.ts'
@@ -17,6 +17,7 @@ const STICKY = 0o1000
 /** The names that the storage module writes (`storage/format/file-header.ts`), and those of `repair/set-aside.ts`. */
 const DATA_FILE =
   /^(?:quarantine-|damage-in-)?(?:manifest|(?:log|checkpoint|values|reread)-\d{8,15}|set-aside-.*\.jsonl)(?:\.tmp|\.\d+)?$/
+const KEPT_FOR_OPERATOR = /^(?:quarantine|set-aside)-/
 /** Lock sockets, the directories of the node's further processes, and what the root of a volume holds. */
 const OTHER_EXPECTED_ENTRY = /^(?:\.lock\.\d+|\.taking\..+|p\d+(?:\.left(?:\.\d+)?)?|\.left|lost\+found)$/
 
@@ -35,11 +36,25 @@ export async function prepareDirectory(path: string): Promise<void> {
       mkdir(path, { mode: PRIVATE_DIRECTORY_MODE }),
     )
     await access(path, constants.R_OK | constants.W_OK | constants.X_OK)
-    const isNew = !(await readdir(path)).includes('manifest')
+    const entries = await readdir(path, { withFileTypes: true })
+    refuseLinks(path, entries)
+    const isNew = !entries.some(({ name }) => name === 'manifest')
     if (isNew) await syncParents(path)
   } catch (error) {
     throw await directoryFailure(path, error)
   }
+}
+
+/** The lock does not protect a link's target from another node, and removing the link would not erase its data. */
+function refuseLinks(path: string, entries: readonly Dirent[]): void {
+  const links = entries.filter((entry) => entry.isSymbolicLink() && DATA_FILE.test(entry.name))
+  const needed = links.find(({ name }) => !KEPT_FOR_OPERATOR.test(name))
+  if (needed === undefined) return
+  const advice = 'Replace each link by the file itself, or point --data at the directory that has the files'
+  throw new QuorateError(
+    'config',
+    `cannot use ${path} as the data directory: ${needed.name} is a symbolic link. ${advice}`,
+  )
 }
 
 /**

@@ -1,117 +1,237 @@
-// Notices that the data directory's path no longer leads to this node's files, because they were deleted, moved, replaced
-// or mounted over. Writes to open files still succeed then, but the next start would not find them, and a change by name
-// would hit files that are not this node's.
+// Notices that the data directory's path no longer leads to this node's files. Writes to open files still succeed then,
+// but the next start would not find them, and a change by name could hit files that are not this node's.
 //
-// The directory and the active WAL segment are compared by inode. The other files that recovery needs are looked for by
-// name, because some file systems keep an inode's number only while it is open.
+// A file that is missing from this node's own directory is left to the storage, which writes it again. A directory that
+// is gone or replaced, and a replaced file, are an obstacle: every change waits until that has ended. Failing the change
+// would stop the node, whose memory may have the last copy of the data. For the same reason, an error is an obstacle too
+// while files are missing.
+//
 // Invariant: a check that fails for another cause, such as EIO or EMFILE, proves nothing.
 
-import type { BigIntStats } from 'node:fs'
-import { type FileHandle, readdir, stat } from 'node:fs/promises'
+import { type FileHandle, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { QuorateError } from '../../errors.ts'
+import type { FileWatch, WriteObstacle } from '../../support/ports/disk.ts'
+import { lockExisting, lockIdOf, type Release } from './directory-lock.ts'
 import type { DiskWatchdog } from './disk-watchdog.ts'
-import { systemCode } from './system-error.ts'
+import { OwnFile } from './own-file.ts'
+import { reasonOf, systemCode } from './system-error.ts'
 
-/** The storage repairs a lost value file while it runs, and the operator may delete the remaining kinds. */
-const NEEDED_FILE = /^(?:manifest|(?:log|checkpoint)-\d+)$/
-const GONE_CODES: readonly unknown[] = ['ENOENT', 'ENOTDIR', 'ESTALE']
+/** The files that recovery reads. The operator may delete the kinds that neither pattern matches. */
+const RECOVERED_FILE = /^(?:manifest|(?:log|checkpoint)-\d+)$/
+/** There may be thousands, and every read verifies its value, so these are only looked for in the listing. */
+const VALUE_FILE = /^values-\d+$/
+/** Time for a command such as `rm -r` to finish, before new files appear in its way. */
+const SETTLE_MS = 200
 
-export class DisplacedError extends QuorateError {
-  constructor(directory: string, finding: string) {
-    const advice = 'Put them back, or point --data at them, before the next start'
-    super('storage-failed', `this node stops, because its files are no longer in ${directory}: ${finding}. ${advice}`)
-  }
-}
-
-interface Expected {
-  readonly path: string
-  /** Null unless the inode is compared. */
-  handle: FileHandle | null
-  /** What `handle` has reported last. */
-  stats?: BigIntStats
-}
-
-export class DirectoryGuard {
-  /** Called once, before any operation fails with the error. */
-  onDisplaced: (error: DisplacedError) => void = () => {}
-  readonly #directory: Expected
+export class DirectoryGuard implements FileWatch {
+  readonly #path: string
+  readonly #directory: OwnFile
   readonly #watchdog: DiskWatchdog
   /** By name. */
-  readonly #files = new Map<string, Expected>()
-  #error: DisplacedError | null = null
+  readonly #files = new Map<string, OwnFile>()
+  /** The files that the storage has been told about, and has not written again yet. */
+  readonly #reported = new Set<OwnFile>()
+  /** Null unless the storage is listening. */
+  #onMissing: ((names: readonly string[]) => void) | null = null
+  /** Set while the directory or a file is not this node's. */
+  #displacement: WriteObstacle | null = null
+  /** The errors of the changes that are waiting, by change. */
+  readonly #failures = new Map<unknown, WriteObstacle>()
+  #nextCheck = Promise.withResolvers<void>()
+  #lastCheck: Promise<void> = Promise.resolve()
+  #releaseLock: Release
+  #lockId: string | null
+  /** Set if the lock was deleted, and another process has taken it first. */
+  #lockObstacle: WriteObstacle | null = null
 
-  constructor(path: string, handle: FileHandle, watchdog: DiskWatchdog) {
-    this.#directory = { path, handle }
+  constructor(path: string, handle: FileHandle, releaseLock: Release, lockId: string | null, watchdog: DiskWatchdog) {
+    this.#path = path
+    this.#directory = new OwnFile(watchdog, handle)
+    this.#releaseLock = releaseLock
+    this.#lockId = lockId
     this.#watchdog = watchdog
   }
 
-  /** Call it once the file is known to exist. `handle` is given for a new WAL segment. */
-  expect(name: string, handle: FileHandle | null = null): void {
-    if (NEEDED_FILE.test(name) && !this.#files.has(name))
-      this.#files.set(name, { path: join(this.#directory.path, name), handle })
+  get obstacle(): WriteObstacle | null {
+    if (this.#failures.size === 0) return this.#displacement
+    return this.#displacement ?? this.#failures.values().next().value ?? null
   }
 
-  /** Call it before the file is removed, renamed or replaced. */
-  forget(name: string): void {
-    this.#files.delete(name)
+  /** Whether the last check found the directory at its path. */
+  get isInPlace(): boolean {
+    return this.#directory.state === 'present'
   }
 
-  /** Call it before the handle is closed. */
-  release(handle: FileHandle): void {
-    for (const file of this.#files.values()) if (file.handle === handle) file.handle = null
+  start(onMissing: (names: readonly string[]) => void): void {
+    this.#onMissing = onMissing
   }
 
-  throwIfDisplaced(): void {
-    if (this.#error !== null) throw this.#error
+  stop(): void {
+    this.#onMissing = null
+    this.#wake()
   }
 
-  /** Rejects unless the directory is still this node's. It checks one file, since the WAL may be waiting. */
-  async confirm(): Promise<void> {
-    const segment = this.#files.entries().find(([, { handle }]) => handle !== null)
-    if (segment) await this.#checkFile(...segment)
-    else await this.#checkDirectory()
-    this.throwIfDisplaced()
+  noteRewritten(): void {
+    for (const [name, file] of this.#files)
+      if (this.#reported.has(file) && file.state === 'missing') this.#files.delete(name)
+    this.#reported.clear()
   }
 
-  /** Never rejects. It makes one call at a time, so that it holds only one thread of a hung disk. */
-  async checkAll(): Promise<void> {
-    await this.#checkDirectory()
-    const listed = new Set(await this.#watchdog.timed(readdir(this.#directory.path)).catch(() => []))
-    for (const [name, file] of [...this.#files])
-      if (file.handle !== null || !listed.has(name)) await this.#checkFile(name, file)
+  /** Call it when a file has been opened. `handle` is given for a new WAL segment. */
+  expect(name: string, isNew: boolean, handle: FileHandle | null): OwnFile {
+    const file = (isNew ? undefined : this.#files.get(name)) ?? new OwnFile(this.#watchdog, handle)
+    this.#files.set(name, file)
+    return file
   }
 
-  async #checkDirectory(): Promise<void> {
-    const change = await this.#changeOf(this.#directory)
-    if (change !== null) this.#report(`the directory ${change}`)
+  /** Runs `call`, which renames the file, or removes it if `to` is null. Checks skip both names meanwhile. */
+  move(from: string, to: string | null, call: () => Promise<void>): Promise<void> {
+    const names = to === null ? [from] : [from, to]
+    return this.change(names, async () => {
+      const files = new Map(names.map((name) => [name, this.#files.get(name)]))
+      for (const name of names) this.#files.delete(name)
+      try {
+        await call()
+      } catch (error) {
+        for (const [name, file] of files) if (file) this.#files.set(name, file)
+        throw error
+      }
+      const moved = files.get(from)
+      if (to !== null && moved) this.#files.set(to, moved)
+    })
   }
 
-  async #checkFile(name: string, file: Expected): Promise<void> {
-    const change = await this.#changeOf(file)
-    // This node may have removed the file meanwhile.
-    if (change !== null && this.#files.get(name) === file) this.#report(`${name} ${change}`)
-  }
-
-  async #changeOf(expected: Expected): Promise<string | null> {
+  /** Runs a call that goes by name, once the directory and these files are this node's. It may be repeated. */
+  async change<T>(names: readonly string[], call: () => Promise<T>): Promise<T> {
     try {
-      const found = await this.#watchdog.timed(stat(expected.path, { bigint: true }))
-      if (expected.handle === null || isSameFile(found, expected.stats)) return null
-      // FAT and some network file systems renumber even an open file.
-      expected.stats = await this.#watchdog.timed(expected.handle.stat({ bigint: true }))
-      return isSameFile(found, expected.stats) ? null : 'was replaced or mounted over'
-    } catch (error) {
-      return GONE_CODES.includes(systemCode(error)) ? 'is gone' : null
+      for (;;) {
+        await this.confirm(names)
+        if (this.#displacement === null) {
+          try {
+            return await call()
+          } catch (error) {
+            await this.#noteFailure(call, error, 'Make the directory writable')
+          }
+        }
+        await this.#untilNextCheck()
+      }
+    } finally {
+      this.#failures.delete(call)
     }
   }
 
-  #report(finding: string): void {
-    if (this.#error !== null) return
-    this.#error = new DisplacedError(this.#directory.path, finding)
-    this.onDisplaced(this.#error)
+  /** Handles the error of a write or sync, which must never be repeated. It rejects once the node may stop. */
+  readonly onWriteError = async (error: unknown): Promise<never> => {
+    await this.#noteFailure(error, error, null)
+    for (;;) await this.#untilNextCheck()
   }
-}
 
-function isSameFile(found: BigIntStats, own: BigIntStats | undefined): boolean {
-  return found.dev === own?.dev && found.ino === own.ino
+  /** Makes the error an obstacle if the directory lacks data, and otherwise throws it. */
+  async #noteFailure(change: unknown, error: unknown, remedy: string | null): Promise<void> {
+    const code = systemCode(error)
+    // The storage waits for space by itself.
+    if (code === 'ENOSPC' || this.#onMissing === null) throw error
+    if (!this.#failures.has(change)) await this.check()
+    const blocksRewrite = this.#reported.size > 0 && code !== 'ENOENT'
+    if (this.#displacement === null && !blocksRewrite) throw error
+    this.#failures.set(change, { cause: `files are missing, and writing fails (${reasonOf(error)})`, remedy })
+  }
+
+  /** Null if an open file may be written now. */
+  untilWritable(): Promise<void> | null {
+    if (this.#displacement === null) return null
+    return this.change([], () => Promise.resolve())
+  }
+
+  #untilNextCheck(): Promise<void> {
+    if (this.#onMissing !== null) return this.#nextCheck.promise
+    const cause = this.obstacle?.cause ?? 'the node is stopping'
+    return Promise.reject(new QuorateError('storage-failed', `cannot write to ${this.#path}: ${cause}`))
+  }
+
+  #wake(): void {
+    this.#nextCheck.resolve()
+    this.#nextCheck = Promise.withResolvers()
+  }
+
+  /** Checks the directory and these files. It makes one call at a time, to hold only one thread of a hung disk. */
+  async confirm(names: readonly string[]): Promise<void> {
+    await this.#directory.check(this.#path)
+    for (const name of this.isInPlace ? names : []) {
+      const file = this.#files.get(name)
+      if (RECOVERED_FILE.test(name)) await file?.check(join(this.#path, name))
+    }
+    this.#displacement = this.#findDisplacement()
+  }
+
+  #findDisplacement(): WriteObstacle | null {
+    if (!this.isInPlace) {
+      const what = this.#directory.state === 'missing' ? 'is gone' : 'was replaced or mounted over'
+      return { cause: `the data directory ${what}`, remedy: 'Put the original directory back' }
+    }
+    const [name] = this.#files.entries().find(([, { state }]) => state === 'replaced') ?? []
+    if (name === undefined) return this.#lockObstacle
+    return { cause: `${name} was replaced`, remedy: 'Move that file out of the data directory' }
+  }
+
+  check(): Promise<void> {
+    return (this.#lastCheck = this.#lastCheck.then(() => this.#check()))
+  }
+
+  async #check(): Promise<void> {
+    let hasLock = await this.#checkAll()
+    if (this.#onMissing !== null && this.isInPlace && (!hasLock || this.#unreported().size > 0)) {
+      await delay(SETTLE_MS)
+      hasLock = await this.#checkAll()
+      if (!hasLock && this.isInPlace) await this.#lockAgain()
+      const missing = this.#unreported()
+      if (missing.size > 0 && this.#displacement === null) {
+        for (const file of missing.values()) this.#reported.add(file)
+        this.#onMissing?.([...missing.keys()])
+      }
+    }
+    this.#wake()
+  }
+
+  /** Resolves with false if the lock has to be taken again. */
+  async #checkAll(): Promise<boolean> {
+    const valueFiles = [...this.#files].filter(([name]) => VALUE_FILE.test(name))
+    const names = await this.#watchdog.timed(readdir(this.#path)).catch(() => null)
+    await this.confirm([...this.#files.keys()])
+    if (names === null) return true
+    const listed = new Set(names)
+    for (const [name, file] of valueFiles) file.state = listed.has(name) ? 'present' : 'missing'
+    const lockId = await this.#watchdog.timed(lockIdOf(this.#path)).catch(() => this.#lockId)
+    return lockId === this.#lockId
+  }
+
+  #unreported(): Map<string, OwnFile> {
+    const needed = this.#files.entries().filter(([name]) => RECOVERED_FILE.test(name) || VALUE_FILE.test(name))
+    return new Map(needed.filter(([, file]) => file.state === 'missing' && !this.#reported.has(file)))
+  }
+
+  async #lockAgain(): Promise<void> {
+    try {
+      // A lock that only seems to be another's would otherwise keep this node out.
+      await this.#releaseLock()
+      this.#lockId = 'released'
+      this.#releaseLock = await this.#watchdog.timed(lockExisting(this.#path))
+      this.#lockId = await this.#watchdog.timed(lockIdOf(this.#path))
+      this.#lockObstacle = null
+    } catch (error) {
+      // After a system error, the next check tries again.
+      if (error instanceof QuorateError)
+        this.#lockObstacle = { cause: 'another process has locked the data directory', remedy: 'Stop that process' }
+    }
+    this.#displacement = this.#findDisplacement()
+  }
+
+  /** Releases the directory's lock. */
+  async close(): Promise<void> {
+    this.stop()
+    await this.#lastCheck
+    await this.#releaseLock()
+  }
 }

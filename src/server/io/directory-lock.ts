@@ -5,7 +5,7 @@
 // number, and a late one sees that it was overtaken.
 
 import { randomBytes } from 'node:crypto'
-import { chmod, link, lutimes, readdir, rm } from 'node:fs/promises'
+import { chmod, link, lstat, lutimes, readdir, rm } from 'node:fs/promises'
 import { createConnection, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
 import { QuorateError } from '../../errors.ts'
@@ -26,17 +26,31 @@ const NAME_BYTES_MAX = 28
 export async function lockDirectory(path: string): Promise<Release> {
   await prepareDirectory(path)
   try {
-    const alias = await shortPath(path, NAME_BYTES_MAX)
-    try {
-      const server = await hold(path, alias.path)
-      // The socket file stays, because a lock number must never be reused.
-      return () => new Promise((resolve) => server.close(() => resolve()))
-    } finally {
-      await alias.dispose()
-    }
+    return await lockExisting(path)
   } catch (error) {
     throw await directoryFailure(path, error)
   }
+}
+
+/** Rejects with `config` if a running process holds the directory, and otherwise with the system's error. */
+export async function lockExisting(path: string): Promise<Release> {
+  const alias = await shortPath(path, NAME_BYTES_MAX)
+  try {
+    const server = await hold(path, alias.path)
+    // The socket file stays, because a lock number must never be reused.
+    return () => new Promise((resolve) => server.close(() => resolve()))
+  } finally {
+    await alias.dispose()
+  }
+}
+
+/** Identifies the directory's lock, whoever holds it; null if there is none. Rejects with the system's error. */
+export async function lockIdOf(path: string): Promise<string | null> {
+  const numbers = await lockNumbers(path)
+  if (numbers.length === 0) return null
+  const name = `.lock.${Math.max(...numbers)}`
+  // The holder's socket keeps the inode in use, so a later lock of the same name has another one.
+  return `${name} ${(await lstat(join(path, name), { bigint: true })).ino}`
 }
 
 /** Updates the lock's time, which nothing reads. That is a write which needs no space and changes no data. */

@@ -1,19 +1,20 @@
 // The Disk port on one directory of a real file system. It never retries a failed write, but it does wait for a free
 // file descriptor, because nothing has been attempted at that point.
 // Invariants: a rejected append either leaves the file unchanged or makes every later append fail; a sync covers every
-// append that was called before it; the watchdog times every system call; nothing is written once the guard has
-// found the files displaced.
+// append that was called before it; the watchdog times every system call; nothing is written while the guard
+// finds the directory or a file replaced.
 
-import { constants, read, write, writev } from 'node:fs'
+import { constants, type Dirent, read, write, writev } from 'node:fs'
 import { type FileHandle, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Disk, DiskFile, OpenMode, Space } from '../../support/ports/disk.ts'
+import type { Disk, DiskFile, FileWatch, OpenMode, Space } from '../../support/ports/disk.ts'
 import { directoryFailure, type PermissionReport, PRIVATE_FILE_MODE, restrictPermissions } from './data-directory.ts'
-import { DirectoryGuard, type DisplacedError } from './directory-guard.ts'
-import { lockDirectory, type Release, touchLock } from './directory-lock.ts'
+import { DirectoryGuard } from './directory-guard.ts'
+import { lockDirectory, lockIdOf, type Release, touchLock } from './directory-lock.ts'
 import { DiskWatchdog, TICK_MS } from './disk-watchdog.ts'
 import { open } from './open-file.ts'
+import type { OwnFile } from './own-file.ts'
 import { inReadSlot } from './read-slots.ts'
 import { syncFolder } from './sync-folder.ts'
 import { nameError, systemCode } from './system-error.ts'
@@ -45,30 +46,32 @@ const FLAGS: Readonly<Record<OpenMode, number>> = {
 /** A disk without appends is probed at this interval, so that a hang shows before a client writes. */
 const PROBE_MS = 10_000
 
-export interface DiskListener {
-  /** The files are no longer in the directory. Every later write fails. */
-  readonly onDisplaced: (error: DisplacedError) => void
-  readonly onHungChange: (isHung: boolean) => void
-}
-
 export class FileDisk implements Disk {
   /** What `FileDisk.open` did to the modes of existing data. */
   readonly permissions: PermissionReport
   readonly #path: string
   readonly #directory: FileHandle
-  readonly #release: Release
   readonly #watchdog = new DiskWatchdog()
   readonly #guard: DirectoryGuard
   #timer: NodeJS.Timeout | undefined
   #checking: Promise<void> | null = null
   #idleMs = 0
 
-  private constructor(path: string, directory: FileHandle, release: Release, permissions: PermissionReport) {
+  private constructor(
+    path: string,
+    directory: FileHandle,
+    release: Release,
+    lockId: string | null,
+    permissions: PermissionReport,
+  ) {
     this.permissions = permissions
     this.#path = path
     this.#directory = directory
-    this.#release = release
-    this.#guard = new DirectoryGuard(path, directory, this.#watchdog)
+    this.#guard = new DirectoryGuard(path, directory, release, lockId, this.#watchdog)
+  }
+
+  get fileWatch(): FileWatch {
+    return this.#guard
   }
 
   /**
@@ -79,7 +82,8 @@ export class FileDisk implements Disk {
     const release = await lockDirectory(path)
     try {
       const permissions = await restrictPermissions(path)
-      return new FileDisk(path, await open(path, 'r'), release, permissions)
+      const lockId = await lockIdOf(path)
+      return new FileDisk(path, await open(path, 'r'), release, lockId, permissions)
     } catch (error) {
       await release()
       throw await directoryFailure(path, error)
@@ -87,8 +91,7 @@ export class FileDisk implements Disk {
   }
 
   /** Watches the disk and the directory until `close`. It does not keep the process alive. */
-  watch({ onDisplaced, onHungChange }: DiskListener): void {
-    this.#guard.onDisplaced = onDisplaced
+  watch(onHungChange: (isHung: boolean) => void): void {
     this.#timer = setInterval(() => {
       const wasHung = this.isHung
       this.#watchdog.tick()
@@ -99,14 +102,14 @@ export class FileDisk implements Disk {
   }
 
   async #check(): Promise<void> {
-    await this.#guard.checkAll()
+    await this.#guard.check()
     // Any answer to the probe will do. The storage deals with errors when it meets them.
     if (this.#idleMs >= PROBE_MS) await this.#probe().catch(() => {})
   }
 
   async #probe(): Promise<void> {
     this.#idleMs = 0
-    this.#guard.throwIfDisplaced()
+    if (this.#guard.obstacle !== null) return
     await this.#watchdog.timed(touchLock(this.#path))
     // A failed sync is reported once to each descriptor, so the probe must not use that of `syncDirectory`.
     await this.#watchdog.timed(syncFolder(this.#path))
@@ -123,53 +126,60 @@ export class FileDisk implements Disk {
 
   /** Lists regular files only, since the root of a volume may have a `lost+found` directory. */
   async list(): Promise<readonly string[]> {
-    const entries = await withDescriptor(() => this.#watchdog.timed(readdir(this.#path, { withFileTypes: true })))
+    const attempt = (): Promise<Dirent[]> => this.#watchdog.timed(readdir(this.#path, { withFileTypes: true }))
+    const entries = await this.#guard.change([], () => withDescriptor(attempt))
     return entries.flatMap((entry) => (entry.isFile() && !entry.name.startsWith('.') ? [entry.name] : [])).sort()
   }
 
   async open(name: string, mode: OpenMode): Promise<DiskFile> {
-    if (mode !== 'existing') await this.#guard.confirm()
-    const attempt = (): Promise<FileHandle> =>
-      this.#watchdog.timed(open(this.#file(name), FLAGS[mode], PRIVATE_FILE_MODE))
-    // Opening an existing file may have to read its inode from the disk.
-    const handle = await withDescriptor(mode === 'existing' ? () => inReadSlot(attempt) : attempt).catch(
-      async (error: unknown) => {
-        // A file that has moved with its directory must not be recorded as lost.
-        if (systemCode(error) === 'ENOENT') await this.#guard.confirm()
-        throw asNoSpace(error)
-      },
-    )
-    const size = mode === 'existing' ? (await this.#watchdog.timed(handle.stat())).size : 0
+    const isNew = mode !== 'existing'
+    const path = this.#file(name)
+    const handle = await (isNew ? this.#guard.change([], () => this.#open(path, mode)) : this.#openExisting(name))
+    const size = isNew ? 0 : (await this.#watchdog.timed(handle.stat())).size
     const isLog = mode === 'create-log'
-    this.#guard.expect(name, isLog ? handle : null)
+    const own = this.#guard.expect(name, isNew, isLog ? handle : null)
     const onAppend = (): void => void (this.#idleMs = 0)
-    return new RealFile(handle, size, isLog, { watchdog: this.#watchdog, guard: this.#guard, onAppend })
+    return new RealFile(handle, size, isLog, { watchdog: this.#watchdog, guard: this.#guard, own, onAppend })
   }
 
-  async rename(from: string, to: string): Promise<void> {
-    await this.#guard.confirm()
-    this.#guard.forget(from)
-    this.#guard.forget(to)
-    await this.#watchdog.timed(rename(this.#file(from), this.#file(to)))
-    this.#guard.expect(to)
+  async #open(path: string, mode: OpenMode): Promise<FileHandle> {
+    const attempt = (): Promise<FileHandle> => this.#watchdog.timed(open(path, FLAGS[mode], PRIVATE_FILE_MODE))
+    try {
+      // Opening an existing file may have to read its inode from the disk.
+      return await withDescriptor(mode === 'existing' ? () => inReadSlot(attempt) : attempt)
+    } catch (error) {
+      throw asNoSpace(error)
+    }
   }
 
-  async remove(name: string): Promise<void> {
-    await this.#guard.confirm()
-    this.#guard.forget(name)
-    await this.#watchdog.timed(rm(this.#file(name)))
+  async #openExisting(name: string): Promise<FileHandle> {
+    try {
+      if (this.#guard.isInPlace) return await this.#open(this.#file(name), 'existing')
+    } catch (error) {
+      await this.#guard.confirm([])
+      if (this.#guard.isInPlace) throw error
+    }
+    // On Linux this path follows a directory that was moved or mounted over, so a backup still gets the values on disk.
+    return await this.#open(`/proc/self/fd/${this.#directory.fd}/${name}`, 'existing')
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    return this.#guard.move(from, to, () => this.#watchdog.timed(rename(this.#file(from), this.#file(to))))
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#guard.move(name, null, () => this.#watchdog.timed(rm(this.#file(name))))
   }
 
   async rewrite(name: string, position: number, bytes: Uint8Array): Promise<void> {
-    await this.#guard.confirm()
-    await using handle = await withDescriptor(() => this.#watchdog.timed(open(this.#file(name), FLAGS.existing)))
+    await using handle = await this.#guard.change([name], () => this.#open(this.#file(name), 'existing'))
     for (let at = 0; at < bytes.length;)
       at += await this.#watchdog.timed(writeChunks(handle.fd, [bytes.subarray(at)], position + at))
     await this.#watchdog.timed(handle.datasync())
   }
 
   async syncDirectory(): Promise<void> {
-    await this.#watchdog.timed(this.#directory.sync())
+    await this.#watchdog.timed(this.#directory.sync()).catch(this.#guard.onWriteError)
   }
 
   async space(): Promise<Space> {
@@ -180,8 +190,8 @@ export class FileDisk implements Disk {
   async close(): Promise<void> {
     clearInterval(this.#timer)
     await this.#checking
+    await this.#guard.close()
     await this.#directory.close()
-    await this.#release()
   }
 
   #file(name: string): string {
@@ -234,12 +244,14 @@ async function withDescriptor<T>(work: () => Promise<T>): Promise<T> {
 interface FileDeps {
   readonly watchdog: DiskWatchdog
   readonly guard: DirectoryGuard
+  readonly own: OwnFile
   readonly onAppend: () => void
 }
 
 class RealFile implements DiskFile {
   readonly #watchdog: DiskWatchdog
   readonly #guard: DirectoryGuard
+  readonly #own: OwnFile
   readonly #onAppend: () => void
   readonly #handle: FileHandle
   readonly #isLog: boolean
@@ -257,6 +269,7 @@ class RealFile implements DiskFile {
   constructor(handle: FileHandle, size: number, isLog: boolean, deps: FileDeps) {
     this.#watchdog = deps.watchdog
     this.#guard = deps.guard
+    this.#own = deps.own
     this.#onAppend = deps.onAppend
     this.#handle = handle
     this.#size = size
@@ -285,11 +298,12 @@ class RealFile implements DiskFile {
         if (mayPreallocate && position + length > this.#end) await this.#writeWithSpace(gathered, position)
         else await this.#writeAll(gathered, position)
         if (this.#isLog && SYNCED_WRITES === 0) await this.#watchdog.timed(this.#handle.datasync())
+        if (position === 0 && gathered[0]) this.#own.noteStart(gathered[0])
       } catch (error) {
         this.#failures++
         this.#size = position
         await this.#undo(position)
-        throw error
+        await this.#guard.onWriteError(error)
       }
     })
   }
@@ -315,13 +329,15 @@ class RealFile implements DiskFile {
       if (bytesRead === 0) break
       filled += bytesRead
     }
-    return buffer.subarray(0, filled)
+    const bytes = buffer.subarray(0, filled)
+    if (position === 0) this.#own.noteStart(bytes)
+    return bytes
   }
 
   sync(): Promise<void> {
     return this.#tail.then(() => {
       if (this.#broken !== null) throw this.#broken
-      return this.#watchdog.timed(this.#handle.datasync())
+      return this.#watchdog.timed(this.#handle.datasync()).catch(this.#guard.onWriteError)
     })
   }
 
@@ -336,12 +352,15 @@ class RealFile implements DiskFile {
   async close(): Promise<void> {
     await this.#tail
     try {
-      if (this.#end > this.#size && this.#broken === null) {
+      if (this.#end > this.#size && this.#broken === null && this.#own.state === 'present') {
         await this.#watchdog.timed(this.#handle.truncate(this.#size))
+        this.#end = this.#size
         await this.#watchdog.timed(this.#handle.datasync())
       }
+    } catch (error) {
+      await this.#guard.onWriteError(error)
     } finally {
-      this.#guard.release(this.#handle)
+      this.#own.noteSize(this.#end)
       await this.#watchdog.timed(this.#handle.close())
     }
   }
@@ -349,8 +368,8 @@ class RealFile implements DiskFile {
   #next(operation: () => Promise<void>): Promise<void> {
     const run = this.#tail.then(() => {
       if (this.#broken !== null) throw this.#broken
-      this.#guard.throwIfDisplaced()
-      return operation()
+      this.#own.noteSize(null)
+      return this.#guard.untilWritable()?.then(operation) ?? operation()
     })
     this.#tail = run.catch(() => {})
     return run

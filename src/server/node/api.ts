@@ -125,9 +125,10 @@ export type Readiness =
   | { readonly ready: true }
   /**
    * Clients should go elsewhere. `serves` names the requests that the node takes nevertheless: those that had begun to
-   * arrive before a shutdown, or all while its disk hangs, because memory and the other replicas can answer many.
+   * arrive before a shutdown, reads while it cannot write its files, or all while its disk hangs, because memory and
+   * the other replicas can answer many.
    */
-  | { readonly ready: false; readonly reason: string; readonly serves?: 'begun' | 'all' }
+  | { readonly ready: false; readonly reason: string; readonly serves?: 'begun' | 'reads' | 'all' }
 
 /** The further checks of `/readyz`, which `status/readiness.ts` implements. */
 export interface ReadinessChecks {

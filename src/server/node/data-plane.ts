@@ -160,6 +160,7 @@ export function buildDataPlane(
     keys,
   )
   below.requests.registerDirect('increment', (_from, request, budgetMs, sentAt) => {
+    if (below.storage.writeObstacle) return below.requests.refuse('not-serving')
     const served = dataTypes.increments.serve(request, budgetMs, msFromHybrid(sentAt))
     return typeof served === 'string' ? below.requests.refuse(served) : served
   })
@@ -218,7 +219,8 @@ export function buildDataPlane(
   const snapshots = buildSnapshotPlane(options, lifecycle, below, replicas)
   const listPage: Operations['list'] = (asked) =>
     asked.snapshot === undefined ? list(listing, asked) : snapshots.list(asked, asked.snapshot)
-  const run = dispatcher({ ...deps, storage, buckets, engines, hotKeys, leases, list: listPage })
+  const { whyReadOnly } = lifecycle
+  const run = dispatcher({ ...deps, whyReadOnly, buckets, engines, hotKeys, leases, list: listPage })
   const coordinator = coordinatorOf(onceFinalized(finalizing, run))
   return {
     ...buildWatchLayer(options, lifecycle, { ...below, coordinator, replicas, listDeps }),

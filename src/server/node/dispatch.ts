@@ -17,8 +17,6 @@ import {
   singlesOf,
   sizeOf,
 } from '../../dynamo/coordinator/calls.ts'
-import { READS_KEPT_DIRECTORY } from '../../dynamo/cluster/members/kept-directory.ts'
-import type { Storage } from '../../dynamo/storage/storage.ts'
 import { emptyReceipt, type StartDeps } from '../../dynamo/coordinator/plan.ts'
 import { answer, type Item } from '../../core/receiver.ts'
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
@@ -47,7 +45,8 @@ export interface Engines extends Record<MergePolicy['servedBy'], Engine> {
 export interface DispatchDeps extends StartDeps {
   readonly buckets: BucketRegistry
   readonly replicas: Replicas
-  readonly storage: Pick<Storage, 'isDetached'>
+  /** Returns the reason why this node takes no writes, or null if it does. */
+  readonly whyReadOnly: () => string | null
   readonly engines: Engines
   readonly hotKeys: HotKeys
   readonly leases: Leases
@@ -77,10 +76,11 @@ export function dispatcher(deps: DispatchDeps): Run {
     const { conflict } = settings
     const batch = new RequestBatch(deps)
     const isModeUnknown = version === NOT_FINALIZED && deps.buckets.unknownModes.has(bucketNameOf(stored))
+    const whyReadOnly = deps.whyReadOnly()
     for (const call of calls) {
       const isAlone = calls.length === 1 && sizeOf(call) === 1
       if (isModeUnknown) refuse(call, adviceOnUnknownMode(bucketNameOf(stored)), batch.view)
-      else if (deps.storage.isDetached && isWrite(call)) refuse(call, READS_KEPT_DIRECTORY, batch.view)
+      else if (whyReadOnly !== null && isWrite(call)) refuse(call, whyReadOnly, batch.view)
       else if (!refuseForMode(deps, call, conflict, batch.view)) start(deps, call as AnyCall, conflict, batch, isAlone)
     }
   }

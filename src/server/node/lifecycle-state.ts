@@ -21,10 +21,12 @@ export interface LifecycleState {
   inFlight: number
   /** Whether peers may be answered. */
   readonly serving: () => boolean
-  /** Whether new requests should be sent here. Unlike `whyNotServing`, it heeds an announced shutdown and a hung disk. */
+  /** Whether new requests should be sent here. Unlike `whyNotServing`, it heeds an announced shutdown and the disk. */
   readonly isReady: () => boolean
   /** Returns a readable reason why clients cannot be served, or null if they can. */
   readonly whyNotServing: () => string | null
+  /** Returns the reason why this node takes no writes although it may serve reads, or null. */
+  readonly whyReadOnly: () => string | null
   /** Reports an error because of which the node must stop. */
   readonly fail: (error: QuorateError) => void
   onStorageFailed(error: Error): void

@@ -13,6 +13,7 @@ import { nodeNameOf } from '../../core/ring/hosts.ts'
 import { codeOf, QuorateError } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import { SteadyTime } from '../../dynamo/repair/steady-time.ts'
+import type { MissingFiles } from '../../dynamo/storage/missing-files.ts'
 import type { RecoveryReport } from '../../dynamo/storage/storage.ts'
 import { LatencyRecorder } from '../../support/telemetry/latency.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
@@ -25,7 +26,7 @@ import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { openComponents, type Components } from './components.ts'
 import { recoverModes } from './mode-recovery.ts'
-import { hungDiskOf } from './status/stalls.ts'
+import { hungDiskOf, unwritableOf } from './status/stalls.ts'
 
 const SHUTTING_DOWN = 'this node is shutting down'
 export const LEAVING = 'this node is leaving the cluster'
@@ -173,6 +174,7 @@ export class NodeLifecycle implements LifecycleState {
     components.diskHistory.recordRunIfDue()
     this.pauses.start()
     components.repairScheduler.begin()
+    components.storage.missingFiles?.begin()
     this.#scheduleClusterWork(components)
     for (const listener of this.#servingListeners) listener(components)
     const { bootstrap, storage } = components
@@ -312,9 +314,21 @@ export class NodeLifecycle implements LifecycleState {
     const components = this.#components
     await components?.links.close()
     components?.gossip.stop()
+    if (components?.storage.missingFiles) await this.#settleFiles(components.storage.missingFiles)
     await this.background.stop()
     this.pauses.stop()
     await components?.storage.close()
+  }
+
+  /** Writes missing files again before the copy in memory ends. If that is not possible, the stop is a failure. */
+  async #settleFiles(missingFiles: MissingFiles): Promise<void> {
+    const obstacle = await missingFiles.settle()
+    if (obstacle !== null) {
+      const advice =
+        'Put its files back before the next start, or start it with an empty directory and restore a backup'
+      this.fail(new QuorateError('storage-failed', `this node could not save its data: ${obstacle.cause}. ${advice}`))
+    }
+    missingFiles.stop()
   }
 
   readonly serving = (): boolean => {
@@ -363,7 +377,7 @@ export class NodeLifecycle implements LifecycleState {
   }
 
   whyNotChangingBuckets(): string | null {
-    return this.#components?.storage.isDetached ? READS_KEPT_DIRECTORY : this.whyNotServing()
+    return this.whyNotServing() ?? this.whyReadOnly()
   }
 
   whyNotChangingMembers(): string | null {
@@ -393,10 +407,18 @@ export class NodeLifecycle implements LifecycleState {
     return [waitingFor, ...links.joinProblems.slice(0, JOIN_PROBLEMS_SHOWN_MAX)].join('; ')
   }
 
+  readonly whyReadOnly = (): string | null => {
+    if (this.#components?.storage.isDetached) return READS_KEPT_DIRECTORY
+    const obstacle = this.#components?.storage.writeObstacle
+    return obstacle ? unwritableOf('this node', obstacle) : null
+  }
+
   readiness(): Readiness {
     const reason = this.whyNotServing()
     if (reason !== null) return { ready: false, reason }
     if (this.#state === 'finishing') return { ready: false, reason: SHUTTING_DOWN, serves: 'begun' }
+    const obstacle = this.#components?.storage.writeObstacle
+    if (obstacle) return { ready: false, reason: unwritableOf('this node', obstacle), serves: 'reads' }
     if (this.#options.disk?.isHung) return { ready: false, reason: hungDiskOf('this node'), serves: 'all' }
     return { ready: true }
   }

@@ -191,7 +191,7 @@ export class QuorateNode implements NodeApi {
   }
 
   async prepareFirstWrite(bucket: string, mode: NewBucketMode | null, timeoutMs: number): Promise<FirstWriteOutcome> {
-    const why = this.lifecycle.whyNotServing()
+    const why = this.lifecycle.whyNotChangingBuckets()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { clock, timings } = this.#options
     this.#firstWrites ??= new FirstWrites(this, this.lifecycle.requireComponents(), clock, timings.failureTimeoutMs)
@@ -223,7 +223,7 @@ export class QuorateNode implements NodeApi {
   }
 
   async revisionFloor(raiseTo?: number): Promise<RevisionFloorOutcome> {
-    const why = this.lifecycle.whyNotServing()
+    const why = raiseTo === undefined ? this.lifecycle.whyNotServing() : this.lifecycle.whyNotChangingBuckets()
     if (why !== null) return { type: 'not-serving', detail: why }
     const { atomic, featureLevels } = this.lifecycle.requireComponents()
     const members = raiseTo === undefined ? [] : featureLevels.membersWithout('floor')
@@ -238,7 +238,7 @@ export class QuorateNode implements NodeApi {
       const mayPropose = await this.#waitUntilMayPropose()
       if (!mayPropose) return { type: 'not-serving', detail: adviceWhileJoining(this.name) }
     }
-    const why = this.lifecycle.whyNotChangingMembers()
+    const why = this.lifecycle.whyNotChangingMembers() ?? this.lifecycle.whyReadOnly()
     const { table, proposer } = this.lifecycle.requireComponents().membership
     if (why !== null || !table) return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
     // A leaving member may exit before it has passed a request on. But it may be the only one that can take its leave back.
@@ -252,7 +252,7 @@ export class QuorateNode implements NodeApi {
   }
 
   async cancelReplacement(member: string): Promise<CancelOutcome> {
-    const why = this.lifecycle.whyNotChangingMembers()
+    const why = this.lifecycle.whyNotChangingMembers() ?? this.lifecycle.whyReadOnly()
     if (why !== null) return { type: 'not-serving', detail: why }
     return cancelReplacement(this.lifecycle.requireComponents(), this.#options, member)
   }

@@ -33,7 +33,7 @@ export function checkReady(
 ): Rejected | null {
   const readiness = node.readiness()
   if (!readiness.ready) {
-    const isServed = readiness.serves === 'all' || (readiness.serves === 'begun' && arrivedBeforeDrain)
+    const isServed = readiness.serves === 'begun' ? arrivedBeforeDrain : readiness.serves !== undefined
     if (!isServed) return rejected('not-ready', readiness.reason)
   }
   // The key that seals contexts is derived from the cluster id.

@@ -41,7 +41,29 @@ export interface Space {
 /** Far longer than one operation takes on a disk that is only slow. */
 export const HUNG_AFTER_MS = 20_000
 
+/** Why a node cannot keep its data in its directory. */
+export interface WriteObstacle {
+  readonly cause: string
+  /** What the operator can do so that the node continues; null if nothing helps. */
+  readonly remedy: string | null
+}
+
+/** Reports what other programs do to the directory. */
+export interface FileWatch {
+  /** While this is set, changes may wait between `start` and `stop`, and fail at other times. */
+  readonly obstacle: WriteObstacle | null
+  /** `onMissing` is told once about each data file that is deleted or emptied. */
+  start(onMissing: (names: readonly string[]) => void): void
+  /** Looks at the directory now, and never rejects. */
+  check(): Promise<void>
+  /** Call it once none of the reported files is needed any more. */
+  noteRewritten(): void
+  stop(): void
+}
+
 export interface Disk {
+  /** A disk that no other program can change may leave it out. */
+  readonly fileWatch?: FileWatch
   /** Whether an operation has been in progress for `HUNG_AFTER_MS`. A disk that always answers may leave it out. */
   readonly isHung?: boolean
   /** File names, sorted. */

@@ -1,8 +1,8 @@
-// A real node whose disk hangs, whose directory is taken away, or whose directory is new.
+// A real node whose disk hangs, or whose directory is new.
 
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join, resolve } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -92,34 +92,6 @@ describe('a hung disk', () => {
     expect(await waiting).toBeOneOf([503, 'cut'])
     strace.kill('SIGKILL')
     expect(await node.ended).toBe(0)
-  })
-})
-
-describe('a directory that is taken away', () => {
-  test.for(process.platform === 'linux' ? [1, 2] : [1])(
-    '%i processes stop, and start again where it is',
-    async (processes) => {
-      const data = join(scratchDirectory(), 'data')
-      const node = new StartedNode({ data, processes })
-      const url = await node.ready()
-      await expect.poll(() => put(url, 'k', 'kept'), soon).toBeLessThan(300)
-      renameSync(data, `${data}.moved`)
-      expect(await node.ended).toBe(1)
-      expect(node.stderr.trimEnd().split('\n').at(-1)).toContain(`no longer in ${data}`)
-      expect(existsSync(data)).toBe(false)
-      const again = await new StartedNode({ data: `${data}.moved`, processes }).ready()
-      await expect.poll(() => textOf(`${again}/v1/kv/b/k`), soon).toBe('kept')
-    },
-  )
-
-  test.runIf(unlimited.mounted)('a node leaves alone what is mounted over it', async () => {
-    const data = scratchDirectory()
-    const node = new StartedNode({ data })
-    await node.ready()
-    execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', data])
-    onTestFinished(() => void execFileSync('umount', ['--lazy', data]))
-    expect(await node.ended).toBe(1)
-    expect(readdirSync(data)).toEqual([])
   })
 })
 

@@ -7,7 +7,7 @@
 import { crc32 } from 'node:zlib'
 import type { Dot } from '../../../core/causality/dot.ts'
 import { EVERY_HASH } from '../../../core/ring/key-hash.ts'
-import { reportIfBug } from '../../../errors.ts'
+import { codeOf, reportIfBug } from '../../../errors.ts'
 import { type Clock, sleep } from '../../../support/ports/clock.ts'
 import type { Disk, DiskFile } from '../../../support/ports/disk.ts'
 import {
@@ -73,7 +73,13 @@ export async function writeCheckpoint(work: CheckpointWork): Promise<number | nu
     await work.disk.remove(temporary)
     return null
   }
-  await work.disk.rename(temporary, name)
+  try {
+    await work.disk.rename(temporary, name)
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT') throw error
+    // Another program has deleted the temporary file.
+    return writeCheckpoint(work)
+  }
   await work.disk.syncDirectory()
   return bytes
 }

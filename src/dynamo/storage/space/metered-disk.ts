@@ -1,7 +1,7 @@
-// A Disk wrapper that tracks the total size of all files, including appends in progress. Operations pass through
-// unchanged.
+// A Disk wrapper that tracks the total size of all files, including appends in progress.
 // Sizes are logical: space preallocated for a WAL segment is not counted.
 
+import { codeOf } from '../../../errors.ts'
 import type { Disk, DiskFile, OpenMode, Space } from '../../../support/ports/disk.ts'
 
 interface Metered {
@@ -103,8 +103,13 @@ export class MeteredDisk implements Disk {
     if (file) this.#files.set(to, file)
   }
 
+  /** A file that was already removed from outside is no error. */
   async remove(name: string): Promise<void> {
-    await this.#disk.remove(name)
+    try {
+      await this.#disk.remove(name)
+    } catch (error) {
+      if (codeOf(error) !== 'ENOENT') throw error
+    }
     this.#gone(name)
   }
 

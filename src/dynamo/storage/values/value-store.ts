@@ -120,6 +120,8 @@ export class ValueStore {
   /** The monotonic times of the next search for missing files, and of the next slow scrub. */
   #listingDueAt = -Infinity
   #scrubDueAt = -Infinity
+  /** How many runs of the sweeper have reached each stage. */
+  readonly #sweeps = { begun: 0, finished: 0 }
 
   constructor(options: ValueStoreOptions) {
     const { state, directory, disk, clock, limits, logger } = options
@@ -178,6 +180,7 @@ export class ValueStore {
 
   async #sweep(signal: AbortSignal): Promise<void> {
     const { clock, state } = this.#options
+    this.#sweeps.begun++
     if (state.memtable.references.count > 0 && clock.monotonic() >= this.#listingDueAt) {
       this.#listingDueAt = clock.monotonic() + EVERY_MS.listing
       for (const file of await this.#files.missing()) this.reader.noteDamage(file, 'the file is missing')
@@ -187,6 +190,15 @@ export class ValueStore {
     if (read > this.#scrubs.finished) this.#sweeper.retrySoon()
     await this.#sweeper.run(signal)
     if (!signal.aborted) this.#scrubs.finished = read
+    this.#sweeps.finished = this.#sweeps.begun
+  }
+
+  /** Starts to repair the missing files, from open handles or from peers. Returns a test of whether that still runs. */
+  repairMissing(): () => boolean {
+    const { begun } = this.#sweeps
+    this.#listingDueAt = -Infinity
+    this.#wakers.get('sweep')?.()
+    return () => this.#sweeps.finished <= begun
   }
 
   async #scrub(signal: AbortSignal): Promise<void> {

@@ -3,6 +3,7 @@
 // of some catalog entries (`format/catalog-copy.ts`), unless the disk is too full for that.
 // Invariant: it is replaced atomically, and is durable before `writeManifest` resolves.
 
+import { codeOf } from '../../../errors.ts'
 import type { Disk } from '../../../support/ports/disk.ts'
 import { type CatalogCopy, encodeCatalogCopy } from '../format/catalog-copy.ts'
 import { encodeHeader, HEADER_BYTES, MANIFEST, type StorageKeys, TEMPORARY } from '../format/file-header.ts'
@@ -41,7 +42,13 @@ export async function writeManifest(
     if (copy !== null) return writeManifest(disk, keys, segment, closedAt, null)
     throw new NoSpaceError(refused)
   }
-  await disk.rename(temporary, MANIFEST)
+  try {
+    await disk.rename(temporary, MANIFEST)
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT') throw error
+    // Another program has deleted the temporary file.
+    return writeManifest(disk, keys, segment, closedAt, copy)
+  }
   await disk.syncDirectory()
 }
 

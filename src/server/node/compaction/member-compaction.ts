@@ -111,6 +111,7 @@ export class MemberCompaction {
     const whyNotServing = lifecycle.whyNotServing()
     if (whyNotServing !== null) return `is not serving: ${whyNotServing}`
     if (storage.isDetached) return 'only reads a kept directory; delete that instead'
+    if (storage.writeObstacle) return `cannot write its files: ${storage.writeObstacle.cause}`
     if (options.disk?.isHung) return 'has a disk that does not answer'
     if (storage.compaction?.isBlocked) return 'has a full disk; free some space'
     if (membership.table?.transitions.step !== 'committed')

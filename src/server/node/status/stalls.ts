@@ -3,9 +3,11 @@
 // wrong, and the rest what to do.
 
 import { bucketNameOf } from '../../../core/bucket-generation.ts'
+import { named } from '../../../core/name-list.ts'
+import type { MissingFiles } from '../../../dynamo/storage/missing-files.ts'
 import type { AntiEntropy } from '../../../dynamo/repair/anti-entropy.ts'
 import type { Handover } from '../../../dynamo/repair/handover.ts'
-import { HUNG_AFTER_MS } from '../../../support/ports/disk.ts'
+import { HUNG_AFTER_MS, type WriteObstacle } from '../../../support/ports/disk.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { NodeOptions } from '../options.ts'
 import type { StorageLayer } from '../storage-layer.ts'
@@ -21,6 +23,25 @@ const LACKS = {
 
 export function hungDiskOf(member: string): string {
   return `${member} has a hung disk, which has not answered for over ${HUNG_AFTER_MS / 1000} s`
+}
+
+export function unwritableOf(member: string, { cause }: WriteObstacle): string {
+  return `${member} cannot write its files and takes no writes: ${cause}`
+}
+
+function fileWarningsOf(member: string, { obstacle, recent, isRewriting }: MissingFiles): string[] {
+  const keepRunning = 'Keep it running, because its memory may have the last copy.'
+  if (obstacle !== null) {
+    const first = obstacle.remedy === null ? 'Run' : `${obstacle.remedy}, and the node continues. Otherwise run`
+    const rescue = `"quorate backup rescue.backup --r 1", restart the node with an empty directory (and --join, if it has peers), and restore that backup if keys had no other replica.`
+    return [`${unwritableOf(member, obstacle)}. ${keepRunning} ${first} ${rescue}`]
+  }
+  if (recent.length === 0) return []
+  const found = `${member} found ${named(recent)} missing from its data directory`
+  if (isRewriting) return [`${found}, and is writing its files again. ${keepRunning}`]
+  return [
+    `${found}, and has written again what it still had. Exclude that directory from any clean-up of logs or old files.`,
+  ]
 }
 
 export function stallsOf(
@@ -39,6 +60,7 @@ export function stallsOf(
   for (const bucket of parts.setAside.stalled.slice(0, BUCKETS_MAX))
     stalls.push(stall('disk', `to set aside the writes that the creation of ${bucket} left behind`))
   if (parts.options.disk?.isHung) stalls.push(`${hungDiskOf(self)}. Check its volume, or stop the node.`)
+  if (storage.missingFiles) stalls.push(...fileWarningsOf(self, storage.missingFiles))
   const isAnotherLeaving = clusterViewCache.table?.transitions.leaving.some((member) => member !== self)
   const { exceeded } = storage.status.capacity
   const { shortage } = antiEntropy

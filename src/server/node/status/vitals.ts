@@ -10,7 +10,7 @@ import type { LifecycleState } from '../lifecycle-state.ts'
 import type { NodeOptions } from '../options.ts'
 import type { RepairLayer } from '../repair-layer.ts'
 import { diskBytesMax, evictableBytesOf } from './room.ts'
-import { hungDiskOf } from './stalls.ts'
+import { hungDiskOf, unwritableOf } from './stalls.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
 const REFUSED_COMMANDS_MAX = 50
@@ -30,9 +30,12 @@ export function ownVitals(
   const { targets } = hintStatus({ storage, links }, options)
   const others = (membership.table?.names ?? []).filter((member) => member !== name)
   const processes = 1 + others.filter((member) => nodeNameOf(member) === nodeNameOf(name)).length
+  const unwritable = storage.writeObstacle && unwritableOf('this node', storage.writeObstacle)
   const vitals: Vitals = {
     atMs: Math.round(clock.monotonic()),
-    notReady: bounded(lifecycle.whyNotServing() ?? (options.disk?.isHung ? hungDiskOf('this node') : null)),
+    notReady: bounded(
+      lifecycle.whyNotServing() ?? unwritable ?? (options.disk?.isHung ? hungDiskOf('this node') : null),
+    ),
     full: full ? fullReason : null,
     keys: storage.memtable.totalKeys,
     memory: { usedBytes: Math.max(memory.residentBytes, memory.dataBytes), bytesMax: memory.bytesMax },

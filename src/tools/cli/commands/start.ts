@@ -8,7 +8,6 @@ import { type Command, Option } from 'commander'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import type { Settings } from '../../../support/config/settings.ts'
 import { QuorateError } from '../../../errors.ts'
-import { DisplacedError } from '../../../server/io/directory-guard.ts'
 import { standardOutputs, type StandardOutputs } from '../../../server/io/line-writer.ts'
 import { nameError, systemCode } from '../../../server/io/system-error.ts'
 import { styled, warn, type CommandIo } from '../terminal/command-io.ts'
@@ -113,7 +112,6 @@ async function runNode(
   const broken = Promise.withResolvers<never>()
   broken.promise.catch(() => {})
   node.onFatal((error) => {
-    if (error instanceof DisplacedError) tellSupervisor?.('displaced')
     if (!(error instanceof QuorateError && error.code === 'left')) return broken.reject(error)
     tellSupervisor?.('left')
     stopAsked.resolve('it has left the cluster')

@@ -24,11 +24,8 @@ export interface MemberOrders {
   readonly shared: SharedPorts
 }
 
-/**
- * `loaded` asks for the orders. A member must not be restarted after it has `left` the cluster, or has found its files
- * `displaced` from its directory.
- */
-export type MemberReport = 'loaded' | 'ready' | 'left' | 'displaced'
+/** `loaded` asks for the orders. A member must not be restarted after it has `left` the cluster. */
+export type MemberReport = 'loaded' | 'ready' | 'left'
 
 export interface MemberExit {
   readonly code: number | null

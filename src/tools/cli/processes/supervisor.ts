@@ -150,11 +150,6 @@ class Supervisor {
     let hasLeft = false
     const report = (what: MemberReport): void => {
       if (what === 'left') return void (hasLeft = true)
-      if (what === 'displaced') {
-        const why = `the files of ${settings.name} are no longer in ${settings.data}`
-        this.#failure ??= new QuorateError('storage-failed', `${why}. Put them back before the next start`)
-        return this.stop(why)
-      }
       this.#serving.add(member)
       // A member that serves despite this mark has joined again, after its files were deleted.
       if (settings.data !== null) void rm(join(settings.data, FIRST_HAS_LEFT), { force: true }).catch(() => {})

@@ -149,12 +149,9 @@ export async function composeNode(
       repairOptions: DEFAULT_REPAIR_OPTIONS,
     }
     const node: QuorateNode = new QuorateNode(options)
-    disk?.watch({
-      onDisplaced: node.lifecycle.fail,
-      onHungChange(isHung) {
-        if (isHung) logger.error({ data: settings.data }, 'the disk hangs; this node is not ready until it answers')
-        else logger.info({ data: settings.data }, 'the disk answers again')
-      },
+    disk?.watch((isHung) => {
+      if (isHung) logger.error({ data: settings.data }, 'the disk hangs; this node is not ready until it answers')
+      else logger.info({ data: settings.data }, 'the disk answers again')
     })
     if (disk !== null && settings.data !== null) log.avoidHungDisk(settings.data, () => disk.isLate)
     const sentinels = settings.sentinelPort === null ? null : new Sentinels(node.lifecycle, options)

@@ -1,0 +1,91 @@
+// Tells whether a path still leads to a file that this node has written or read.
+//
+// A file that stays open is compared by its inode. Some file systems keep an inode's number only that long, so a closed
+// file is compared by its size. Both are also compared by their header, which shows a file that was overwritten in place.
+
+import type { BigIntStats } from 'node:fs'
+import { type FileHandle, stat } from 'node:fs/promises'
+import type { DiskWatchdog } from './disk-watchdog.ts'
+import { open } from './open-file.ts'
+import { systemCode } from './system-error.ts'
+
+const GONE_CODES: readonly unknown[] = ['ENOENT', 'ENOTDIR', 'ESTALE']
+/** The size of a storage file's header, which names the storage and the file's position in the WAL. */
+const HEADER_BYTES = 72
+
+/** A file that was emptied, as by a tool that rotates logs, is `missing`. */
+type FileState = 'present' | 'missing' | 'replaced'
+
+export class OwnFile {
+  /** The result of the last check that had one. */
+  state: FileState = 'present'
+  readonly #watchdog: DiskWatchdog
+  /** Null unless the inode is compared. */
+  #handle: FileHandle | null
+  /** What `#handle` has reported last. */
+  #inode: BigIntStats | null = null
+  /** Null while this node may change the size. */
+  #size: number | null = null
+  /** Null until this node has written or read the header. */
+  #header: Buffer | null = null
+  /** What the path led to when its header last matched. */
+  #verified: BigIntStats | null = null
+
+  constructor(watchdog: DiskWatchdog, handle: FileHandle | null) {
+    this.#watchdog = watchdog
+    this.#handle = handle
+  }
+
+  /** `bytes` have been written to the start of the file, or read from there. */
+  noteStart(bytes: Uint8Array): void {
+    if (bytes.length < HEADER_BYTES || this.#header !== null) return
+    this.#header = Buffer.alloc(HEADER_BYTES)
+    this.#header.set(bytes.subarray(0, HEADER_BYTES))
+  }
+
+  /** Call it with null before the size changes, and with the final size before the file is closed. */
+  noteSize(size: number | null): void {
+    this.#size = size
+    if (size !== null) this.#handle = null
+  }
+
+  /** Updates `state`, and never rejects. */
+  async check(path: string): Promise<void> {
+    try {
+      this.state = await this.#stateAt(path)
+    } catch (error) {
+      if (GONE_CODES.includes(systemCode(error))) this.state = 'missing'
+    }
+  }
+
+  async #stateAt(path: string): Promise<FileState> {
+    // Only what was known before the call may be compared with its result.
+    const size = this.#size
+    const header = this.#header
+    const found = await this.#watchdog.timed(stat(path, { bigint: true }))
+    if (this.#handle !== null && !isSameInode(found, this.#inode)) {
+      // FAT and some network file systems renumber even an open file.
+      this.#inode = await this.#watchdog.timed(this.#handle.stat({ bigint: true }))
+      if (!isSameInode(found, this.#inode)) return 'replaced'
+    }
+    if (header === null) return 'present'
+    if (!found.isFile()) return 'replaced'
+    const isUnchanged = isSameInode(found, this.#verified) && found.ctimeNs === this.#verified?.ctimeNs
+    const foundHeader = isUnchanged && found.size > 0 ? header : await this.#readHeader(path)
+    // An append to an emptied file leaves zeros before it.
+    if (!foundHeader.equals(header)) return foundHeader.every((byte) => byte === 0) ? 'missing' : 'replaced'
+    this.#verified = found
+    return size === null || size !== this.#size || size === Number(found.size) ? 'present' : 'replaced'
+  }
+
+  async #readHeader(path: string): Promise<Buffer> {
+    await using handle = await this.#watchdog.timed(open(path))
+    const header = Buffer.alloc(HEADER_BYTES)
+    await this.#watchdog.timed(handle.read(header, 0, HEADER_BYTES, 0))
+    return header
+  }
+}
+
+function isSameInode(found: BigIntStats, own: BigIntStats | null): boolean {
+  return found.dev === own?.dev && found.ino === own.ino
+}
