@@ -13,7 +13,7 @@ import type { DeletionQuorums } from '../../dynamo/coordinator/write/deletion-qu
 import type { Failure } from '../../dynamo/coordinator/operations.ts'
 import { invariant } from '../../errors.ts'
 import { type PrefixScope, scopeOfPrefix } from '../../support/prefix-scope.ts'
-import type { NodeApi } from '../node/api.ts'
+import type { NodeApi, RemainingHints } from '../node/api.ts'
 import { checkPrefix } from './checks.ts'
 import { DeleteBatches, FIRST_PAGE, nextPage, type PagePosition } from './key-pages.ts'
 import type { KvService } from './kv-service.ts'
@@ -67,8 +67,8 @@ export type PrefixResult =
 /** As many as `POST /v1/batch` runs at once. Smaller batches take more CPU time for each key. */
 const BATCH_KEYS_FIRST = 128
 
-/** Begins the cursors of a delete that has found pending hints. It is no hexadecimal digit, unlike a cursor's tag. */
-const HINTS_MARK = 'h'
+/** A cursor begins with what its delete has found of hints. A mark is not a hexadecimal digit, unlike the tag after it. */
+const HINT_MARKS: Readonly<Record<RemainingHints, string>> = { none: '', undeliverable: 'u', delivering: 'h' }
 
 const NO_PREFIX = rejected('bad-option', 'the prefix is empty')
 
@@ -114,11 +114,11 @@ class PageDeletion {
 
   async run(): Promise<PrefixResult> {
     const { cursor: given = '' } = this.#request
-    const isMarked = given.startsWith(HINTS_MARK)
-    this.#position = given === '' ? FIRST_PAGE : this.#decode(isMarked ? given.slice(HINTS_MARK.length) : given)
+    const marked = (['undeliverable', 'delivering'] as const).find((one) => given.startsWith(HINT_MARKS[one])) ?? 'none'
+    this.#position = given === '' ? FIRST_PAGE : this.#decode(given.slice(HINT_MARKS[marked].length))
     if (this.#position === null) return { type: 'bad-cursor' }
     const canMark = this.#deps.node.knownMembersWithout('hintsInCursors').length === 0
-    const hintsPending = isMarked || (await this.#areHintsPending(given !== '' && canMark))
+    const hints = await this.#awaitHints(given !== '' && canMark ? marked : null)
     while (this.#position !== null) {
       const from: PagePosition = this.#position
       const failure = await this.#advance(from)
@@ -127,16 +127,19 @@ class PageDeletion {
       if (!isListingDone || this.#room === 0 || this.#leftMs < this.#timeoutMs / 2) break
     }
     const cursor = this.#encode(this.#position)
-    if (hintsPending && cursor !== null && canMark)
-      return { type: 'deleted', deleted: this.#deleted, cursor: HINTS_MARK + cursor, hintsPending: false }
-    return { type: 'deleted', deleted: this.#deleted, cursor, hintsPending }
+    if (cursor !== null && canMark)
+      return { type: 'deleted', deleted: this.#deleted, cursor: HINT_MARKS[hints] + cursor, hintsPending: false }
+    return { type: 'deleted', deleted: this.#deleted, cursor, hintsPending: hints !== 'none' }
   }
 
-  /** If the first page found no hints, undeliverable ones do not count: the deletes of earlier pages leave such hints. */
-  async #areHintsPending(wereNoneAtFirst: boolean): Promise<boolean> {
+  /** `earlier` is what the earlier pages have found, if that is known. */
+  async #awaitHints(earlier: RemainingHints | null): Promise<RemainingHints> {
+    // One wait has timed out, so another would probably only slow down every page.
+    if (earlier === 'delivering') return earlier
     const waitMs = Math.min(HINT_WAIT_MS_MAX, this.#timeoutMs / 3)
     const remaining = await this.#deps.node.status.awaitHints(this.#request.bucket, waitMs)
-    return wereNoneAtFirst ? remaining === 'delivering' : remaining !== 'none'
+    // New undeliverable hints do not count, because the deletes of earlier pages leave such hints.
+    return earlier === null || remaining === 'delivering' ? remaining : earlier
   }
 
   /** Lists keys from this position on, and deletes as many of them as the time allows. */
