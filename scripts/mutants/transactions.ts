@@ -31,8 +31,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ),
     edit(
       TRANSACTION,
-      '    attempt.cells.set(key, { revision, value })\n',
-      '    attempt.cells.set(key, { revision, value })\n    if (!isAnchor && this.#body.isOnlyRead(key)) await locks.release(this.#plan.name.bucket, lock, [key])\n',
+      '    attempt.cells.set(key, changedCell(revision, value, writtenAtMs))\n',
+      '    attempt.cells.set(key, changedCell(revision, value, writtenAtMs))\n    if (!isAnchor && this.#body.isOnlyRead(key)) await locks.release(this.#plan.name.bucket, lock, [key])\n',
     ),
   ]),
   mutant('decides-without-its-lock', [

@@ -251,7 +251,7 @@ groups:
           max(quorate_unaccepted_losses) > 0
         labels: { severity: page }
         annotations:
-          summary: 'Keys may be lost, because damaged data had no intact replica'
+          summary: 'Keys may be lost, because some partitions had no intact replica'
           do: 'Run quorate cluster to see the member. Restore a backup, and then run quorate repair --accept-loss.'
       - alert: QuorateValuesUnreadable
         expr: >-

@@ -21,7 +21,7 @@ import type { Ballot } from './paxos.ts'
 import { encodeLock, type Register } from './register.ts'
 import type { Remembered } from './result-entries.ts'
 import { type CommandToken, OpenWindow } from './result-window.ts'
-import { afterExpiry, afterGuard, applyStep, type Cell, type Step, type StepResult } from './steps.ts'
+import { afterExpiry, afterGuard, applyStep, type Cell, changedCell, type Step, type StepResult } from './steps.ts'
 
 export const STEPS_MAX = 1024
 
@@ -74,6 +74,8 @@ export interface Proposing extends LockContext {
   readonly monotonicMs: number
   /** Whether all members refuse the late copies of numbered writes, so that answered results may be dropped. */
   readonly mayForgetResults?: (() => boolean) | undefined
+  /** Whether the register keeps its `removedAtMs`. */
+  readonly keepsRemoval?: boolean
 }
 
 const WRITERS_MAX = 4
@@ -119,7 +121,8 @@ export function propose(base: Register | null, commands: readonly Command[], by:
       hasChangedLock = true
       lock = next.lock
       decisions = next.decisions
-      cell = hidesValue(lock) ? next.cell : afterExpiry(next.cell, nowMs)
+      if (next.cell !== cell) cell = changedCell(next.cell.revision, next.cell.value, nowMs)
+      if (!hidesValue(lock)) cell = afterExpiry(cell, nowMs)
       const number = BigInt(locking.verdict)
       if (token && !isLookup)
         remember(token, { status: 'decided', existed: false, revision: tagOf(locking.lock), number })
@@ -159,8 +162,9 @@ export function propose(base: Register | null, commands: readonly Command[], by:
   const keepsLocks = lock === (base?.lock ?? null) && decisions === (base?.decisions ?? NO_DECISIONS)
   invariant(isChange || (keepsLocks && !window.hasAdded), 'a proposal that changes a lock or a result is written')
   const others = writers.filter((writer) => writer.run !== run).slice(1 - WRITERS_MAX)
+  const register = { revision, value, writers: [...others, { run, ballot }], results: window.close(), lock, decisions }
   return {
-    register: { revision, value, writers: [...others, { run, ballot }], results: window.close(), lock, decisions },
+    register: by.keepsRemoval ? { ...register, removedAtMs: cell.removedAtMs } : register,
     isChange,
     addsData: needsSpace || (value !== null && value.content !== held && !isSmallerCollection(value.content, held)),
     results,

@@ -8,6 +8,9 @@
 //   lock: attempt 12 B | anchor | owner | locked at | patience | writes: count; key, flags u8, revision, [value]
 //
 // In a lock, a value's bytes follow their length.
+//
+// The time of a removal is encoded as a value that was written then and expired at time 0. So a node that does not know
+// this form also finds the key absent.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { KeyState } from '../causality/key-state.ts'
@@ -31,6 +34,8 @@ export interface Register extends LockState {
   readonly revision: number
   /** Null if the key is absent. */
   readonly value: Value | null
+  /** See `Cell`. It is stored only in lost partitions, where it tells a deleted key from a lost one. */
+  readonly removedAtMs?: number | undefined
   /** The latest writers, oldest first. */
   readonly writers: readonly Writer[]
   /** Null if no result of an idempotent write is remembered. */
@@ -51,9 +56,13 @@ const ALL_FLAGS = COPY | HAS_VALUE | EXPIRES | HAS_RESULTS | HAS_LOCK | HAS_DECI
 /** In the flags of a write. */
 const KEEPS_CONTENT = 1
 
+const REMOVAL: Value['content'] = { contentType: 'removed', meta: NO_META, bytes: Buffer.alloc(0) }
+
 const scratch = new ByteWriter()
 
-export function encodeRegister({ revision, value, writers, results, lock, decisions }: Register): Buffer {
+export function encodeRegister(register: Register): Buffer {
+  const { revision, writers, results, lock, decisions } = register
+  const value = register.value ?? removalOf(register)
   const hasDecisions = decisions.length > 0
   const writer = scratch
   writer.begin()
@@ -79,6 +88,10 @@ export function encodeRegister({ revision, value, writers, results, lock, decisi
     writer.raw(value.content.bytes)
   }
   return writer.take()
+}
+
+function removalOf({ revision, removedAtMs }: Register): Value | null {
+  return removedAtMs ? { content: REMOVAL, version: revision, writtenAtMs: removedAtMs, expiresAtMs: 0 } : null
 }
 
 function flagsOf(value: Value | null): number {
@@ -143,6 +156,8 @@ export function decodeRegister(bytes: Uint8Array): Register {
   const decisions = flags & HAS_DECISIONS ? readDecisions(reader) : NO_DECISIONS
   const value = readValue(reader, flags, revision, true)
   reader.end()
+  const isRemoval = value?.expiresAtMs === 0 && value.content.contentType === REMOVAL.contentType
+  if (isRemoval) return { revision, value: null, writers, results, lock, decisions, removedAtMs: value.writtenAtMs }
   return { revision, value, writers, results, lock, decisions }
 }
 

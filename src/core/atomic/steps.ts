@@ -85,6 +85,7 @@ export interface StepResult {
   readonly revision: number
   /** 0 if the key has no value. */
   readonly version: number
+  /** If the key has no value: its `removedAtMs` before the step, or 0. */
   readonly writtenAtMs: number
   readonly expiresAtMs: number | null
   /** For `get`. For `program`, its reply. */
@@ -108,6 +109,8 @@ export interface Value {
 export interface Cell {
   readonly revision: number
   readonly value: Value | null
+  /** When the last value was deleted or expired, if the key is absent and that is known. */
+  readonly removedAtMs?: number | undefined
 }
 
 /** By key. */
@@ -177,7 +180,7 @@ function expiryOf({ ttlMs, expiresAtMs }: Step, { nowMs }: Moment): number | nul
 /** Removes an expired value. That is a change like any other, so it counts only once its round has succeeded. */
 export function afterExpiry(cell: Cell, nowMs: number): Cell {
   const expiresAtMs = cell.value?.expiresAtMs ?? Infinity
-  return expiresAtMs <= nowMs ? { revision: cell.revision + 1, value: null } : cell
+  return expiresAtMs <= nowMs ? { revision: cell.revision + 1, value: null, removedAtMs: expiresAtMs } : cell
 }
 
 /** Returns the same cell if the step changes nothing. */
@@ -192,7 +195,7 @@ export function applyStep(
   const next = wrongType ? 'wrong-type' : changeIfHolds(before.value, step, at)
   const status = typeof next === 'string' ? next : 'done'
   const isSame = typeof next === 'string' || (next === before.value && step.op !== 'clear')
-  const cell = isSame ? before : { revision: version, value: next }
+  const cell = isSame ? before : changedCell(version, next, nowMs)
   const { revision, value } = cell
   const shown = status === 'done' ? value?.content : undefined
   let sum: bigint | null = null
@@ -203,12 +206,16 @@ export function applyStep(
     existed: before.value !== null,
     revision,
     version: value?.version ?? 0,
-    writtenAtMs: value?.writtenAtMs ?? 0,
+    writtenAtMs: value?.writtenAtMs ?? before.removedAtMs ?? 0,
     expiresAtMs: value?.expiresAtMs ?? null,
     content: shown && step.op === 'get' ? shown : null,
     sum,
   }
   return { cell, result }
+}
+
+export function changedCell(revision: number, value: Value | null, atMs: number): Cell {
+  return value === null ? { revision, value, removedAtMs: atMs } : { revision, value }
 }
 
 function changeIfHolds(value: Value | null, step: Step, at: Moment): ReturnType<Change> {
@@ -226,6 +233,11 @@ export function afterGuard([first]: readonly Step[], result: StepResult): StepRe
 /** Makes a delete leave a tombstone even if the key is absent, so that a lost key does not return with its files. */
 export function withTombstone(step: Step): Step {
   return step.op === 'delete' ? { ...step, op: 'clear' } : step
+}
+
+/** Whether the step would have another effect or reply if an absent key had a value. A program checks its own steps. */
+export function dependsOnValue({ op, condition }: Step): boolean {
+  return condition !== 'always' || !(op === 'put' || op === 'delete' || op === 'clear' || op === 'program')
 }
 
 /** Whether an operation of a transaction leaves its key alone. */

@@ -21,7 +21,7 @@ import {
 } from '../../core/causality/attempts.ts'
 import { formatDot } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
-import type { HybridTime } from '../../core/causality/hybrid-clock.ts'
+import { type HybridTime, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { KeyState } from '../../core/causality/key-state.ts'
@@ -69,6 +69,7 @@ export function answerOf(plan: KeyPlan, found: ReadResult, given?: CausalContext
     return {
       type: 'not-found',
       context: context.seen.isEmpty ? null : context,
+      removedAtMs: removalTimeOf(held),
       receipt,
       ...expiredVersionIn(plan, held),
     }
@@ -82,8 +83,15 @@ export function answerOf(plan: KeyPlan, found: ReadResult, given?: CausalContext
 export function valuesOf(plan: KeyPlan, found: ReadResult): Found | NotFound {
   const receipt = readReceipt(plan, found)
   const versions = shown(found)
-  if (versions.length === 0) return { type: 'not-found', context: null, receipt }
+  if (versions.length === 0)
+    return { type: 'not-found', context: null, removedAtMs: removalTimeOf(found.keyState.versions), receipt }
   return { type: 'found', versions, context: EMPTY_CONTEXT, etag: '', aliases: undefined, receipt }
+}
+
+/** The time of the latest delete or expiry, given versions of which none is live. */
+function removalTimeOf(versions: readonly Version[]): number | undefined {
+  if (versions.length === 0) return undefined
+  return Math.max(...versions.map(({ timestamp, expiresAtMs }) => Math.max(msFromHybrid(timestamp), expiresAtMs ?? 0)))
 }
 
 /** The ETag of the shown versions. For a counter, set or map it also covers removals in hidden versions. */

@@ -69,7 +69,7 @@ export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps, ExpiryReco
   readonly reachGraceMs: number
   readonly featureLevels: FeatureSupport
   /** Whether the key may have a value in damaged files, which a later start may recover. */
-  readonly mayHaveLost?: (bucket: string, key: string) => boolean
+  readonly mayHaveLost: (bucket: string, key: string) => boolean
 }
 
 export class KeyCoordinator {
@@ -221,7 +221,7 @@ export class KeyCoordinator {
 
     const context = given ?? contextOf(found.keyState)
     const superseded = countSuperseded(found.keyState, visible, context)
-    const mayBeHidden = visible.length === 0 && deps.mayHaveLost?.(options.bucket, options.key) === true
+    const mayBeHidden = visible.length === 0 && deps.mayHaveLost(options.bucket, options.key)
     const needsTombstone = superseded > 0 || mayBeHidden || mayCoverUnread(plan, found.keyState, visible, context)
     if (needsTombstone) {
       const draft = { content: null, context, token: null, arrivedAt, lifetimeMs: null, read: found }

@@ -69,7 +69,7 @@ export interface GetOptions extends KeyOptions {
   readonly isFresh?: boolean
   /** Returns what the reachable primary replicas hold, without a quorum and without changing anything. */
   readonly salvage?: boolean
-  /** Reports an absent key as not found even if it may have been lost. The caller knows of its deletion. */
+  /** Treats an absent key as absent even if it may have been lost. The caller knows of its deletion, or restores it. */
   readonly trustsAbsence?: boolean
 }
 
@@ -129,6 +129,8 @@ export interface TouchOptions extends GetOptions, RetryOptions {
 export interface IncrementOptions extends KeyOptions, RetryOptions, Pick<PutOptions, 'ttlMs' | 'expiresAtMs'> {
   /** A signed 64-bit integer. The expiry applies only if the increment creates the key. */
   readonly by: bigint
+  /** See `GetOptions`. */
+  readonly trustsAbsence?: boolean
   readonly precondition?: Precondition
 }
 
@@ -217,6 +219,8 @@ export interface NotFound extends WithReceipt {
   readonly context: CausalContext | null
   /** In a bucket with eviction: the expired value or negative entry that was found. Only lease reads show it. */
   readonly expiredVersion?: Version
+  /** When the last value was deleted or expired, if the replicas still know. */
+  readonly removedAtMs?: number | undefined
 }
 
 /** What a lease read adds to its answer. */
@@ -490,6 +494,8 @@ export interface Page {
   readonly more: boolean
   /** The page relies on a resyncing replica, so it may miss strict writes and deletes. */
   readonly resyncing?: true
+  /** The bucket is affected by a loss that the operator has not accepted. */
+  readonly mayLackKeys?: true
   /** With `salvage`: whether the page covers a partition of which no complete replica answered. */
   readonly partial?: boolean
   /** With `mayCount`: the number of keys that the page covers besides `keys`. The limit does not apply to them. */

@@ -17,7 +17,7 @@ import type { SyncServiceDeps } from './sync-service.ts'
 
 export interface ActorRetirementDeps extends SyncServiceDeps {
   /** A lost partition may still get old writes back, so its clock must not claim them all. */
-  readonly losses?: { isLost(partition: PartitionId): boolean }
+  readonly losses: { isLost(partition: PartitionId): boolean }
   readonly antiEntropy: Pick<AntiEntropy, 'hasSyncedWithAll'>
   /**
    * Which members have acknowledged the current epoch. `by-self` means that this node has, whether or not others have.
@@ -94,7 +94,7 @@ export class ActorRetirement {
     const last = closed < epochBounds.retired ? closed : epochBounds.retired
     if (last === NONE_RETIRED) return
     for (const partition of storage.partitions()) {
-      if (storage.clockOf(partition).retired >= last || this.#deps.losses?.isLost(partition)) continue
+      if (storage.clockOf(partition).retired >= last || this.#deps.losses.isLost(partition)) continue
       const isCompleteReplica = ring.isPrimary(partition, self) && !replica.isBootstrapping(partition)
       if (isCompleteReplica) replica.sync.joinClock(partition, DotSet.retiredUpTo(last))
     }

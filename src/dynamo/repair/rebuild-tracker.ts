@@ -1,7 +1,7 @@
 // Determines when a bootstrapping partition is complete, from the results of its syncs with each other primary replica.
 //
 // Invariant: a partition is complete only after a sync with every other complete primary or, if none is complete, with
-// every other primary. In that case `source-check.ts` first records what damage may have cost.
+// every other primary. In that case `source-check.ts` first records the loss.
 
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { type PartitionId, partitionId, replicationOf } from '../../core/ring/partition.ts'
@@ -22,7 +22,7 @@ export interface RebuildTrackerDeps {
   readonly storage: Storage
   readonly bootstrap: BootstrapState
   readonly clusterView: () => ClusterView
-  readonly sources?: SourceCheck
+  readonly sources: Pick<SourceCheck, 'reset' | 'mustAsk' | 'ask' | 'hasAsked' | 'recordLosses'>
   /** Whether this node's clock agrees with its peers'. A joining node must not take over data until it does. */
   readonly isClockRight: () => boolean
   /**
@@ -62,7 +62,7 @@ export class RebuildTracker {
     this.#syncId = bootstrap.syncId
     this.#statuses.clear()
     this.#compared.clear()
-    this.#deps.sources?.reset()
+    this.#deps.sources.reset()
     if (bootstrap.isActive) this.progress.begin()
   }
 
@@ -90,7 +90,7 @@ export class RebuildTracker {
     if (!bootstrap.isActive || bootstrap.syncId !== this.#syncId) return
     const lacksRecords = Iterator.from(skipped).some((partition) => this.#isNeeded(partition))
     if (!lacksRecords) this.#compared.set(peer, clusterView().storageOf(peer) ?? '')
-    if (!lacksRecords && sources?.isNeeded) await sources.ask(peer)
+    if (!lacksRecords && sources.mustAsk(peer)) await sources.ask(peer)
     await this.complete()
   }
 
@@ -132,8 +132,9 @@ export class RebuildTracker {
   async complete(): Promise<void> {
     const { bootstrap, isClockRight, onHasAllData } = this.#deps
     if (!bootstrap.isActive) return
-    const check = this.#deps.sources?.isNeeded ? this.#deps.sources : null
-    const mayComplete = check === null || (await check.recordLosses(this.#wasComplete))
+    const check = this.#deps.sources
+    const isRecorded = check.recordLosses(this.#wasComplete)
+    const mayComplete = isRecorded === null || (await isRecorded)
     if (!mayComplete || bootstrap.syncId !== this.#syncId) return
     // Write the markers concurrently, so that they share one fsync.
     const markers: Promise<void>[] = []
@@ -148,7 +149,7 @@ export class RebuildTracker {
     const sources = [...clusterView.participants, ...this.#deps.awaitedRemoved()]
     const peers = ring.members.filter((member) => member !== self && sources.includes(member))
     if (!peers.every((peer) => this.#compared.get(peer) === clusterView.storageOf(peer))) return
-    if (check !== null && !peers.every((peer) => check.hasAsked(peer))) return
+    if (peers.some((peer) => check.mustAsk(peer) && !check.hasAsked(peer))) return
     // A partition that returns to this node while it is being dropped can be completed only after the drop.
     const isRemoving = [...bootstrap.leaving].some((partition) => ring.isPrimary(partition, self))
     if (this.openPartitions > 0 || isRemoving || bootstrap.syncId !== this.#syncId) return

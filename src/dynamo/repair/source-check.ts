@@ -1,12 +1,16 @@
-// Finds the partitions that a bootstrap is about to complete without an intact source, although one of their replicas
-// was damaged. They may lack keys, so they are recorded as lost (cluster/disks/loss-table.ts).
+// Finds the partitions that a bootstrap is about to complete without an intact source, because their replicas were
+// damaged, have lost their disks or were removed by force. It records them in cluster/disks/loss-table.ts.
 //
-// The damaged node cannot decide that alone. An empty or new replica may take its records and complete first, and would
+// A damaged node cannot decide that alone. An empty or new replica may take its records and complete first, and would
 // then pass for an intact source. So every bootstrapping node checks while it knows of damage. Nor do the results of
 // syncs suffice, because a partition that has lost all its records is never synced.
 //
+// A lost disk is recorded by its own member, and a removal by every member that stays. No membership change reaches its
+// cutover without them.
+//
 // Invariant: the first replica that completes a lost partition has stored the loss on all members that are linked to it.
 
+import { type LossCause, reportsLoss } from '../../core/loss-causes.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { type PartitionId, partitionId } from '../../core/ring/partition.ts'
@@ -15,6 +19,7 @@ import type { Peers } from '../link/peers.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 
 export interface SourceCheckDeps {
+  readonly storage: { readonly durable: boolean }
   readonly bootstrap: BootstrapState
   readonly clusterView: () => ClusterView
   readonly peers: Peers
@@ -28,13 +33,21 @@ export interface SourceCheckDeps {
   }
   readonly losses: {
     readonly isDamaged: boolean
-    record(member: string, id: string, partitions: readonly PartitionId[]): void
+    readonly hasNewDisk: boolean
+    record(cause: LossCause, member: string, storage: string, partitions: readonly PartitionId[]): void
   }
   readonly lossGossip: { readonly damaged: Map<string, string>; spread(): Promise<boolean> }
 }
 
 /** Whether the peer was complete when this node synced the partition with it; undefined if no such sync has ended. */
 export type WasComplete = (partition: PartitionId, peer: string) => boolean | undefined
+
+/** The partitions that have lost their last copy with one member. */
+interface Finding {
+  readonly cause: LossCause
+  readonly member: string
+  readonly partitions: readonly PartitionId[]
+}
 
 export class SourceCheck {
   readonly #deps: SourceCheckDeps
@@ -45,9 +58,10 @@ export class SourceCheck {
     this.#deps = deps
   }
 
-  /** Whether some member is rebuilding after damage. */
-  get isNeeded(): boolean {
-    return this.#damaged.length > 0
+  /** Whether the check needs to know if this peer is rebuilding too. */
+  mustAsk(peer: string): boolean {
+    const { losses, clusterView } = this.#deps
+    return this.#damaged.length > 0 || (losses.hasNewDisk && clusterView().participants.includes(peer))
   }
 
   get #damaged(): readonly string[] {
@@ -66,7 +80,7 @@ export class SourceCheck {
     return this.#wasRebuilding.has(peer)
   }
 
-  /** Call after a full round with the peer. It fetches the buckets too, because the damage may have taken some. */
+  /** Call after a full round with the peer. It fetches the buckets too, because this node may have lost some. */
   async ask(peer: string): Promise<void> {
     const { peers, buckets, lossGossip, budgetMs } = this.#deps
     this.#wasRebuilding.delete(peer)
@@ -80,41 +94,82 @@ export class SourceCheck {
     if (!isRebuilding && lossGossip.damaged.get(peer) === answer.storage) lossGossip.damaged.delete(peer)
   }
 
-  /** Resolves with false if a linked member has not stored the losses, so that no partition may complete yet. */
-  async recordLosses(wasComplete: WasComplete): Promise<boolean> {
+  /**
+   * Returns null if nothing is lost. Otherwise it resolves with false if a linked member has not stored the losses, so
+   * that no partition may complete yet.
+   */
+  recordLosses(wasComplete: WasComplete): Promise<boolean> | null {
     const { clusterView, losses, lossGossip } = this.#deps
-    const { ring, storageOf } = clusterView()
-    const withoutSource = this.#bootstrapping.filter((partition) => this.#lacksSource(partition, wasComplete))
-    let isAnyLost = false
-    for (const member of this.#damaged) {
-      const lost = withoutSource.filter((id) => ring.isPrimary(id, member) && !ring.isArriving(id, member))
-      if (lost.length === 0) continue
-      losses.record(member, storageOf(member) ?? '', lost)
-      isAnyLost = true
-    }
-    return isAnyLost ? lossGossip.spread() : true
+    const findings = [...this.#lostToDamage(wasComplete), ...this.#lostWithDisk(wasComplete), ...this.#lostByRemoval()]
+    const found = findings.filter(({ partitions }) => partitions.length > 0)
+    for (const { cause, member, partitions } of found)
+      losses.record(cause, member, clusterView().storageOf(member) ?? member, partitions)
+    return found.length > 0 ? lossGossip.spread() : null
   }
 
-  /** This node's bootstrapping partitions that may have held a key of a bucket that is not a cache. */
-  get #bootstrapping(): PartitionId[] {
-    const { clusterView, buckets, bootstrap } = this.#deps
+  #lostToDamage(wasComplete: WasComplete): Finding[] {
+    const { clusterView, bootstrap } = this.#deps
     const { ring, self } = clusterView()
-    const factors = new Set(buckets.settingsInUse.filter(({ eviction }) => !eviction).map(({ n }) => n))
-    return [...factors]
-      .flatMap((n) => ring.ownedPartitions(self, n).map((index) => partitionId(index, n)))
-      .filter((partition) => bootstrap.isBootstrapping(partition))
+    const isLost = (partition: PartitionId): boolean =>
+      ring.isPrimary(partition, self) &&
+      bootstrap.isBootstrapping(partition) &&
+      !ring.primaries(partition).some((peer) => this.#mayBeSource(partition, peer, wasComplete))
+    return this.#damaged.map((member) => this.#find('damage', member, isLost))
   }
 
-  #lacksSource(partition: PartitionId, wasComplete: WasComplete): boolean {
-    const { ring, self, participants } = this.#deps.clusterView()
-    const awaited = [...participants, ...this.#deps.removedMembers.awaited]
-    const mayBeSource = (peer: string): boolean => {
-      const synced = wasComplete(partition, peer)
-      if (synced !== undefined) return synced
-      if (!this.hasAsked(peer)) return awaited.includes(peer)
-      // The peer has nothing of the partition. That proves it empty only if the peer has had it all along.
-      return this.#wasRebuilding.get(peer) === false && !ring.isArriving(partition, peer)
-    }
-    return !ring.primaries(partition).some((primary) => primary !== self && mayBeSource(primary))
+  /** A partition with a damaged replica counts as lost to that damage, whose files may still restore it. */
+  #lostWithDisk(wasComplete: WasComplete): Finding[] {
+    const { clusterView, bootstrap, losses } = this.#deps
+    if (!losses.hasNewDisk) return []
+    const damaged = this.#damaged
+    const isLost = (partition: PartitionId): boolean =>
+      bootstrap.hasLostState(partition) &&
+      !this.#holdersOf(partition).some(
+        (peer) => damaged.includes(peer) || this.#mayBeSource(partition, peer, wasComplete),
+      )
+    return [this.#find('lost-disk', clusterView().self, isLost)]
+  }
+
+  #lostByRemoval(): Finding[] {
+    const { clusterView, storage } = this.#deps
+    const { ring, self, participants } = clusterView()
+    if (!storage.durable || !participants.includes(self)) return []
+    const givenUp = ring.members.filter((member) => !this.#isAwaited(member))
+    const isLost = (partition: PartitionId): boolean =>
+      this.#holdersOf(partition).every((peer) => givenUp.includes(peer))
+    return givenUp.map((member) => this.#find('removal', member, isLost))
+  }
+
+  /** Tests the member's partitions that may have held a key whose loss is reported. */
+  #find(cause: LossCause, member: string, isLost: (partition: PartitionId) => boolean): Finding {
+    const { clusterView, buckets } = this.#deps
+    const { ring } = clusterView()
+    const factors = new Set(buckets.settingsInUse.filter((settings) => reportsLoss(settings, cause)).map(({ n }) => n))
+    const partitions = [...factors]
+      .flatMap((n) => ring.ownedPartitions(member, n).map((index) => partitionId(index, n)))
+      .filter((partition) => !ring.isArriving(partition, member) && isLost(partition))
+    return { cause, member, partitions }
+  }
+
+  /** The primaries, without those that are still receiving the partition from the others. */
+  #holdersOf(partition: PartitionId): readonly string[] {
+    const { ring } = this.#deps.clusterView()
+    return ring.primaries(partition).filter((member) => !ring.isArriving(partition, member))
+  }
+
+  /** Whether the bootstrap waits for a sync with the member. */
+  #isAwaited(member: string): boolean {
+    const { clusterView, removedMembers } = this.#deps
+    return clusterView().participants.includes(member) || removedMembers.awaited.includes(member)
+  }
+
+  #mayBeSource(partition: PartitionId, peer: string, wasComplete: WasComplete): boolean {
+    const { ring, self } = this.#deps.clusterView()
+    if (peer === self) return false
+    const synced = wasComplete(partition, peer)
+    if (synced !== undefined) return synced
+    if (!this.hasAsked(peer)) return this.#isAwaited(peer)
+    // The peer has nothing of the partition. That proves it empty only if the peer has had it all along.
+    return this.#wasRebuilding.get(peer) === false && !ring.isArriving(partition, peer)
   }
 }

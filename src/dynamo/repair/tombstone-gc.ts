@@ -31,7 +31,7 @@ import { TimeSlicer, WORK } from './throttle.ts'
 export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly clockBoundMs: number
   /** A lost partition keeps its tombstones, except in caches, because quarantined files may be merged into it. */
-  readonly losses?: { isLost(partition: PartitionId): boolean }
+  readonly losses: { isLost(partition: PartitionId): boolean }
   readonly hintHorizon?: HintHorizon
   /** Whether other nodes support this node's clock. If not, a version that seems expired may still be live. */
   readonly isClockConfirmed: () => boolean
@@ -189,7 +189,7 @@ export class TombstoneGc {
     invariant(stable.isSubsetOf(own), "every stable dot is in this replica's durable clock")
     invariant(pulled.stable.isSubsetOf(stable), 'waiting for pulls can only postpone a purge')
     const mayMark = this.#deps.mayMark()
-    const isLost = this.#deps.losses?.isLost(partition) ?? false
+    const isLost = this.#deps.losses.isLost(partition)
     const stableSets = [stable, pulled.stable].map((set) => encodeDotSet(set).toString('latin1'))
     return {
       due,

@@ -107,7 +107,7 @@ export interface ReplicaDeps {
   /** The latest wall-clock time that this node has trusted. It is ahead of the clock after a backward step. */
   readonly peakTimeMs?: () => number
   /** Whether this node's wall clock disagrees with its peers'. */
-  readonly isClockOff?: () => boolean
+  readonly isClockOff: () => boolean
 }
 
 export class Replica {
@@ -126,7 +126,7 @@ export class Replica {
   #served = 0
 
   constructor(deps: ReplicaDeps) {
-    const { storage, indexes, bootstrap, hybrid, clock, limits, peakTimeMs = () => 0, isClockOff = () => false } = deps
+    const { storage, indexes, bootstrap, hybrid, clock, limits, peakTimeMs = () => 0, isClockOff } = deps
     const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
     const onClientWrite = (loggedBytes: number): void => {
       this.#served += 1 + extraRequestsFor(loggedBytes)

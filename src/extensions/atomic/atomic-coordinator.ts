@@ -34,7 +34,7 @@ import { commandTokenOf } from '../../dynamo/coordinator/write/idempotency.ts'
 import { type KeyPlan, keyNameIn, receiptOf, startPlan } from '../../dynamo/coordinator/plan.ts'
 import { majorityOf, newestOf } from '../../core/atomic/paxos.ts'
 import { isReadOnly } from '../../core/atomic/proposal.ts'
-import type { Step, StepResult } from '../../core/atomic/steps.ts'
+import { type Step, type StepResult, withTombstone } from '../../core/atomic/steps.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import { type Content, NO_META } from '../../core/causality/version.ts'
@@ -55,7 +55,7 @@ export interface AtomicCoordinatorDeps extends ReadingDeps, TransactionDeps {
   readonly router: Router
   /** Configures a bucket whose mode is only reserved so far. It is called with the stored name before each write. */
   readonly claim: (bucket: string) => void
-  readonly mayHaveLost?: (bucket: string, key: string) => boolean
+  readonly mayHaveLost: (bucket: string, key: string) => boolean
 }
 
 /** The results of a command, one for each step. */
@@ -89,10 +89,10 @@ export class AtomicCoordinator {
       ofVotes: true,
       conclude: (at, { versions }, nowMs) => {
         const bytes = versions[0]?.content?.bytes
-        const { value = null, revision = 0, lock = null } = bytes ? decodeRegister(bytes) : {}
+        const { value = null, revision = 0, lock = null, removedAtMs } = bytes ? decodeRegister(bytes) : {}
         if (lock !== null) return false
         if (value === null) {
-          call.resolve({ type: 'not-found', context: null, receipt }, at)
+          call.resolve({ type: 'not-found', context: null, removedAtMs, receipt }, at)
           return true
         }
         // An expiry is a change, which needs a round.
@@ -121,10 +121,10 @@ export class AtomicCoordinator {
     const reports = await router.salvage(plan)
     if (reports.length === 0) return noReplica(plan)
     const { register } = newestOf(reports)
-    const { value = null, revision = 0 } = register ? decodeRegister(register) : {}
+    const { value = null, revision = 0, removedAtMs } = register ? decodeRegister(register) : {}
     const receipt = receiptOf(plan, 1, { replied: reports.length, hinted: 0, durable: 0, guarantee: 'eventual' })
     if (value === null || (value.expiresAtMs ?? Infinity) <= msFromHybrid(hybrid.read(clock.now())))
-      return { type: 'not-found', context: null, receipt }
+      return { type: 'not-found', context: null, removedAtMs: value?.expiresAtMs ?? removedAtMs, receipt }
     const versions = [versionOf(value, value.content)]
     return { type: 'found', versions, context: EMPTY_CONTEXT, etag: etagOf(value), revision, receipt }
   }
@@ -203,7 +203,8 @@ export class AtomicCoordinator {
     }
     const mayHaveToken = steps.length === 1 && !needsPrograms
     const token = mayHaveToken ? tokenOf(name, options, steps[0] as Step) : null
-    const command = { steps, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
+    const sent = this.#deps.mayHaveLost(name.bucket, name.key) ? steps.map(withTombstone) : steps
+    const command = { steps: sent, token, ageMs: token === null ? 0 : (options.retryAgeMs ?? 0) }
     const operation = isReadOnly(command) ? 'read' : 'write'
     if (plan.settingsVersion === NOT_FINALIZED) return receiver.resolve(notFinalized(plan, operation), at)
     if (operation === 'write') this.#deps.claim(name.bucket)

@@ -69,7 +69,7 @@ const OUTCOMES: {
   readonly [Of in Op]: (result: StepResult, diagnostics: Diagnostics, fields: Fields) => OutcomeOf<Of>
 } = {
   get: (result, diagnostics) => {
-    if (result.content === null) return { type: 'not-found', context: null, ...diagnostics }
+    if (result.content === null) return notFound(result, diagnostics)
     const versions = [versionOf(result, result.content)]
     const { revision } = result
     return { type: 'found', versions, context: EMPTY_CONTEXT, etag: etagOf(result), revision, ...diagnostics }
@@ -99,7 +99,7 @@ const OUTCOMES: {
     receipt: { ...diagnostics.receipt, superseded: Number(existed) },
   }),
   touch: (result, diagnostics) => {
-    if (result.status === 'absent') return { type: 'not-found', context: null, ...diagnostics }
+    if (result.status === 'absent') return notFound(result, diagnostics)
     const { revision, expiresAtMs } = result
     const version = dotOf(revision)
     const etag = etagOf(result)
@@ -110,6 +110,10 @@ const OUTCOMES: {
     if (sum === null) return { type: status === 'overflow' ? 'integer-overflow' : 'not-an-integer', ...diagnostics }
     return { type: 'incremented', value: sum, etag: etagOf(result), expiresAtMs, revision, ...diagnostics }
   },
+}
+
+function notFound({ writtenAtMs }: StepResult, diagnostics: Diagnostics): NotFound {
+  return { type: 'not-found', context: null, removedAtMs: writtenAtMs || undefined, ...diagnostics }
 }
 
 /** The actor in the version ids that clients see. The counter of that dot is the revision that wrote the value. */

@@ -19,7 +19,7 @@ import {
 } from '../../core/atomic/proposal.ts'
 import { decodeRegister, encodeRegister, type Register } from '../../core/atomic/register.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
-import type { KeyName } from '../../core/ring/partition.ts'
+import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
 import type { Random } from '../../support/ports/random.ts'
 import { type CommandTally, failureOf, type Job, NO_TALLY } from '../key-commands/job.ts'
@@ -49,6 +49,8 @@ export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly isClockOff: () => boolean
   /** Whether a peer supports that time. With `n=1`, a node has a quorum without any. */
   readonly isClockConfirmed: () => boolean
+  /** Whether damage may have taken keys of the partition (`cluster/disks/loss-table.ts`). */
+  readonly isLost: (partition: PartitionId) => boolean
   /** Keeps the node from stopping until the work has ended, and reports its error. */
   readonly background: (work: Promise<void>) => void
 }
@@ -232,6 +234,7 @@ export class ProposalBatch {
       monotonicMs,
       mayKeepDecisions,
       mayForgetResults,
+      keepsRemoval: this.#deps.isLost(this.#key.name.partition),
     })
   }
 

@@ -1,7 +1,7 @@
 // How a `SerialBatch` reads and writes a key of an atomic bucket. The write is conditional, so it detects a change by
 // another proposer.
 
-import { type Cell, GET, STAT, type Step, type StepResult } from '../../core/atomic/steps.ts'
+import { type Cell, changedCell, GET, STAT, type Step, type StepResult } from '../../core/atomic/steps.ts'
 import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
 import type { CellStore } from '../key-commands/serial-batch.ts'
 
@@ -14,7 +14,7 @@ export function registerStore(
       const reply = await execute([GET], deadlineAt)
       if (reply.verdict !== 'done') return { ...reply, mayApply: false }
       const { revision, content, version, writtenAtMs, expiresAtMs } = reply.results[0] as StepResult
-      return { revision, value: content && { content, version, writtenAtMs, expiresAtMs } }
+      return changedCell(revision, content && { content, version, writtenAtMs, expiresAtMs }, writtenAtMs)
     },
     async write(base, next, isExact, deadlineAt) {
       const change = stepBetween(base, next)

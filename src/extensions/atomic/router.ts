@@ -19,7 +19,7 @@ import { aged, asRetry, type Command, isReadOnly, propose } from '../../core/ato
 import { decodeRegister, type Register } from '../../core/atomic/register.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { Receiver } from '../../core/receiver.ts'
-import { idOf, type KeyName } from '../../core/ring/partition.ts'
+import { idOf, type KeyName, type PartitionId } from '../../core/ring/partition.ts'
 import type { Primaries } from '../../core/ring/ring.ts'
 import { invariant } from '../../errors.ts'
 import type { AtomicAddress, CommandReply, CommandRequest } from '../../support/protocol/atomic-messages.ts'
@@ -38,6 +38,7 @@ export interface RouterDeps
     Pick<ProposalBatchDeps, 'clusterView' | 'collisions' | 'pauses' | 'clockBoundMs' | 'run' | 'nowMs'> {
   /** How long to keep trying while links come up or member tables are synced. */
   readonly reachGraceMs: number
+  readonly isLost: (partition: PartitionId) => boolean
 }
 
 /**
@@ -138,7 +139,8 @@ export class Router {
     receiver: Receiver<CommandReply>,
   ): void {
     const { trace = null, asksAll = false } = options
-    const { clock, clusterView, canAsk, featureLevels, reachGraceMs, clockBoundMs, replicas, pauses } = this.#deps
+    const { clock, clusterView, canAsk, featureLevels, reachGraceMs, clockBoundMs, replicas, pauses, isLost } =
+      this.#deps
     const isRead = isReadOnly(command)
     const effect = isRead ? 'none' : effectOf(command)
     const isCache = settings.eviction
@@ -156,6 +158,8 @@ export class Router {
       return wasSent || since !== null ? asRetry(command, waitedMs) : aged(command, waitedMs)
     }
     const locking = command.locking && this.#withoutWaitForSlot(command.locking)
+    // A write that began before its partition was found lost has not checked its key (`node/absent-keys.ts`).
+    const isUnchecked = !isRead && !isCache && (locking === undefined || takesLock(locking)) && !isLost(name.partition)
     const forwarded = this.#forwarderOf(locking).run<CommandReply>({
       self: view.self,
       deadlineAt,
@@ -169,7 +173,7 @@ export class Router {
       },
       hedges: isRead && !isCache ? replicas.hedges : undefined,
       withoutPrimary: () => (isRead && !isCache && round.isQuorumInReach ? this.#read(round, command, asksAll) : null),
-      canAsk,
+      canAsk: (member) => canAsk(member) && !(isUnchecked && isLost(name.partition)),
       ask: (member, budgetMs, mayHaveApplied) => {
         invariant(!mayHaveApplied || effect === 'idempotent', 'only an idempotent command is repeated while in doubt')
         const request = requestOf(round.address, withAge(mayHaveApplied), locking, member, featureLevels)

@@ -7,7 +7,8 @@
 //    proposal can be accepted or chosen as a base after that.
 // 3. It proposes a tombstone under that ballot, which tombstone GC purges like any other.
 //
-// A step that fails is repeated when the key is offered again. No timer removes anything.
+// A step that fails is repeated when the key is offered again. No timer removes anything. In a lost partition only the
+// first step runs, because the register tells a deleted key from a lost one.
 //
 // The keys of a batch take these steps together, so they share their messages and their waits for the disk.
 //
@@ -27,7 +28,7 @@ import { PaxosRound, type PaxosRoundDeps } from './paxos-round.ts'
 import { SweepQueue } from './sweep-queue.ts'
 
 export interface SweeperDeps
-  extends PaxosRoundDeps, Pick<ProposalBatchDeps, 'clusterView' | 'run' | 'nowMs' | 'background'> {
+  extends PaxosRoundDeps, Pick<ProposalBatchDeps, 'clusterView' | 'run' | 'nowMs' | 'background' | 'isLost'> {
   readonly isServing: () => boolean
   readonly locks: Locks
 }
@@ -81,7 +82,8 @@ export class Sweeper {
     if (primaries.find(canAsk) !== self) return
     if (isHeld) return this.#resolutions.add(name)
     // Registers that only wait for a replica must not crowd out those that still hold a value.
-    if (primaries.every(canAsk) || this.#needsRewrite(name)) this.#removals.add(name)
+    const mayRemove = primaries.every(canAsk) && !this.#deps.isLost(name.partition)
+    if (mayRemove || this.#needsRewrite(name)) this.#removals.add(name)
   }
 
   async #resolveAll(names: readonly KeyName[]): Promise<void> {
@@ -93,7 +95,8 @@ export class Sweeper {
     const unfinished = names.filter((name) => this.#needsRewrite(name) && this.#locksOf(name).length === 0)
     await Promise.all(unfinished.map((name) => this.#proposer.propose(name, REWRITE, BUDGET_MS, null)))
     const deadlineAt = this.#deps.clock.monotonic() + BUDGET_MS
-    await Promise.all(names.map((name) => this.#remove(name, deadlineAt)))
+    const removable = names.filter(({ partition }) => !this.#deps.isLost(partition))
+    await Promise.all(removable.map((name) => this.#remove(name, deadlineAt)))
   }
 
   /** Steps 2 and 3. */

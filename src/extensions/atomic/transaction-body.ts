@@ -39,12 +39,12 @@ export function bodyOf(
   options: TransactOptions,
   settings: BucketSettings,
   random: Random,
-  mayHaveLost?: (bucket: string, key: string) => boolean,
+  mayHaveLost: (bucket: string, key: string) => boolean,
 ): Body {
   const { keys, ops, program, valueBytesMax, commitMs = 0 } = options
   const steps = ops.map((operation) => {
     const step = stepOf(operation.op, operation, settings, random)
-    return mayHaveLost?.(options.bucket, operation.key) ? withTombstone(step) : step
+    return mayHaveLost(options.bucket, operation.key) ? withTombstone(step) : step
   })
   const mayWrite = program !== undefined || !ops.every(isReading)
   // A retry of a transaction that only reads must get values, so it just runs again.

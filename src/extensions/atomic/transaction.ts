@@ -17,6 +17,7 @@ import {
   afterExpiry,
   type Cell,
   type Cells,
+  changedCell,
   EMPTY,
   GET,
   STAT,
@@ -358,7 +359,7 @@ export class Transaction {
     attempt.held.push(key)
     // The copy of `EMPTY` tells the key's own content from an empty one that is written.
     const value = existed ? { content: content ?? { ...EMPTY }, version, writtenAtMs, expiresAtMs } : null
-    attempt.cells.set(key, { revision, value })
+    attempt.cells.set(key, changedCell(revision, value, writtenAtMs))
     const bytes = content?.bytes.length ?? Number(sum ?? 0)
     attempt.sizes.set(key, bytes)
     this.#groups.noteSize(bytes)

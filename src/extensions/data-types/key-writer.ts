@@ -345,7 +345,9 @@ export class KeyWriter<State> {
     const next = job.edit.apply(state, carrier, existed, expiresAtMs !== null)
     if ('type' in next) return job.end({ ...next, ...diagnostics })
     // An edit that finds no value and leaves none has nothing to write, unless an earlier edit has just deleted the value.
-    if (!existed && !next.exists && draft.applied.size === 0)
+    // A key that may be lost gets a marker all the same, or it could return with its files.
+    const staysAbsent = !existed && !next.exists && draft.applied.size === 0
+    if (staysAbsent && !this.#deps.mayHaveLost(job.options.bucket, job.options.key))
       return job.end({ type: 'edited', state, existed, version: null, context: null, etag: null, ...diagnostics })
     draft.expiresAtMs = expiresAtMs
     if (job.edit.removesFrom(state)) draft.removedAtMs = Math.max(draft.removedAtMs, msFromHybrid(carrier.timestamp))

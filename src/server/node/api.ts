@@ -271,8 +271,8 @@ export interface NodeApi {
   repairNow(): Promise<RepairOutcome>
   /** Advances the compaction with this id, or a new one, for about a second. Call it again until it is done. */
   compact(id?: string): Promise<CompactionStatus>
-  /** Whether the key's partition has had a loss that is not accepted yet, so that its absence proves nothing. */
-  mayHaveLost(bucket: string, key: string): boolean
+  /** When the latest damage was found that may have taken the key, or 0 if there is none. */
+  damagedAtMs(bucket: string, key: string): number
   /** Accepts all losses that this node knows of. Members that are away learn of that when they return. */
   acceptLoss(): Promise<AcceptedLosses>
   /** The members that are known not to support the feature, in name order. */

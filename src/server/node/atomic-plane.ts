@@ -21,6 +21,7 @@ import type { ReplicaService } from '../../dynamo/replica/replica-service.ts'
 import type { Refused } from '../../dynamo/replica/replica.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
+import { claimBucket } from './newer-buckets.ts'
 import type { StorageLayer } from './storage-layer.ts'
 
 export interface AtomicPlane {
@@ -67,6 +68,7 @@ export function buildAtomicPlane(
   let floorsTried = 0
   const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
   const isClockOff = (): boolean => lifecycle.clockWatch.isOff
+  const isLost = below.losses.isLost.bind(below.losses)
   const canAsk = (member: string): boolean =>
     replicas.reachable(member) && featureLevels.supports(member, 'atomicBuckets')
   const background = lifecycle.background.own
@@ -99,21 +101,22 @@ export function buildAtomicPlane(
     mayForgetResults: () => featureLevels.allSupport('writeNumbers'),
     nowMs,
     isClockOff,
+    isLost,
     isClockConfirmed: () => lifecycle.clockWatch.isConfirmed,
     cacheBatchOf: cacheBatchOf.bind(null, { clock, random, nowMs, keys, programs }),
     background,
     beginWork: () => lifecycle.background.begin(),
   })
   const router = new Router(
-    { ...paxos, clusterView, collisions, pauses, clockBoundMs, reachGraceMs, run, nowMs },
+    { ...paxos, clusterView, collisions, pauses, clockBoundMs, reachGraceMs, run, nowMs, isLost },
     proposer,
   )
   const locks = new Locks({ clock, clusterView, nowMs, canAsk, replicas, featureLevels, acceptor }, router, proposer)
   proposer.onLockMet((name, lock, waitedMs) => background(locks.resolveIfAbandoned(name, lock, waitedMs)))
   const isServing = (): boolean => lifecycle.whyNotServing() === null
-  const sweeper = new Sweeper({ ...paxos, clusterView, run, nowMs, background, isServing, locks }, proposer)
+  const sweeper = new Sweeper({ ...paxos, clusterView, run, nowMs, background, isServing, isLost, locks }, proposer)
   // The coordinator also runs the read path of ordinary keys, so it needs what their coordinator has.
-  const claim = (bucket: string): void => buckets.reservation.claim(bucket)
+  const claim = (bucket: string): void => claimBucket(below, bucket)
   const coordinator = new AtomicCoordinator({
     ...shared,
     clusterView,

@@ -38,7 +38,7 @@ export interface FinalizingDeps {
   /** Called when an attempt to change a key has ended, before its caller learns of it. */
   readonly onWriteEnded: (call: WriteCall, at: number) => void
   /** Returns the outcome that the caller gets (`absent-keys.ts`). */
-  readonly review?: (call: Call, at: number, outcome: Outcome) => Outcome
+  readonly review: (call: Call, at: number, outcome: Outcome) => Outcome
 }
 
 interface BucketOptions extends Pick<KeyOptions, 'bucket' | 'timeoutMs'>, RetryOptions {
@@ -126,7 +126,7 @@ class BoundCall implements Call {
     const isRetried = isUnanswered(outcome) && this.#mayRetry(outcome) && this.#pauseMs < this.#leftMs
     if (isRetried) return this.#retryLater(outcome, at)
     deps.onInFlight(-1)
-    this.#call.resolve(fromGeneration(deps.review?.(this, at, outcome) ?? outcome, this.#generation), at)
+    this.#call.resolve(fromGeneration(deps.review(this, at, outcome), this.#generation), at)
   }
 
   reject(error: unknown, at: number = 0): void {

@@ -242,7 +242,11 @@ function buildMembership(
     onFatal: lifecycle.fail,
     onFirstEntry: () => lostCluster.noteFirstMembership(),
     onForeignTable: (peer, theirs) => lostCluster.stopIfFragmentOf(peer, theirs),
-    onNewStorage: () => bootstrap.begin(rebuildIdOf(identity)),
+    onNewStorage: () => {
+      // A node whose damage has hidden the members is rebuilding already.
+      if (storage.durable && !bootstrap.isOfStorage) below.losses.noteNewDisk()
+      return bootstrap.begin(rebuildIdOf(identity))
+    },
     resetIdentity: async () => {
       await newIdentity(storage, random)
     },
@@ -348,10 +352,12 @@ function buildLossGossip({ options, below }: Base, peers: PeerParts, requests: P
   const { links, featureLevels } = peers
   const linked = (): readonly string[] => links.members
   const lossGossip = new LossGossip({ storage, losses: below.losses, peers: links, linked, featureLevels, budgetMs })
-  requests.register('losses', async (from, request) => {
-    await lossGossip.receive(from, request)
-    return { type: 'losses' }
-  })
+  for (const type of ['losses', 'loss-table'] as const) {
+    requests.register(type, async (from, request) => {
+      await lossGossip.receive(from, request)
+      return { type }
+    })
+  }
   return lossGossip
 }
 

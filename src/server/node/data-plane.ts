@@ -4,6 +4,7 @@
 import { HotKeys, KEYS_PER_MEMBER_MAX } from '../../extensions/cache/hot-keys.ts'
 import { LeaseTable } from '../../extensions/cache/lease-table.ts'
 import { Leases } from '../../extensions/cache/leases.ts'
+import { hidesKeys } from '../../dynamo/cluster/disks/loss-table.ts'
 import { ActorNames } from '../../dynamo/cluster/members/actor-names.ts'
 import { type Coordinator, coordinatorOf } from '../../dynamo/coordinator/calls.ts'
 import { DotAllocator } from '../../dynamo/coordinator/write/dot-allocator.ts'
@@ -23,7 +24,7 @@ import { KeyIndexes } from '../../dynamo/replica/key-indexes.ts'
 import { listKeys } from '../../dynamo/replica/list.ts'
 import { registerReplicaHandlers } from '../../dynamo/replica/peer-handlers.ts'
 import { ReplicaService } from '../../dynamo/replica/replica-service.ts'
-import { reportPossibleLoss } from './absent-keys.ts'
+import { type AbsentKeyDeps, refusingLostKeys, reportPossibleLoss } from './absent-keys.ts'
 import { type AtomicPlane, buildAtomicPlane } from './atomic-plane.ts'
 import { type FinalizingDeps, onceFinalized } from './bucket-finalization.ts'
 import { hintTargetsHere } from './status/bucket-hints.ts'
@@ -201,7 +202,14 @@ export function buildDataPlane(
     listHere,
     recordsHere: (bucket) => storage.memtable.usageOf(bucket).keys,
     getAtomic: (options) => atomic.coordinator.get(options),
-    isLost: (partition) => below.losses.isLost(partition),
+    mayHaveLostKeys: (bucket) => losses.affecting(clusterView(), bucket).some(hidesKeys),
+  }
+  const absentKeys: AbsentKeyDeps = {
+    clock,
+    losses,
+    damagedAtMs: (bucket, key) => losses.damagedAtMs(clusterView(), bucket, key),
+    isAtomic: (bucket) => buckets.settingsOf(bucket).settings.conflict === 'atomic',
+    mayLackKeys: (bucket) => losses.affecting(clusterView(), bucket).length > 0,
   }
   const finalizing: FinalizingDeps = {
     clock,
@@ -211,17 +219,14 @@ export function buildDataPlane(
       lifecycle.inFlight += change
     },
     onWriteEnded: (call, at) => hotKeys.writeEnded(call, at),
-    review: (call, at, outcome) => {
-      if (!losses.hasLostPartitions) return outcome
-      return reportPossibleLoss(call, at, outcome, (key) => losses.mayHaveLost(clusterView(), call.options.bucket, key))
-    },
+    review: (call, at, outcome) => reportPossibleLoss(absentKeys, call, at, outcome),
   }
   const snapshots = buildSnapshotPlane(options, lifecycle, below, replicas)
   const listPage: Operations['list'] = (asked) =>
     asked.snapshot === undefined ? list(listing, asked) : snapshots.list(asked, asked.snapshot)
   const { whyReadOnly } = lifecycle
   const run = dispatcher({ ...deps, whyReadOnly, buckets, engines, hotKeys, leases, list: listPage })
-  const coordinator = coordinatorOf(onceFinalized(finalizing, run))
+  const coordinator = coordinatorOf(onceFinalized(finalizing, refusingLostKeys(absentKeys, run)))
   return {
     ...buildWatchLayer(options, lifecycle, { ...below, coordinator, replicas, listDeps }),
     replicas,

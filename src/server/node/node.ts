@@ -51,6 +51,7 @@ import type { NodeOptions } from './options.ts'
 import { cancelReplacement } from './membership/replacement-cancel.ts'
 import { createSealer } from './sealer.ts'
 import { tracedCoordinator } from './spans.ts'
+import { changeBucket } from './newer-buckets.ts'
 import { lossStatus } from './status/losses.ts'
 import { askAboutScript } from './status/member-poll.ts'
 import { NodeStatus } from './status/node-status.ts'
@@ -169,10 +170,11 @@ export class QuorateNode implements NodeApi {
   ): Promise<BucketOutcome> {
     const why = this.lifecycle.whyNotChangingBuckets()
     if (why !== null) return { type: 'not-serving', detail: why }
-    const { buckets, atomic } = this.lifecycle.requireComponents()
+    const components = this.lifecycle.requireComponents()
+    const { buckets, atomic } = components
     const upgradeRequired = this.#upgradeRequiredBy(bucket, changes)
     if (upgradeRequired) return upgradeRequired
-    const outcome = await buckets.change(bucket, changes, precondition)
+    const outcome = await changeBucket(components, bucket, () => buckets.change(bucket, changes, precondition))
     if (outcome.type === 'ok' && outcome.settings.conflict === 'atomic') await atomic.learnRevisionFloor(bucket)
     return outcome
   }
@@ -213,11 +215,12 @@ export class QuorateNode implements NodeApi {
   ): Promise<DeleteBucketOutcome> {
     const why = this.lifecycle.whyNotChangingBuckets()
     if (why !== null) return { type: 'not-serving', detail: why }
-    const { buckets, atomic } = this.lifecycle.requireComponents()
+    const components = this.lifecycle.requireComponents()
+    const { buckets, atomic } = components
     // A clear must keep the settings.
     if (kind === 'clear' && buckets.unknownModes.has(bucket))
       return { type: 'not-serving', detail: adviceOnUnknownMode(bucket) }
-    const outcome = await buckets.delete(bucket, kind, options)
+    const outcome = await changeBucket(components, bucket, () => buckets.delete(bucket, kind, options))
     if (outcome.type === 'deleted') await atomic.learnRevisionFloor(bucket)
     return outcome
   }
@@ -296,11 +299,11 @@ export class QuorateNode implements NodeApi {
     return advanceCompaction(this.lifecycle.requireComponents(), this.#options, id)
   }
 
-  mayHaveLost(bucket: string, key: string): boolean {
+  damagedAtMs(bucket: string, key: string): number {
     const { components } = this.lifecycle
     const view = components?.losses.hasLostPartitions ? components.clusterViewCache.current() : null
-    if (!components || !view) return false
-    return components.losses.mayHaveLost(view, storedNameOf(bucket, this.generationOf(bucket)), key)
+    if (!components || !view) return 0
+    return components.losses.damagedAtMs(view, storedNameOf(bucket, this.generationOf(bucket)), key)
   }
 
   async acceptLoss(): Promise<AcceptedLosses> {

@@ -4,12 +4,14 @@ import {
   applyStep,
   type Cell,
   type Cells,
+  dependsOnValue,
   GET,
   type Step,
   type StepResult,
   withTombstone,
 } from '../../core/atomic/steps.ts'
 import type { Content } from '../../core/causality/version.ts'
+import { POSSIBLY_LOST } from './failures.ts'
 import { ValueTooLarge } from './reply.ts'
 
 export class Draft {
@@ -18,24 +20,23 @@ export class Draft {
   readonly node: { nowMs(): number }
   readonly limits: { readonly valueBytesMax: number }
   readonly random: () => number
-  readonly #mayBeLost: boolean
+  /** See `NodeApi.damagedAtMs`. */
+  readonly #damagedAtMs: number
 
-  constructor(cell: Cell, nowMs: number, valueBytesMax: number, random: () => number, mayBeLost: boolean = false) {
-    this.#mayBeLost = mayBeLost
+  constructor(cell: Cell, nowMs: number, valueBytesMax: number, random: () => number, damagedAtMs: number) {
+    this.#damagedAtMs = damagedAtMs
     this.cell = cell
     this.node = { nowMs: () => nowMs }
     this.limits = { valueBytesMax }
     this.random = random
   }
 
-  /** Whether the key is absent, and may have been lost to damage. */
-  get isPossiblyLost(): boolean {
-    return this.#mayBeLost && this.cell.value === null
-  }
-
+  /** Throws if the step needs the value of an absent key that damage may have taken. */
   apply(step: Step): StepResult {
+    const mayBeLost = this.cell.value === null && (this.cell.removedAtMs ?? 0) < this.#damagedAtMs
+    if (mayBeLost && dependsOnValue(step)) throw POSSIBLY_LOST
     const limited = step.op === 'append' ? { ...step, by: BigInt(this.limits.valueBytesMax) } : step
-    const { cell, result } = applyStep(this.cell, this.#mayBeLost ? withTombstone(limited) : limited, this.node.nowMs())
+    const { cell, result } = applyStep(this.cell, mayBeLost ? withTombstone(limited) : limited, this.node.nowMs())
     this.cell = cell
     return result
   }
@@ -63,11 +64,13 @@ const ABSENT: Cell = { revision: 0, value: null }
  * script reveals as many of its keys as possible. The outcome of such a run is void.
  */
 export class Drafts {
+  /** Whether a write has failed because its key may be lost. The other writes of its script or transaction are void. */
+  hasRefusedWrite = false
   readonly node: Draft['node']
   readonly limits: Draft['limits']
   readonly random: () => number
   readonly #cells: Cells
-  readonly #mayBeLost: ((key: string) => boolean) | undefined
+  readonly #damagedAtMs: ((key: string) => number) | undefined
   readonly #drafts = new Map<string, Draft>()
 
   constructor(
@@ -75,10 +78,10 @@ export class Drafts {
     nowMs: number,
     valueBytesMax: number,
     random: () => number,
-    mayBeLost?: (key: string) => boolean,
+    damagedAtMs?: (key: string) => number,
   ) {
     this.#cells = cells
-    this.#mayBeLost = mayBeLost
+    this.#damagedAtMs = damagedAtMs
     this.node = { nowMs: () => nowMs }
     this.limits = { valueBytesMax }
     this.random = random
@@ -106,20 +109,11 @@ export class Drafts {
   of(key: string): Draft {
     let draft = this.#drafts.get(key)
     if (draft === undefined) {
-      draft = new Draft(
-        this.#cellOf(key),
-        this.node.nowMs(),
-        this.limits.valueBytesMax,
-        this.random,
-        this.#mayBeLost?.(key),
-      )
+      const damagedAtMs = this.#cells.has(key) ? (this.#damagedAtMs?.(key) ?? 0) : 0
+      draft = new Draft(this.#cellOf(key), this.node.nowMs(), this.limits.valueBytesMax, this.random, damagedAtMs)
       this.#drafts.set(key, draft)
     }
     return draft
-  }
-
-  isPossiblyLost(key: string): boolean {
-    return this.#mayBeLost?.(key) === true && this.of(key).isPossiblyLost
   }
 
   discardChanges(): void {

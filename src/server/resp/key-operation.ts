@@ -130,7 +130,9 @@ export function hasCostlyType(outcome: FoundResult | NotFoundResult): boolean {
 
 /** Builds a cell from the result of a read. Only its value and expiry are meaningful. */
 export function cellOf({ content, expiresAtMs }: Pick<Result, 'content' | 'expiresAtMs'>): Cell {
-  return { revision: 1, value: content && { content, expiresAtMs, version: 1, writtenAtMs: 0 } }
+  // The read would have failed for a lost key, so the absence is certain.
+  if (content === null) return { revision: 1, value: null, removedAtMs: Infinity }
+  return { revision: 1, value: { content, expiresAtMs, version: 1, writtenAtMs: 0 } }
 }
 
 function resultOfRead(outcome: FoundResult | NotFoundResult, step: Step): Result {

@@ -184,9 +184,12 @@ export class KeyQueues<Tag = unknown> {
     const { key, atomicFeature } = operation
     if (mode === 'lww' && atomicFeature !== undefined)
       return this.#fail([first], needsAtomic(atomicFeature, target.bucket))
-    // A read of a key that may have been lost can fail, so it shares no call with a write.
-    const mayBeLost = isWrite && this.#shared.node.mayHaveLost(target.bucket, key)
-    const alone = mayBeLost ? { ...operation, steps: operation.steps.map(onPossiblyLostKey) } : operation
+    // A command on a key that may have been lost can fail alone, so a write shares its call with no other.
+    const damagedAtMs = isWrite ? this.#shared.node.damagedAtMs(target.bucket, key) : 0
+    const mayBeLost = damagedAtMs > 0
+    const alone = mayBeLost
+      ? { ...operation, steps: operation.steps.map((step) => onPossiblyLostKey(step, damagedAtMs)) }
+      : operation
     const queue = mayBeLost ? null : this.#queues.get(key)
     const run = queue
       ? [first, ...(queue.splice(0, countSharing(first, queue, mode, this.#shared)) as Waiter[])]

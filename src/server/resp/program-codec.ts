@@ -21,8 +21,8 @@ export interface Program {
    * and a branch that uses a new key would be taken too rarely.
    */
   readonly seed?: number | undefined
-  /** Whether a read of this key must fail while it is absent. Only the answer for `key` travels. */
-  readonly mayBeLost?: ((key: string) => boolean) | undefined
+  /** See `NodeApi.damagedAtMs`. Only the answer for `key` travels. */
+  readonly damagedAtMs?: ((key: string) => number) | undefined
 }
 
 type Packed = [
@@ -31,7 +31,7 @@ type Packed = [
   mayWrite: boolean,
   mayAddKeys?: boolean,
   seed?: number | null,
-  mayBeLost?: true,
+  damagedAtMs?: number | true,
 ]
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true })
@@ -44,23 +44,23 @@ export function programStep({ key, words, mayWrite, mayAddKeys, seed }: Program)
   }
 }
 
-/** Tells a program that its key may have been lost. An older member ignores the further element. */
-export function onPossiblyLostKey(step: Step): Step {
+/** Tells a program that its key may have been lost. An older member ignores the time, or takes it for a flag. */
+export function onPossiblyLostKey(step: Step, damagedAtMs: number): Step {
   if (step.op !== 'program' || step.content === null) return step
   const packed = unpack(packr, step.content.bytes) as Packed
-  return { ...step, content: { ...step.content, bytes: packr.pack([...packed, true]) } }
+  return { ...step, content: { ...step.content, bytes: packr.pack([...packed, damagedAtMs]) } }
 }
 
 export function decodeProgram(bytes: Uint8Array): Program {
-  // A member of feature level 2 sends three elements.
-  const [key, words, mayWrite, mayAddKeys = false, seed, mayBeLost] = unpack(packr, bytes) as Packed
+  // A member of feature level 2 sends three elements, and one of level 6 sends `true` for the time.
+  const [key, words, mayWrite, mayAddKeys = false, seed, damagedAtMs] = unpack(packr, bytes) as Packed
   return {
     key,
     words,
     mayWrite,
     mayAddKeys,
     seed: seed ?? undefined,
-    mayBeLost: mayBeLost && ((other) => other === key),
+    damagedAtMs: damagedAtMs ? () => Number(damagedAtMs) : undefined,
   }
 }
 

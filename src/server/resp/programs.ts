@@ -12,6 +12,7 @@ import type { Run, Sequence } from './commands/command.ts'
 import { type MembersWithout, runOnDrafts } from './commands/plans.ts'
 import { COMMANDS } from './commands/table.ts'
 import { Drafts, newBytesOf } from './draft.ts'
+import { POSSIBLY_LOST } from './failures.ts'
 import { DRAFT_BYTES_MAX, LARGE_VALUE_BYTES_MIN, REPLY_BYTES_MAX, SCRIPT_REPLY_BYTES_MAX } from './limits.ts'
 import { ScriptRunner } from './lua/script-runner.ts'
 import { decodeProgram, packReply, type Program } from './program-codec.ts'
@@ -110,6 +111,7 @@ export class RedisPrograms implements Programs {
     const key = program.key as string
     const { drafts, reply } = this.#run(program, new Map([[key, cell]]), nowMs, this.#newTime(), stop)
     if (program.mayAddKeys && drafts.lacksKey) return { cell, reply: packReply({ wanted: drafts.keys }) }
+    if (drafts.hasRefusedWrite) return { cell, reply: packReply(POSSIBLY_LOST) }
     const packed = packReply(reply)
     if (packed.length > replyBytesMax) return { cell, reply: packReply(TOO_LARGE) }
     return { cell: drafts.of(key).cell, reply: packed }
@@ -159,8 +161,9 @@ export class RedisPrograms implements Programs {
         if (isTooLarge) drafts.discardChanges()
         replies[at] = isTooLarge ? TOO_LARGE : reply
         for (const key of drafts.keys) keys.add(key)
+        if (drafts.hasRefusedWrite) type = 'value-lost'
         last = { next: at + 1, changes: drafts.changes, weight: last.weight + weightOf(replies[at]) }
-        if (last.next < programs.length || lacksKey()) return
+        if (last.next < programs.length || lacksKey() || drafts.hasRefusedWrite) return
         advance()
         source.passOn?.(cells)
       }
@@ -203,7 +206,7 @@ export class RedisPrograms implements Programs {
     stop: ReplyError | null,
   ): { readonly drafts: Drafts; readonly reply: Reply } {
     const random = program.seed === undefined ? this.random : randomFrom(program.seed)
-    const drafts = new Drafts(cells, nowMs, this.#valueBytesMax, random, program.mayBeLost)
+    const drafts = new Drafts(cells, nowMs, this.#valueBytesMax, random, program.damagedAtMs)
     // A script may have run for too long only because it lacked a key, so its keys still count.
     for (const key of (stop && this.#drafts?.keys) ?? []) drafts.of(key)
     this.#drafts = drafts

@@ -11,7 +11,7 @@ import type { CellSource, Execution, Run, Sequence, Shared } from './commands/co
 import { commitAlone, requestOf } from './commit-group.ts'
 import { CommitLanes } from './commit-lanes.ts'
 import { groupSizeOf } from './execution.ts'
-import { errorOf, REPLY_TOO_LARGE, TOO_MANY_KEYS, tryAgain } from './failures.ts'
+import { errorOf, POSSIBLY_LOST, REPLY_TOO_LARGE, TOO_MANY_KEYS, tryAgain } from './failures.ts'
 import { cellOf, type Result, runSteps } from './key-operation.ts'
 import { COMMIT_GROUP_COMMANDS_MAX, DRAFT_BYTES_MAX, TRANSACTION_RUNS_MAX } from './limits.ts'
 import type { Words } from './parser.ts'
@@ -69,8 +69,15 @@ export async function runTransaction(
   const { commands, isWrite, seed, watched = new Map<string, number>() } = work
   const mode = await shared.databases.open(target.bucket, target.principal, isWrite ? 'write' : 'read')
   const endsAt = performance.now() + OPERATION_TIMEOUT_MS
-  const mayBeLost = (key: string): boolean => shared.node.mayHaveLost(target.bucket, key)
-  const programs = commands.map((words) => ({ key: null, words, mayWrite: isWrite, mayAddKeys: true, seed, mayBeLost }))
+  const damagedAtMs = (key: string): number => shared.node.damagedAtMs(target.bucket, key)
+  const programs = commands.map((words) => ({
+    key: null,
+    words,
+    mayWrite: isWrite,
+    mayAddKeys: true,
+    seed,
+    damagedAtMs,
+  }))
   const sequence = await shared.programs.sequenceOf(programs, endsAt)
   using runner = new Runner(sequence, watched, execution)
   let endTurn: (() => void) | undefined
@@ -168,6 +175,7 @@ class Runner {
 function finalErrorOf({ type }: Run, explores: boolean): ReplyError | null {
   if (type === 'stopped') return tryAgain(`nothing was written, because ${TOO_MANY_REPLIES}`)
   if (explores) return null
+  if (type === 'value-lost') return POSSIBLY_LOST
   if (type === 'reply-too-large') return REPLY_TOO_LARGE
   if (type === 'drafts-too-large') return DRAFTS_TOO_LARGE
   return null

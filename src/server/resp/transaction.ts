@@ -145,7 +145,7 @@ export class Transaction {
     const obstacle = this.#obstacleOf(watch)
     if (obstacle === null) {
       // A script that declares one key may still use others.
-      const needsCopies = hasTransactions(bucket, this.#shared) && (!this.#areKeysKnown() || this.#mayReadLostKey())
+      const needsCopies = hasTransactions(bucket, this.#shared) && (!this.#areKeysKnown() || this.#mayUseLostKey())
       return needsCopies ? { type: 'several-keys', areKeysKnown: false } : { type: 'one-key' }
     }
     const allowsPlainBatch = watch === null && (isMultiLoose || databases.isCache(bucket))
@@ -155,11 +155,10 @@ export class Transaction {
     return { type: 'refused', refusal: obstacle.refusal }
   }
 
-  /** Such a read must fail on its own, which it can only do on a copy of the key. */
-  #mayReadLostKey(): boolean {
-    const read = this.#queued.find(({ command }) => command.kind === 'key' && command.access === 'readonly')
-    const key = read?.words[1]
-    return key !== undefined && this.#shared.node.mayHaveLost(this.#client.target.bucket, nameOfKey(key))
+  /** Only a copy of the key can tell, command by command, whether it is lost. */
+  #mayUseLostKey(): boolean {
+    const [key] = this.#queued.values().flatMap(({ command, words }) => keysUsedBy(command, words))
+    return key ? this.#shared.node.damagedAtMs(this.#client.target.bucket, nameOfKey(key)) > 0 : false
   }
 
   #areKeysKnown(): boolean {

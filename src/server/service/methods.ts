@@ -217,6 +217,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
     optionsOf: (request, deps) => {
       const { bucket, key, by, precondition } = request
       const options: Mutable<IncrementOptions> = { bucket, key, timeoutMs: 0, trace: null, by }
+      if (request.context === 'latest') options.trustsAbsence = true
       if (precondition !== undefined) options.precondition = precondition
       return (
         prepare(request, options, deps) ??
@@ -235,6 +236,7 @@ export const METHODS: { readonly [M in Method]: MethodRules<M> } = {
     optionsOf: (request, deps) => {
       const { bucket, key, add, set, remove, precondition } = request
       const options: Mutable<UpdateOptions> = { bucket, key, timeoutMs: 0, trace: null, add, set, remove }
+      if (request.context === 'latest') options.trustsAbsence = true
       if (precondition !== undefined) options.precondition = precondition
       return (
         prepare(request, options, deps) ??

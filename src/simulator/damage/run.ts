@@ -53,7 +53,7 @@ class DamageRun {
   readonly #keys: Key[] = []
   readonly #damaged = new Set<string>()
   readonly #wiped = new Set<string>()
-  /** Whether some partition, with or without keys, has had a damaged replica and no intact one. */
+  /** Whether some partition, with or without keys, has had no intact replica. */
   #hasLoss = false
 
   constructor(world: World) {
@@ -108,7 +108,7 @@ class DamageRun {
     }
     trace(`damaged: ${[...this.#damaged].join()}; wiped: ${[...this.#wiped].join()}`)
     this.#hasLoss = rings.some(({ members, preferenceLists }) =>
-      preferenceLists.some((list) => this.#fateOf(list.map((at) => members[at]?.name ?? '')) === 'damaged'),
+      preferenceLists.some((list) => this.#fateOf(list.map((at) => members[at]?.name ?? '')) !== 'intact'),
     )
     return victims
   }
@@ -177,7 +177,10 @@ class DamageRun {
     const { coordinator } = this.#anyNode
     const options = { bucket: key.bucket, key: key.key, w: 'all', sloppy: false, timeoutMs: TIMEOUT_MS } as const
     if (key.bucket.endsWith('-set'))
-      return (await coordinator.update({ ...options, add: [valueOf(key)], remove: [] })).type === 'updated'
+      return (
+        (await coordinator.update({ ...options, add: [valueOf(key)], remove: [], trustsAbsence: true })).type ===
+        'updated'
+      )
     const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(valueOf(key)) }
     return (await coordinator.put({ ...options, content })).type === 'stored'
   }

@@ -15,7 +15,7 @@ import { INCREMENT, SURVEY } from './increment-messages.ts'
 import { packTraced, READ, READ_BATCH, traced, WRITE, WRITE_BATCH } from './key-formats.ts'
 import { type Format, formatOf, type Formats, type Layout, type Message } from './layout.ts'
 import { LIST, SCAN } from './listing-messages.ts'
-import { LOSSES } from './loss-messages.ts'
+import { LOSS_TABLE, LOSSES } from './loss-messages.ts'
 import { SCRIPT, SENTINEL } from './redis-messages.ts'
 import { REFUSAL } from './refusal.ts'
 import { ABSENCE, CANCEL, LOWER_QUORUMS, LOWEST_W, REMOVAL_NOTES, REMOVALS } from './removal-messages.ts'
@@ -136,6 +136,7 @@ export const MESSAGES = {
   losses: { code: 110, level: 6, ...LOSSES },
   'actor-names': { code: 111, level: 6, ...ACTOR_NAMES },
   compaction: { code: 112, level: 6, ...COMPACTION },
+  'loss-table': { code: 117, level: 7, ...LOSS_TABLE },
   'hint-targets': { code: 118, level: 7, ...HINT_TARGETS },
 } satisfies Record<string, Row>
 

@@ -38,11 +38,10 @@ const changeJson = {
 }
 
 const LossJson = Type.Object({
-  member: text('The member whose data was damaged.'),
+  member: text('The member whose data was lost.'),
+  cause: optional(text('`damage`, `lost-disk` or `removal`. Only after damage do absent keys get `value-lost`.')),
   foundAt: text('When the loss was found, in ISO 8601.'),
-  partitions: count(
-    'The partitions in which a key that is not found gets `value-lost`; 0 after `start --accept-loss`.',
-  ),
+  partitions: count('The partitions that had no intact replica; 0 after `start --accept-loss`.'),
   replicationFactors: listOf(integer(), 'The `n` of the buckets to which those partitions belong.'),
 })
 

@@ -47,7 +47,7 @@ export const NO_SNAPSHOT = 'may hold part of a transaction'
 export const SALVAGED =
   'may be stale: it was read with a low --r, so it can lack acknowledged writes and deletes, and hold writes that were never committed'
 
-export const MAY_LACK_KEYS = 'may lack keys, because the cluster had lost data to damage'
+export const MAY_LACK_KEYS = 'may lack keys, because the cluster had lost data'
 
 /** What a backup's header cannot say, because it turned out only later. */
 export interface Caveats {

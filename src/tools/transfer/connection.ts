@@ -24,6 +24,7 @@ import { type JsonObject, textAt } from '../command/json-object.ts'
 import { escapeText } from '../command/text.ts'
 import { noAnswer } from '../command/wrong-endpoint.ts'
 import { Attempt, type Cluster, explain } from './attempt.ts'
+import { SeenLosses } from './seen-losses.ts'
 
 interface Request extends HttpRequest {
   /** Sent as the body, with its content type. */
@@ -43,8 +44,7 @@ export class Connection implements Cluster, AsyncDisposable {
   clusterId = ''
   hasBatches = true
   hasLowPriority = false
-  /** Whether a node has reported a loss of keys that the operator had not accepted. */
-  hasSeenLoss = false
+  readonly losses: SeenLosses = new SeenLosses()
   /** The number of requests and records that were sent again. */
   retries = 0
   /** Gets the reason of a failure that is retried. */
@@ -101,7 +101,7 @@ export class Connection implements Cluster, AsyncDisposable {
         const other = others.find(({ id }) => id !== first.id)
         if (other) throw new UsageError(`${first.url} and ${other.url} are nodes of different clusters; remove one`)
         for (const { error } of failed) warn(error.message)
-        this.hasSeenLoss = [first, ...others].some(({ hasLosses }) => hasLosses)
+        for (const { cluster } of [first, ...others]) this.losses.note(cluster)
         return first.id
       }
       const error = new CommandError(failed.map((one) => one.error.message).join('\n'), failed[0]?.error.status)
@@ -238,7 +238,7 @@ export class Connection implements Cluster, AsyncDisposable {
   async confirm(): Promise<JsonObject> {
     const cluster = await this.get('/v1/cluster', 'members')
     if ((textAt(cluster, 'id') ?? this.clusterId) !== this.clusterId) this.noteReplaced()
-    this.hasSeenLoss ||= cluster.has('losses')
+    this.losses.note(cluster)
     this.signal.throwIfAborted()
     return cluster
   }
@@ -262,7 +262,7 @@ export class Connection implements Cluster, AsyncDisposable {
 }
 
 type Probe =
-  | { readonly id: string; readonly url: string; readonly hasLosses: boolean }
+  | { readonly id: string; readonly url: string; readonly cluster: JsonObject }
   | { readonly error: CommandError; readonly mayPass: boolean }
 
 async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
@@ -275,7 +275,7 @@ async function probe(endpoint: Endpoint, proxy: string | null): Promise<Probe> {
     const id = textAt(cluster, 'id')
     return id === null
       ? { error: new CommandError(`${url} is not part of a cluster yet`), mayPass: true }
-      : { id, url, hasLosses: cluster.has('losses') }
+      : { id, url, cluster }
   } catch (error) {
     if (!(error instanceof CommandError)) throw error
     const { fault, code } = explain(failureOfResponse(response), answer)

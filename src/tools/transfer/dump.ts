@@ -7,7 +7,7 @@ import { MAY_LACK_KEYS, SALVAGED } from './backup-format.ts'
 import { type Destination, openDestination } from './destination.ts'
 import { protectEarlierFile } from './dump/earlier-file.ts'
 import { backupLayout, exportLayout, type Layout } from './dump/layout.ts'
-import { writeBuckets } from './dump/passes.ts'
+import { noteLosses, writeBuckets } from './dump/passes.ts'
 import type { Position } from './dump/position.ts'
 import { incomplete, report } from './dump/report.ts'
 import { type DumpOptions, isSalvage, type Run, snapshotPolicyOf } from './dump/run.ts'
@@ -76,7 +76,7 @@ async function copy(request: Request, env: Environment): Promise<void> {
   try {
     position = await writeBuckets(run)
     await connection.confirm()
-    if (connection.hasSeenLoss) position.mayLackKeys = true
+    await noteLosses(run, position)
     if (position.mayLackKeys)
       env.warn(
         `the ${layout.command} ${MAY_LACK_KEYS}; restore an earlier backup, and then run quorate repair --accept-loss`,

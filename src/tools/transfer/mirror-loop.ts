@@ -68,11 +68,11 @@ const SETTLE_MS = 10_000
 /** With more keys in doubt, the mirror copies nothing new until they have been compared again. */
 const DOUBTS_MAX = 20_000
 
-/** Damage may have removed keys or rolled them back, and a mirror would do the same to the target. */
-export function refuseDamagedSource({ connection }: Side): void {
-  if (connection.hasSeenLoss)
+/** A loss may have removed keys or rolled them back, and a mirror would do the same to the target. */
+export function refuseSourceWithLoss({ connection }: Side, bucket?: Bucket): void {
+  if (bucket ? connection.losses.affect(bucket.settings) : connection.losses.hasDamage)
     throw new CommandError(
-      'the source may have lost keys to damage, so the mirror stops: the target may have their only good copy. Back up the target, and restore that into the source; values that were rolled back need --overwrite, which also undoes later writes. Then run quorate repair --accept-loss on the source, and start the mirror again',
+      'the source may have lost keys, so the mirror stops: the target may have their only good copy. Back up the target, and restore that into the source; values that were rolled back need --overwrite, which also undoes later writes. Then run quorate repair --accept-loss on the source, and start the mirror again',
     )
 }
 
@@ -215,7 +215,7 @@ export class MirrorLoop {
   async #confirmSource({ isPage = false } = {}): Promise<JsonObject> {
     const { from } = this.parts
     const cluster = await from.ask(from.connection.confirm())
-    refuseDamagedSource(from)
+    refuseSourceWithLoss(from, this.parts.source)
     if (!isPage) await this.#checkSourceGeneration()
     return cluster
   }

@@ -8,7 +8,7 @@ import { type Bucket, lookUpBucket } from './buckets.ts'
 import type { Warn } from './environment.ts'
 import { hasPendingHints } from './hints.ts'
 import { claimTarget, lookUpNamedTarget } from './mirror-into.ts'
-import { MirrorLoop, type MirrorOptions, type MirrorParts, refuseDamagedSource, type Side } from './mirror-loop.ts'
+import { MirrorLoop, type MirrorOptions, type MirrorParts, refuseSourceWithLoss, type Side } from './mirror-loop.ts'
 import { type MirrorState, namedSourceId, NO_STATE, StateStore } from './mirror-state.ts'
 import { MirrorTarget, prepareTarget } from './mirror-target.ts'
 
@@ -22,9 +22,10 @@ export async function prepareMirror(from: Side, to: Side, options: MirrorOptions
       )
     if (into === options.bucket) throw new UsageError('within one cluster, --into must differ from the source --bucket')
   }
-  refuseDamagedSource(from)
+  refuseSourceWithLoss(from)
   const prepare = async (): Promise<readonly [Bucket, Bucket]> => {
     const bucket = await lookUpSource(from, options)
+    refuseSourceWithLoss(from, bucket)
     const target =
       into === undefined ? prepareTarget(to.connection, bucket, warn) : lookUpNamedTarget(to.connection, bucket, into)
     return [bucket, await to.ask(target)]

@@ -7,7 +7,7 @@ import { LossTable, partitionsOf, SETTLED_LOSSES_MAX } from '../../../src/dynamo
 const PARTITION = partitionId(3, 1)
 
 function open(catalog = new Map<string, string>(), identity = 'first'): LossTable {
-  let nowMs = 0
+  let nowMs = 1
   const storage = {
     catalogText: (name: string) => catalog.get(name),
     catalogNames: (prefix: string) => [...catalog.keys()].filter((name) => name.startsWith(prefix)),
@@ -22,8 +22,8 @@ function open(catalog = new Map<string, string>(), identity = 'first'): LossTabl
 
 test('a loss gains partitions until it is settled, also across restarts', () => {
   const catalog = new Map<string, string>()
-  open(catalog).record('b', 'id', [PARTITION])
-  open(catalog).record('b', 'id', [1])
+  open(catalog).record('damage', 'b', 'id', [PARTITION])
+  open(catalog).record('damage', 'b', 'id', [1])
   const losses = open(catalog).open
   expect(losses.map(partitionsOf)).toEqual([[1, PARTITION]])
   open(catalog).settle(losses)
@@ -35,9 +35,9 @@ test('acceptances of different partitions of a loss add up', () => {
   const left = open()
   const right = open()
   for (const [partition, table] of [left, right].entries()) {
-    table.record('b', 'id', [partition])
+    table.record('damage', 'b', 'id', [partition])
     table.settle(table.open)
-    table.record('b', 'id', [0, 1])
+    table.record('damage', 'b', 'id', [0, 1])
     expect(table.open.map(partitionsOf)).toEqual([[1 - partition]])
   }
   left.merge(right.all)
@@ -58,7 +58,7 @@ test.for([
   const catalog = new Map<string, string>()
   const before = open(catalog)
   before.noteDamage(kind)
-  before.record('a', 'first', [PARTITION])
+  before.record('damage', 'a', 'first', [PARTITION])
   before.noteRebuilt()
   const after = open(catalog, 'second')
   after.noteReadWhole()
@@ -68,7 +68,7 @@ test.for([
 
 test('only the newest settled losses are kept, and a forgotten one is no news', () => {
   const table = open()
-  for (let id = 0; id <= SETTLED_LOSSES_MAX; id++) table.record('b', String(id), [PARTITION])
+  for (let id = 0; id <= SETTLED_LOSSES_MAX; id++) table.record('damage', 'b', String(id), [PARTITION])
   const losses = table.open
   table.settle(losses)
   const { revision } = table

@@ -90,6 +90,7 @@ async function putWhile(
     hedgeMs: 100,
     fanOuts: new SharedFanOuts(STILL_CLOCK, 100),
     reachGraceMs: 100,
+    mayHaveLost: () => false,
     featureLevels: membersAt(),
     readAllRate: 0,
     readRepair: false,

@@ -119,6 +119,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
   const keptHints: string[] = []
   const deps: KeyCoordinatorDeps = {
     ...{ clock, replicas, readAllRate, clockBoundMs: 500, hedgeMs: 100, reachGraceMs: 0, readRepair: true },
+    mayHaveLost: () => false,
     clusterView: () => clusterView,
     fanOuts: new SharedFanOuts(clock, 100),
     isClockConfirmed: () => true,

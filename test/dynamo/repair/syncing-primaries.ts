@@ -29,6 +29,7 @@ export async function syncingPrimaries(
     const { clusterView, storage, replica, indexes, bootstrap } = primary
     const deps = { clock, clusterView: () => clusterView, storage, replica, indexes, reported }
     const rebuildTracker = new RebuildTracker({
+      sources: { reset() {}, mustAsk: () => false, async ask() {}, hasAsked: () => false, recordLosses: () => null },
       ...deps,
       bootstrap,
       isClockRight: () => true,

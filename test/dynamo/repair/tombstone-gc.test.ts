@@ -48,6 +48,7 @@ class PurgingPrimary {
     const deps = { storage, replica, indexes, clusterView: () => clusterView, reported: this.reported }
     this.purgeFloors = new PurgeFloors(storage, (bucket) => clusterView.settingsOf(bucket))
     this.tombstoneGc = new TombstoneGc({
+      losses: { isLost: () => false },
       ...deps,
       purgeFloors: this.purgeFloors,
       clock,

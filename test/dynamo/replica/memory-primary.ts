@@ -84,7 +84,15 @@ export async function memoryPrimaries(
     const indexes = new PartitionIndexes(storage.memtable, () => partitions)
     const limits = { siblingsMax: 100, siblingBytesMax: 1 << 20, clockBoundMs: 500 }
     const hybrid = new HybridClock()
-    const replica = new Replica({ storage, indexes, bootstrap, hybrid, clock: STILL_CLOCK, limits })
+    const replica = new Replica({
+      storage,
+      indexes,
+      bootstrap,
+      hybrid,
+      clock: STILL_CLOCK,
+      limits,
+      isClockOff: () => false,
+    })
     primaries.push({
       name,
       storageId: `storage of ${name}`,

@@ -22,6 +22,7 @@ export function replicaOn(storage: Storage): Replica {
   return new Replica({
     ...{ storage, clock: TURNING_CLOCK, hybrid: new HybridClock(), bootstrap: new BootstrapState(storage) },
     indexes: new PartitionIndexes(storage.memtable, () => 2),
+    isClockOff: () => false,
     limits: { siblingsMax: 100, siblingBytesMax: 1 << 20, clockBoundMs: 500 },
   })
 }

@@ -46,6 +46,7 @@ async function asked(
     generationOf: () => 0,
     onInFlight: () => {},
     onWriteEnded: () => {},
+    review: <Outcome>(_call: unknown, _at: number, outcome: Outcome) => outcome,
   }
   const run = onceFinalized(finalizing, ([call]) => {
     times.push(call!.options.timeoutMs)
@@ -89,6 +90,7 @@ test.each([
     generationOf: () => generation,
     onInFlight: () => {},
     onWriteEnded: () => {},
+    review: <Outcome>(_call: unknown, _at: number, outcome: Outcome) => outcome,
   }
   const run = onceFinalized(finalizing, ([call]) => {
     generation = generationAfter

@@ -233,7 +233,15 @@ async function equip(host: Host, cluster: SimulatedCluster, ring: Ring, disks: b
   const indexes = new PartitionIndexes(storage.memtable, () => PARTITIONS)
   const bootstrap = new BootstrapState(storage)
   const limits = { siblingsMax: 100, siblingBytesMax: 1 << 20, clockBoundMs: 1e15 }
-  const replica = new Replica({ storage, indexes, bootstrap, hybrid: new HybridClock(), clock: process.clock, limits })
+  const replica = new Replica({
+    storage,
+    indexes,
+    bootstrap,
+    hybrid: new HybridClock(),
+    clock: process.clock,
+    limits,
+    isClockOff: () => false,
+  })
   const components: Components = {
     storage,
     bootstrap,

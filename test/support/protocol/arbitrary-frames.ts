@@ -383,6 +383,22 @@ const request: Arbitrary<Request> = fc.oneof(
       }),
     ),
   }),
+  fc.record({
+    type: fc.constant('loss-table' as const),
+    isDamaged: fc.boolean(),
+    losses: fc.array(
+      fc.record({
+        id: bucket,
+        member: bucket,
+        foundAtMs: fc.nat(),
+        partitions: binary,
+        settledPartitions: binary,
+        isSettled: fc.boolean(),
+        cause: fc.constantFrom('damage', 'lost-disk', 'removal'),
+        newerBuckets: fc.array(bucket),
+      }),
+    ),
+  }),
   fc.record({ type: fc.constant('compaction' as const), id: hash, step: fc.nat(), skipped }),
   fc.record({ type: fc.constant('intent' as const), id: fc.nat(), subjects: fc.array(label, { maxLength: 3 }) }),
   { arbitrary: atomicRequest, weight: 3 },
@@ -563,6 +579,7 @@ const reply: Arbitrary<Reply> = fc.oneof(
   }),
   fc.record({ type: fc.constant('sentinel' as const) }),
   fc.record({ type: fc.constant('losses' as const) }),
+  fc.record({ type: fc.constant('loss-table' as const) }),
   fc.record({
     type: fc.constant('compaction' as const),
     begun: fc.nat(),

@@ -1,6 +1,6 @@
 // What each front end and tool shows after the logs of all replicas were damaged. The tests run in order.
 
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { until } from '../../../scripts/harness/waiting.ts'
@@ -54,11 +54,13 @@ beforeAll(async () => {
 }, WITHIN.timeout)
 afterAll(() => cluster.stop())
 
-test('in every mode a lost key gets an error, while intact keys and new writes work', WITHIN, async () => {
+test('in every mode a lost key gets an error, while intact keys and deleted ones work', WITHIN, async () => {
   for (const bucket of Object.keys(BUCKETS)) {
     for (const origin of cluster.urls)
       expect(await (await fetch(keyUrl(origin, bucket, 'victim'))).json(), bucket).toMatchObject(LOST)
     expect(await statusOf(bucket, 'kept'), bucket).toBe(200)
+    await send('DELETE', keyUrl(url, bucket, 'new'))
+    expect(await statusOf(bucket, 'new'), bucket).toBe(404)
     await write(bucket, 'new')
   }
 })
@@ -70,8 +72,44 @@ test('batches and transactions report a lost key', WITHIN, async () => {
     results: each,
   })
   expect(await post('/v1/transactions/redis-0', { ops })).toMatchObject(LOST)
-  const writing = { ops: [...ops, { op: 'increment', key: 'count', by: 1 }] }
-  expect(await post('/v1/transactions/redis-0', writing)).toMatchObject({ results: [...each, { status: 200 }] })
+  const writing = { ops: [...ops, { op: 'put', key: 'count', text: '1' }] }
+  expect(await post('/v1/transactions/redis-0', writing)).toMatchObject({ results: [...each, { status: 201 }] })
+})
+
+test('an HTTP write that depends on a lost key is refused, unless a restore may have sent it', WITHIN, async () => {
+  const increment = { op: 'increment', by: 1, key: 'victim' }
+  const update = { op: 'update', bucket: 'tags', add: ['blue'], key: 'victim' }
+  const put = { op: 'put', text: '1', key: 'victim' }
+  const refused = [
+    update,
+    ...['hits', 'redis-0'].map((bucket) => ({ ...increment, bucket })),
+    ...['files', 'redis-0'].map((bucket) => ({ ...put, bucket, ifMatch: '*' })),
+    { op: 'delete', bucket: 'redis-1', key: 'victim', ifMatch: '*' },
+    { op: 'touch', bucket: 'redis-1', key: 'victim', ttl: 5 },
+  ]
+  expect(await post('/v1/batch', { ops: refused })).toMatchObject({ results: refused.map(() => LOST) })
+  for (const op of [increment, { ...put, ifNoneMatch: '*' }, { op: 'check', key: 'victim', ifNoneMatch: '*' }])
+    expect(await post('/v1/transactions/redis-0', { ops: [{ op: 'delete', key: 'kept' }, op] })).toMatchObject(LOST)
+  expect(await statusOf('redis-0', 'kept')).toBe(200)
+
+  const restoring = [update, { ...increment, bucket: 'hits' }].map((op) => ({ ...op, key: 'old', context: 'latest' }))
+  expect(await post('/v1/batch', { ops: restoring })).toMatchObject({ results: [{ status: 200 }, { status: 200 }] })
+})
+
+test('a Redis write that depends on a lost key changes nothing, and works after a DEL', WITHIN, async () => {
+  using redis = await RawClient.connect(cluster.node(1).sparePort)
+  const lost = saying('value-lost')
+  const strings = ['INCR @', 'INCRBYFLOAT @ 1', 'APPEND @ a', 'SET @ 1 NX', 'SET @ 1 XX', 'GETSET @ 1', 'EXPIRE @ 9']
+  const others = ['HSET @ f 1', 'SADD @ a', 'ZADD @ 1 a', 'MSETNX @ 1 kept 1', "EVAL redis.pcall('incr',KEYS[1]) 1 @"]
+  for (const [at, pattern] of [...strings, ...others].entries()) {
+    const command = pattern.replace('@', `w${at}`)
+    expect(await redis.pipeline(command, `EXISTS w${at}`), command).toEqual([lost, lost])
+    expect((await redis.pipeline('MULTI', command, 'EXEC')).at(-1), command).toEqual(['*1', lost])
+    expect((await redis.pipeline('MULTI', 'DEL kept', command, 'EXEC')).at(-1), command).toEqual(['*2', lost, lost])
+    const afterDeletes = await redis.pipeline(`DEL w${at}`, command, `DEL w${at}`, 'MULTI', command, 'EXEC')
+    expect(JSON.stringify(afterDeletes), command).not.toContain('ERR')
+  }
+  expect(await redis.pipeline('GET kept')).toEqual(['$text'])
 })
 
 test('a Redis read of a lost key fails alone, in a pipeline, a transaction and a script', WITHIN, async () => {
@@ -81,9 +119,14 @@ test('a Redis read of a lost key fails alone, in a pipeline, a transaction and a
   const reads = ['GET victim', 'EXISTS victim', 'HGET victim f', 'MGET kept victim', 'GETDEL victim']
   for (const read of [...reads, `${script} 1 victim`, `${script} 2 victim kept`])
     expect(await redis.pipeline(read), read).toEqual([lost])
-  expect(await redis.pipeline('DEL a', 'DEL a', 'GET a', 'SET a 1', 'GET a')).toEqual([lost, lost, lost, '+OK', '$1'])
+  expect(await redis.pipeline('GET a', 'DEL a', 'EXISTS a', 'SET a 1', 'GET a')).toEqual([
+    lost,
+    ':0',
+    ':0',
+    '+OK',
+    '$1',
+  ])
   expect((await redis.pipeline('MULTI', 'GET b', 'SET b 1', 'GET b', 'EXEC')).at(-1)).toEqual(['*3', lost, '+OK', '$1'])
-  expect(await redis.pipeline('HSET h f 1', 'INCR i', 'SET n 1 NX')).toEqual([':1', ':1', '+OK'])
   expect(await redis.pipeline('SELECT 1', 'GET victim', 'GET kept')).toEqual(['+OK', lost, '$text'])
 })
 
@@ -114,6 +157,7 @@ test('transactions and scripts store the deletion of a lost key', WITHIN, async 
   for (const [key, run] of Object.entries(deletes)) {
     expect(await watcher.pipeline(`WATCH ${key}`)).toEqual(['+OK'])
     expect.soft(JSON.stringify(await run()), key).not.toMatch(/ERR|value-lost/)
+    expect.soft(await statusOf('redis-0', key), key).toBe(404)
     // Only a stored change ends a watch.
     expect.soft((await watcher.pipeline('MULTI', `SET ${key} 1`, 'EXEC')).at(-1), key).toEqual(['*-1'])
   }
@@ -126,6 +170,7 @@ test('a feed still reports a deletion', WITHIN, async () => {
 
 test('the cluster warns, and a backup says that it may lack keys and keeps the earlier file', WITHIN, async () => {
   expect((await cli('cluster')).stderr).toContain('repair --accept-loss')
+  expect(await cli('keys', 'files')).toMatchObject({ status: 0, stderr: saying('may lack keys') })
   expect(await send('GET', `${url}/metrics`)).toContain('\nquorate_unaccepted_losses 2\n')
   expect(await cli('backup', backupFile())).toMatchObject({ status: 0, stderr: saying(/may lack keys[^]*is kept as/) })
   const verified = await runCli(['restore', backupFile(), '--verify', '--json'])
@@ -144,4 +189,24 @@ test('the earlier backup restores the keys, and accepting the loss ends the erro
   expect(await statusOf('files', 'never')).toBe(404)
   expect(await send('GET', `${url}/metrics`)).toContain('\nquorate_unaccepted_losses 0\n')
   expect((await cli('backup', backupFile())).stderr).not.toContain('may lack')
+})
+
+test('after a lost disk, the tools guard only the bucket that had a single copy', WITHIN, async () => {
+  for (const n of [1, 2]) {
+    for (const bucket of [`n${n}`, `copy${n}`]) await configure(url, bucket, { n, changesSeconds: 3600 })
+    await write(`n${n}`, 'key')
+  }
+  await cluster.kill(1, 'SIGTERM')
+  rmSync(cluster.node(1).dataDirectory, { recursive: true })
+  await cluster.restart(1)
+  const isRebuilt = async (): Promise<boolean> => (await fetch(`${cluster.node(1).url}/readyz?complete=true`)).ok
+  await until('the rebuild has ended', isRebuilt, WITHIN.timeout)
+
+  expect(await cli('backup', backupFile())).toMatchObject({ status: 0, stderr: saying(/may lack keys[^]*is kept as/) })
+  for (const n of [1, 2]) {
+    const mirror = ['mirror', '--from', url, '--to', url, '--bucket', `n${n}`, '--into', `copy${n}`, '--once']
+    expect(await runCli(mirror)).toMatchObject(n === 1 ? { status: 1, stderr: saying('lost keys') } : { status: 0 })
+    for (const command of [['keys'], ['export', '--bucket']])
+      expect((await cli(...command, `n${n}`)).stderr.includes('may lack keys'), command[0]).toBe(n === 1)
+  }
 })

@@ -346,7 +346,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: Keys may be lost, because damaged data had no intact replica
+              summary: Keys may be lost, because some partitions had no intact replica
               do: Run quorate cluster to see the member. Restore a backup, and then run quorate repair --accept-loss.
       - { alertname: QuorateDataLost, eval_time: 25m, exp_alerts: [] }
 

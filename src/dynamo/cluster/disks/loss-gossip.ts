@@ -1,5 +1,5 @@
 // Spreads the loss table (`loss-table.ts`), and which members are rebuilding after damage. A cluster that has never had
-// damage sends nothing.
+// a loss or damage sends nothing.
 //
 // A node sends its whole table to each peer that links, ahead of its replies on that link. So a coordinator
 // that was away, or is new, learns of a loss before it can read a lost partition.
@@ -21,8 +21,8 @@ export interface LossGossipDeps {
   readonly budgetMs: number
 }
 
-/** A loss takes at most 256 KiB, with the greatest number of partitions. */
-const LOSSES_PER_REQUEST_MAX = 4
+/** A loss takes about 512 KiB at most, with the greatest numbers of partitions and newer buckets. */
+const LOSSES_PER_REQUEST_MAX = 2
 
 interface Delivery {
   readonly revision: number
@@ -63,10 +63,10 @@ export class LossGossip {
     return (await this.#tellAll()).every(Boolean)
   }
 
-  async receive(from: Sender, request: RequestOf['losses']): Promise<void> {
+  async receive(from: Sender, request: RequestOf['losses' | 'loss-table']): Promise<void> {
     const { storage, losses } = this.#deps
     if (request.isDamaged) this.damaged.set(from.name, from.storage)
-    losses.merge(request.losses)
+    losses.merge(request.losses.map((loss) => ({ cause: 'damage', newerBuckets: [], ...loss })))
     await storage.synced(storage.lastLsn)
   }
 
@@ -88,13 +88,15 @@ export class LossGossip {
   }
 
   async #send(member: string): Promise<boolean> {
-    const { peers, budgetMs } = this.#deps
+    const { peers, featureLevels, budgetMs } = this.#deps
     const { isDamaged, all } = this.#deps.losses
-    const requests = Math.max(1, Math.ceil(all.length / LOSSES_PER_REQUEST_MAX))
+    const type = featureLevels.advertises(member, 'loss-table') ? 'loss-table' : 'losses'
+    const sent = all.filter(({ cause }) => type === 'loss-table' || cause === 'damage')
+    const requests = Math.max(1, Math.ceil(sent.length / LOSSES_PER_REQUEST_MAX))
     const answers = Array.from({ length: requests }, (_, at) => {
-      const losses = all.slice(at * LOSSES_PER_REQUEST_MAX, (at + 1) * LOSSES_PER_REQUEST_MAX)
-      return peers.request(member, { type: 'losses', isDamaged, losses }, { budgetMs }).catch(reportIfBug)
+      const losses = sent.slice(at * LOSSES_PER_REQUEST_MAX, (at + 1) * LOSSES_PER_REQUEST_MAX)
+      return peers.request(member, { type, isDamaged, losses }, { budgetMs }).catch(reportIfBug)
     })
-    return (await Promise.all(answers)).every((answer) => answer?.reply.type === 'losses')
+    return (await Promise.all(answers)).every((answer) => answer?.reply.type === type)
   }
 }

@@ -1,14 +1,20 @@
-// The cluster's record of damage that no replica could repair. Nobody knows which keys a damaged log held, so a loss
-// names partitions. Until it is settled, a key that is absent from one of them may have been lost.
+// The cluster's record of the partitions of which no intact copy was left, after damage, a lost disk or a forced removal.
+// Nobody knows which keys they held. Until a loss is settled, the cluster warns, and backups and mirrors are guarded.
+//
+// Only damage also changes reads, writes and purges, because its keys may return from the quarantined files
+// (`node/absent-keys.ts`). The code calls only those partitions *lost*.
 //
 // Every member keeps the whole table (`loss-gossip.ts`). So any coordinator can tell, and a loss outlasts the move of
 // its partitions and the departure of its member. `repair/source-check.ts` finds the losses.
 //
 // Invariant: a settled partition of a loss stays settled. A partition that is found later opens the loss again.
 
+import { parseStoredName } from '../../../core/bucket-generation.ts'
+import { LOSS_CAUSES, type LossCause, reportsLoss } from '../../../core/loss-causes.ts'
+import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
 import type { ClusterView } from '../../../core/membership/cluster-view.ts'
 import { compareText } from '../../../core/membership/identity.ts'
-import type { PartitionId } from '../../../core/ring/partition.ts'
+import { type PartitionId, partitionId } from '../../../core/ring/partition.ts'
 import type { Loss } from '../../../support/protocol/loss-messages.ts'
 import type { Storage } from '../../storage/storage.ts'
 
@@ -23,8 +29,17 @@ export interface LossTableDeps {
 /** Files that are `unreadable` may be read whole at a later start. For `accepted` damage, the operator has consented. */
 export type DamageKind = 'final' | 'unreadable' | 'accepted'
 
-/** Followed by a loss's id; the value is `<member> <found at> <open or settled> <partitions> <settled partitions>`. */
-const LOSS = 'loss/'
+/**
+ * Each is followed by a loss's id. The value is `<member> <found at> <open or settled> <partitions> <settled partitions>`,
+ * and a word for each newer bucket. A node of feature level 6 reads only the first five words, and only of damage.
+ */
+const PREFIX_OF: Readonly<Record<LossCause, string>> = {
+  damage: 'loss/',
+  'lost-disk': 'disk-loss/',
+  removal: 'removal-loss/',
+}
+/** Present while the node rebuilds in an empty directory. */
+const NEW_DISK = 'new-disk'
 /**
  * Followed by the id of an open loss of this directory, whose quarantined files may therefore hold the only copy of a key.
  * The value is the kind of damage, or `read-whole`.
@@ -35,21 +50,26 @@ const REBUILDING = `${DAMAGE}rebuilding`
 
 /** Settled losses are kept for members that are away. One that brings back a forgotten loss only repeats the warning. */
 export const SETTLED_LOSSES_MAX = 256
+/** For each loss. Any further bucket counts as affected by it. */
+export const NEWER_BUCKETS_MAX = 1000
 
 const NO_PARTITIONS: Uint8Array = Buffer.alloc(0)
 
 export class LossTable {
   readonly #deps: LossTableDeps
   readonly #losses = new Map<string, Loss>()
-  /** The partitions of all open losses. */
-  #partitions = NO_PARTITIONS
+  #open: readonly Loss[] = []
+  /** The open losses to damage that name partitions. */
+  #damages: readonly Loss[] = []
   #revision = 0
 
   constructor(deps: LossTableDeps) {
     this.#deps = deps
-    for (const name of deps.storage.catalogNames(LOSS)) {
-      const id = name.slice(LOSS.length)
-      this.#losses.set(id, decode(id, deps.storage.catalogText(name) ?? ''))
+    for (const cause of LOSS_CAUSES) {
+      for (const name of deps.storage.catalogNames(PREFIX_OF[cause])) {
+        const id = name.slice(PREFIX_OF[cause].length)
+        this.#losses.set(id, decode(id, cause, deps.storage.catalogText(name) ?? ''))
+      }
     }
     this.#index()
   }
@@ -65,21 +85,54 @@ export class LossTable {
   }
 
   get open(): readonly Loss[] {
-    return this.all.filter(({ isSettled }) => !isSettled)
+    return this.#open
   }
 
   get hasLostPartitions(): boolean {
-    return this.#partitions.length > 0
+    return this.#damages.length > 0
   }
 
   isLost(partition: PartitionId): boolean {
-    return hasBit(this.#partitions, partition)
+    return this.#damages.some(({ partitions }) => hasBit(partitions, partition))
   }
 
-  /** Whether the absence of this key proves nothing. `bucket` is the stored name. A cache may lose any key. */
+  /** Whether damaged files may hold the key. `bucket` is the stored name. A cache may lose any key. */
   mayHaveLost({ ring, settingsOf }: ClusterView, bucket: string, key: string): boolean {
     const { n, eviction } = settingsOf(bucket).settings
     return !eviction && this.isLost(ring.partitionIdOf(bucket, key, n))
+  }
+
+  /** When the latest damage was found that may have taken the key, or 0 if there is none. */
+  damagedAtMs({ ring, settingsOf }: ClusterView, bucket: string, key: string): number {
+    const { settings } = settingsOf(bucket)
+    const partition = ring.partitionIdOf(bucket, key, settings.n)
+    const latest = this.#damages.find((loss) => hasBit(loss.partitions, partition) && concerns(loss, bucket, settings))
+    return latest?.foundAtMs ?? 0
+  }
+
+  /** The open losses that may have taken keys of the bucket. One without partitions may have taken any key. */
+  affecting({ ring, settingsOf }: ClusterView, bucket: string): readonly Loss[] {
+    const { settings } = settingsOf(bucket)
+    const hasPartitionOfBucket = ({ partitions }: Loss): boolean => {
+      for (let at = 0; at < ring.partitions; at++) if (hasBit(partitions, partitionId(at, settings.n))) return true
+      return partitions.length === 0
+    }
+    return this.#open.filter((loss) => concerns(loss, bucket, settings) && hasPartitionOfBucket(loss))
+  }
+
+  /** Records that a bucket has begun empty under this stored name, after these losses were found. */
+  noteNewerBucket(losses: readonly Loss[], bucket: string): void {
+    this.merge(losses.map((loss) => ({ ...loss, newerBuckets: [bucket] })))
+  }
+
+  /** Whether this node is rebuilding in an empty directory. */
+  get hasNewDisk(): boolean {
+    return this.#deps.storage.catalogText(NEW_DISK) !== undefined
+  }
+
+  /** Call before the rebuild begins, which makes this durable. */
+  noteNewDisk(): void {
+    this.#deps.storage.setCatalog(NEW_DISK, Buffer.alloc(0))
   }
 
   /** Whether this node is rebuilding after damage, and has no consent to lose keys. */
@@ -92,7 +145,7 @@ export class LossTable {
     const { storage, self, identity } = this.#deps
     if (kind === 'accepted') {
       this.noteRebuilt()
-      return this.record(self, identity, [])
+      return this.record('damage', self, identity, [])
     }
     // An interrupted rebuild goes on under the new identity, which therefore stands for the earlier damage too.
     if (storage.catalogText(REBUILDING) !== 'final') storage.setCatalog(REBUILDING, Buffer.from(kind))
@@ -100,6 +153,7 @@ export class LossTable {
 
   noteRebuilt(): void {
     if (this.isDamaged) this.#deps.storage.setCatalog(REBUILDING, null)
+    if (this.hasNewDisk) this.#deps.storage.setCatalog(NEW_DISK, null)
   }
 
   /** Whether files of this directory that were unreadable may hold the only copy of a key. */
@@ -140,11 +194,18 @@ export class LossTable {
     }
   }
 
-  record(member: string, id: string, partitions: readonly PartitionId[]): void {
-    const foundAtMs = Math.max(0, Math.floor(this.#deps.nowMs()))
-    this.merge([
-      { id, member, foundAtMs, partitions: bitsOf(partitions), settledPartitions: NO_PARTITIONS, isSettled: false },
-    ])
+  record(cause: LossCause, member: string, storage: string, partitions: readonly PartitionId[]): void {
+    const loss: Loss = {
+      id: cause === 'damage' ? storage : `${cause}:${storage}`,
+      cause,
+      member,
+      foundAtMs: Math.max(1, Math.floor(this.#deps.nowMs())),
+      partitions: bitsOf(partitions),
+      settledPartitions: NO_PARTITIONS,
+      isSettled: false,
+      newerBuckets: [],
+    }
+    this.merge([loss])
   }
 
   settle(losses: readonly Loss[]): void {
@@ -179,20 +240,30 @@ export class LossTable {
     if (loss.isSettled && isMarked) storage.setCatalog(DAMAGE + loss.id, null)
     else if (!loss.isSettled && !isMarked && loss.id === identity)
       storage.setCatalog(DAMAGE + loss.id, Buffer.from(storage.catalogText(REBUILDING) ?? 'final'))
-    storage.setCatalog(LOSS + loss.id, Buffer.from(encode(loss)))
+    storage.setCatalog(PREFIX_OF[loss.cause] + loss.id, Buffer.from(encode(loss)))
     this.#losses.set(loss.id, loss)
   }
 
   #forgetOldest(): void {
-    for (const { id } of this.all.filter(({ isSettled }) => isSettled).slice(SETTLED_LOSSES_MAX)) {
-      this.#deps.storage.setCatalog(LOSS + id, null)
+    for (const { id, cause } of this.all.filter(({ isSettled }) => isSettled).slice(SETTLED_LOSSES_MAX)) {
+      this.#deps.storage.setCatalog(PREFIX_OF[cause] + id, null)
       this.#losses.delete(id)
     }
   }
 
   #index(): void {
-    this.#partitions = this.open.reduce((bits, { partitions }) => union(bits, partitions), NO_PARTITIONS)
+    this.#open = this.all.filter(({ isSettled }) => !isSettled)
+    this.#damages = this.#open.filter(hidesKeys)
   }
+}
+
+/** Whether absent keys get `value-lost` because of this loss. */
+export function hidesKeys({ cause, partitions }: Loss): boolean {
+  return cause === 'damage' && partitions.length > 0
+}
+
+function concerns({ cause, newerBuckets }: Loss, bucket: string, settings: BucketSettings): boolean {
+  return reportsLoss(settings, cause) && !newerBuckets.includes(bucket)
 }
 
 export function partitionsOf({ partitions }: Loss): PartitionId[] {
@@ -207,24 +278,40 @@ function mergeLoss(a: Loss, b: Loss): Loss {
   const isSettled = partitions.length === 0 && (a.isSettled || b.isSettled || settledPartitions.length > 0)
   return {
     id: a.id,
+    cause: a.cause,
     member: a.member,
     foundAtMs: Math.min(a.foundAtMs, b.foundAtMs),
     partitions,
     settledPartitions,
     isSettled,
+    newerBuckets: isSettled ? [] : latestGenerations([...a.newerBuckets, ...b.newerBuckets]),
   }
 }
 
-function encode({ member, foundAtMs, isSettled, partitions, settledPartitions }: Loss): string {
-  const sets = [partitions, settledPartitions].map((bits) => Buffer.from(bits).toString('base64'))
-  return [member, foundAtMs, isSettled ? 'settled' : 'open', ...sets].join(' ')
+function latestGenerations(storedNames: readonly string[]): string[] {
+  const parsed = storedNames.map((stored) => ({ stored, ...parseStoredName(stored) }))
+  const oldestFirst = parsed.sort((a, b) => compareText(a.bucket, b.bucket) || a.generation - b.generation)
+  const latest = new Map(oldestFirst.map(({ bucket, stored }) => [bucket, stored]))
+  return [...latest.values()].slice(0, NEWER_BUCKETS_MAX)
 }
 
-function decode(id: string, text: string): Loss {
-  const [member = '', foundAt, state, bits = '', settledBits = ''] = text.split(' ')
-  const partitions = Buffer.from(bits, 'base64')
-  const settledPartitions = Buffer.from(settledBits, 'base64')
-  return { id, member, foundAtMs: Number(foundAt), partitions, settledPartitions, isSettled: state === 'settled' }
+function encode({ member, foundAtMs, isSettled, partitions, settledPartitions, newerBuckets }: Loss): string {
+  const words = [partitions, settledPartitions, ...newerBuckets].map((word) => Buffer.from(word).toString('base64'))
+  return [member, foundAtMs, isSettled ? 'settled' : 'open', ...words].join(' ')
+}
+
+function decode(id: string, cause: LossCause, text: string): Loss {
+  const [member = '', foundAt, state, bits = '', settledBits = '', ...buckets] = text.split(' ')
+  return {
+    id,
+    cause,
+    member,
+    foundAtMs: Number(foundAt),
+    partitions: Buffer.from(bits, 'base64'),
+    settledPartitions: Buffer.from(settledBits, 'base64'),
+    isSettled: state === 'settled',
+    newerBuckets: buckets.map((word) => Buffer.from(word, 'base64').toString()),
+  }
 }
 
 function hasBit(bits: Uint8Array, at: number): boolean {

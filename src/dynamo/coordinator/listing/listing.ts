@@ -14,7 +14,7 @@
 import { bucketNameOf } from '../../../core/bucket-generation.ts'
 import { type ClusterView, NOT_FINALIZED, type SettingsInForce } from '../../../core/membership/cluster-view.ts'
 import { effectiveQuorum, resolveQuorum } from '../../../core/quorum/level.ts'
-import { type PartitionId, partitionId, partitionOf, REPLICAS_MAX } from '../../../core/ring/partition.ts'
+import { partitionOf, REPLICAS_MAX } from '../../../core/ring/partition.ts'
 import { sleep } from '../../../support/ports/clock.ts'
 import type { ListPosition } from '../../../support/protocol/listing-messages.ts'
 import { shown } from '../answers.ts'
@@ -34,8 +34,8 @@ export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHer
   /** The number of records that this node has of a bucket. */
   readonly recordsHere: (bucket: string) => number
   readonly getAtomic: (options: GetOptions) => Promise<GetOutcome>
-  /** Whether the partition has an open loss (`cluster/disks/loss-table.ts`). */
-  readonly isLost: (partition: PartitionId) => boolean
+  /** Whether damage may have taken keys of the bucket (`cluster/disks/loss-table.ts`). */
+  readonly mayHaveLostKeys: (bucket: string) => boolean
 }
 
 /** Tombstones take up room in replies, so each round asks for twice the entries seen so far, up to this limit. */
@@ -109,15 +109,8 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   }
   const page = pageOf(listing, stop, options, cursors)
   if (forDeletion === undefined) return page
-  if (mayHaveLostKeys(deps, inForce, partitions)) return { ...page, deletion: 'keys-lost' }
+  if (deps.mayHaveLostKeys(options.bucket)) return { ...page, deletion: 'keys-lost' }
   return { ...page, deletion: deletionQuorums(inForce, n, { required, answered: listing.answeredMin }, forDeletion.w) }
-}
-
-/** A cache may lose any key, so no loss applies to it. */
-function mayHaveLostKeys({ isLost }: ListingDeps, { settings }: SettingsInForce, partitions: number): boolean {
-  if (settings.eviction) return false
-  for (let at = 0; at < partitions; at++) if (isLost(partitionId(at, settings.n))) return true
-  return false
 }
 
 /** The position after which the page begins. */

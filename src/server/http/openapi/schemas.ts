@@ -150,6 +150,7 @@ export const BucketsJson = Type.Object({
     }),
   ),
   more: optional(flag('With `all`: whether unconfigured buckets after the first 10,000 were left out.')),
+  mayLackKeys: optional(flag('The bucket is affected by a loss of keys that the operator has not accepted.')),
   partial: optional(flag('With `salvage`: whether some partition has no complete replica within reach.')),
 })
 

@@ -41,8 +41,8 @@ export async function pageWithValues(
 }
 
 /** The fields that say how a page was read. */
-export function flagsOf({ resyncing, partial, found }: PageResult): Record<string, boolean | undefined> {
-  return { resyncing, partial, snapshot: found && true }
+export function flagsOf({ resyncing, mayLackKeys, partial, found }: PageResult): Record<string, boolean | undefined> {
+  return { resyncing, mayLackKeys, partial, snapshot: found && true }
 }
 
 /** Stops at the first item that does not fit. */

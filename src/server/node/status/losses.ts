@@ -9,14 +9,19 @@ export function lossStatus(loss: Loss): LossStatus {
   const partitions = partitionsOf(loss)
   return {
     member: loss.member,
+    cause: loss.cause,
     foundAt: new Date(loss.foundAtMs).toJSON() ?? '',
     partitions: partitions.length,
     replicationFactors: [...new Set(partitions.map(replicationOf))].sort((a, b) => a - b),
   }
 }
 
-export function lossWarning({ member, foundAt, partitions, replicationFactors }: LossStatus): string {
+export function lossWarning({ member, cause, foundAt, partitions, replicationFactors }: LossStatus): string {
   const where = `${partitions} ${partitions === 1 ? 'partition' : 'partitions'} with n=${replicationFactors.join(' or n=')}`
+  if (cause !== 'damage') {
+    const event = cause === 'removal' ? 'was removed by force' : 'started with an empty directory'
+    return `Keys may be lost: ${member} ${event} at ${foundAt}, and ${where} had no other copy. Restore a backup from before that time, and then run quorate repair --accept-loss.`
+  }
   const effect =
     partitions === 0
       ? 'it was started with --accept-loss'

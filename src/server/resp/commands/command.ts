@@ -49,9 +49,17 @@ export interface Holder {
 export interface Run {
   /**
    * The replies and changes count only with `done`. `lacks-key`: the commands used a key that they were not given.
-   * `stopped`: the holder has no room. `skipped`: the source gave no keys.
+   * `stopped`: the holder has no room. `skipped`: the source gave no keys. `value-lost`: a write needed a lost key.
    */
-  readonly type: 'done' | 'lacks-key' | 'reply-too-large' | 'drafts-too-large' | 'stopped' | 'skipped' | 'late'
+  readonly type:
+    | 'done'
+    | 'lacks-key'
+    | 'reply-too-large'
+    | 'drafts-too-large'
+    | 'stopped'
+    | 'skipped'
+    | 'late'
+    | 'value-lost'
   readonly replies: readonly Reply[]
   readonly changes: Cells
   /** In the order of their first use. */
@@ -70,7 +78,7 @@ export interface Shared extends Context {
     | 'status'
     | 'getBucket'
     | 'knownMembersWithout'
-    | 'mayHaveLost'
+    | 'damagedAtMs'
   >
   /** The node's `RedisPrograms`. */
   readonly programs: {

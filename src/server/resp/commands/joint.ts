@@ -7,7 +7,7 @@ import { TRANSACTION_KEYS_MAX } from '../../service/limits.ts'
 import { needsAtomic } from '../databases.ts'
 import type { Drafts } from '../draft.ts'
 import { exclusiveJob, type Job, jobOnKeys, runOperations, type Task } from '../execution.ts'
-import { needsTransactions, PartlyApplied, TOO_MANY_KEYS, POSSIBLY_LOST } from '../failures.ts'
+import { needsTransactions, PartlyApplied, TOO_MANY_KEYS } from '../failures.ts'
 import type { Result } from '../key-operation.ts'
 import { READ_MEMBERS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
@@ -37,7 +37,7 @@ const msetnx: KeyCommand = {
   keyStep: 2,
   changeAll(words, drafts) {
     const puts = putsOf(words, drafts).map(([key, put]) => [drafts.of(key), put] as const)
-    if (puts.some(([draft]) => draft.cell.value !== null)) return 0
+    if (puts.some(([draft]) => draft.apply(STAT).existed)) return 0
     for (const [draft, put] of puts) draft.apply(put)
     return 1
   },
@@ -57,7 +57,6 @@ function renaming(condition: 'always' | 'absent'): KeyCommand {
     changeAll(words, drafts) {
       const source = drafts.of(keyOf(words[1]))
       const target = drafts.of(keyOf(words[2]))
-      if (source.isPossiblyLost) return POSSIBLY_LOST
       const copy = copyOf(source.apply(GET))
       const isMoved = source !== target && target.apply(copy).status === 'done'
       if (isMoved) source.apply(DELETE)
@@ -87,8 +86,7 @@ function sunionstore(words: Words, drafts: Drafts): Reply {
   let members = 0
   let bytes = 0
   for (const source of new Set(words.slice(2).map((word) => drafts.of(keyOf(word))))) {
-    if (source.isPossiblyLost) return POSSIBLY_LOST
-    if (source.cell.value === null) continue
+    if (!source.apply(STAT).existed) continue
     if (members >= READ_MEMBERS_MAX) throw TOO_MANY_MEMBERS
     const set = collectionIn(SET, source.apply(GET))
     if (merged.has(set)) continue

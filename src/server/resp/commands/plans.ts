@@ -92,25 +92,15 @@ export function heapWordsOf(command: Command, words: Words, bytes: number): numb
 }
 
 export function runOnDrafts(drafts: Drafts, command: KeyCommand, words: Words): Reply {
-  return attempt(() => {
+  const outcome = attempt(() => {
     if (command.changeAll) return command.changeAll(words, drafts)
-    if (command.change) {
-      const draft = drafts.of(keyOf(words[1]))
-      const before = draft.cell
-      const reply = command.change(words, draft)
-      return draft.isPossiblyLost && draft.cell === before ? POSSIBLY_LOST : reply
-    }
+    if (command.change) return command.change(words, drafts.of(keyOf(words[1])))
     const { operations, reply } = command.plan(words, drafts)
-    if (operations.some(({ key, steps }) => drafts.isPossiblyLost(key) && needsValue(steps))) return POSSIBLY_LOST
     if (operations.length > 1) requireFewMembers(operations, drafts)
     return reply(operations.flatMap(({ key, steps }) => steps.map((step) => drafts.of(key).apply(step))))
   })
-}
-
-/** Whether the steps read or touch a value, without giving the key a new one. */
-function needsValue(steps: readonly Step[]): boolean {
-  const ops = new Set(steps.map(({ op }) => op))
-  return (ops.has('get') || ops.has('strlen') || ops.has('touch')) && !ops.has('put') && !ops.has('replace')
+  if (outcome === POSSIBLY_LOST && command.access === 'write') drafts.hasRefusedWrite = true
+  return outcome
 }
 
 /** MGET has to decode a collection to tell it from a string, and on drafts it reads all its keys without a pause. */

@@ -44,6 +44,7 @@ export function register(command: Command, io: CommandIo): void {
         let left = flags.limit ?? Number.POSITIVE_INFINITY
         let count = 0
         let hasWarned = false
+        let hasWarnedOfLoss = false
         const { ORDER_IGNORED, orderCheck } = await import('../../../clients/client/buckets/listing.ts')
         const isInOrder = orderCheck({ order, start, end })
         for (;;) {
@@ -62,6 +63,10 @@ export function register(command: Command, io: CommandIo): void {
               `keys that contain ${quote(terminator)} are printed as JSON strings; --json prints every key exactly`,
             )
             hasWarned = true
+          }
+          if (!hasWarnedOfLoss && flagAt(page, 'mayLackKeys')) {
+            warn(io, 'the listing may lack keys, because the cluster has lost data; quorate cluster says what to do')
+            hasWarnedOfLoss = true
           }
           const lines = keys.map((key) => formatKey(key, json, terminator)).join('')
           if (lines !== '' && !(await printIfRead(io, lines))) return

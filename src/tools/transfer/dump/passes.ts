@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, quote } from '../../command/text.ts'
 import { NO_SNAPSHOT, SALVAGED } from '../backup-format.ts'
-import { isAtomicEntry } from '../buckets.ts'
+import { isAtomicEntry, lookUpBucket } from '../buckets.ts'
 import { copyRecords } from './copy-records.ts'
 import type { Listing } from './layout.ts'
 import type { Position, SavedPosition, SnapshotState } from './position.ts'
@@ -19,6 +19,15 @@ const TRIES_MAX = 3
 /** Each request for a snapshot can hold up writes for a moment, so they are not repeated as fast as reads. */
 const OBSTACLE_PAUSE_MS = 500
 
+/** Marks the position if a loss may have taken keys of the chosen buckets. */
+export async function noteLosses({ connection, layout }: Run, position: Position): Promise<void> {
+  const { losses } = connection
+  if (!losses.hasAny) return
+  let isAffected = layout.names.length === 0
+  for (const name of layout.names) isAffected ||= losses.affect((await lookUpBucket(connection, name)).settings)
+  if (isAffected) position.mayLackKeys = true
+}
+
 /** Writes everything up to the end of the last bucket. */
 export async function writeBuckets(run: Run): Promise<Position> {
   const { policy, output, keeper, env } = run
@@ -27,7 +36,7 @@ export async function writeBuckets(run: Run): Promise<Position> {
   let position = resumed ?? (await begin(run, policy))
   for (let tries = resumed === null ? 1 : 0; ; tries++) {
     // The loss may be accepted before a later run resumes this one.
-    if (run.connection.hasSeenLoss) position.mayLackKeys = true
+    await noteLosses(run, position)
     const cause = await copyUntilLost(run, position)
     if (cause === null) return position
     keeper.release()

@@ -165,7 +165,7 @@ export class Report {
     const { connection, env } = this.#run
     const { kept } = this.tally
     if (kept > 0) env.warn(`${counted(kept, 'key')} kept another value than the backup's; --overwrite replaces them`)
-    if (kept > 0 && connection.hasSeenLoss)
+    if (kept > 0 && connection.losses.hasDamage)
       env.warn(
         'the cluster has lost data, so a kept value may be older than the backup; keep this file until you have checked those keys, or add --overwrite, which also undoes later writes to them',
       )

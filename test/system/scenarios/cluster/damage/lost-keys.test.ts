@@ -110,7 +110,10 @@ test('an acceptance does not cover partitions that are found lost later', async 
   await s.restart(second)
   await s.untilFull(holder, ...others)
   await expectEverywhere(s, 'value-lost')
-  expect(nodeOf(holder).status.cluster().losses).toMatchObject([{ replicationFactors: [2] }])
+  expect(nodeOf(holder).status.cluster().losses).toMatchObject([
+    { cause: 'lost-disk', replicationFactors: [1] },
+    { cause: 'damage', replicationFactors: [2] },
+  ])
   await accept(s, second)
   await expectEverywhere(s, 'not-found')
 })
@@ -138,12 +141,60 @@ test('a cache needs no consent', async () => {
   await expectEverywhere(s, 'not-found')
 })
 
-test('an empty directory is not reported', async () => {
-  const { s, holder } = await begin({ bucket: { n: 1 } })
-  await s.kill(holder)
-  holder.disk.wipe()
-  await rebuild(s, holder)
-  await expectEverywhere(s, 'not-found')
+test.for(['siblings', 'lww', 'atomic'] as const)(
+  'only a removal since the damage gives a miss: %s',
+  async (conflict) => {
+    const { s, holder, others } = await begin({ bucket: { conflict } })
+    const all = [holder, ...others]
+    await damage(s, ...all)
+    await rebuild(s, ...all)
+    await s.write(holder, 'short-lived', { ttlMs: 100 }, 'expired')
+    expect((await s.delete(holder)).type).toBe('deleted')
+    await s.cluster.time.runFor(30_000)
+    for (const host of all) {
+      for (const key of [KEY, 'expired']) expect((await s.get(host, {}, key)).type, key).toBe('not-found')
+      expect((await s.get(host, {}, 'other')).type).toBe('value-lost')
+    }
+
+    await s.write(holder, VALUE, { w: 'all', context: 'latest' })
+    await s.cluster.time.runFor(2000)
+    await damage(s, ...all)
+    await rebuild(s, ...all)
+    await expectEverywhere(s, 'value-lost')
+  },
+)
+
+test('no increment that arrives during the rebuild builds on the lost key', async () => {
+  const { s, holder, others } = await begin({ bucket: { conflict: 'atomic', n: 1 } })
+  await damage(s, holder)
+  s.cluster.start(holder)
+  const outcomes = []
+  for (let sent = 0; sent < 200; sent++) {
+    outcomes.push(nodeOf(others[0]).coordinator.increment({ bucket: BUCKET, key: KEY, by: 1n, timeoutMs: 4000 }))
+    await s.cluster.time.runFor(20)
+  }
+  const types = (await s.cluster.time.runToCompletion(Promise.all(outcomes))).map(({ type }) => type)
+  expect(new Set(types)).toEqual(new Set(['quorum-not-met', 'value-lost']))
+})
+
+test('a bucket that has begun empty since the damage gives misses, also after restarts and on a new member', async () => {
+  const { s, holder, others } = await begin({})
+  const all = [holder, ...others]
+  await s.write(holder, 'intact', { bucket: 'in-use', w: 'all' }, 'other')
+  await damage(s, ...all)
+  await rebuild(s, ...all)
+  const { time } = s.cluster
+  await time.runToCompletion(nodeOf(holder).putBucket('in-use', { r: 1 }))
+  await time.runToCompletion(nodeOf(holder).putBucket('new one', {}))
+  await time.runToCompletion(nodeOf(holder).clearBucket(BUCKET))
+  await s.kill(...all)
+  await s.restart(...all)
+  await s.restart(s.cluster.add())
+  await s.until(() => !s.cluster.isChanging)
+  for (const host of s.cluster.hosts) {
+    for (const bucket of [BUCKET, 'new one']) expect((await s.get(host, { bucket })).type, bucket).toBe('not-found')
+    expect((await s.get(host, { bucket: 'in-use' })).type).toBe('value-lost')
+  }
 })
 
 test('an older member holds up no rebuild, and learns of the loss with its upgrade', async () => {

@@ -52,14 +52,12 @@ test.each([{ conflict: 'siblings' }, { conflict: 'lww', values: 'disk' }, { conf
   },
 )
 
-test.each(['siblings', 'lww', 'atomic'] as const)('the delete of a hidden key lasts or fails: %s', async (conflict) => {
+test.each(['siblings', 'lww', 'atomic'] as const)('the delete of a hidden key lasts: %s', async (conflict) => {
   const [cluster, key] = await filled({ conflict, n: 1 })
   await startUnreadable(cluster, [cluster.first])
   const outcome = await cluster.delete(key)
   await cluster.restart(cluster.first)
-  expect([outcome, await cluster.get(key)]).toEqual(
-    conflict === 'atomic' ? ['value-lost', 'old'] : ['deleted', 'not-found'],
-  )
+  expect([outcome, await cluster.get(key)]).toEqual(['deleted', 'not-found'])
 })
 
 test('the unreadable files replace the outdated records that survived', async () => {

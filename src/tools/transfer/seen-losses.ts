@@ -1,0 +1,28 @@
+// The losses of keys that a cluster has reported while a command ran. They still count once the operator has accepted
+// them, because the command may have read before the keys were restored.
+
+import { reportsLoss } from '../../core/loss-causes.ts'
+import { type JsonObject, listAt, objectsAt, textAt } from '../command/json-object.ts'
+
+export class SeenLosses {
+  /** Damage may have taken settings too, so it counts for every bucket. */
+  hasDamage = false
+  /** The `n` of the partitions that a lost disk or a forced removal has left without a copy. */
+  readonly #factors = new Set<unknown>()
+
+  /** Takes a response of `GET /v1/cluster`. */
+  note(cluster: JsonObject): void {
+    for (const loss of objectsAt(cluster, 'losses')) {
+      if ((textAt(loss, 'cause') ?? 'damage') === 'damage') this.hasDamage = true
+      else for (const n of listAt(loss, 'replicationFactors')) this.#factors.add(n)
+    }
+  }
+
+  get hasAny(): boolean {
+    return this.hasDamage || this.#factors.size > 0
+  }
+
+  affect(settings: Readonly<Record<string, unknown>>): boolean {
+    return this.hasDamage || (this.#factors.has(settings['n']) && reportsLoss(settings, 'lost-disk'))
+  }
+}
