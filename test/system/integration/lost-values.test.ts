@@ -121,6 +121,8 @@ test('a restore replaces the lost values, and gives a new bucket its place of va
   expect(stderr).toContain('"files" has keys with a lost value')
   for (const bucket of Object.keys(BUCKETS)) expect(await storedTexts(url, bucket, 'lost')).toEqual([valueOf('lost')])
   expect(await cli('repair', '--wait')).toMatchObject({ status: 0, stdout: saying(/^values unreadable +0$/m) })
+  for (const key of KEYS) expect(await storedTexts(url, 'files', key)).toEqual([valueOf(key)])
+  expect(await json('/v1/cluster')).toMatchObject({ warnings: [] })
   await send('DELETE', `${url}/v1/buckets/files`)
   expect((await cli('bucket', 'files')).stdout).toMatch(/^values +auto$/m)
   await cli('restore', fileOf('intact'))

@@ -47,6 +47,17 @@ test('a prefix that matches nothing is a success, with a warning if the bucket i
   }
 })
 
+test('on a terminal it drops the negative entries of a cache in which it counts no key', async () => {
+  const { port, admin } = await serve()
+  await admin.createBucket('pages', { preset: 'cache', negativeTtlSeconds: 600 })
+  const pages = admin.bucket('pages')
+  await pages.getOrCompute('t:1', () => undefined)
+  expect(await pages.getOrCompute('t:1', () => 'new')).toBeUndefined()
+  const env = { QUORATE_URL: `127.0.0.1:${port}`, QUORATE_TOKEN: 'write:*' }
+  expect(await runCli(['delete', 'pages', '--prefix', 't:'], { env, terminal: true })).toMatchObject({ status: 0 })
+  expect(await pages.getOrCompute('t:1', () => 'new')).toBe('new')
+})
+
 test('several keys are deleted, and the value of a switch is not one of them', async () => {
   const { remove, left } = await begin()
   expect(await remove('b t:1 none t:2')).toMatchObject({ status: 0, stderr: saying('deleted 2 keys; 1 had no value') })
