@@ -200,7 +200,7 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
       '6',
       ...first('leave a, through a', 'streaming runs as far as it can', 'a acknowledges'),
     ],
-    edits: [edit(REOPENING, 'losesNewReplicas || (isReceiving && !losesOldReplicas)', 'false')],
+    edits: [edit(REOPENING, 'losesNewReplicas || isReceiving', 'false')],
   },
   {
     name: 'plan-hides-removal',

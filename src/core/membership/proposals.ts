@@ -1,9 +1,9 @@
 // How one member adds its proposals to the member table.
 
-import type { Change, MemberRemoval } from './changes.ts'
+import type { Change } from './changes.ts'
 import type { MemberTable } from './member-table.ts'
 import type { Proposer } from './proposer.ts'
-import { effectOf, membersThatCannotReopen, reopens, withReopeningStep } from './reopening.ts'
+import { reopens, withReopeningStep } from './reopening.ts'
 
 /** Whether the others would take a proposal of this member. They ignore the table of one that is being removed. */
 export function isHeard({ transitions }: MemberTable, member: string): boolean {
@@ -19,24 +19,9 @@ export function withProposal(table: MemberTable, by: Proposer, change: Change): 
     // The request comes first, because the removed member may be the last one that a commit waits for.
     return table.moved(transitions.requestReopening().propose(by.name, change))
   }
-  if (change.type === 'remove' && wouldDropArrivedCopies(table, by, change))
-    return table.moved(transitions.deferRemoval(change))
   const { participants, removed } = transitions
   const others = participants.filter((name) => name !== by.name && name !== change.name && !removed.has(name))
   return table.moved(transitions.propose(by.name, change, others.every(by.reaches)))
-}
-
-/**
- * A removal that is added to the streaming set chooses other new replicas, and the earlier ones drop what has arrived.
- * If a forced removal takes the last old replica, those are the last copies.
- */
-function wouldDropArrivedCopies(table: MemberTable, by: Proposer, removal: MemberRemoval): boolean {
-  const { step, isReopening, next } = table.transitions
-  if (step !== 'streaming' || isReopening || !removal.isForced || removal.replacement !== undefined) return false
-  if (!next.ringMembers.some(({ name }) => name === removal.name)) return false
-  if (membersThatCannotReopen(table, by, [removal]).length > 0) return false
-  const { isReceiving, losesOldReplicas } = effectOf(table, by, [removal])
-  return losesOldReplicas && !isReceiving
 }
 
 /** Proposes again the removals that were deferred although the current transition waits for their members. */

@@ -3,7 +3,7 @@
 // A removal that comes too late for the running transition goes into the next one. That is wrong for a new replica: the
 // commit would drop the old copies in favour of a dead node, and retire the member that this node was to replace. But
 // until the commit, every write reaches the old replicas too. So the transition can be *reopened*: it gets the removal,
-// loses the replacement, and streams again from the old replicas.
+// cancels the replacement, and streams again from the old replicas.
 //
 // The difficulty is that any member may have seen the last acknowledgement, and taken the next step. So a request only
 // pauses the transition. It then goes back one step each time that all remaining participants have voted:
@@ -35,18 +35,22 @@ export function reopens(table: MemberTable, by: Proposer, added: readonly Member
   if (newReplicas.some(({ name }) => !transitions.mayPropose(name))) return true
   // An unforced removal leaves every write on a new replica, or else waits for its member.
   if (newReplicas.length === 0 || !removals.some(({ isForced }) => isForced)) return false
-  const { isReceiving, losesNewReplicas, losesOldReplicas } = effectOf(table, by, added)
-  return losesNewReplicas || (isReceiving && !losesOldReplicas)
+  const { isReceiving, losesNewReplicas } = effectOf(table, by, added)
+  return losesNewReplicas || isReceiving
 }
 
-/** The members that would have to vote, or to follow the result, and are too old for that. */
+/**
+ * The members that are too old to vote. A joining node that is down does not count, or two of them would block each
+ * other's removal. The vote waits until it is upgraded or removed too.
+ */
 export function membersThatCannotReopen(
   { transitions }: MemberTable,
   by: Proposer,
   added: readonly MemberRemoval[],
 ): readonly string[] {
   const removed = [...transitions.removals, ...added].map(({ name }) => name)
-  return by.membersWithout('reopening').filter((name) => !removed.includes(name))
+  const counts = (name: string): boolean => transitions.mayPropose(name) || by.reaches(name)
+  return by.membersWithout('reopening').filter((name) => !removed.includes(name) && counts(name))
 }
 
 /** The members that the removals take out, and that the running transition does not. */
@@ -61,8 +65,6 @@ interface Effect {
   readonly isReceiving: boolean
   /** Whether some partition keeps an old replica, but no new one. */
   readonly losesNewReplicas: boolean
-  /** Whether some partition keeps a new replica, but no old one. */
-  readonly losesOldReplicas: boolean
 }
 
 export function effectOf({ transitions, params }: MemberTable, by: Proposer, added: readonly MemberRemoval[]): Effect {
@@ -76,11 +78,10 @@ export function effectOf({ transitions, params }: MemberTable, by: Proposer, add
   return {
     isReceiving: moves.some(({ from, to }) => to.some((member) => isRemoved(member) && !from.includes(member))),
     losesNewReplicas: moves.some(({ from, to }) => to.every(isRemoved) && !from.every(isRemoved)),
-    losesOldReplicas: moves.some(({ from, to }) => from.every(isRemoved) && !to.every(isRemoved)),
   }
 }
 
-/** The members that were to hand over to a node which is removed. One that is written off or removed itself still goes. */
+/** The members that were to hand over to a node which is removed. Excludes those that are written off or being removed. */
 export function membersToKeep(table: MemberTable, added: readonly MemberRemoval[] = []): readonly string[] {
   const { removals, replacements, layout } = table.transitions
   const removed = removedBy([...removals, ...added], layout)

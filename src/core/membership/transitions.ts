@@ -155,13 +155,6 @@ export class Transitions {
     return this.#with({ proposals: [...proposals, { transition, change }] })
   }
 
-  /** Lets streaming end without a member that receives nothing, and removes that member in the next transition. */
-  deferRemoval(change: MemberRemoval): Transitions {
-    const { proposals, committed } = this.#facts
-    const deferred = this.#with({ proposals: [...proposals, { transition: committed + 2, change }] })
-    return this.hasAllData(change.name) ? deferred : deferred.acknowledge(change.name)
-  }
-
   /**
    * Removals deferred to a later transition although this one waits for the removed member. They must be proposed
    * again.

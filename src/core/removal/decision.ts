@@ -143,7 +143,7 @@ function refusalWithoutReopening(table: MemberTable, by: Proposer, removals: rea
   const isLate = ({ name }: MemberRemoval): boolean => transitions.step === 'cutover' || transitions.hasAllData(name)
   if (members.length === 0 || transitions.mayExtend(by.name) || !removals.some(isLate)) return null
   if (!effectOf(table, by, removals).losesNewReplicas) return null
-  return { type: 'upgrade-required', feature: 'taking back a membership change', members }
+  return { type: 'upgrade-required', feature: 'undoing a membership change', members }
 }
 
 /**

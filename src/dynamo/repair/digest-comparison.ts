@@ -9,6 +9,7 @@ import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import type { Peers } from '../link/peers.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
+import { isOrphaned } from './orphans.ts'
 import type { RebuildTracker } from './rebuild-tracker.ts'
 import { digestOf, type Entries, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
 import { requireClusterView, type SyncRequests } from './sync-requests.ts'
@@ -85,7 +86,7 @@ export class DigestComparison {
   }
 
   /** Counts the bootstrapping partitions that are equal as synced, and adds those that the comparison did not cover. */
-  #applyToRebuild({ peer, entries }: OwnSide, differing: Set<PartitionId>): void {
+  #applyToRebuild({ peer, entries, clusterView }: OwnSide, differing: Set<PartitionId>): void {
     const { replica, rebuildTracker } = this.#deps
     // With equal clocks and trees a sync would transfer nothing (causality README, rule 8). Only a complete peer
     // reports "equal".
@@ -93,8 +94,10 @@ export class DigestComparison {
       if (replica.isBootstrapping(partition) && !differing.has(partition)) rebuildTracker.note(peer, partition, 'done')
     // Also sync partitions that only a third replica holds data for: the rebuild needs to know whether this peer is
     // complete.
-    for (const partition of rebuildTracker.partitions)
+    for (const partition of rebuildTracker.partitions) {
+      if (!clusterView.ring.isPrimary(partition, peer)) continue
       if (replica.isBootstrapping(partition) && !entries.has(partition)) differing.add(partition)
+    }
   }
 
   /** Records the local clock as the peer's for each complete partition that does not differ. */
@@ -126,6 +129,6 @@ export class DigestComparison {
     const isReachable = (member: string): boolean => peers.reachable(member)
     if (replica.isBootstrapping(partition) && rebuildTracker.shouldPostpone(partition, peer, isReachable)) return false
     if (bootstrap.leaving.has(partition)) return false
-    return ring.isPrimary(partition, self) && ring.isPrimary(partition, peer)
+    return ring.isPrimary(partition, self) && (ring.isPrimary(partition, peer) || isOrphaned(clusterView, partition))
   }
 }

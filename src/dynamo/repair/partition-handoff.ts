@@ -8,10 +8,12 @@
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
+import type { Peers } from '../link/peers.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import { loggedBytesOf } from '../replica/write-limits.ts'
 import type { Hint } from '../storage/hint-store.ts'
 import type { Storage } from '../storage/storage.ts'
+import { isOrphaned } from './orphans.ts'
 import type { SetAside } from './set-aside.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { CLEANUP_SHARE_MIN, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
@@ -19,6 +21,7 @@ import { CLEANUP_SHARE_MIN, RepairThrottle, TimeSlicer, WORK } from './throttle.
 export interface PartitionHandoffDeps extends SyncServiceDeps {
   readonly bootstrap: BootstrapState
   readonly setAside: SetAside
+  readonly peers: Pick<Peers, 'reachable'>
 }
 
 const HINT_BYTES = 1 << 20
@@ -34,7 +37,7 @@ export class PartitionHandoff {
 
   /** Brings the local data in line with the ring. There is usually nothing to do. */
   async pass(signal: AbortSignal): Promise<void> {
-    const { clusterView, storage, bootstrap } = this.#deps
+    const { clusterView, storage, bootstrap, peers } = this.#deps
     const viewAtStart = clusterView()
     // A node that has left keeps its data, which the operator may still want to read.
     if (!viewAtStart || viewAtStart.storageOf(viewAtStart.self) === undefined) return
@@ -43,8 +46,11 @@ export class PartitionHandoff {
       if (!viewAtStart.participants.includes(target)) await this.#forwardAll(target, viewAtStart, turns, signal)
     // Check the ring again just before each drop. A partition that returns to this node before then is still intact.
     const isStray = (partition: PartitionId): boolean => {
-      const { ring, self } = clusterView() ?? viewAtStart
-      return bootstrap.leaving.has(partition) || !ring.isPrimary(partition, self)
+      if (bootstrap.leaving.has(partition)) return true
+      const view = clusterView() ?? viewAtStart
+      const { ring, self } = view
+      // An old replica that is down may be removed next.
+      return !ring.isPrimary(partition, self) && !isOrphaned(view, partition, (member) => peers.reachable(member))
     }
     const strays = new Set([...bootstrap.leaving, ...storage.partitions().filter(isStray)])
     this.left = strays.size

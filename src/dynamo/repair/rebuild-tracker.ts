@@ -8,6 +8,7 @@ import { type PartitionId, partitionId, replicationOf } from '../../core/ring/pa
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Storage } from '../storage/storage.ts'
 import { BootstrapProgress } from './bootstrap-progress.ts'
+import { isOrphaned } from './orphans.ts'
 import type { SourceCheck, WasComplete } from './source-check.ts'
 
 /**
@@ -138,18 +139,19 @@ export class RebuildTracker {
     if (!mayComplete || bootstrap.syncId !== this.#syncId) return
     // Write the markers concurrently, so that they share one fsync.
     const markers: Promise<void>[] = []
+    const hasComparedAll = this.#hasComparedAll
     for (const [partition, statuses] of this.#statuses) {
       if (!bootstrap.isBootstrapping(partition)) continue
+      // Any member may have records of an orphaned partition.
+      if (!hasComparedAll && isOrphaned(this.#deps.clusterView(), partition)) continue
       const results = this.#others(partition).map((primary) => statuses.get(primary))
       if (provesComplete(results)) markers.push(bootstrap.complete(partition))
     }
     await Promise.all(markers)
     const clusterView = this.#deps.clusterView()
     const { ring, self } = clusterView
-    const sources = [...clusterView.participants, ...this.#deps.awaitedRemoved()]
-    const peers = ring.members.filter((member) => member !== self && sources.includes(member))
-    if (!peers.every((peer) => this.#compared.get(peer) === clusterView.storageOf(peer))) return
-    if (peers.some((peer) => check.mustAsk(peer) && !check.hasAsked(peer))) return
+    if (!this.#hasComparedAll) return
+    if (this.#peers.some((peer) => check.mustAsk(peer) && !check.hasAsked(peer))) return
     // A partition that returns to this node while it is being dropped can be completed only after the drop.
     const isRemoving = [...bootstrap.leaving].some((partition) => ring.isPrimary(partition, self))
     if (this.openPartitions > 0 || isRemoving || bootstrap.syncId !== this.#syncId) return
@@ -157,6 +159,18 @@ export class RebuildTracker {
     await bootstrap.finish()
     this.progress.end()
     if (clusterView.isStreaming) await onHasAllData(clusterView.membersDigest)
+  }
+
+  /** The members with which the bootstrap needs a round. */
+  get #peers(): readonly string[] {
+    const { ring, self, participants } = this.#deps.clusterView()
+    const sources = [...participants, ...this.#deps.awaitedRemoved()]
+    return ring.members.filter((member) => member !== self && sources.includes(member))
+  }
+
+  get #hasComparedAll(): boolean {
+    const clusterView = this.#deps.clusterView()
+    return this.#peers.every((peer) => this.#compared.get(peer) === clusterView.storageOf(peer))
   }
 
   readonly #wasComplete: WasComplete = (partition, peer) => {

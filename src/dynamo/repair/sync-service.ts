@@ -28,6 +28,7 @@ import { ClientLoad } from './client-load.ts'
 import { encodeMarks, type Marks, marksMissedBy, type EvictedWritesDeps } from './evicted-writes.ts'
 import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
 import { type Page, readPage, type Selection } from './sync-page.ts'
+import { isOrphaned } from './orphans.ts'
 import type { ReportedClocks } from './reported-clocks.ts'
 import { buildTree, TimeSlicer } from './throttle.ts'
 
@@ -76,7 +77,8 @@ export class SyncService {
         differing: null,
       }
     }
-    const mismatched = new Set([...differing(mine, unpackEntries(request.entries)), ...bootstrapping])
+    const orphans = storage.partitions().filter((partition) => this.#servesOrphan(partition, from))
+    const mismatched = new Set([...differing(mine, unpackEntries(request.entries)), ...bootstrapping, ...orphans])
     return {
       type: 'compare',
       equal: mismatched.size === 0,
@@ -93,7 +95,7 @@ export class SyncService {
     this.#checkShared(partition, from)
 
     const theirs = decodeDotSet(request.clock)
-    const bootstrapping = replica.isBootstrapping(partition)
+    const bootstrapping = replica.isBootstrapping(partition) || this.#servesOrphan(partition, from)
     const isFirstPage = request.cursor === null
     if (isFirstPage) this.#noteReport(from, request, theirs)
     const clock = storage.clockOf(partition).clone()
@@ -126,6 +128,13 @@ export class SyncService {
     if (floors) reply = { ...reply, floors }
     if (knowsBulk) reply = { ...reply, load: { percent: Math.round(100 * this.#load.share) } }
     return reply
+  }
+
+  /** Whether the peer gets the partition although this node is not one of its replicas (`orphans.ts`). */
+  #servesOrphan(partition: PartitionId, to: Sender): boolean {
+    const view = this.#clusterViewWith(to)
+    const { ring, self } = view
+    return isOrphaned(view, partition) && ring.isArriving(partition, to.name) && !ring.isPrimary(partition, self)
   }
 
   /** The clock of a bootstrapping replica proves nothing, and its earlier report no longer holds. */
@@ -200,6 +209,7 @@ export class SyncService {
 
   #checkShared(partition: PartitionId, from: Sender): void {
     const { ring, self } = this.#clusterViewWith(from)
+    if (this.#servesOrphan(partition, from)) return
     if (!ring.isPrimary(partition, self) || !ring.isPrimary(partition, from.name)) {
       throw new QuorateError('refused', `partition ${partition} is not shared with ${from.name}`)
     }

@@ -244,10 +244,10 @@ export class QuorateNode implements NodeApi {
     const why = this.lifecycle.whyNotChangingMembers() ?? this.lifecycle.whyReadOnly()
     const { table, proposer } = this.lifecycle.requireComponents().membership
     if (why !== null || !table) return { type: 'not-serving', detail: why ?? 'this node is not part of a cluster yet' }
-    // A leaving member may exit before it has passed a request on. But it may be the only one that can take its leave back.
+    // A leaving member may exit before it has passed a request on. But it may be the only one that can undo its own departure.
     const removals = changes.filter((change) => change.type === 'remove')
-    const takesChangeBack = (): boolean => removals.length > 0 && reopens(table, proposer, removals)
-    if (table.transitions.isLeaving(this.name) && !takesChangeBack()) return { type: 'not-serving', detail: LEAVING }
+    const undoesChange = (): boolean => removals.length > 0 && reopens(table, proposer, removals)
+    if (table.transitions.isLeaving(this.name) && !undoesChange()) return { type: 'not-serving', detail: LEAVING }
     if (isMade && table.transitions.isBeingRemoved(this.name))
       return { type: 'not-serving', detail: 'this node is being removed: ask another member' }
     const outcome = await guardedChange(this.lifecycle.requireComponents(), this.#options, table, changes, isMade)

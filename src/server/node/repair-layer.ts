@@ -152,7 +152,7 @@ export function buildRepairLayer(
     handover,
     hintTrimming,
     tombstoneGc,
-    partitionHandoff: new PartitionHandoff({ ...repair, bootstrap }),
+    partitionHandoff: new PartitionHandoff({ ...repair, bootstrap, peers: links }),
     actorRetirement,
     valueSources: valueSourcesOf(below, clock, budgetMs),
     bucketSweeper: new BucketSweeper(repair),

@@ -65,7 +65,7 @@ export function refusalOfOlderNode(
   if (featureLevel < LEVEL_OF.reopening && table?.transitions.isReopened)
     return refused(
       'unknown-member',
-      `the cluster is taking back a membership change, which needs feature level ${LEVEL_OF.reopening}; upgrade this node`,
+      `the cluster is undoing a membership change, which needs feature level ${LEVEL_OF.reopening}; upgrade this node`,
     )
   const feature = clusterId === null && featureLevel < LEVEL_OF.bucketModes ? buckets.newerFeature : undefined
   if (feature === undefined) return null

@@ -492,9 +492,9 @@ export class Membership {
       const detail = `${name} has another storage now: ${listedStorage}; move this directory aside and keep it, and start with an empty directory. ${HOW_TO_READ}`
       return onFatal(new QuorateError('cluster', detail))
     }
-    // After its commit, this node may have dropped partitions that the reopened transition takes it to hold.
+    // After its commit, this node may have dropped partitions that the reopened transition expects it to hold.
     if (before && given.transitions.layouts.length < before.transitions.layouts.length) {
-      const detail = `${name} has completed a membership change that the other members have taken back; move this directory aside and keep it, and start with an empty directory`
+      const detail = `${name} has completed a membership change that the other members have undone; move this directory aside and keep it, and start with an empty directory. ${HOW_TO_READ}`
       return onFatal(new QuorateError('cluster', detail))
     }
     const table = before ? this.#withOwnAddresses(given) : given

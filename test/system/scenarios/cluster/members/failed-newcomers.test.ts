@@ -5,7 +5,7 @@ import type { Change } from '../../../../../src/core/membership/changes.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
 
-const KEYS = Array.from({ length: 40 }, (_, i) => `key ${i}`)
+const KEYS = Array.from({ length: 100 }, (_, i) => `key ${i}`)
 
 const membershipAt = (host: Host) => host.node!.components!.membership
 const changeAt = (host: Host) => membershipAt(host).table!.transitions
@@ -26,8 +26,8 @@ function delay(host: Host, step: Step): () => void {
   }
 }
 
-async function begin(nodes: number) {
-  const scenario = await Scenario.begin({ nodes, partitions: 16, bucket: { n: 1, r: 1, w: 1 } })
+async function begin(nodes: number, partitions = 16) {
+  const scenario = await Scenario.begin({ nodes, partitions, bucket: { n: 1, r: 1, w: 1 } })
   const { cluster } = scenario
   const members = [...cluster.hosts]
   const first = members[0]!
@@ -151,7 +151,7 @@ test.each([1, 3])('a newcomer that has committed alone cannot spread that among 
   await scenario.until(() => !changeAt(first).isReopening)
   cluster.network.healAll()
   await scenario.until(() => newcomer.fatal !== null)
-  expect(newcomer.fatal).toContain('have taken back')
+  expect(newcomer.fatal).toContain('have undone')
   resumeStreaming()
   await expectUndone()
 })
@@ -199,6 +199,46 @@ test.each(['streaming', 'cutover'] as const)(
     await expectKeys(first, held)
   },
 )
+
+test.each(['streaming', 'cutover'] as const)(
+  'the others keep what they have of a leaving member that dies in the %s together with a successor',
+  async (step) => {
+    const { scenario, cluster, members, first, change, remove, untilMembers, expectKeys } = await begin(5, 64)
+    const [leaving, successor] = [members[4]!, members[1]!]
+    const staying = members.filter((host) => host !== leaving && host !== successor)
+    delay(successor, step)
+    await change({ type: 'leave', name: leaving.name })
+    await scenario.until(() => changeAt(first).step === step && changeAt(first).waitingFor.join() === successor.name)
+    const ring = membershipAt(first).ring!
+    const held = KEYS.filter((key) =>
+      staying.some(({ name }) => ring.isPrimary(ring.partitionIdOf(BUCKET, key, 1), name)),
+    )
+    await scenario.kill(leaving, successor)
+    await remove(successor, true)
+    await cluster.time.runFor(10_000)
+    await remove(leaving, true)
+    await untilMembers(staying)
+    await expectKeys(first, held)
+  },
+)
+
+test('two older newcomers that are dead do not block the removal of each other', async () => {
+  const { scenario, cluster, first, remove, expectUndone } = await begin(3)
+  const newcomers = [cluster.add(), cluster.add()]
+  const resumeStreaming = delay(first, 'streaming')
+  const resumeCutover = delay(first, 'cutover')
+  for (const newcomer of newcomers) {
+    configure(newcomer, { featureLevel: 6 })
+    cluster.start(newcomer)
+  }
+  await scenario.until(() => changeAt(first).changes.length === 2)
+  resumeStreaming()
+  await scenario.until(() => changeAt(first).step === 'cutover')
+  await scenario.kill(...newcomers)
+  for (const newcomer of newcomers) expect((await remove(newcomer, true)).type).toBe('ok')
+  resumeCutover()
+  await expectUndone()
+})
 
 test('beside an older member, a removal that would drop the last copies waits for the upgrade', async () => {
   const { scenario, cluster, members, remove, joinUntil, expectUndone } = await begin(3)
