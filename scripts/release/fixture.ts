@@ -9,6 +9,7 @@ import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Cluster } from '../harness/cluster.ts'
 import { type Answer, type CallOptions, jsonBody, kvPath } from '../harness/http-client.ts'
+import type { PortPair } from '../harness/ports.ts'
 import { until } from '../harness/waiting.ts'
 import { featureLevelOf } from './checkout.ts'
 import { FOLLOWED, FOLLOWED_SETTINGS, type Follower, writeFollowerSamples } from './follower-samples.ts'
@@ -26,7 +27,14 @@ export interface FixtureKind {
  * Few partitions keep the files small. Without anti-entropy, tombstones are not purged and no peer can repair a
  * directory that a later build misreads.
  */
-const ARGS = ['--partitions', '16', '--anti-entropy-interval-ms', '86400000', '--log-level', 'warn']
+export const ARGS: readonly string[] = [
+  '--partitions',
+  '16',
+  '--anti-entropy-interval-ms',
+  '86400000',
+  '--log-level',
+  'warn',
+]
 
 export const FIXTURE_KINDS: readonly FixtureKind[] = [
   { name: 'single', nodes: 1, args: ARGS },
@@ -70,8 +78,11 @@ interface Replacement {
   readonly with: string
 }
 
-export interface Fixture extends FixtureKind {
+export interface Recording extends FixtureKind {
   readonly recordedAtMs: number
+}
+
+export interface Fixture extends Recording {
   readonly clusterId: string
   readonly preferenceLists: unknown
   readonly buckets: unknown
@@ -123,16 +134,26 @@ export async function storageStats(cluster: Cluster, index: number): Promise<Sto
 
 /** Writes `<name>.tar.gz`, `<name>.json`, `<name>.backup`, `<name>.snapshot.backup` and `<name>.standby.tar.gz`. */
 export async function recordFixture(kind: FixtureKind, main: string, folder: string): Promise<void> {
-  // A reopened node connects to the addresses stored in its directory, so use ones that no other test or local cluster
-  // listens on.
-  const addressOf = (index: number) => ({ host: '127.81.0.1', client: 23_900 + 10 * index, peer: 23_901 + 10 * index })
   await using cluster = await Cluster.prepare({ ...kind, main, addressOf })
   const fixture = await new Recorder(cluster).record(kind, join(folder, kind.name))
   archive(cluster, join(folder, `${kind.name}.tar.gz`))
   writeFileSync(join(folder, `${kind.name}.json`), `${JSON.stringify(fixture, null, 2)}\n`)
 }
 
-function archive(cluster: Cluster, path: string): void {
+/** A reopened node connects to the addresses in its directory, so no other test or local cluster may listen on these. */
+export function addressOf(index: number): PortPair & { readonly host: string } {
+  return { host: '127.81.0.1', client: 23_900 + 10 * index, peer: 23_901 + 10 * index }
+}
+
+export async function backUp(cluster: Cluster, file: string, flags: readonly string[]): Promise<BackupSummary> {
+  const { main, url } = cluster.node(0)
+  const { status, stdout } = await runCommand(main, ['backup', file, ...flags, '--url', url, '--json'])
+  if (status !== 0) throw new Error(`quorate backup exited with ${status}`)
+  const { keys, snapshotAt } = JSON.parse(stdout) as BackupSummary
+  return { keys, snapshotAt }
+}
+
+export function archive(cluster: Cluster, path: string): void {
   const files = cluster.nodes.flatMap(({ name, plan }) =>
     readdirSync(plan.dir)
       .filter((file) => statSync(join(plan.dir, file)).isFile())
@@ -219,10 +240,10 @@ class Recorder {
     const { preferenceLists } = await cluster.json<{ preferenceLists: unknown }>(first, '/v1/ring')
     const buckets = await cluster.json<unknown>(first, '/v1/buckets')
     const hasSnapshots = this.#level >= 4
-    if (this.#hasModes) await this.#backUp(`${basePath}.backup`, hasSnapshots ? ['--require-snapshot'] : [])
+    if (this.#hasModes) await backUp(cluster, `${basePath}.backup`, hasSnapshots ? ['--require-snapshot'] : [])
     const lockedKeys = hasLocks ? await writeLockSamples(cluster, (...request) => this.#send(...request)) : null
     const snapshotBackup = hasSnapshots
-      ? await this.#backUp(`${basePath}.snapshot.backup`, ['--bucket', LOCKED, '--require-snapshot'])
+      ? await backUp(cluster, `${basePath}.snapshot.backup`, ['--bucket', LOCKED, '--require-snapshot'])
       : null
     const running = await Promise.all(cluster.serving.map((_, index) => storageStats(cluster, index)))
     await Promise.all(cluster.serving.slice(1).map((node) => node.terminate()))
@@ -328,14 +349,6 @@ class Recorder {
     await cluster.call(cluster.node(2), 'DELETE', path)
     await untilPending(0)
     return replacement
-  }
-
-  async #backUp(file: string, flags: readonly string[]): Promise<BackupSummary> {
-    const { main, url } = this.#cluster.node(0)
-    const { status, stdout } = await runCommand(main, ['backup', file, ...flags, '--url', url, '--json'])
-    if (status !== 0) throw new Error(`quorate backup exited with ${status}`)
-    const { keys, snapshotAt } = JSON.parse(stdout) as BackupSummary
-    return { keys, snapshotAt }
   }
 
   /** Waits until value files hold all three replicas of this many values. */

@@ -2,7 +2,7 @@
 // encoded values, keys written through the Redis port, and a bucket that was deleted and created again. Level 2 adds
 // values on disk, hashes, an ordered bucket and a cleared one. Level 3 adds Redis sets, sorted sets and binary keys, the
 // writes of a transaction, and a bucket that was created and cleared while a member was absent. Level 5 adds the
-// numbered writes of a client.
+// numbered writes of a client. Level 6 adds combined writes, and keys that were deleted by prefix.
 
 import { gzipSync } from 'node:zlib'
 import { numberedKeyOf } from '../../src/dynamo/coordinator/write/idempotency.ts'
@@ -102,6 +102,22 @@ export async function writeModeSamples(
     })
     for (let number = 1; number <= NUMBERED_WRITES; number++)
       await post(path, 'increment', { by: 1 }, headersOf(number))
+  }
+
+  if (level >= 6) {
+    const key = `${prefix}/combined`
+    const ops = [
+      { op: 'increment', bucket: 'atomic', key, by: 3, combines: 3 },
+      { op: 'update', bucket: 'map', key, set: { milk: 2, tea: 1 }, combines: 2, w: 'all' },
+    ]
+    const { body } = await send('POST', '/v1/batch', { headers: JSON_TYPE, body: JSON.stringify({ ops }) })
+    const { results } = JSON.parse(body.toString()) as { results: { status: number }[] }
+    if (results.some(({ status }) => status >= 300)) throw new Error(`combined writes: ${body.toString()}`)
+    for (const { bucket } of ops) at(bucket, 'combined')
+  }
+  for (const bucket of level >= 6 && prefix !== 'hinted' ? ['latest', 'atomic'] : []) {
+    for (const key of ['tenant/deleted', 'tenants']) await put(at(bucket, key), 'value')
+    await send('DELETE', `/v1/kv/${bucket}?prefix=${prefix}/tenant/`)
   }
 
   // A deletion needs every member.

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { readArguments, refuse } from '../command-line.ts'
 import { checkOut, featureLevelOf, resolveCommit, whyUnavailable } from './checkout.ts'
 import { FIXTURE_KINDS, recordFixture } from './fixture.ts'
+import { recordLossFixture } from './loss-fixture.ts'
 import { addRelease, recordingOf } from './releases.ts'
 import { AREAS, Facts } from './surface/facts.ts'
 import { observeOffline } from './surface/offline.ts'
@@ -20,6 +21,7 @@ const TRANSIENT = [
   /\.(status|state|step|reachableFrom) = (filling|leaving|switching|unknown|others)$/,
   /answer ?= ?"?(in-flight|failed)/,
   /\.(lastError|error): string$/,
+  /\.secondsLeft: number$/,
   /\.failed\[\]/,
   /traffic[._]closed[._](?!broken|closing)/,
   /traffic\..*\.(nudge|level)/,
@@ -49,11 +51,15 @@ if (!values['surface-only'] && process.platform !== 'linux')
 const commit = resolveCommit(name)
 const folder = recordingOf(commit)
 using release = checkOut(commit)
+const featureLevel = featureLevelOf(release.main)
 mkdirSync(folder, { recursive: true })
 
-for (const kind of values['surface-only'] ? [] : FIXTURE_KINDS) {
-  console.error(`recording the data directories of "${kind.name}"`)
-  await recordFixture(kind, release.main, folder)
+if (!values['surface-only']) {
+  for (const kind of FIXTURE_KINDS) {
+    console.error(`recording the data directories of "${kind.name}"`)
+    await recordFixture(kind, release.main, folder)
+  }
+  if (featureLevel >= 6) await recordLossFixture(release.main, folder)
 }
 
 const offline = new Facts()
@@ -74,5 +80,5 @@ for (const area of AREAS) {
   if (lines.length > 0) writeFileSync(join(folder, `${area}.txt`), `${lines.join('\n')}\n`)
   console.error(`${area}: ${lines.length} facts`)
 }
-addRelease({ version, commit, featureLevel: featureLevelOf(release.main) })
+addRelease({ version, commit, featureLevel })
 console.error(`recorded in ${folder}; run "npm run format" and commit the result`)

@@ -56,6 +56,7 @@ const SAMPLES: Readonly<Record<string, string | true>> = {
   logFormat: 'json',
   newBuckets: 'refuse',
   acceptLoss: 'd0123456789a',
+  pardon: 'p0123456789a',
   feedEpoch: '1',
   removeAfter: '30m',
   hostsMin: '3',

@@ -14,6 +14,7 @@ import { addOpenApi } from './openapi.ts'
 import { observeClient } from './package.ts'
 import { ALLOWED_ORIGIN, probeOtherOrigin } from './origins.ts'
 import { NodeProbe } from './probe.ts'
+import { probeClocksAndCombinedWrites, probeRecipes } from './recipes.ts'
 import { probeRedis, probeSentinel } from './redis.ts'
 import { probeAdministration, probeClientCommands, probeKeys } from './requests.ts'
 import { probeSnapshots, probeSnapshotsWithoutQuorum } from './snapshots.ts'
@@ -75,6 +76,10 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
     await probe.get('/readyz?joined=true')
   }
   if (level >= 5) await probeOtherOrigin(probe)
+  if (level >= 6) {
+    await probeClocksAndCombinedWrites(probe)
+    await probeRecipes(probe, cluster.folder)
+  }
   await observeStatus()
 
   // One node is down: writes leave hints, and a change of members waits for that node.

@@ -22,6 +22,7 @@ import { checkEventId, prepareFeed } from '../upgrade/event-ids.ts'
 import {
   checkFeatures,
   crossModes,
+  crossPrefixDeletion,
   crossRedisSets,
   LISTED_BUCKET,
   LISTED_KEYS,
@@ -127,6 +128,7 @@ async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promis
       await crossVersions(client, pair[0], pair[1])
       if (releaseLevel > 0) await crossModes(cluster, pair, credentials.token, verdict)
       if (releaseLevel >= 3) await crossRedisSets(pair, credentials.token, verdict)
+      if (releaseLevel >= 6) await crossPrefixDeletion(cluster, pair, verdict)
     }
   }
   for (const node of cluster.nodes) node.scheme = 'https'

@@ -198,3 +198,23 @@ export async function crossRedisSets(nodes: readonly NodeProcess[], token: strin
   }
   verdict.count('crossings in Redis sets')
 }
+
+/** For a release of level 6 or higher. One version deletes by prefix what the other has written. */
+export async function crossPrefixDeletion(
+  cluster: Cluster,
+  [writer, deleter]: readonly [NodeProcess, NodeProcess],
+  verdict: Verdict,
+): Promise<void> {
+  for (const key of ['a:1', 'a:2', 'b:1']) await cluster.call(writer, 'PUT', kvPath('tenants', key), stored('v'))
+  for (let query = ''; ;) {
+    const { body } = await cluster.call(deleter, 'DELETE', `/v1/kv/tenants?prefix=a:${query}`)
+    const { cursor } = JSON.parse(String(body)) as Pick<Page, 'cursor'>
+    if (cursor === null) break
+    query = `&cursor=${cursor}`
+  }
+  for (const [key, expected] of Object.entries({ 'a:1': 404, 'a:2': 404, 'b:1': 200 })) {
+    const { status } = await cluster.http.call(writer.url, 'GET', `${kvPath('tenants', key)}?resolve=newest`)
+    verdict.hold(status === expected, `${key} answers ${status} after a delete by prefix through ${deleter.name}`)
+  }
+  verdict.count('crossings in deletes by prefix')
+}

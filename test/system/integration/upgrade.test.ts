@@ -26,6 +26,7 @@ for (const { version, featureLevel } of releases().slice(IS_RELEASE ? 0 : -1)) {
       'features used': 5 * GATED.length - refused,
       ...(featureLevel === 2 && { 'whole cursors as event ids': 4, 'short event ids': 1 }),
       ...(featureLevel >= 3 && { 'short event ids': 5, 'crossings in Redis sets': 8 }),
+      ...(featureLevel >= 6 && { 'crossings in deletes by prefix': 8 }),
       ...Object.fromEntries(modes.map(({ name }) => [`client writes: ${name}`, 80])),
       'crossings between versions': 8,
       ...(featureLevel >= 1 && { 'crossings in other modes': 8 }),

@@ -11,10 +11,12 @@ import {
   type Fixture,
   FIXTURE_KINDS,
   type Page,
+  type Recording,
   storageStats,
 } from '../../../scripts/release/fixture.ts'
 import { follow, mirrorOnce } from '../../../scripts/release/follower-samples.ts'
 import { LOCKED } from '../../../scripts/release/lock-samples.ts'
+import { INTACT_PATH, type LossFixture, LOST_PATH } from '../../../scripts/release/loss-fixture.ts'
 import { recordingOf, releaseOf, releases } from '../../../scripts/release/releases.ts'
 import { runCommand } from '../../../scripts/release/surface/probe.ts'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
@@ -51,13 +53,13 @@ const isIn = (path: string, ...buckets: string[]): boolean => buckets.includes(p
 const isDataType = (path: string): boolean => isIn(path, 'counter', 'set', 'map')
 
 /** The flag for Node that sets its clock to this long after the recording. */
-function clockFlag(fixture: Fixture, ageMs: number): string {
+function clockFlag(fixture: Recording, ageMs: number): string {
   const shiftClock = `const now = Date.now; Date.now = () => now() + ${fixture.recordedAtMs + ageMs - Date.now()}`
   return `--import=data:text/javascript,${encodeURIComponent(shiftClock)}`
 }
 
 /** Unpacks the directories for nodes on free ports. No node is started yet. */
-async function unpack(fixture: Fixture, archive: string, ageMs: number): Promise<Cluster> {
+async function unpack(fixture: Recording, archive: string, ageMs: number): Promise<Cluster> {
   const flag = clockFlag(fixture, ageMs)
   const args = [...fixture.args, ...SLOW_FAILURE_DETECTION]
   const cluster = await Cluster.prepare({ nodes: fixture.nodes, args, runtimeFlags: () => [flag] })
@@ -386,5 +388,28 @@ test.each(recordings.filter(([, { snapshotBackup }]) => snapshotBackup))(
     expect(status, stdout).toBe(0)
     expect(JSON.parse(stdout)).toMatchObject({ stored: keys, snapshot: true, snapshotAt })
     await expectResolved(cluster, fixture)
+  },
+)
+
+test.each(releases().filter(({ featureLevel }) => featureLevel >= 6))(
+  'a loss that $version has left open is reported until it is restored and accepted',
+  { timeout: 2 * WITHIN_MS },
+  async ({ commit }) => {
+    const base = join(recordingOf(commit), 'loss')
+    const fixture = JSON.parse(readFileSync(`${base}.json`, 'utf8')) as LossFixture
+    await using cluster = await unpack(fixture, `${base}.tar.gz`, HOUR_MS)
+    await cluster.startNodes(cluster.nodes)
+    await cluster.whole(WITHIN_MS)
+    const node = cluster.node(0)
+    const read = async (path: string) => (await cluster.http.call(node.url, 'GET', path)).body.toString()
+    expect(await cluster.json(node, '/v1/cluster')).toMatchObject({ losses: fixture.losses })
+    expect(await read(INTACT_PATH)).toBe(INTACT_PATH)
+    expect(JSON.parse(await read(LOST_PATH))).toMatchObject({ status: 500, code: 'value-lost', absent: true })
+
+    const env = { NODE_OPTIONS: clockFlag(fixture, HOUR_MS), QUORATE_URL: node.url }
+    expect(await runCommand(MAIN, ['restore', `${base}.backup`], env)).toMatchObject({ status: 0 })
+    await cluster.call(node, 'POST', '/v1/repair/accept-loss')
+    expect(await read(LOST_PATH)).toBe(LOST_PATH)
+    expect(await cluster.json(node, '/v1/cluster')).not.toHaveProperty('losses')
   },
 )
