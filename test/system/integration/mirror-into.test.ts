@@ -6,6 +6,7 @@ import fc from 'fast-check'
 import { afterAll, afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { MAIN, WITHOUT_SETTINGS } from '../../../scripts/harness/node-process.ts'
 import { type BucketChanges, createClient } from '../../../src/clients/client/index.ts'
+import { MirrorTarget } from '../../../src/tools/transfer/mirror-target.ts'
 import { serve } from '../../clients/client/served-node.ts'
 import { slowDown } from '../../server/http/in-memory-node.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
@@ -215,7 +216,8 @@ test('exits when its target is deleted, and does not create it again', async () 
   expect(await keysOf(target)).toEqual([])
 })
 
-test('finishes after a kill within its first page, without a key that was deleted meanwhile', async () => {
+test.for([true, false])('a kill within the first page hides no later delete (all members up: %s)', async (isWhole) => {
+  if (!isWhole) vi.spyOn(MirrorTarget.prototype, 'isWhole').mockResolvedValue(false)
   const { source, target, line, catchUp } = await move(['gone', 'kept', 'slow'])
   const gate = slowDown(node, 'put')
   const child = spawn(process.execPath, [MAIN, ...line], { env: WITHOUT_SETTINGS, stdio: 'ignore' })
@@ -225,7 +227,7 @@ test('finishes after a kill within its first page, without a key that was delete
   await once(child, 'close')
   gate.resolve()
   await db.bucket(source).delete('gone')
-  expect(await catchUp()).toMatchObject({ deleted: 1, inDoubt: 0 })
+  expect(await catchUp()).toMatchObject({ deleted: 1, inDoubt: isWhole ? 0 : 3 })
   expect(await keysOf(target)).toEqual(['kept', 'slow'])
   expect(await storedTexts(url, target, 'slow')).toEqual(['v'])
 })
