@@ -83,7 +83,7 @@ test('a restore warns of values that may be rolled back, and --overwrite replace
 
 test('accepting the loss ends the warnings, and lets a mirror run', WITHIN, async () => {
   expect(await cli('repair', '--accept-loss')).toMatchObject({ status: 0, stdout: saying('node-0') })
-  expect((await cli('cluster')).stderr).not.toContain('--accept-loss')
+  expect(JSON.parse(await send('GET', `${url}/v1/cluster`))).toMatchObject({ warnings: [] })
   expect((await cli('backup', backupFile())).stderr).not.toContain('may lack')
   expect(await mirror('--once', '--prune')).toMatchObject({ status: 0 })
   expect(await valuesAt(standby.node(0).url)).toEqual(WHOLE)
