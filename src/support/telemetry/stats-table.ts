@@ -225,7 +225,7 @@ export const STATS_METRICS: readonly StatsMetric[] = [
   gauge(
     'quorate_unaccepted_losses',
     'unacceptedLosses',
-    'Damaged directories that may have lost keys, until the loss is accepted.',
+    'Damaged directories, lost disks and forced removals that may have lost keys, until the loss is accepted.',
   ),
   gauge('quorate_partitions_sharing_host', 'partitionsSharingHost', 'Partitions with several replicas on one host.'),
   gauge(

@@ -138,7 +138,7 @@ export function clusterRoutes(
     ifNarrowed: 'it accepts all losses; GET /v1/cluster lists them',
     permission: 'admin',
     operationId: 'acceptLoss',
-    summary: 'Accepts that damage has lost keys',
+    summary: 'Accepts that keys are lost',
     description:
       'Applies to the whole cluster, and to all `losses` of `GET /v1/cluster`. Their warnings end, and keys that are not found get 404 again. Restore a backup first.',
     answer: jsonDoc('The losses that this request has accepted.', AcceptedLossesJson),

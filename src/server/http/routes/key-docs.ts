@@ -22,6 +22,7 @@ import { KeyPath, SiblingsJson, UPDATE_FIELDS, WatchQuery } from '../openapi/sch
 
 const KEY_PROBLEMS: readonly ProblemCode[] = [
   ...COMMON_PROBLEMS,
+  'value-lost',
   'bad-key',
   'bad-query',
   'bad-quorum',
@@ -143,7 +144,6 @@ const GET_RESPONSES = responses(
   'not-found',
   'context-not-reached',
   'range-not-satisfiable',
-  'value-lost',
 )
 
 const route = (operation: OperationName): FastifySchema => ({
@@ -193,7 +193,6 @@ export const WATCH_SCHEMA: FastifySchema = {
     'not-found',
     'upgrade-required',
     'too-many-watchers',
-    'value-lost',
   ),
 }
 
@@ -268,7 +267,6 @@ export const TOUCH_SCHEMA: FastifySchema = {
     'not-found',
     'context-not-reached',
     'touch-unsupported',
-    'value-lost',
     'idempotency-mismatch',
     'retry-too-old',
     'upgrade-required',

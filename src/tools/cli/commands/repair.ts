@@ -28,7 +28,7 @@ export function register(command: Command, io: CommandIo): void {
     .option('--status', 'show the anti-entropy status without starting a round')
     .addOption(new Option('--wait', 'also wait until the values on disk are scrubbed and repaired').conflicts('status'))
     .addOption(
-      new Option('--accept-loss', 'accept that damage has lost keys, which ends the warning and the errors').conflicts([
+      new Option('--accept-loss', 'accept that keys are lost, which ends the warning and the errors').conflicts([
         'status',
         'wait',
       ]),
@@ -113,7 +113,7 @@ async function showAccepted(io: CommandIo, answer: JsonObject): Promise<void> {
   const losses = objectsAt(answer, 'accepted')
   if (losses.length === 0) return printStatus(io, 'this node knows of no loss to accept')
   const rows = losses.map((loss) => [textAt(loss, 'member'), textAt(loss, 'foundAt'), numberAt(loss, 'partitions')])
-  await printTable(io, ['damaged member', 'found at', 'partitions'], rows)
+  await printTable(io, ['member', 'found at', 'partitions'], rows)
   printStatus(io, 'the loss is accepted; keys that are missing now count as not found')
 }
 
