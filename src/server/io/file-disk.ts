@@ -257,6 +257,8 @@ class RealFile implements DiskFile {
   readonly #isLog: boolean
   #preallocates: boolean
   #size: number
+  /** The size without the appends that have not finished. */
+  #writtenBytes: number
   /** The physical end of the file, including preallocated space. */
   #end: number
   /** Serializes appends and truncations. */
@@ -273,6 +275,7 @@ class RealFile implements DiskFile {
     this.#onAppend = deps.onAppend
     this.#handle = handle
     this.#size = size
+    this.#writtenBytes = size
     this.#end = size
     this.#isLog = isLog
     this.#preallocates = isLog
@@ -298,6 +301,7 @@ class RealFile implements DiskFile {
         if (mayPreallocate && position + length > this.#end) await this.#writeWithSpace(gathered, position)
         else await this.#writeAll(gathered, position)
         if (this.#isLog && SYNCED_WRITES === 0) await this.#watchdog.timed(this.#handle.datasync())
+        this.#writtenBytes = position + length
         if (position === 0 && gathered[0]) this.#own.noteStart(gathered[0])
       } catch (error) {
         this.#failures++
@@ -319,7 +323,8 @@ class RealFile implements DiskFile {
   }
 
   async read(position: number, length: number): Promise<Uint8Array> {
-    await this.#tail
+    // The guard may hold an append back for good, and a backup must still get the values before it.
+    if (position + length > this.#writtenBytes) await this.#tail
     const buffer = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, this.#size - position)))
     let filled = 0
     while (filled < buffer.length) {
@@ -343,6 +348,7 @@ class RealFile implements DiskFile {
 
   truncate(size: number): Promise<void> {
     this.#size = Math.min(this.#size, size)
+    this.#writtenBytes = 0
     return this.#next(async () => {
       await this.#watchdog.timed(this.#handle.truncate(size))
       this.#end = size

@@ -118,6 +118,19 @@ test.for<[string, (disk: FileDisk) => Promise<unknown>]>([
   expect(imageOf(path)).toEqual(image)
 })
 
+test('an open file can be read while an append to it waits', async () => {
+  const { disk, files, shell } = await watchedStorage()
+  const file = await disk.open('values-00000001', 'create')
+  await file.append([Buffer.from('first')])
+  shell('rm -r data')
+  await files.settle()
+  const appended = file.append([Buffer.from('second')])
+  expect(await file.read(0, 5)).toEqual(Buffer.from('first'))
+  files.stop()
+  await expect(appended).rejects.toThrow('the data directory is gone')
+  await file.close()
+})
+
 test('an error fails the storage only while no file is missing', async () => {
   const { path, disk, files, shell, expectAllOnDisk } = await watchedStorage()
   shell('mkdir data/manifest.tmp')

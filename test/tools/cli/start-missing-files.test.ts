@@ -1,7 +1,7 @@
 // Real nodes whose files or directories are taken away. Each test follows the advice of the node's warning.
 
 import { execFile, execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -153,6 +153,8 @@ test.runIf(small.mounted)('a node without space for its missing files writes the
   const node = new StartedNode({ data })
   const url = await node.ready()
   await fill(url, data)
+  // The first value on disk closes this segment, which gives back its preallocated space.
+  await expect.poll(() => statSync(join(data, 'log-00000001')).size, soon).toBeLessThan(256 << 10)
   spawnSync('cp', ['/dev/zero', join(small.path, 'filler')])
   for (const name of filesIn(data, 'log-')) renameSync(join(data, name), join(small.path, name))
   await expectReadOnly(url, 'Free disk space')
