@@ -28,6 +28,7 @@ const FLUSH_MS = 60
 /** The minimum time to close files and connections cleanly, even if the drain deadline is 0. */
 const CLOSE_MS_MIN = 1000
 const STOP_MS = 2000
+const REWRITE_POLL_MS = 100
 const DISK_FULL =
   'the disk is full, so changes that were not yet durable are dropped. Free disk space before the next start'
 const DISK_HUNG = 'the disk does not answer, so changes that were not yet durable are dropped. Check the volume'
@@ -137,6 +138,8 @@ async function runNode(
     if (!finished) {
       const late = `${settings.name}: some requests did not finish within ${settings.drainMs} ms`
       stderr.write(`${styled(io.stderr, 'yellow', late + causeOfDelay(node))}\n`)
+      // An exit at the deadline would lose what only the memory has.
+      while (node.isRewritingFiles()) await explained(Promise.race([deadline(REWRITE_POLL_MS), broken.promise]))
     }
   } catch (error) {
     // Stopping may fail for the same cause; the first failure is the one to report.
@@ -147,6 +150,7 @@ async function runNode(
 }
 
 function causeOfDelay(node: ComposedNode): string {
+  if (node.isRewritingFiles()) return ': the node stops once it has written its missing files again'
   if (node.isWaitingForSpace()) return `: ${DISK_FULL}`
   return node.isWaitingForDisk() ? `: ${DISK_HUNG}` : ''
 }

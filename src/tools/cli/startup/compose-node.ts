@@ -59,6 +59,8 @@ export interface ComposedNode {
   isWaitingForSpace(): boolean
   /** Whether the disk owes an answer, as a hung one does. */
   isWaitingForDisk(): boolean
+  /** Whether the node is writing missing files again, to a disk that answers. */
+  isRewritingFiles(): boolean
   /** Releases ports and files. */
   stop(): Promise<void>
   onFatal(listener: (error: Error) => void): void
@@ -233,6 +235,7 @@ export async function composeNode(
       },
       isWaitingForSpace: () => node.lifecycle.components?.storage.status.capacity.exceeded.log === true,
       isWaitingForDisk: () => disk?.isLate === true,
+      isRewritingFiles: () => node.lifecycle.components?.storage.missingFiles?.isRewriting === true && !disk?.isHung,
       async stop() {
         security?.stop()
         await closeServers(LAST_ANSWERS_MS)
