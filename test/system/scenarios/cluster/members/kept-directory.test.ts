@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, configure, nodeOf, Scenario } from '../scenario.ts'
 
-const partsOf = (host: Host) => nodeOf(host).components!
+const partsOf = (host: Host) => host.node!.components!
 
 async function startAs(scenario: Scenario, clusterName: string, ...hosts: readonly Host[]): Promise<void> {
   for (const host of hosts) {
