@@ -108,14 +108,15 @@ export function dropMovedCopies(
 ): void {
   const ring = ringIn(table)
   const givenUp = bitsOf([...state.forced])
+  const removedByForce = bitsOf(table.transitions.removals.flatMap(({ name, isForced }) => (isForced ? [name] : [])))
   state.writes = state.writes.flatMap(({ partition, holders }) => {
     const left = holders & bitsOf(ring.primaries(idOf(partition)))
+    const dropped = namesIn(holders & ~left & bitsOf(guarded(idOf(partition))) & ~givenUp)
+    if ((holders & givenUp) !== 0 && (left & ~removedByForce) === 0 && dropped.length > 0)
+      state.breakRule(1, `a forced removal drops the last copy of a write from ${dropped.join(' and ')}`)
     if (left !== 0) return [{ partition, holders: left }]
     if ((holders & givenUp) === 0)
       state.breakRule(1, `a strict write on ${namesIn(holders).join(' and ')} is lost, although nothing was forced`)
-    const kept = namesIn(holders & bitsOf(guarded(idOf(partition))) & ~givenUp)
-    if (kept.length > 0)
-      state.breakRule(1, `a forced removal drops the last copy of a write from ${kept.join(' and ')}`)
     return []
   })
 }

@@ -7,7 +7,7 @@ import { reopens, withReopeningStep } from './reopening.ts'
 
 /** Whether the others would take a proposal of this member. They ignore the table of one that is being removed. */
 export function isHeard({ transitions }: MemberTable, member: string): boolean {
-  return transitions.mayPropose(member) && !transitions.isBeingRemoved(member)
+  return transitions.mayPropose(member) && !transitions.isIgnored(member)
 }
 
 /** Returns the same table if the others would not take the proposal. */

@@ -31,6 +31,11 @@ export function reopens(table: MemberTable, by: Proposer, added: readonly Member
   if (membersToKeep(table, added).length > 0) return true
 
   const late = lateAmong(table, removals)
+  // The removal could end the cutover, although a member that has acknowledged it has died since and is removed next.
+  const isDown = (name: string): boolean => name !== by.name && !late.includes(name) && !by.reaches(name)
+  const isAnotherDown = transitions.next.ringMembers.some(({ name }) => isDown(name))
+  if (transitions.step === 'cutover' && isAnotherDown && added.some(({ name }) => late.includes(name))) return true
+
   const newReplicas = transitions.next.ringMembers.filter(({ name }) => late.includes(name))
   if (newReplicas.some(({ name }) => !transitions.mayPropose(name))) return true
   // An unforced removal leaves every write on a new replica, or else waits for its member.

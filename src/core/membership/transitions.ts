@@ -296,9 +296,14 @@ export class Transitions {
     return [...proposals, ...current.map((change) => ({ transition: committed + 1, change }))]
   }
 
+  /** Whether the others merge no table of this member, and so take none of its proposals. */
+  isIgnored(name: string): boolean {
+    return this.isBeingRemoved(name) || (this.isReopening && !this.participants.includes(name))
+  }
+
   /** Whether to leave the member's transitions unmerged, because they may hold an agreement or a commit that is void. */
   ignores(member: string, theirs: Transitions): boolean {
-    if (this.isBeingRemoved(member) || (this.isReopening && !this.participants.includes(member))) return true
+    if (this.isIgnored(member)) return true
     return theirs.#withoutStepsUndoneIn(this).layouts.length < theirs.layouts.length
   }
 

@@ -95,7 +95,10 @@ export async function judge(facts: GuardFacts, request: readonly Change[], pause
   const keepsLeavingMember = mayKeepLeavingMember(basis, by.name, all)
   const stays = keepsLeavingMember ? null : memberThatMustStay(basis, all)
   const isAtRisk = prediction.quorumsAtRisk > 0 && isGuarded(requested, pending, isForced)
-  const returned = pending.map(({ name }) => name).filter((name) => up.includes(name))
+  // A removal has begun once the transition no longer waits for its member.
+  const { participants, step } = table.transitions
+  const notBegun = pending.filter(({ name }) => step === 'committed' || participants.includes(name))
+  const returned = notBegun.map(({ name }) => name).filter((name) => up.includes(name))
   const plan = {
     ...prediction,
     needsForce: requested.length > 0 ? prediction.needsForce : isAtRisk || stays !== null || returned.length > 0,

@@ -248,7 +248,7 @@ export class QuorateNode implements NodeApi {
     const removals = changes.filter((change) => change.type === 'remove')
     const undoesChange = (): boolean => removals.length > 0 && reopens(table, proposer, removals)
     if (table.transitions.isLeaving(this.name) && !undoesChange()) return { type: 'not-serving', detail: LEAVING }
-    if (isMade && table.transitions.isBeingRemoved(this.name))
+    if (isMade && table.transitions.isIgnored(this.name))
       return { type: 'not-serving', detail: 'this node is being removed: ask another member' }
     const outcome = await guardedChange(this.lifecycle.requireComponents(), this.#options, table, changes, isMade)
     return outcome ?? this.changeMembers(changes, isMade)

@@ -222,6 +222,21 @@ test.each(['streaming', 'cutover'] as const)(
   },
 )
 
+test('the removal of the last awaited member does not hand the data of the others to a dead newcomer', async () => {
+  const { scenario, cluster, members, first, remove, joinUntil, untilMembers, expectKeys } = await begin(3)
+  const newcomer = cluster.add()
+  const dead = members[2]!
+  const places = placesAt(first)
+  const held = KEYS.filter((_, i) => !places[i]!.includes(dead.name))
+  await joinUntil(newcomer, 'cutover', dead)
+  await scenario.kill(dead, newcomer)
+  await remove(dead, true)
+  await cluster.time.runFor(10_000)
+  await remove(newcomer, true)
+  await untilMembers(members.slice(0, 2))
+  await expectKeys(first, held)
+})
+
 test('two older newcomers that are dead do not block the removal of each other', async () => {
   const { scenario, cluster, first, remove, expectUndone } = await begin(3)
   const newcomers = [cluster.add(), cluster.add()]
