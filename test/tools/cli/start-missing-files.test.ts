@@ -30,7 +30,7 @@ const warningsOf = async (url: string): Promise<string> => (await clusterOf(url)
 const filesIn = (data: string, prefix = ''): string[] => readdirSync(data).filter((name) => name.startsWith(prefix))
 
 async function statusOf(url: string, method = 'GET', body: string | null = null): Promise<number> {
-  const response = await fetch(url, { method, body: body && Buffer.from(body) })
+  const response = await fetch(url, { method, ...(body !== null && { body: Buffer.from(body) }) })
   await response.arrayBuffer()
   return response.status
 }
