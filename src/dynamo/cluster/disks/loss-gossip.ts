@@ -90,7 +90,8 @@ export class LossGossip {
   async #send(member: string): Promise<boolean> {
     const { peers, featureLevels, budgetMs } = this.#deps
     const { isDamaged, all } = this.#deps.losses
-    const type = featureLevels.advertises(member, 'loss-table') ? 'loss-table' : 'losses'
+    const fitsOlderMessage = all.every(({ cause, newerBuckets }) => cause === 'damage' && newerBuckets.length === 0)
+    const type = !fitsOlderMessage && featureLevels.advertises(member, 'loss-table') ? 'loss-table' : 'losses'
     const sent = all.filter(({ cause }) => type === 'loss-table' || cause === 'damage')
     const requests = Math.max(1, Math.ceil(sent.length / LOSSES_PER_REQUEST_MAX))
     const answers = Array.from({ length: requests }, (_, at) => {
