@@ -57,7 +57,7 @@ export const LONG_SUITES: readonly string[] = [
   // Other files that take more than about six seconds on two slow cores. The core's property tests stay quick.
   'test/system/scenarios/cluster/atomic/{atomic,commands}.test.ts',
   'test/system/scenarios/cluster/buckets/{first-writes,reserved-mode,settings}.test.ts',
-  'test/system/scenarios/cluster/damage/reread.test.ts',
+  'test/system/scenarios/cluster/damage/{lost-only-copies,reread}.test.ts',
   'test/system/scenarios/cluster/data-types/expired-removals.test.ts',
   'test/system/scenarios/cluster/keys/one-write.test.ts',
   'test/system/scenarios/cluster/listings/event-ids.test.ts',
