@@ -15,6 +15,7 @@ import { TAIL_BYTES_MIN } from '../../core/bytes.ts'
 import { afterMicrotasks } from '../../dynamo/link/outbox.ts'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { UpgradeRequired } from '../../dynamo/coordinator/operations.ts'
+import { QuorateError } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
 import type { CompactionStatus } from '../../support/schemas/compaction.ts'
 import type { AcceptedLosses, RepairOutcome } from '../../support/schemas/status.ts'
@@ -307,6 +308,8 @@ export class QuorateNode implements NodeApi {
   }
 
   async acceptLoss(): Promise<AcceptedLosses> {
+    const whyReadOnly = this.lifecycle.whyReadOnly()
+    if (whyReadOnly !== null) throw new QuorateError('cluster', whyReadOnly)
     const { losses, lossGossip } = this.lifecycle.requireComponents()
     const { open } = losses
     losses.settle(open)

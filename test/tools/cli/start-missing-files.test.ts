@@ -92,6 +92,7 @@ test('a busy lone node whose directory is deleted serves a backup, which restore
   rmSync(data, { recursive: true, maxRetries: 5 })
   await writing
   await expectReadOnly(url, 'quorate backup rescue.backup --r 1')
+  expect(await statusOf(`${url}/v1/repair/accept-loss`, 'POST', '{}')).toBe(503)
   await quorate(url, 'backup', `${data}.backup`, '--r', '1')
   expect(await node.terminate()).toBe(1)
   expect(node.stderr.trimEnd().split('\n').at(-1)).toContain('could not save its data')
