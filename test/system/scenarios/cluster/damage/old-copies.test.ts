@@ -86,7 +86,7 @@ test('a copy that an unknowing member has admitted stops when the verdict reache
   await scenario.kill(r1)
   r2.disk.restore(copy)
   await expectRefused(scenario, r2)
-  const { storage } = nodeOf(r0).lifecycle.requireComponents()
+  const { storage } = r0.node!.lifecycle.requireComponents()
   await scenario.until(() => storage.isSynced(storage.lastLsn))
   await scenario.kill(r0)
   r2.disk.restore(copy)
