@@ -3,6 +3,7 @@
 // The caller's promise is rejected the moment that the deadline passes or the signal fires. The work behind it stops at
 // its next step; a write that is in flight is awaited, so that later calls for the key do not overtake it.
 
+import { AsyncResource } from 'node:async_hooks'
 import { onAbort } from './abort.ts'
 import type { Endpoint } from './routing/endpoint.ts'
 import {
@@ -47,6 +48,7 @@ export class Call {
   waitingFor: Endpoint | null = null
   /** Interrupts what the call is waiting for when it stops. */
   onStop: ((error: QuorateError) => void) | null = null
+  readonly #caller = new AsyncResource('QuorateCall')
   readonly #spec: CallSpec
   readonly #topology: Topology
   #failures: Map<Endpoint, Failure> | null = null
@@ -63,6 +65,11 @@ export class Call {
   /** A call with the same name and deadline, which only `abort` stops. */
   copy(): Call {
     return new Call({ ...this.#spec, signal: undefined }, this.#topology, this.deadline)
+  }
+
+  /** Runs `work` in the async context in which the call was made. A queue that callers share starts their work with it. */
+  asCaller<T>(work: () => T): T {
+    return this.#caller.runInAsyncScope(work)
   }
 
   /** The timer also keeps the process alive while the call is in progress. */

@@ -1,5 +1,6 @@
 // Creates clients, and implements the calls that concern no single key.
 
+import { AsyncResource } from 'node:async_hooks'
 import type { Client } from './api/client-api.ts'
 import {
   baseUrlsOf,
@@ -116,7 +117,9 @@ function openSession(urls: Urls, options: ClientOptions): Session {
     throw invalid(`contextBytesMax must be a number of bytes (got ${shown(contextBytesMax)})`)
   checkFlag('warnings', options.warnings)
   checkDispatcher(options)
-  return new Session(baseUrlsOf(urls), { ...options, token })
+  // All callers share the token, so its function must not see the async context of the one that happens to need it first.
+  const shared = typeof token === 'function' ? AsyncResource.bind(token) : token
+  return new Session(baseUrlsOf(urls), { ...options, token: shared })
 }
 
 async function anyEndpoint(session: Session, call: Call): Promise<Endpoint> {

@@ -21,7 +21,7 @@ import {
 } from '../arguments.ts'
 import { type BeforeClear, clearBucket } from './bucket-admin.ts'
 import type { Call } from '../call.ts'
-import { updateCombiner, watchingStamps } from '../keys/combined-updates.ts'
+import { updateCombiner } from '../keys/combined-updates.ts'
 import { writeCombiner } from '../keys/combined-writes.ts'
 import type { Computations } from '../leases/computations.ts'
 import { keyId } from '../keys/context-memory.ts'
@@ -34,6 +34,7 @@ import type { Combinable, Compute, Lead, UpdateRun } from '../keys/key-queues.ts
 import { pages, untilAborted } from './listing.ts'
 import type { Locks } from '../leases/locks.ts'
 import { isRecord, type Operation, type Success } from '../operations.ts'
+import { mayTakeSecondArgument } from '../keys/parameters.ts'
 import { PrefixDeletion } from './prefix-deletion.ts'
 import type { Session } from '../session.ts'
 import { unquoted } from '../requests/single-request.ts'
@@ -244,14 +245,7 @@ export class BucketHandle<T> implements Bucket<T> {
     let next: T | undefined
     const compute: Compute = async (call, found, earlierWrites) => {
       const entry = this.#entryOf(key, found)
-      let needsStored = false
-      const given = earlierWrites === undefined ? entry : watchingStamps(entry, () => (needsStored = true))
-      try {
-        next = await session.queues.whileInCallback(id, call, () => change(entry.value, given), earlierWrites)
-      } catch (error) {
-        if (!needsStored) throw error
-      }
-      if (needsStored) return null
+      next = await session.queues.whileInCallback(id, call, () => change(entry.value, entry), earlierWrites)
       return beforeWrite(() => {
         if (next === undefined) throw invalid('the function given to update must return the new value', 'bad-value')
         const content = this.#values.encode(key, next, options)
@@ -263,8 +257,9 @@ export class BucketHandle<T> implements Bucket<T> {
         }
       })
     }
-    // The user's codec, and a function that declares the entry, may well use what only a node can tell.
-    const mayCombine = typeof this.#defaults.codec !== 'object' && change.length < 2
+    // An entry, and what the user's codec gets, have fields that only a node can fill in, so they cannot be predicted.
+    const mayCombine =
+      typeof this.#defaults.codec !== 'object' && !mayTakeSecondArgument(Function.prototype.toString.call(change))
     const operation = { ...put, isExpiryKept: options.keepTtl }
     const get = this.#operation('get', key, options, UPDATE)
     await this.#enqueue(

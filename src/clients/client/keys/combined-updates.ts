@@ -17,7 +17,6 @@ import type { Success } from '../operations.ts'
 import type { Session } from '../session.ts'
 import { clock, nextTurn } from '../time.ts'
 import { unwritten } from '../transactions/transaction-run.ts'
-import type { Entry } from '../api/types.ts'
 import { conditionOn } from './update.ts'
 
 /** A group starts no function later than this after its first. */
@@ -70,7 +69,7 @@ async function runFunctions(
     if (job.call.stopped !== null) continue
     const compute = job.combinable?.compute
     if (compute === undefined) break
-    const next = compute(job.call, found, parts.length > 0 ? ended : undefined)
+    const next = job.call.asCaller(() => compute(job.call, found, parts.length > 0 ? ended : undefined))
     const operation = await Promise.race([next.catch(() => null), tooLate])
     const leaver = { job, run: { found, next } }
     if (operation?.content === undefined || operation.content.bytes.length > valueBytesMax) return { parts, leaver }
@@ -110,16 +109,6 @@ async function commit(
     else if (verdict === 'conflict') job.call.carrier = null
   }
   return verdict
-}
-
-/** Reports a use of the fields of a predicted entry that depend on a node's clock. */
-export function watchingStamps<T>(entry: Entry<T>, onUse: () => void): Entry<T> {
-  return new Proxy(entry, {
-    get(target, field: keyof Entry<T>) {
-      if (field === 'siblings' || field === 'expiresAt') onUse()
-      return target[field]
-    },
-  })
 }
 
 function goAlone(job: Waiting, run: UpdateRun, isValid: boolean): void {

@@ -8,7 +8,7 @@
 // that each have an effect of their own are combined instead: see `combined-writes.ts` and `combined-updates.ts`.
 
 import type { Call } from '../call.ts'
-import type { Operation, Success } from '../operations.ts'
+import { isRecord, type Operation, type Success } from '../operations.ts'
 import { nextTurn } from '../time.ts'
 
 export interface Job<R> {
@@ -33,11 +33,8 @@ export interface Combinable {
  */
 export type Lead = (first: Operation, jobs: Iterable<Waiting>, previous: unknown) => Promise<void>
 
-/**
- * Runs the function of an `update`, and returns its write. With `earlierWrites`, `found` predicts what those will leave, and
- * the result is null if the function has used something that only a node can tell.
- */
-export type Compute = (call: Call, found: Success, earlierWrites?: Promise<void>) => Promise<Operation | null>
+/** Runs the function of an `update`, and returns its write. With `earlierWrites`, `found` predicts what those will leave. */
+export type Compute = (call: Call, found: Success, earlierWrites?: Promise<void>) => Promise<Operation>
 
 export interface UpdateRun {
   readonly found: Success
@@ -69,7 +66,7 @@ export class KeyQueues {
 
   async run<R>(id: string, job: Job<R>): Promise<R> {
     const callbacks = job.isWrite ? undefined : this.#callbacks.get(id)
-    if (callbacks !== undefined) {
+    if (callbacks !== undefined && callbacks.size > 0) {
       for (const { earlierWrites } of Array.from(callbacks)) await earlierWrites
       return job.run()
     }
@@ -89,7 +86,8 @@ export class KeyQueues {
 
   /**
    * Runs the user's code within the key's current job. Reads of the key wait only for `earlierWrites` meanwhile, because the
-   * code may wait for one. If the call stops, the queue moves on without the code's result.
+   * code may wait for one, even for one that another caller has started, as with a shared loader.
+   * If the call stops, the queue moves on without the code's result.
    */
   async whileInCallback<T>(
     id: string,
@@ -104,12 +102,14 @@ export class KeyQueues {
     try {
       return await new Promise<T>((resolve, reject) => {
         call.onStop = reject
-        Promise.resolve(callback()).then(resolve, reject)
+        const result = callback()
+        if (!isRecord(result) || typeof result['then'] !== 'function') callbacks.delete(own)
+        Promise.resolve(result).then(resolve, reject)
       })
     } finally {
       call.onStop = null
       callbacks.delete(own)
-      if (callbacks.size === 0) this.#callbacks.delete(id)
+      if (this.#callbacks.get(id)?.size === 0) this.#callbacks.delete(id)
     }
   }
 
@@ -154,8 +154,8 @@ async function takeTurn(jobs: readonly Waiting[], from: number, previous: unknow
   const { combinable } = first
   const shares = first.shares?.() ?? null
   if (shares === null && combinable !== undefined && previous !== FAILED && from + 1 < jobs.length) {
-    await combinable
-      .lead(combinable.operation, liveJobs(jobs, from), previous)
+    await first.call
+      .asCaller(() => combinable.lead(combinable.operation, liveJobs(jobs, from), previous))
       .catch((error: unknown) => first.reject(error))
     if (first.isSettled) return
   }
@@ -176,7 +176,7 @@ async function runShared(group: Waiting[]): Promise<void> {
   for (let last = group.pop(); last !== undefined; last = group.pop()) {
     try {
       last.call.throwIfStopped()
-      const result = await last.run(last.begun)
+      const result = await last.call.asCaller(() => last.run(last.begun))
       for (const job of group) job.resolve(result)
       return last.resolve(result)
     } catch (error) {

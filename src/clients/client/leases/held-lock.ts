@@ -4,6 +4,7 @@
 // first attempt of the write that granted it, on the monotonic clock, and ends early by a margin for the nodes' clocks.
 // Renewals and the release are conditional on the ETag of this holder's write, so they never affect another holder.
 
+import { AsyncResource } from 'node:async_hooks'
 import type { Lock } from '../api/bucket-api.ts'
 import { shownKey } from '../arguments.ts'
 import { isConflict, LockLostError, messageOf, QuorateError } from '../errors/errors.ts'
@@ -36,6 +37,8 @@ export class HeldLock implements Lock {
   readonly #grant: Grant
   readonly #onRelease: () => void
   readonly #controller = new AbortController()
+  /** The async context of the holder. The signal's listeners run in it, whoever ends the lock. */
+  readonly #holder = new AsyncResource('QuorateLock')
   /** When the write behind the current lease was first sent. */
   #leasedAt: number
   #renewalTimer: NodeJS.Timeout | undefined
@@ -137,7 +140,8 @@ export class HeldLock implements Lock {
     clearTimeout(this.#renewalTimer)
     clearTimeout(this.#expiryTimer)
     const message = `the lock ${shownKey(this.#grant.bucket, this.key)} ${what}`
-    this.#controller.abort(new LockLostError(code, message, { cause: this.#lastFailure }))
+    const reason = new LockLostError(code, message, { cause: this.#lastFailure })
+    this.#holder.runInAsyncScope(() => this.#controller.abort(reason))
   }
 
   /** Returns whether the key still had this holder's value. It bypasses the key's queue, where other calls could delay it. */

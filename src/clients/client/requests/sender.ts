@@ -149,7 +149,7 @@ class NodeQueue {
       taken++
     }
     this.#waiting = this.#waiting.slice(taken)
-    for (const members of requests) void this.#send(members, canBatch)
+    for (const members of requests) void members[0]?.call.asCaller(() => this.#send(members, canBatch))
   }
 
   #isFull(): boolean {

@@ -9,7 +9,6 @@
 // commit, and when a member leaves, the functions after it run again. A member that has any trouble in a group goes on
 // alone, where only its own keys and its own function decide its outcome.
 
-import { AsyncResource } from 'node:async_hooks'
 import { shown } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { QuorateError } from '../errors/errors.ts'
@@ -113,8 +112,6 @@ export class Member<R> {
       const rewritten = writtenKeysOf(expected).filter((key) => expected.reads.has(key))
       this.#lanes.markBusy(name, [...beingWritten, ...rewritten], lane)
     }
-    // The function must see its own caller's `AsyncLocalStorage`, not that of the call that started the group.
-    const run = AsyncResource.bind(this.#run)
     return new Promise((resolve, fail) => {
       const release = (): void => {
         clearTimeout(timer)
@@ -132,7 +129,7 @@ export class Member<R> {
         clearTimeout(timer)
         call.onStop = null
         // An error here is not the function's own. If it is not due to the group, the run alone meets it again.
-        const running = run(start).catch(() => null)
+        const running = call.asCaller(() => this.#run(start)).catch(() => null)
         const draft = await within(TURN_MS_MAX, running)
         if (draft !== null) return { call, draft, committed: () => resolve(draft), runAgain: resolve, goAlone, fail }
         // Two runs of one function never overlap.

@@ -197,12 +197,15 @@ class Run<T> {
 
   /** Notes a use of the fields that the node assigns. */
   #watched(sibling: StoredSibling): StoredSibling {
-    return new Proxy(sibling, {
-      get: (target, field: keyof StoredSibling) => {
-        this.#needsEarlierCommit ||= field === 'version' || field === 'timestamp' || field === 'expiresAt'
-        return target[field]
-      },
-    })
+    const watched = { ...sibling }
+    for (const field of ['version', 'timestamp', 'expiresAt'] as const) {
+      const get = (): unknown => {
+        this.#needsEarlierCommit = true
+        return sibling[field]
+      }
+      Object.defineProperty(watched, field, { get })
+    }
+    return watched
   }
 
   /** The key's state before this run's writes. The commit requires that the stored key is unchanged. */
