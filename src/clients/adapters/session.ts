@@ -4,13 +4,14 @@
 /// <reference types="node" preserve="true" />
 
 import { EventEmitter } from 'node:events'
-import { callbackify } from 'node:util'
+import { callbackify, promisify } from 'node:util'
 import { deferred } from '../client/deferred.ts'
 import { invalid } from '../client/arguments.ts'
 import type { ConnectionOptions } from './connection.ts'
 import { createSession, generate } from './express-session.ts'
 import { forEachListed } from './in-groups.ts'
 import { SessionBucket } from './session-bucket.ts'
+import { hidingId, withServerStatus } from './session-errors.ts'
 import { EMPTY_RECORD, revise, type SessionFields, type SessionRecord } from './session-record.ts'
 
 export interface QuorateStoreOptions extends ConnectionOptions {
@@ -33,6 +34,7 @@ interface Origin {
 
 const TTL_SECONDS_DEFAULT = 86_400
 
+/** Each method that takes a callback returns a promise if it gets none. */
 export class QuorateStore extends EventEmitter {
   readonly #sessions: SessionBucket
   /** Origins are promises, so that the saves of one session object run in order. Null means that it must be read. */
@@ -46,48 +48,56 @@ export class QuorateStore extends EventEmitter {
     this.#sessions = new SessionBucket(connection, ttl * 1000)
   }
 
-  get(id: string, callback: Callback<AppSession>): void {
-    this.#respond(this.#get(id), callback)
+  get(id: string): Promise<AppSession>
+  get(id: string, callback: Callback<AppSession>): void
+  get(id: string, callback?: Callback<AppSession>): Promise<AppSession> | void {
+    return respond(hidingId(id, this.#get(id)), callback)
   }
 
-  set(id: string, session: object, callback?: Callback): void {
-    this.#respond(this.#save(id, session, 'all'), callback)
+  set(id: string, session: object): Promise<void>
+  set(id: string, session: object, callback?: Callback): void
+  set(id: string, session: object, callback?: Callback): Promise<void> | void {
+    return respond(hidingId(id, this.#save(id, session, 'all')), callback)
   }
 
   /** Renews the session's expiry from its cookie, and changes no other field. */
-  touch(id: string, session: object, callback?: Callback): void {
-    this.#respond(this.#save(id, session, 'cookie'), callback)
+  touch(id: string, session: object): Promise<void>
+  touch(id: string, session: object, callback?: Callback): void
+  touch(id: string, session: object, callback?: Callback): Promise<void> | void {
+    return respond(hidingId(id, this.#save(id, session, 'cookie')), callback)
   }
 
   /** Ends the session. Later saves under its id have no effect for the session's TTL plus an hour. */
-  destroy(id: string, callback?: Callback): void {
-    this.#respond(this.#sessions.destroy(id), callback)
+  destroy(id: string): Promise<void>
+  destroy(id: string, callback?: Callback): void
+  destroy(id: string, callback?: Callback): Promise<void> | void {
+    return respond(hidingId(id, this.#sessions.destroy(id)), callback)
   }
 
   /** Reads all sessions, by id. */
-  all(callback: Callback<Record<string, AppSession>>): void {
+  all(): Promise<Record<string, AppSession>>
+  all(callback: Callback<Record<string, AppSession>>): void
+  all(callback?: Callback<Record<string, AppSession>>): Promise<Record<string, AppSession>> | void {
     const sessions: [string, SessionFields][] = []
     const listed = this.#forEach((id, { session }) => sessions.push([id, session]))
-    this.#respond(
-      listed.then(() => Object.fromEntries(sessions)),
-      callback,
-    )
+    const byId = listed.then(() => Object.fromEntries(sessions))
+    return respond(byId, callback)
   }
 
-  length(callback: Callback<number>): void {
+  length(): Promise<number>
+  length(callback: Callback<number>): void
+  length(callback?: Callback<number>): Promise<number> | void {
     let count = 0
-    this.#respond(
-      this.#forEach(() => count++).then(() => count),
-      callback,
-    )
+    const counted = this.#forEach(() => count++).then(() => count)
+    return respond(counted, callback)
   }
 
   /** Destroys all sessions. */
-  clear(callback?: Callback): void {
-    this.#respond(
-      this.#forEach((id) => this.#sessions.destroy(id)),
-      callback,
-    )
+  clear(): Promise<void>
+  clear(callback?: Callback): void
+  clear(callback?: Callback): Promise<void> | void {
+    const cleared = this.#forEach((id) => this.#sessions.destroy(id))
+    return respond(cleared, callback)
   }
 
   /** Closes the client, unless it is the caller's. */
@@ -95,19 +105,23 @@ export class QuorateStore extends EventEmitter {
     return this.#sessions.close()
   }
 
-  regenerate(request: object, callback: Callback): void {
-    this.destroy((request as { readonly sessionID: string }).sessionID, (error) => {
-      generate(this, request)
-      callback(error)
-    })
+  /** As in express-session's own stores, the request gets a new session even if the old one cannot be destroyed. */
+  regenerate(request: object): Promise<void>
+  regenerate(request: object, callback: Callback): void
+  regenerate(request: object, callback?: Callback): Promise<void> | void {
+    const { sessionID } = request as { readonly sessionID: string }
+    // A subclass may override only the form of `destroy` that takes a callback.
+    const destroyed = promisify((done: Callback) => this.destroy(sessionID, done))()
+    const regenerated = destroyed.finally(() => generate(this, request))
+    return respond(regenerated, callback)
   }
 
-  load(id: string, callback: Callback<AppSession>): void {
+  load(id: string): Promise<AppSession>
+  load(id: string, callback: Callback<AppSession>): void
+  load(id: string, callback?: Callback<AppSession>): Promise<AppSession> | void {
     const request = { sessionID: id, sessionStore: this }
-    this.#respond(
-      this.#get(id).then((loaded): unknown => (loaded === null ? undefined : this.createSession(request, loaded))),
-      callback,
-    )
+    const session = this.#get(id).then((loaded): unknown => (loaded ? this.createSession(request, loaded) : undefined))
+    return respond(hidingId(id, session), callback)
   }
 
   createSession(request: object, loaded: object): AppSession {
@@ -162,17 +176,25 @@ export class QuorateStore extends EventEmitter {
   }
 
   #forEach(call: (id: string, record: SessionRecord) => unknown): Promise<void> {
-    return forEachListed(this.#sessions.ids(), async (id) => {
+    const visit = async (id: string): Promise<void> => {
       const { record } = await this.#sessions.load(id)
       if (record !== null) await call(id, record)
-    })
+    }
+    const visited = forEachListed(this.#sessions.ids(), (id) => hidingId(id, visit(id)))
+    return hidingId(null, visited)
   }
+}
 
-  /**
-   * The callback runs outside the promise chain, so that what it throws is not taken for the store's failure. Jest's
-   * fake timers stop `process.nextTick`, but not `callbackify`.
-   */
-  #respond<Result>(work: Promise<Result>, callback: Callback<Result> = () => {}): void {
-    callbackify(() => work)(callback)
-  }
+/**
+ * The callback runs in its caller's async context, but outside the promise chain, so that what it throws is not taken
+ * for the store's failure. Jest's fake timers stop `process.nextTick`, but not `callbackify`.
+ */
+function respond<Result>(work: Promise<Result>, callback: Callback<Result> | undefined): Promise<Result> | void {
+  const result = work.catch((error: unknown) => {
+    throw withServerStatus(error)
+  })
+  if (typeof callback === 'function') return callbackify(() => result)(callback)
+  // `request.session.destroy()` passes no callback and drops the promise, whose failure must not end the process.
+  result.catch(() => {})
+  return result
 }
