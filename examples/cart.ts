@@ -14,7 +14,8 @@ await using cluster = given ? null : await startCluster({ nodes: 3 })
 await using phoneDb = await connect(cluster?.node(0).url ?? given, { discover: false })
 await using laptopDb = await connect(cluster?.node(1).url ?? given, { discover: false })
 
-// A map merges field by field, and even a lone node keeps serving it.
+// A map merges field by field, and even a lone node keeps serving it. Concurrent changes of one field do not add up: the
+// later one wins. A bucket's TTL would count from a cart's first write, so to expire idle carts, give each change a `ttl`.
 const phone = await phoneDb.maps<Cart>('baskets')
 const laptop = await laptopDb.maps<Cart>('baskets')
 

@@ -96,6 +96,23 @@ it.for([
   expect((await fetch(url, { headers })).status).toBe(401)
 })
 
+it('logs one user out everywhere, and lets that user log in again', async () => {
+  const url = await serve('login')
+  const logIn = async (user: string): Promise<{ cookie: string }> => {
+    const response = await fetch(`${url}/login`, { method: 'POST', body: new URLSearchParams({ user }) })
+    expect(await response.json()).toEqual({ user })
+    return { cookie: response.headers.getSetCookie()[0]?.split(';')[0] ?? '' }
+  }
+  const logOut = async (headers: { cookie: string }): Promise<number> =>
+    (await fetch(`${url}/logout-everywhere`, { method: 'POST', headers })).status
+  const [phone, laptop, stolen, other] = await Promise.all([logIn('ann'), logIn('ann'), logIn('ann'), logIn('bob')])
+  expect(await logOut(phone)).toBe(200)
+  const again = await logIn('ann')
+  expect(await logOut(stolen)).toBe(401)
+  const visits = await Promise.all([phone, laptop, other, again].map((headers) => fetch(url, { headers })))
+  expect(visits.map(({ status }) => status)).toEqual([401, 401, 200, 200])
+})
+
 it('shortens a URL and redirects to it', async () => {
   const url = await serve('shortener')
   const shorten = (target: string): Promise<Response> =>
