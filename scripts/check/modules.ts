@@ -22,6 +22,7 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
     'export-record',
     'duration',
     'prefix-scope',
+    'narrowed-context',
     'binary-keys',
   ],
   core: null,
@@ -69,6 +70,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   'export-record': { values: [], packages: [] },
   duration: { values: [], packages: [], nodeModules: false },
   'binary-keys': { values: [], packages: [] },
+  'narrowed-context': { values: [], packages: [] },
   'prefix-scope': { values: ['binary-keys'], packages: [], nodeModules: false },
   main: { values: ['cli'], packages: [], nodeModules: false },
   core: { values: [], packages: ['xxhash-wasm'], nodeModules: false },
@@ -92,7 +94,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   repair: { values: ['replica', 'storage', 'link', 'export-record', ...LOWER] },
   node: { values: [...ENGINE, 'prefix-scope'], types: ['schemas'] },
   service: {
-    values: ['protocol', 'core', 'prefix-scope'],
+    values: ['protocol', 'core', 'prefix-scope', 'narrowed-context'],
     types: ['node', 'coordinator', 'telemetry'],
     packages: [],
     nodeModules: false,
@@ -109,7 +111,10 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   io: { values: ['ports'] },
   adapters: { values: ['client'], packages: ['express-session'] },
   testing: { values: ['cli', 'client'], packages: [] },
-  client: { values: ['message-pack', 'duration', 'prefix-scope'], packages: ['msgpackr', 'xxhash-wasm'] },
+  client: {
+    values: ['message-pack', 'duration', 'prefix-scope', 'narrowed-context'],
+    packages: ['msgpackr', 'xxhash-wasm'],
+  },
   console: { values: [], types: ['schemas', 'client'], packages: ['preact', 'uplot'], nodeModules: false },
   simulator: {
     values: ['service', 'node', 'coordinator', 'replica', 'storage', 'link', 'telemetry', ...LOWER],

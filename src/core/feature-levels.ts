@@ -117,6 +117,8 @@ export const LEVEL_OF = {
   hintsInCursors: 7,
   /** A transition is reopened when a new replica is removed. An older member would commit it. */
   reopening: 7,
+  /** A context may spare some elements of a set or map. An older node refuses such a context. */
+  narrowedContexts: 7,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

@@ -26,6 +26,8 @@ export interface CausalContext {
   readonly tokenTombstones: readonly TokenTombstone[]
   /** The generation of the bucket that the context comes from; absent for generation 0. */
   readonly generation?: number
+  /** Whether a removal leaves this element or field alone. It is not sealed: see `support/narrowed-context.ts`. */
+  readonly spares?: (name: string) => boolean
 }
 
 export const EMPTY_CONTEXT: CausalContext = { seen: DotSet.empty(), timestamp: 0, tokenTombstones: [] }

@@ -109,8 +109,9 @@ function uniteUpdates(a: readonly Remembered[], b: readonly Remembered[]): reado
   return [...byName].sort(([x, p], [y, q]) => p.timestamp - q.timestamp || (x < y ? -1 : 1)).map(([, use]) => use)
 }
 
-function clear(state: Collection, scope: DotSet | null): Collection {
-  const elements = scope === null ? Elements.NONE : state.elements.filter(({ dot }) => !scope.has(dot))
+function clear(state: Collection, scope: DotSet | null, spares?: (name: string) => boolean): Collection {
+  if (scope === null) return { ...state, elements: Elements.NONE }
+  const elements = state.elements.filter(({ dot }, name) => !scope.has(dot) || spares?.(name) === true)
   return { ...state, elements }
 }
 

@@ -15,8 +15,8 @@ export interface DataType<State> {
   readonly empty: State
   /** Commutative, associative and idempotent. */
   readonly join: (a: State, b: State) => State
-  /** Removes what the state holds, or only the part that `scope` has seen if the type can tell. */
-  readonly clear: (state: State, scope: DotSet | null) => State
+  /** Removes what the state holds, or only the part that `scope` has seen and that is not spared, if the type can tell. */
+  readonly clear: (state: State, scope: DotSet | null, spares?: (name: string) => boolean) => State
   /** Whether the state has no value left, as after a complete `clear`. */
   readonly isCleared: (state: State) => boolean
   /** Extracts the removals from an encoded state. They must outlive its expiry. */

@@ -154,6 +154,7 @@ export function updating(options: UpdateOptions): Edit<Collection> {
   const { remove, set, add: elements = [] } = options
   const put = set ?? elements.map((element) => [element, ''] as const)
   const token = tokenOf(options, JSON.stringify([put, remove]))
+  const changes = { put, remove: remove.filter((name) => options.context?.spares?.(name) !== true) }
   // An empty `add` or `set` creates the key, unless the update also removes something.
   const namesAdditions = (set ?? options.add) !== undefined
   const onlyRemoves = put.length === 0 && (remove.length > 0 || !namesAdditions)
@@ -162,7 +163,7 @@ export function updating(options: UpdateOptions): Edit<Collection> {
     ownsShare: false,
     needsFloors: false,
     renewsExpiry: true,
-    removesFrom: (state) => removesOrReplaces(state, { put, remove }),
+    removesFrom: (state) => removesOrReplaces(state, changes),
     windowOf: ({ updates }) => {
       const timesMs = updates.map(({ timestamp }) => msFromHybrid(timestamp))
       return { timesMs, lengthMax: UPDATES_REMEMBERED, endsWithValue: true }
@@ -170,7 +171,7 @@ export function updating(options: UpdateOptions): Edit<Collection> {
     recall: (state, { timestamp }) => token && recall(state, token, timestamp),
     apply: (before, write, exists) => {
       if (!exists && onlyRemoves) return { state: before, exists }
-      const state = change(before, { put, remove }, write, options.context?.seen ?? null)
+      const state = change(before, changes, write, options.context?.seen ?? null)
       const size = sizeOf(state)
       // Concurrent updates may have exceeded a limit together. Only growth is refused.
       const allowance = options.relaxesLimits ? GROWTH_MAX : 1
@@ -187,7 +188,7 @@ export function updating(options: UpdateOptions): Edit<Collection> {
 }
 
 export function deleting<State>(kind: Kind<State>, { context, precondition }: DeleteOptions): Edit<State> {
-  const scope = typeof context === 'object' && precondition === undefined ? context.seen : null
+  const scope = typeof context === 'object' && precondition === undefined ? context : null
   return {
     needsRead: true,
     ownsShare: false,
@@ -197,7 +198,7 @@ export function deleting<State>(kind: Kind<State>, { context, precondition }: De
     recall: () => null,
     apply: (before, _write, exists) => {
       if (!exists) return { state: before, exists }
-      const state = kind.clear(before, scope)
+      const state = kind.clear(before, scope?.seen ?? null, scope?.spares)
       return { state, exists: !kind.isCleared(state) }
     },
   }

@@ -24,6 +24,7 @@ import { withContentEncoding } from '../../core/causality/content-encoding.ts'
 import { type CausalContext, EMPTY_CONTEXT, openContext, sealContext } from '../../core/causality/context-token.ts'
 import { openLease, sealLease } from '../../core/causality/lease-token.ts'
 import { asWritten } from '../../core/causality/touch.ts'
+import { readNarrowed } from '../../support/narrowed-context.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from './access-control.ts'
 import {
@@ -475,9 +476,10 @@ function prepareContext(
   deps: MethodDeps,
 ): Rejected | null {
   if (token === undefined) return null
-  const context = openContext(token, bucket, key, deps.node.sealer)
+  const narrowed = readNarrowed(token)
+  const context = openContext(narrowed?.token ?? token, bucket, key, deps.node.sealer)
   if (context === null) return BAD_CONTEXT
-  options.context = context
+  options.context = narrowed === null ? context : { ...context, spares: narrowed.spares }
   return null
 }
 

@@ -3,6 +3,7 @@
 //
 // To cover another kind of call, generate a `Caller` for it and pass that to `compare`, or add it to `KEY_CALLS`.
 
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { inspect } from 'node:util'
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -23,6 +24,8 @@ import { type Delivery, refusal, repeatingProxy } from './repeating-proxy.ts'
 import { serve } from './served-node.ts'
 
 const HOUR_MS = 3_600_000
+/** The place of the running call among those that were made at once. */
+const place = new AsyncLocalStorage<number>()
 const KEYS = ['a', 'b', 'turn']
 
 /** Where a call runs. */
@@ -87,9 +90,11 @@ async function compare(caller: fc.Arbitrary<Caller>): Promise<number> {
       const together = { db: proxied, prefix: `together-${cases}/`, nowMs: clock.nowMs }
       const alone = { db: direct, prefix: `alone-${cases}/`, nowMs: clock.nowMs }
       planned = [...deliveries]
-      const ended = await Promise.all(callers.map(async (one) => ({ one, outcome: await one.run(together) })))
+      const ended = await Promise.all(
+        callers.map(async (one, at) => ({ one, at, outcome: await place.run(at, () => one.run(together)) })),
+      )
       ended.sort((a, b) => (a.outcome.turn ?? 0) - (b.outcome.turn ?? 0))
-      for (const { one, outcome } of ended) expect(outcome).toEqual(await one.run(alone))
+      for (const { one, at, outcome } of ended) expect(outcome).toEqual(await place.run(at, () => one.run(alone)))
       expect(await stateOf(together)).toEqual(await stateOf(alone))
       clock.nowMs += thenMs
     }
@@ -155,7 +160,7 @@ const transaction: fc.Arbitrary<Caller> = fc
         // The stored number is even, so that every codec reads it.
         const turn = Number([(await tx.get(`${prefix}turn`)) ?? 0].flat()[0]) / 2
         tx.set(`${prefix}turn`, 2 * (turn + 1))
-        const result: unknown[] = []
+        const result: unknown[] = [place.getStore()]
         for (const [name, key, value] of spec.steps) result.push(await STEPS[name](tx, prefix + key, value, side))
         if (spec.throws && turn % 2 === 1) throw new Error('thrown', { cause: { turn: turn - 0.25, result } })
         return (own = { turn, result })
@@ -244,7 +249,7 @@ interface KeyCall {
 
 const INT64_MAX = 2n ** 63n - 1n
 const nameOf = (n: number): string => (n === 9 ? 'too long'.repeat(200) : `"${n}]}`.repeat(4))
-const grown = (value: unknown, n: number): number => ((Number(value) || 0) * 3 + n) % 1000
+const grown = (value: unknown, n: number): number => ((Number(value) || 0) * 3 + n + (place.getStore() ?? 0)) % 1000
 const nothing = (): null => null
 
 const increment = ({ bucket, key, n, options }: KeyCall) =>
@@ -267,29 +272,36 @@ const KEY_CALLS: Record<Opener, Record<string, (call: KeyCall) => Promise<unknow
       return { revision: revision! - base, created }
     },
     update({ bucket, key, n, options, base }) {
-      // With a default value, a function does not show that it takes the entry.
-      const change = (value: unknown = 0, entry: Entry<unknown>): unknown => {
-        if (n === 4) return [entry.revision && entry.revision - base, entry.meta]
-        if (n === 5) return [entry.expiresAt?.getTime() ?? null, entry.siblings[0]?.timestamp.getTime() ?? null]
+      const change = (value: unknown = 0): unknown => {
         if (n === 6) return bucket.get(key).then((read) => grown(read, n))
         if (n === 7) throw Object.assign(new Error('thrown'), { code: inspect(value) })
         return n === 8 ? Promise.resolve(grown(value, n)) : grown(value, n)
       }
+      // The default value keeps the entry out of the function's `length`.
+      const describeEntry = (value: unknown = 0, entry: Entry<unknown>): unknown => {
+        const { revision, etag, meta, expiresAt, siblings } = structuredClone(entry)
+        const stamps = siblings.map(({ timestamp, version }) => [timestamp.getTime(), version === etag])
+        return [grown(value, n), revision && revision - base, meta, expiresAt?.getTime() ?? null, stamps]
+      }
       const { idempotencyKey: _unsupported, ...own } = options as { idempotencyKey?: string }
-      return bucket.update(key, change, n === 9 ? { ...own, meta: { n: '9' } } : own)
+      return bucket.update(
+        key,
+        n === 4 || n === 5 ? describeEntry : change,
+        n === 9 ? { ...own, meta: { n: '9' } } : own,
+      )
     },
     'update that keeps': ({ bucket, key, n }) =>
       bucket.update(key, (value) => grown(value, n), { keepTtl: true, keepMeta: true }),
   },
   counters: { increment },
   sets: {
-    add: ({ bucket, key, n, options }) => bucket.add(key, n === 8 ? [] : [nameOf(n)], options).then(nothing),
-    remove: ({ bucket, key, n, options }) => bucket.remove(key, [nameOf(n)], options).then(nothing),
+    add: ({ bucket, key, n, options }) => bucket.add(key, n === 8 ? [] : [nameOf(n)], options),
+    remove: ({ bucket, key, n, options }) => bucket.remove(key, [nameOf(n)], options),
   },
   maps: {
     setFields: ({ bucket, key, n, options }) =>
-      bucket.setFields(key, { [nameOf(n === 9 ? n : n % 2)]: 'v'.repeat(8 * n) }, options).then(nothing),
-    removeFields: ({ bucket, key, n, options }) => bucket.removeFields(key, [nameOf(n % 3)], options).then(nothing),
+      bucket.setFields(key, { [nameOf(n === 9 ? n : n % 2)]: 'v'.repeat(8 * n) }, options),
+    removeFields: ({ bucket, key, n, options }) => bucket.removeFields(key, [nameOf(n % 3)], options),
   },
 }
 
@@ -323,6 +335,9 @@ async function startBusy(opener: Opener, hasOlderMember = false) {
   await together.get('k')
   return { proxy, together, alone: direct.bucket<unknown>(opener) }
 }
+
+/** The context in the result of a change of a set or map. Undefined for any other result. */
+const contextIn = (result: unknown) => (result as { context?: string | null } | null)?.context
 
 const codeOf = (error: QuorateError): string => error.code ?? expect.unreachable(String(error))
 
@@ -368,14 +383,26 @@ describe('calls on a busy key', () => {
             }),
             ...(after === 'nothing' ? [] : [after === 'get' ? get : () => bucket.delete(key).then(nothing)]),
           ])
-          return [...starts, get]
+          return { key, calls: [...starts, get].map((call, at) => () => place.run<Promise<unknown>>(at, call)) }
         }
         const planned = [...plan]
         proxy.deliver = (forward) => DELIVERIES[planned.shift() ?? 'once'](forward)
-        const results = await Promise.all((await callsOn(together)).map((call) => call()))
+        const atOnce = await callsOn(together)
+        const results = await Promise.all(atOnce.calls.map((call) => call()))
+        const inTurn = await callsOn(alone)
         const expected: unknown[] = []
-        for (const call of await callsOn(alone)) expected.push(await call())
-        expect(results).toEqual(expected)
+        for (const call of inTurn.calls) expected.push(await call())
+        const leftBy = async (key: string, result: unknown): Promise<unknown> => {
+          const context = contextIn(result)
+          if (typeof context !== 'string') return context === null ? null : result
+          await alone.delete(key, { context })
+          return alone.get(key)
+        }
+        for (const [at, result] of results.entries()) {
+          // Of two copies that share a write at the node, the first gets no context.
+          if (contextIn(result) === null && plan.includes('twice at once')) continue
+          expect(await leftBy(atOnce.key, result)).toEqual(await leftBy(inTurn.key, expected[at]))
+        }
       },
     )
     await fc.assert(property, { numRuns: opener === 'atomic' ? 60 : 25, endOnFailure: true })
@@ -462,6 +489,27 @@ describe('calls on a busy key', () => {
     const results = await Promise.all(['a', 'b', 'c'].map((name) => together.add('k', [name])))
     await together.remove('k', ['b'], { context: results[1]!.context! })
     expect(await together.get('k')).toEqual(['a', 'c'])
+  })
+
+  test('each get a context that removes no later value of a field, and cannot be altered', async () => {
+    const { proxy, together, alone } = await startBusy('maps')
+    const results = await Promise.all(times(4, (at) => together.setFields('k', { last: at, [at]: true })))
+    const context = results[1]!.context!
+    await alone.removeFields('k', ['last', '0', '1', '2'], { context })
+    expect([await alone.get('k', { context }), proxy.sent.length]).toEqual([{ last: 3, 2: true, 3: true }, 2])
+    for (const altered of [context.slice(0, -4), `${context.slice(0, 12)}AAAAAAAA${context.slice(20)}`])
+      expect(await alone.delete('k', { context: altered }).catch(codeOf)).toBe('bad-context')
+  })
+
+  test.for([
+    { why: 'a member is older', size: 1, writes: 5 },
+    { why: 'they add many elements', size: 128, writes: 3 },
+  ])('each get an exact context if $why', async ({ why, size, writes }) => {
+    const { proxy, together, alone } = await startBusy('sets', why === 'a member is older')
+    const lists = times(5, (call) => times(size, (at) => `${call}-${at}`))
+    const results = await Promise.all(lists.map((list) => together.add('k', list)))
+    await alone.delete('k', { context: results[1]!.context! })
+    expect([await alone.get('k'), proxy.sent.length]).toEqual([lists.slice(2).flat().toSorted(), writes])
   })
 
   test('apply once if their answer is lost and the retry is refused', async () => {

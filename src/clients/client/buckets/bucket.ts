@@ -25,7 +25,7 @@ import { updateCombiner } from '../keys/combined-updates.ts'
 import { writeCombiner } from '../keys/combined-writes.ts'
 import type { Computations } from '../leases/computations.ts'
 import { keyId } from '../keys/context-memory.ts'
-import { amountOf, fieldsOf, namesOf, updateContent } from '../values/data-types.ts'
+import { amountOf, changeOf, type ElementChange, fieldsOf, namesOf, updateContent } from '../values/data-types.ts'
 import { QuorateError } from '../errors/errors.ts'
 import { endable, followFeed, followKey } from './following.ts'
 import { keptExpiry } from '../keys/kept-expiry.ts'
@@ -417,19 +417,19 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   add(key: string, elements: Names, options: ChangeOptions = {}): Promise<ChangeResult> {
-    return this.#update(key, options, CHANGE, () => ({ add: namesOf('the elements', elements) }))
+    return this.#update(key, options, CHANGE, 'add', () => namesOf('the elements', elements))
   }
 
   remove(key: string, elements: Names, options: RemoveOptions = {}): Promise<ChangeResult> {
-    return this.#update(key, options, REMOVE, () => ({ remove: namesOf('the elements', elements) }))
+    return this.#update(key, options, REMOVE, 'remove', () => namesOf('the elements', elements))
   }
 
   setFields(key: string, fields: object, options: ChangeOptions = {}): Promise<ChangeResult> {
-    return this.#update(key, options, CHANGE, () => ({ set: fieldsOf(fields) }))
+    return this.#update(key, options, CHANGE, 'set', () => fieldsOf(fields))
   }
 
   removeFields(key: string, fields: Names, options: RemoveOptions = {}): Promise<ChangeResult> {
-    return this.#update(key, options, REMOVE, () => ({ remove: namesOf('the fields', fields) }))
+    return this.#update(key, options, REMOVE, 'remove', () => namesOf('the fields', fields))
   }
 
   async *keys(options: KeysOptions = {}): AsyncIterableIterator<string> {
@@ -514,9 +514,19 @@ export class BucketHandle<T> implements Bucket<T> {
     }
   }
 
-  async #update(key: string, options: RemoveOptions, known: string[], changes: () => object): Promise<ChangeResult> {
-    const operand = (): Pick<Operation, 'content'> => ({ content: updateContent(changes(), this.#values.onLoss(key)) })
-    const { context, receipt } = await this.#change('update', key, options, known, operand)
+  async #update(
+    key: string,
+    options: RemoveOptions,
+    known: string[],
+    verb: ElementChange['verb'],
+    items: () => object,
+  ): Promise<ChangeResult> {
+    const change = beforeWrite(() => {
+      checkName('key', key)
+      return changeOf(verb, items(), this.#values.onLoss(key))
+    })
+    const operand = (): Pick<Operation, 'content'> => ({ content: updateContent(change) })
+    const { context, receipt } = await this.#change('update', key, options, known, operand, change)
     return { context, receipt }
   }
 
@@ -526,6 +536,7 @@ export class BucketHandle<T> implements Bucket<T> {
     options: RemoveOptions,
     known: readonly string[],
     operand: () => Pick<Operation, 'by' | 'content'>,
+    change?: ElementChange,
   ): Promise<Success> {
     const operation = beforeWrite(() => ({
       ...this.#valueOperation(op, key, options, known),
@@ -541,7 +552,7 @@ export class BucketHandle<T> implements Bucket<T> {
       if (needsCheck) await this.#checkIncrement(call, key)
       return sendChange(this.#session, call, operation)
     }
-    const combinable = isPlain ? { operation, lead: this.#combineWrites } : undefined
+    const combinable = isPlain ? { operation, lead: this.#combineWrites, change } : undefined
     return this.#enqueue(op, operation, options, null, perform, combinable)
   }
 

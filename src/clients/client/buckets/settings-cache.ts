@@ -36,6 +36,8 @@ interface Cached {
   lookUpAt: number
   /** The header `Quorate-Combines`, or null without it. Undefined until a lookup begins. */
   combines?: number | null
+  /** Whether the last lookup had the header `Quorate-Narrows`. */
+  narrows?: boolean
   /** The first lookup, while it is in progress. */
   first: Promise<void> | null
 }
@@ -70,6 +72,11 @@ export class SettingsCache {
     const cached = this.#buckets.get(bucket)
     if (cached !== undefined && cached.combines === undefined) void this.#lookUp(bucket, cached)
     return cached?.combines ?? null
+  }
+
+  /** Whether all members accept a narrowed context. */
+  narrows(bucket: string): boolean {
+    return this.combinedValueBytesMax(bucket) !== null && this.#buckets.get(bucket)?.narrows === true
   }
 
   noteCombiningRefused(bucket: string): void {
@@ -133,6 +140,7 @@ export class SettingsCache {
     const reply = await ask(endpoint, bucket, LOOKUP_TIMEOUT_MS)
     if (!reply.ok) return
     cached.combines = Number(reply.headers['quorate-combines']) || null
+    cached.narrows = 'quorate-narrows' in reply.headers
     await this.#store(cached, reply.json)
   }
 

@@ -7,7 +7,8 @@
 //
 // Invariant: the calls of a combined write are sent on their own only if no copy of that write can be applied.
 
-import { updateContent } from '../values/data-types.ts'
+import { narrowedContexts, SPARED_NAMES_MAX } from '../../../support/narrowed-context.ts'
+import { type ElementChange, joinedChange, namesIn, updateContent } from '../values/data-types.ts'
 import { isConflict, QuorateError } from '../errors/errors.ts'
 import { refusesExpiry } from './kept-expiry.ts'
 import { change, write } from './key-operations.ts'
@@ -86,31 +87,35 @@ export function atRevision(result: Success, offset: number): Success {
   return { ...result, revision, etag, version: etag, isDerived: true }
 }
 
-/** The JSON of one call's change: what opens its list or object, the items, and what closes it. */
-const CHANGE = /^(\{"\w+":[[{])(.+)([\]}]\})$/s
-
-/** The texts are joined, so a node checks even a field that a later call replaces. The last value of a field counts. */
+/** Each call gets a context that spares what later calls have added, so adds are combined only if the nodes accept those. */
 async function combineChanges(session: Session, jobs: Iterable<Waiting>, mode: 'set' | 'map'): Promise<void> {
-  const items: string[] = []
-  let first: RegExpExecArray | undefined
+  const changes: ElementChange[] = []
+  const addedByCall: (readonly string[])[] = []
+  let verb: ElementChange['verb'] | undefined
+  let addedCount = 0
   let bytes = 0
-  const parts = partsOf(jobs, ({ content }) => {
+  const parts = partsOf(jobs, ({ bucket, content }, job) => {
+    const own = job.combinable?.change
+    verb ??= own?.verb
     bytes += content?.bytes.length ?? 0
-    if (content === undefined || bytes > COMBINED_UPDATE_BYTES_MAX) return false
-    const match = CHANGE.exec(Buffer.from(content.bytes).toString())
-    if (match === null) return false
-    first ??= match
-    if (match[1] !== first[1]) return false
-    items.push(match[2] ?? '')
+    if (own === undefined || own.verb !== verb || bytes > COMBINED_UPDATE_BYTES_MAX) return false
+    if (verb !== 'remove' && !session.settings.narrows(bucket)) return false
+    const names = namesIn(own)
+    const added = verb === 'remove' ? [] : names
+    addedCount += added.length
+    if (names.length === 0 || addedCount > SPARED_NAMES_MAX) return false
+    changes.push(own)
+    addedByCall.push(added)
     return true
   })
-  if (first === undefined || parts.length < 2) return
-  const content = { bytes: Buffer.from(`${first[1]}${items.join()}${first[3]}`), contentType: 'application/json' }
+  if (verb === undefined || parts.length < 2) return
+  const content = updateContent(joinedChange(verb, changes))
   const result = await sendFor(session, parts, (call) =>
     sendChanges(session, call, { ...combined(parts, mode), content }),
   )
   if (result === null) return
-  for (const { job } of parts) job.resolve(result)
+  const contexts = result.context === null ? [] : narrowedContexts(result.context, addedByCall)
+  for (const [at, { job }] of parts.entries()) job.resolve({ ...result, context: contexts[at] ?? null })
 }
 
 /** Returns null after a refusal that may be due to one of the calls. */
@@ -134,7 +139,7 @@ async function sendChanges(session: Session, call: Call, operation: Operation): 
 
 /** Keeps all copies of an update from applying, with one that changes nothing and uses up their idempotency key. */
 async function cancel(session: Session, call: Call, update: Operation): Promise<'cancelled' | 'too-late'> {
-  const content = updateContent({ remove: [] })
+  const content = updateContent({ verb: 'remove', json: '[]' })
   try {
     await change(session, call, { ...update, content, combines: undefined, ttlMs: undefined, expiresAtMs: undefined })
     return 'cancelled'
@@ -146,7 +151,7 @@ async function cancel(session: Session, call: Call, update: Operation): Promise<
 }
 
 /** Takes jobs from the head for as long as they have the same options and a similar deadline, and `take` agrees. */
-export function partsOf(jobs: Iterable<Waiting>, take: (operation: Operation) => boolean): Part[] {
+export function partsOf(jobs: Iterable<Waiting>, take: (operation: Operation, job: Waiting) => boolean): Part[] {
   const parts: Part[] = []
   let firstOptions: string | undefined
   for (const job of jobs) {
@@ -155,7 +160,7 @@ export function partsOf(jobs: Iterable<Waiting>, take: (operation: Operation) =>
     const options = optionsOf(operation)
     firstOptions ??= options
     if (options !== firstOptions || areDeadlinesApart(parts[0]?.job.call ?? job.call, job.call)) break
-    if (parts.length === COMBINED_WRITES_MAX || !take(operation)) break
+    if (parts.length === COMBINED_WRITES_MAX || !take(operation, job)) break
     parts.push({ job, operation })
   }
   return parts

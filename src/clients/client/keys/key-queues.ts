@@ -10,6 +10,7 @@
 import type { Call } from '../call.ts'
 import { isRecord, type Operation, type Success } from '../operations.ts'
 import { nextTurn } from '../time.ts'
+import type { ElementChange } from '../values/data-types.ts'
 
 export interface Job<R> {
   readonly call: Call
@@ -25,6 +26,8 @@ export interface Combinable {
   readonly lead: Lead
   /** Set for an `update`, whose operation has no value yet. */
   readonly compute?: Compute
+  /** Set for a change of a set or map. */
+  readonly change?: ElementChange | undefined
 }
 
 /**

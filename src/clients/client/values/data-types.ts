@@ -39,13 +39,38 @@ export function fieldsOf(fields: unknown): object {
   throw invalid(`the field ${shown(foreign)} is a ${typeof object[foreign]}, which JSON cannot hold`, 'bad-value')
 }
 
-/** An update travels as JSON also in a MessagePack batch, so that it means the same either way. */
-export function updateContent(changes: object, onLoss?: OnLoss): Content {
+/** A change of a set or map. It travels as JSON also in a MessagePack batch, so that it means the same either way. */
+export interface ElementChange {
+  readonly verb: 'add' | 'set' | 'remove'
+  /** An object of fields for `set`, and otherwise an array of names. */
+  readonly json: string
+}
+
+export function changeOf(verb: ElementChange['verb'], operand: object, onLoss: OnLoss): ElementChange {
   try {
-    return { bytes: Buffer.from(encodeJson(changes, onLoss)), contentType: 'application/json' }
+    return { verb, json: encodeJson(operand, onLoss) }
   } catch (error) {
     throw invalid(`the update cannot be stored: ${messageOf(error)}`, 'bad-value', error)
   }
+}
+
+export function updateContent({ verb, json }: ElementChange): Content {
+  return { bytes: Buffer.from(`{"${verb}":${json}}`), contentType: 'application/json' }
+}
+
+/** The elements or fields that a change names. They come from its JSON, which a `toJSON` method may have replaced. */
+export function namesIn({ verb, json }: ElementChange): readonly string[] {
+  const operand: unknown = JSON.parse(json)
+  if (verb !== 'set') return namesOf('the elements', operand)
+  return isRecord(operand) ? Object.keys(operand) : []
+}
+
+/**
+ * Joins changes that each name something. A field may then appear twice: a node checks both values, and the last counts.
+ */
+export function joinedChange(verb: ElementChange['verb'], changes: readonly ElementChange[]): ElementChange {
+  const items = changes.map(({ json }) => json.slice(1, -1)).join()
+  return { verb, json: verb === 'set' ? `{${items}}` : `[${items}]` }
 }
 
 /** The number, array or object of a counter, set or map. Undefined for any other value. */

@@ -98,6 +98,10 @@ const ALL = {
   'Quorate-Generation': count(
     '0 at first, and higher after every clear or deletion of the bucket, and after a creation with a member absent.',
   ),
+  'Quorate-Narrows': word(
+    ['?1'],
+    'Present if all members accept the contexts that the Node client gives to combined calls.',
+  ),
   'Quorate-Combines': count('Present if all members take the batch field `combines`: the most bytes in a value.'),
   'Quorate-New-Buckets': word(
     ['lww', 'atomic', 'refuse'],

@@ -115,7 +115,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     answer: jsonDoc(
       'The current settings.',
       BucketJson,
-      headerDocs('ETag', 'Quorate-Generation', 'Quorate-New-Buckets', 'Quorate-Combines'),
+      headerDocs('ETag', 'Quorate-Generation', 'Quorate-New-Buckets', 'Quorate-Combines', 'Quorate-Narrows'),
     ),
     problems: ['bad-key', 'key-too-long'],
     handler: (request, reply) => {
@@ -126,6 +126,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       const state = node.getBucket(bucket)
       const bytesMax = Math.min(valueBytesMax, state.settings.maxBytes ?? Infinity)
       if (node.knownMembersWithout('combinedWrites').length === 0) reply.header('quorate-combines', bytesMax)
+      if (node.knownMembersWithout('narrowedContexts').length === 0) reply.header('quorate-narrows', '?1')
       return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), state)
     },
   })
