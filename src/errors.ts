@@ -29,6 +29,20 @@ export class QuorateError extends Error {
   }
 }
 
+/** The reasons of a peer's goodbye that can make a node stop. */
+export type FinalRefusal = 'replaced' | 'name-taken' | 'unknown-member' | 'wrong-cluster'
+/** An `outdated` node runs on an old copy of its disk. An `undone` one has completed a change that the others undid. */
+export type Exclusion = FinalRefusal | 'left' | 'outdated' | 'undone'
+
+/** The node stops, because the cluster does not accept its name or its data directory. */
+export class ExcludedError extends QuorateError {
+  readonly exclusion: Exclusion
+  constructor(exclusion: Exclusion, message: string) {
+    super('cluster', message)
+    this.exclusion = exclusion
+  }
+}
+
 export class InvariantError extends Error {}
 
 const bugListeners = new Set<(bug: unknown) => void>()

@@ -119,6 +119,8 @@ export const LEVEL_OF = {
   reopening: 7,
   /** A context may spare some elements of a set or map. An older node refuses such a context. */
   narrowedContexts: 7,
+  /** A member's vital signs have `notReadyCode`. */
+  notReadyCodes: 7,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

@@ -26,6 +26,7 @@ import { SeededRandom } from './machines/seeded-random.ts'
 import { Stability } from './evidence/stability.ts'
 import { type Violation, Violations } from './reports/violation.ts'
 import type { Actions, World } from './world.ts'
+import { BACKGROUND_FAILED } from '../server/node/background.ts'
 
 export interface SeedResult {
   readonly seed: number
@@ -344,7 +345,7 @@ class SeedRun {
       trace(
         `${host} ${level} ${message} ${JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? String(value) : value))}`,
       )
-      if (message === 'background work failed')
+      if (message === BACKGROUND_FAILED)
         this.#world.violations.add('crash', `${host}: ${message} ${JSON.stringify(fields)}`)
     }
     return {

@@ -1,7 +1,7 @@
 // A whole cluster in one process: hosts with simulated disks on a simulated network, each running the production node.
 // Faults and workloads are applied from outside, and only `untilServing` advances time.
 
-import { reportIfBug } from '../errors.ts'
+import { codeOf, ExcludedError, type Exclusion, reportIfBug } from '../errors.ts'
 import { QuorateNode } from '../server/node/node.ts'
 import { nodeNameOf, processName } from '../core/ring/hosts.ts'
 import type { Pools } from '../server/service/admission.ts'
@@ -65,6 +65,8 @@ export interface Host {
   front: FrontEnd | null
   /** The fatal error that ended the last run, if any. */
   fatal: string | null
+  /** Set if that error says that the cluster no longer accepts the node. */
+  exclusion: Exclusion | null
   starts: number
   /** The storages of earlier runs, oldest first, so that checkers can see what they held. */
   readonly departed: Departed[]
@@ -178,6 +180,7 @@ export class SimulatedCluster {
       serving: false,
       front: null,
       fatal: null,
+      exclusion: null,
       starts: 0,
       departed: [],
     }
@@ -257,15 +260,18 @@ export class SimulatedCluster {
     host.node = node
     host.serving = false
     host.fatal = null
+    host.exclusion = null
     trace?.(`start ${label}`)
-    const end = (why: string): void => {
+    const end = (error: unknown, why: string): void => {
       if (host.node !== node || host.fatal !== null) return
       host.fatal = why
+      host.exclusion = error instanceof ExcludedError ? error.exclusion : null
       trace?.(`fatal ${label} ${why}`)
       this.crash(host, 'reset', false)
-      if (/has left (the|this) cluster/.test(why)) this.hosts = this.hosts.filter((other) => other !== host)
+      if (codeOf(error) === 'left' || host.exclusion === 'left')
+        this.hosts = this.hosts.filter((other) => other !== host)
     }
-    node.lifecycle.onFatal((error) => end(error.message))
+    node.lifecycle.onFatal((error) => end(error, error.message))
     node.lifecycle.start().then(
       () => {
         if (host.node !== node || !process.alive) return
@@ -276,7 +282,7 @@ export class SimulatedCluster {
       },
       (error: unknown) => {
         reportIfBug(error)
-        end(String(error))
+        end(error, String(error))
       },
     )
   }

@@ -22,6 +22,9 @@ import { clearTimeout, clock, setTimeout } from './time.ts'
 import { lacksToken, TOKEN_IS_LATE } from './requests/token-source.ts'
 import type { Topology } from './routing/topology.ts'
 
+/** Ends the message of a write that had no effect. The nodes of all releases use the same words. */
+export const NOTHING_WRITTEN = '; nothing was written'
+
 export interface CallSpec {
   /** Names the call in error messages. */
   readonly describe: () => string
@@ -174,7 +177,7 @@ export class Call {
 
   #fate(): string {
     if (!this.#spec.isWrite) return ''
-    return this.#mayApply ? '; the write may have been applied' : '; nothing was written'
+    return this.#mayApply ? '; the write may have been applied' : NOTHING_WRITTEN
   }
 
   #details(): ErrorDetails & { readonly attempts: readonly Attempt[] } {

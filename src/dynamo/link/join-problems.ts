@@ -1,7 +1,7 @@
 // Explains why an address given to --join leads to no member, and what to do about it.
 
-import { QuorateError } from '../../errors.ts'
-import type { EncryptionRefusal } from '../../support/ports/transport.ts'
+import { codeOf, QuorateError } from '../../errors.ts'
+import { type EncryptionRefusal, NOT_UPGRADED } from '../../support/ports/transport.ts'
 import type { HelloFrame } from '../../support/protocol/messages.ts'
 import { clusterNamesDiffer, PLAIN_TEXT_REFUSED, SECRETS_DIFFER } from './handshake.ts'
 import type { CloseReason } from './peer-link.ts'
@@ -31,19 +31,18 @@ export function encryptionRefusalOf(error: unknown): EncryptionRefusal | null {
 }
 
 /**
- * For a rejection of `Transport.connect`, whose message carries the error of the operating system or the HTTP client.
+ * For a rejection of `Transport.connect`, whose cause is the error of the operating system or the HTTP client.
  */
 export function connectProblem(error: unknown): JoinProblem {
   const refusal = encryptionRefusalOf(error)
   if (refusal === 'secrets-differ') return refused(`refuses this node: ${SECRETS_DIFFER}`)
   if (refusal === 'plain-text') return misconfigured(`is refused: ${PLAIN_TEXT_REFUSED}`)
-  const message = String(error)
-  if (message.includes('the upgrade was answered with status'))
+  const code = error instanceof Error ? codeOf(error.cause) : ''
+  if (code === NOT_UPGRADED)
     return misconfigured(`answers HTTP like a client port and is not a peer port: ${USE_PEER_PORT}`)
-  if (message.includes('Parse Error')) return misconfigured(`is not a Quorate peer port: ${USE_PEER_PORT}`)
-  if (message.includes('ECONNREFUSED'))
+  if (code.startsWith('HPE_')) return misconfigured(`is not a Quorate peer port: ${USE_PEER_PORT}`)
+  if (code === 'ECONNREFUSED')
     return temporary('refuses the connection: check that a node runs there, and its --peer-host and --peer-port')
-  const code = /\bE[A-Z]{4,}\b/.exec(message)?.[0]
   return temporary(`does not answer${code ? ` (${code})` : ''}: check the address, the network and firewalls`)
 }
 

@@ -8,7 +8,13 @@ import { createServer, type IncomingMessage, type OutgoingHttpHeaders, request, 
 import { connect, isIP, type LookupFunction, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { QuorateError } from '../../errors.ts'
-import type { Connection, EncryptionRefusal, Listener, Transport } from '../../support/ports/transport.ts'
+import {
+  type Connection,
+  type EncryptionRefusal,
+  type Listener,
+  type Transport,
+  NOT_UPGRADED,
+} from '../../support/ports/transport.ts'
 import { joinAddress } from './listen-address.ts'
 import {
   acceptTls,
@@ -216,7 +222,9 @@ function upgrade(socket: Socket, headers: OutgoingHttpHeaders): Promise<Incoming
         if (head.length > 0) socket.unshift(head)
         resolve(response)
       })
-      .on('response', ({ statusCode }) => reject(new Error(`the upgrade was answered with status ${statusCode}`)))
+      .on('response', ({ statusCode }) =>
+        reject(Object.assign(new Error(`the upgrade was answered with status ${statusCode}`), { code: NOT_UPGRADED })),
+      )
       .on('error', reject)
       .end()
   })

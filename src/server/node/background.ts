@@ -9,6 +9,9 @@ import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 
+/** The simulator fails a run that logs this. */
+export const BACKGROUND_FAILED = 'background work failed'
+
 export class Background {
   readonly #clock: Clock
   readonly #random: Random
@@ -50,7 +53,7 @@ export class Background {
       const fields = { error: String(error) }
       // A failed storage stops the node, and ends every task that was waiting for it.
       if (codeOf(error) === 'storage-failed') this.#logger.warn(fields, 'background work was interrupted')
-      else this.#logger.error(fields, 'background work failed')
+      else this.#logger.error(fields, BACKGROUND_FAILED)
       end()
     })
   }

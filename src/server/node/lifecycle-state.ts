@@ -8,6 +8,12 @@ import type { QuorateError } from '../../errors.ts'
 import type { SteadyTime } from '../../dynamo/repair/steady-time.ts'
 import type { LatencyRecorder } from '../../support/telemetry/latency.ts'
 import type { Background } from './background.ts'
+import type { NotReadyCode } from '../../support/schemas/status.ts'
+
+export interface NotServing {
+  readonly code: NotReadyCode
+  readonly reason: string
+}
 
 export interface LifecycleState {
   readonly background: Background
@@ -25,6 +31,8 @@ export interface LifecycleState {
   readonly isReady: () => boolean
   /** Returns a readable reason why clients cannot be served, or null if they can. */
   readonly whyNotServing: () => string | null
+  /** The same reason, with its code. */
+  notServing(): NotServing | null
   /** Returns the reason why this node takes no writes although it may serve reads, or null. */
   readonly whyReadOnly: () => string | null
   /** Reports an error because of which the node must stop. */

@@ -22,7 +22,7 @@ import { AutoRemoval } from './membership/auto-removal.ts'
 import { Background } from './background.ts'
 import { ChangeReview } from './membership/change-review.ts'
 import { QuorumCatchUp } from './membership/quorum-catch-up.ts'
-import type { LifecycleState } from './lifecycle-state.ts'
+import type { LifecycleState, NotServing } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { openComponents, type Components } from './components.ts'
 import { recoverModes } from './mode-recovery.ts'
@@ -368,12 +368,15 @@ export class NodeLifecycle implements LifecycleState {
     for (const listener of this.#fatalListeners) listener(error)
   }
 
-  readonly whyNotServing = (): string | null => {
-    const why = this.whyNotChangingMembers()
+  readonly whyNotServing = (): string | null => this.notServing()?.reason ?? null
+
+  notServing(): NotServing | null {
+    const why = this.#notChangingMembers()
     const membership = this.#components?.membership
     if (why !== null || !membership) return why
-    if (membership.table?.transitions.isLeaving(this.#options.name)) return LEAVING
-    return membership.isRemovalDisputed ? 'the members do not agree yet on the removal of this node' : null
+    if (membership.table?.transitions.isLeaving(this.#options.name)) return { code: 'leaving', reason: LEAVING }
+    if (!membership.isRemovalDisputed) return null
+    return { code: 'other', reason: 'the members do not agree yet on the removal of this node' }
   }
 
   whyNotChangingBuckets(): string | null {
@@ -381,14 +384,24 @@ export class NodeLifecycle implements LifecycleState {
   }
 
   whyNotChangingMembers(): string | null {
-    if (this.#failure) return this.#failure.message
-    if (this.#state === 'draining' || this.#state === 'stopped') return SHUTTING_DOWN
-    if (this.#whyDirectoryIsRefused !== null) return this.#whyDirectoryIsRefused
-    if (this.#isNameTaken) return 'another node runs under this name'
-    if (this.#state === 'starting') return this.#waitingFor ?? 'starting'
-    if (this.clockWatch.isOff)
-      return `this node's clock is ${Math.round(this.clockWatch.offsetMs)} ms away from its peers'`
-    return null
+    return this.#notChangingMembers()?.reason ?? null
+  }
+
+  #notChangingMembers(): NotServing | null {
+    if (this.#failure)
+      return { code: this.#failure.code === 'left' ? 'leaving' : 'other', reason: this.#failure.message }
+    if (this.#state === 'draining' || this.#state === 'stopped') return { code: 'stopping', reason: SHUTTING_DOWN }
+    if (this.#whyDirectoryIsRefused !== null) return { code: 'other', reason: this.#whyDirectoryIsRefused }
+    if (this.#isNameTaken) return { code: 'other', reason: 'another node runs under this name' }
+    if (this.#state === 'starting') {
+      const reason = this.#waitingFor
+      if (reason === null) return { code: 'starting', reason: 'starting' }
+      // A node that has a member table waits only if it has left.
+      return { code: this.#components?.membership.table ? 'leaving' : 'other', reason }
+    }
+    if (!this.clockWatch.isOff) return null
+    const reason = `this node's clock is ${Math.round(this.clockWatch.offsetMs)} ms away from its peers'`
+    return { code: 'clock-off', reason }
   }
 
   /** Null unless a peer has shown that the data directory belongs to another cluster, or is an old copy. */

@@ -6,7 +6,7 @@ import { GET, type Step } from '../../core/atomic/steps.ts'
 import { NO_META } from '../../core/causality/version.ts'
 import { unpack } from '../../support/message-pack.ts'
 import type { Words } from './parser.ts'
-import { isArray, type Reply, ReplyError } from './reply.ts'
+import { isArray, OrdinaryError, type Reply, ReplyError, UnclassifiedError, UnsupportedPart } from './reply.ts'
 
 export interface Program {
   /** The key at whose primary replica it runs, or null. */
@@ -64,18 +64,35 @@ export function decodeProgram(bytes: Uint8Array): Program {
   }
 }
 
+/** Releases up to 0.7.0 send and read only `error`. */
+interface PackedError {
+  readonly error: unknown
+  readonly isOrdinary?: unknown
+  readonly command?: unknown
+}
+
+function packError(error: ReplyError): PackedError {
+  if (error instanceof UnsupportedPart) return { error: error.message, command: error.command }
+  return { error: error.message, isOrdinary: error instanceof OrdinaryError }
+}
+
+function errorOf({ error, isOrdinary, command }: PackedError): ReplyError {
+  const message = String(error)
+  if (typeof command === 'string') return new UnsupportedPart(message, command)
+  if (isOrdinary === undefined) return new UnclassifiedError(message)
+  return isOrdinary === true ? new OrdinaryError(message) : new ReplyError(message)
+}
+
 export function packReply(reply: Reply): Uint8Array {
   const plain = (item: Reply): unknown =>
-    item instanceof ReplyError ? { error: item.message } : isArray(item) ? item.map(plain) : item
+    item instanceof ReplyError ? packError(item) : isArray(item) ? item.map(plain) : item
   return packr.pack(plain(reply))
 }
 
 export function decodeReply(bytes: Uint8Array | undefined): Reply {
   const revived = (item: unknown): Reply => {
     if (Array.isArray(item)) return item.map(revived)
-    return typeof item === 'object' && item !== null && 'error' in item
-      ? new ReplyError(String(item.error))
-      : (item as Reply)
+    return typeof item === 'object' && item !== null && 'error' in item ? errorOf(item as PackedError) : (item as Reply)
   }
   return bytes ? revived(unpack(packr, bytes)) : new ReplyError('ERR the node that has this key cannot run the command')
 }

@@ -6,7 +6,7 @@ import type { Logger } from '../../support/telemetry/log.ts'
 import type { RedisCounters } from '../../support/telemetry/traffic.ts'
 import { COMMANDS, UNSUPPORTED } from './commands/table.ts'
 import { isFailure } from './failures.ts'
-import { isArray, type Reply, ReplyError } from './reply.ts'
+import { isArray, OrdinaryError, type Reply, ReplyError, UnclassifiedError, UnsupportedPart } from './reply.ts'
 
 /** Names beyond those of Redis 7.0's commands. Further ones count as `other`. */
 export const OTHER_NAMES_MAX = 20
@@ -14,12 +14,16 @@ const NAME = /^[a-z][\w.|-]{0,31}$/
 const REASON_CHARS_MAX = 200
 const LOG_INTERVAL_MS = 60_000
 
-/** Errors that follow from the data or the token, and those with which a client library finds its way. */
-const ORDINARY =
-  /^(?:WRONGTYPE|NOSCRIPT|NOAUTH|WRONGPASS|NOPERM|EXECABORT .* previous errors|ERR (?:no such key|(?:hash )?value is not an? |increment|resulting score))/
-/** A script can return any error. These are the ones that it does not choose. */
-const OF_SCRIPTS =
-  /nothing was written$|nonexistent global|attempt to call field|RESP2 only|Redis command|syntax error|Error compiling|shebang|needs a |at most \d/
+/** The codes of errors that follow from the data or the token, or with which a client library finds its way. */
+const ORDINARY_CODE = /^(?:WRONGTYPE|NOSCRIPT|NOAUTH|WRONGPASS|NOPERM)/
+
+/** The texts of releases up to 0.7.0, whose errors have no class. */
+const OLDER = {
+  ordinary: /^ERR (?:no such key|(?:hash )?value is not an? |increment|resulting score)/,
+  refusedScript:
+    /nothing was written$|nonexistent global|attempt to call field|RESP2 only|Redis command|syntax error|Error compiling|shebang|needs a |at most \d/,
+  calledCommand: /does not support '(\w+)' in a script/,
+}
 
 export class Refusals {
   readonly #counts: RedisCounters['refused']
@@ -35,10 +39,10 @@ export class Refusals {
   /** Counts the command if its reply is a refusal. Each name is logged at most once a minute. */
   note(name: string, reply: Reply): void {
     const replies: readonly Reply[] = name === 'exec' && isArray(reply) ? reply : [reply]
-    const error = replies.find(isRefusal)
-    if (error === undefined || (COMMANDS.get(name)?.kind === 'script' && !OF_SCRIPTS.test(error.message))) return
+    const error = replies.map((one) => classified(name, one)).find(isRefusal)
+    if (error === undefined) return
     const message = error.message.slice(0, 4 * REASON_CHARS_MAX)
-    const command = this.#bounded(culpritOf(name, message))
+    const command = this.#bounded(error instanceof UnsupportedPart ? error.command : name)
     const count = (this.#counts.get(command)?.count ?? 0) + 1
     const refusal = { command, count, reason: reasonOf(message) }
     // The most recent comes last.
@@ -57,14 +61,19 @@ export class Refusals {
 }
 
 function isRefusal(reply: Reply): reply is ReplyError {
-  return reply instanceof ReplyError && !isFailure(reply) && !ORDINARY.test(reply.message)
+  return (
+    reply instanceof ReplyError &&
+    !(reply instanceof OrdinaryError || isFailure(reply) || ORDINARY_CODE.test(reply.message))
+  )
 }
 
-/** The subcommand, as in `client|tracking`, or the command that a script has called. */
-function culpritOf(name: string, message: string): string {
-  const subcommand = /^ERR unknown subcommand '(.*?)'/s.exec(message)?.[1]
-  if (subcommand !== undefined && name !== 'exec') return `${name}|${subcommand.toLowerCase()}`
-  return /does not support '(\w+)' in a script/.exec(message)?.[1] ?? name
+function classified(name: string, reply: Reply): Reply {
+  if (!(reply instanceof UnclassifiedError)) return reply
+  const { message } = reply
+  const called = OLDER.calledCommand.exec(message)?.[1]
+  if (called !== undefined) return new UnsupportedPart(message, called)
+  const isChosen = COMMANDS.get(name)?.kind === 'script' && !OLDER.refusedScript.test(message)
+  return isChosen || OLDER.ordinary.test(message) ? new OrdinaryError(message) : reply
 }
 
 /** Leaves out the quoted words, which may be keys, values or passwords, but not the library or function that a script misses. */

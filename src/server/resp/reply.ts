@@ -5,6 +5,22 @@ export type Protocol = 2 | 3
 /** An error reply. Its text starts with a code such as `ERR`. Commands throw it, and an array can contain it. */
 export class ReplyError extends Error {}
 
+/** An error that follows from the data, or that a script has chosen. It does not count as a refused command. */
+export class OrdinaryError extends ReplyError {}
+
+/** Refuses a part of a command: a subcommand such as `client|tracking`, or a command that a script has called. */
+export class UnsupportedPart extends ReplyError {
+  readonly command: string
+
+  constructor(message: string, command: string) {
+    super(message)
+    this.command = command
+  }
+}
+
+/** An error from a member of release 0.7.0 or earlier, which sends only the text. */
+export class UnclassifiedError extends ReplyError {}
+
 /** A value is over the size limit, which Redis would have accepted. */
 export class ValueTooLarge extends ReplyError {}
 

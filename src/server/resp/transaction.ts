@@ -39,12 +39,12 @@ import { COMMAND_BYTES_MAX, TRANSACTION_COMMANDS_MAX } from './limits.ts'
 import { usesOnlyDeclaredKeys } from './lua/declared-keys.ts'
 import type { Words } from './parser.ts'
 import { PartialReply, type PendingReply } from './partial-reply.ts'
-import { asReply, attempt, NULL_ARRAY, type Reply, ReplyError } from './reply.ts'
+import { asReply, attempt, NULL_ARRAY, OrdinaryError, type Reply, ReplyError } from './reply.ts'
 import { hasTransactions, olderMembersOf, runTransaction } from './several-keys.ts'
 import { OTHER_DATABASE, type Watch } from './watch.ts'
 
 const QUEUED: Reply = { status: 'QUEUED' }
-const ABORTED = new ReplyError('EXECABORT Transaction discarded because of previous errors.')
+const ABORTED = new OrdinaryError('EXECABORT Transaction discarded because of previous errors.')
 const TOO_LARGE = new ReplyError(
   `ERR a transaction has at most ${TRANSACTION_COMMANDS_MAX} commands and ${COMMAND_BYTES_MAX} bytes`,
 )

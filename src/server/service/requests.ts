@@ -263,6 +263,8 @@ export interface Rejected {
   readonly reason: RejectReason
   /** A human-readable explanation. It names no header or command and does not repeat the client's input. */
   readonly detail: string
+  /** With `bad-option`: set if the time of expiry is at fault. */
+  readonly invalid?: 'expiry'
   /** With `deadline-passed`: this node's time. */
   readonly nowMs?: number
   /** In a transaction: the position of the operation that is at fault. */

@@ -40,7 +40,7 @@ export class CloneFaultKind {
     while (clone.fatal === null && !clone.serving && isSeen() && time.now - startedAt < TIMEOUT_MS)
       await wait(time, POLL_MS)
     if (wasLinked && isSeen() && clone.fatal === null) violations.add('G3', `${clone.name} runs beside ${host.name}`)
-    if (host.node !== node && host.fatal?.includes('name-taken'))
+    if (host.node !== node && host.exclusion === 'name-taken')
       violations.add('G11', `${host.name} ended because of its clone: ${host.fatal}`)
     cluster.crash(clone, 'reset', false)
     world.stability.end(cloneOf(host.name))

@@ -34,8 +34,8 @@ export class DestructiveFaultKinds {
     const readAgain = ({ disk }: Host): void => void (disk.faults = { ...disk.faults, readError: 0 })
     cluster.onServing.push(readAgain)
     cluster.onEnd.push(readAgain)
-    cluster.onEnd.push(({ name, fatal }) => {
-      if (fatal?.includes('older copy') === true) this.#outdated.delete(name)
+    cluster.onEnd.push(({ name, exclusion }) => {
+      if (exclusion === 'outdated') this.#outdated.delete(name)
     })
     // The host serves from an old backup, so no peer that could detect the rollback has done so.
     cluster.onServing.push(({ name }) => {

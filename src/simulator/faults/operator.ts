@@ -41,7 +41,7 @@ export class Operator {
     // The host may have left the cluster or been destroyed during the fault.
     if (host.process?.alive || this.keepsDown(host) || !this.#world.cluster.hosts.includes(host)) return
     // A disk that was replaced, or restored from an old backup, can never serve again, so the node gets an empty one.
-    if (/has another storage now|older copy|have undone/.test(host.fatal ?? '')) host.disk.wipe()
+    if (host.exclusion === 'replaced' || host.exclusion === 'outdated' || host.exclusion === 'undone') host.disk.wipe()
     this.#world.cluster.start(host)
   }
 

@@ -185,7 +185,8 @@ export class SimulatedNetwork implements WireNetwork {
       const refuse = (): void => {
         if (over) return
         timeout.cancel()
-        reject(new QuorateError('unreachable', `ECONNREFUSED ${address}`))
+        const cause = Object.assign(new Error('the connection was refused'), { code: 'ECONNREFUSED' })
+        reject(new QuorateError('unreachable', `ECONNREFUSED ${address}`, { cause }))
       }
       if (there.random.chance(this.faults.refuse)) {
         this.counters.refused++

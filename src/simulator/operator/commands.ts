@@ -70,7 +70,7 @@ export class CarelessOperator {
     await this.#startStopped()
     for (let round = 0; round < TIDYING_ROUNDS_MAX && !desk.isSettled; round++) {
       for (const host of cluster.hosts) {
-        if (host.fatal?.includes('unknown-member')) cluster.destroy(host)
+        if (host.exclusion === 'unknown-member') cluster.destroy(host)
         else desk.stage.faults.operator.bringBack(host)
       }
       // These died before they had any data.

@@ -38,6 +38,9 @@ export interface Listener {
 /** Why a transport that encrypts did not connect two ends. */
 export type EncryptionRefusal = 'secrets-differ' | 'plain-text'
 
+/** The `code` of the cause of a failed `connect` if an HTTP server has answered, but not as a peer port. */
+export const NOT_UPGRADED = 'not-upgraded'
+
 export interface Transport {
   /** Accepts connections on `address` (`host:port`). Rejects when it cannot be bound. */
   listen(

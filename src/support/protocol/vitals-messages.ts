@@ -2,7 +2,7 @@
 // are sent as JSON unchanged, so they are public.
 
 import type { Pace, Progress, RefusedCommand, Vitals } from '../schemas/status.ts'
-import { AMOUNT, BOOLEAN, listOf, type Message, NAME, nullable, optional, textOf, tupleFor } from './layout.ts'
+import { AMOUNT, BOOLEAN, listOf, type Message, NAME, nullable, oneOf, optional, textOf, tupleFor } from './layout.ts'
 
 /** Explanations are cut to this many UTF-16 code units, each of which takes at most three bytes. */
 export const REASON_CHARS_MAX = 400
@@ -43,6 +43,7 @@ export const VITALS = {
         shed: AMOUNT,
         latency: listOf(AMOUNT),
       }),
+      notReadyCode: optional(oneOf(['starting', 'stopping', 'leaving', 'clock-off', 'other'])),
     }),
     progress: tupleFor<Progress>({
       open: AMOUNT,

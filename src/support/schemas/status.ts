@@ -273,6 +273,12 @@ const usage = (used: string, limit: string) =>
 const vitalsJson = Type.Object({
   atMs: count('The member’s monotonic clock. Divide the growth of a counter by the growth of this to get a rate.'),
   notReady: orNull(text(), 'Why the member is not ready for clients, or null if it is.'),
+  notReadyCode: optional(
+    oneOf(
+      ['starting', 'stopping', 'leaving', 'clock-off', 'other'],
+      'With `notReady`: the kind of reason, for programs.',
+    ),
+  ),
   full: orNull(text(), 'The limits that make it refuse writes, separated by commas, or null.'),
   keys: count('The keys of which it stores a replica, tombstones included.'),
   memory: usage('Resident memory.', 'The memory budget.'),
@@ -439,6 +445,7 @@ export type RepairStatus = Shape<typeof RepairJson>
 export type RepairOutcome = Shape<typeof RepairDoneJson>
 export type ProcessMetrics = Shape<typeof processJson>
 export type Vitals = Shape<typeof vitalsJson>
+export type NotReadyCode = NonNullable<Vitals['notReadyCode']>
 export type Overview = Shape<typeof OverviewJson>
 export type MemberReport = Overview['reports'][number]
 export type ClusterEvent = Overview['events'][number]

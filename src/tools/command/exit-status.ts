@@ -10,11 +10,14 @@ export const EXIT = { done: 0, failed: 1, usage: 2, notFound: 3, quorumNotMet: 4
 export class CommandError extends Error {
   readonly status: number
   readonly json: unknown
-  constructor(message: string, status: number = EXIT.failed, json?: unknown) {
+  /** The code of the node's refusal, where a caller decides by it. */
+  readonly problemCode: string | undefined
+  constructor(message: string, status: number = EXIT.failed, json?: unknown, problemCode?: string) {
     super(message)
     this.name = 'CommandError'
     this.status = status
     this.json = json
+    this.problemCode = problemCode
   }
 }
 

@@ -17,7 +17,7 @@ import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { areEqual, changesOf, exportedTypeOf, plainValueOf, whyNotOfType } from './data-types.ts'
-import { concernsKey, type Found, isBatchable, KeyStore, type Put, readInGroups } from './key-store.ts'
+import { type Found, isBatchable, KeyStore, type Put, readInGroups } from './key-store.ts'
 import { type ExportRecord, mayNotFitHeaders, sizeOf, type Value } from '../../support/export-record.ts'
 import { areOldestOf, planWrite, type Policy, wantedValues } from './write-plan.ts'
 
@@ -49,7 +49,7 @@ export type Outcome =
   | { readonly type: 'written'; readonly created: boolean; readonly siblings: number }
   | { readonly type: 'unchanged'; readonly siblings: number }
   | { readonly type: 'kept' | 'expired' }
-  | { readonly type: 'failed'; readonly reason: string; readonly concernsKey?: boolean }
+  | { readonly type: 'failed'; readonly reason: string; readonly refusal?: Failure }
 
 interface Job {
   readonly key: string
@@ -353,7 +353,7 @@ export class BucketWriter {
 
   #fail(job: Job, failed: Failure): void {
     if (failed.fault !== 'request' && !this.#isStopped) job.failure = failed
-    else this.#end(job, { type: 'failed', reason: failed.message, concernsKey: concernsKey(failed) })
+    else this.#end(job, { type: 'failed', reason: failed.message, refusal: failed })
   }
 
   #end(job: Job, outcome: Outcome): void {

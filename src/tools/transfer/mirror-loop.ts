@@ -149,12 +149,8 @@ export class MirrorLoop {
       return await this.#step()
     } catch (error) {
       // A deleted bucket refuses the writes that expect its mode.
-      if (
-        error instanceof CommandError &&
-        error.message.includes('wrong-bucket-mode') &&
-        (await this.#checkGeneration())
-      )
-        return true
+      const isWrongMode = error instanceof CommandError && error.problemCode === 'wrong-bucket-mode'
+      if (isWrongMode && (await this.#checkGeneration())) return true
       throw error
     }
   }

@@ -7,7 +7,7 @@
 import { bucketPath } from '../../clients/client/requests/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
 import { expectJson } from '../command/answers.ts'
-import { CommandError } from '../command/exit-status.ts'
+import { CommandError, EXIT } from '../command/exit-status.ts'
 import { objectsAt, textAt } from '../command/json-object.ts'
 import { escapeText, quote } from '../command/text.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
@@ -136,7 +136,7 @@ export class MirrorTarget {
   }
 
   #note(outcome: Outcome, key: string): void {
-    if (outcome.type === 'failed') this.#fail(key, outcome.reason, outcome.concernsKey)
+    if (outcome.type === 'failed') this.#fail(key, outcome.reason, outcome.refusal)
     // The values that an expired one replaced must go too.
     else if (outcome.type === 'expired') this.#absent.push(key)
     else this.#count(key, outcome.type === 'written' ? 'written' : 'unchanged')
@@ -147,11 +147,10 @@ export class MirrorTarget {
     this.skipped.delete(key)
   }
 
-  #fail(key: string, reason: string, isOfKey = false): void {
-    if (isOfKey) return this.skip(key, `target: ${reason}`)
-    this.#failure ??= new CommandError(
-      `cannot write ${quote(key)} in ${quote(this.bucket.name)}: ${escapeText(reason)}`,
-    )
+  #fail(key: string, reason: string, refusal?: Failure): void {
+    if (refusal && concernsKey(refusal)) return this.skip(key, `target: ${reason}`)
+    const message = `cannot write ${quote(key)} in ${quote(this.bucket.name)}: ${escapeText(reason)}`
+    this.#failure ??= new CommandError(message, EXIT.failed, undefined, refusal?.code)
   }
 
   async #delete(keys: readonly string[], level: Level): Promise<void> {
@@ -164,7 +163,7 @@ export class MirrorTarget {
       const fail = (key: string, failure: Failure): void => {
         // A key that has changed since it was read is read again.
         if (failure.status === 412) failed.set(key, { ...failure, fault: 'cluster' })
-        else if (failure.fault === 'request') this.#fail(key, failure.message, concernsKey(failure))
+        else if (failure.fault === 'request') this.#fail(key, failure.message, failure)
         else failed.set(key, failure)
       }
       const deletions: Deletion[] = []

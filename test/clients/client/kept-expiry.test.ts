@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Bucket, createClient } from '../../../src/clients/client/index.ts'
 import { StoppedClock, startNode } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
-import { stubNode } from './stub-node.ts'
+import { problem, RECEIPT, stubNode } from './stub-node.ts'
 
 const keep = { keepTtl: true, ttl: '9h' }
 
@@ -88,4 +88,25 @@ test('an update in doubt whose expiry then passes repeats its write instead of i
     'if-match': '"1"',
     'idempotency-key': `"${first?.idempotencyKey}"`,
   })
+})
+
+const SENTENCE = 'the expiry must be in the future'
+
+test.for([
+  ['names the expiry, in any words', 2, 'k', { invalid: 'expiry', detail: 'too late' }],
+  ['is that of an older node', 2, 'k', { detail: `${SENTENCE}, by at most 100 years` }],
+  ['only quotes the sentence of older nodes', 1, 'k', { detail: `"${SENTENCE}" is not a content type` }],
+  ['is for a key with that sentence', 1, SENTENCE, { detail: 'no' }],
+] as const)('after a refusal that %s, the function has run %i times', async ([, runs, key, fields]) => {
+  const receipt = RECEIPT.replace('strict', 'linearizable')
+  const headers = { 'quorate-receipt': receipt, etag: '"1"', 'quorate-expires': '2100-01-01T00:00:00.000Z' }
+  const read = { status: 200, headers, body: 1 }
+  const refusal = { status: 200, body: pack({ results: [{ status: 400, code: 'bad-request', ...fields }] }) }
+  const node = await stubNode(read, refusal, read, problem(403, 'forbidden'))
+  node.settings = { n: 1, conflict: 'atomic' }
+  await using db = createClient(node.url, { discover: false, timeout: '30s' })
+  const change = vi.fn((count: number = 0) => count + 1)
+  const code = runs === 1 ? 'bad-request' : 'forbidden'
+  await expect(db.bucket<number>('b').update(key, change, { keepTtl: true })).rejects.toMatchObject({ code })
+  expect(change).toHaveBeenCalledTimes(runs)
 })

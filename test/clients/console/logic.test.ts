@@ -86,17 +86,17 @@ test.for<[string, string, Facts]>([
   ['bad', 'b does not serve clients.', facts({}, { b: { notReady: 'another node runs under this name' } })],
   [
     'bad',
-    'b does not serve clients, because its clock is 900 ms off.',
-    facts({}, { b: { notReady: "this node's clock is 900 ms away from its peers'" } }),
+    'b does not serve clients, because its clock is off.',
+    facts({}, { b: { notReady: "this node's clock is 900 ms away from its peers'", notReadyCode: 'clock-off' } }),
   ],
-  ['warn', 'b is shutting down.', facts({}, { b: { notReady: 'this node is shutting down' } })],
-  ['info', 'b is starting.', facts({}, { b: { notReady: 'starting' } })],
+  ['warn', 'b is shutting down.', facts({}, { b: { notReady: 'any words', notReadyCode: 'stopping' } })],
+  ['info', 'b is starting.', facts({}, { b: { notReady: 'any words', notReadyCode: 'starting' } })],
   [
     'info',
     'c is leaving.',
     changing(
       { leaving: ['c'] },
-      facts({ c: { status: 'leaving' } }, { c: { notReady: 'this node is leaving the cluster' } }),
+      facts({ c: { status: 'leaving' } }, { c: { notReady: 'any words', notReadyCode: 'leaving' } }),
     ),
   ],
   ['info', 'c is joining.', changing({ joining: ['c'] }, withoutReport('c', facts({ c: { status: 'joining' } })))],

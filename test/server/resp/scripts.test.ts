@@ -140,6 +140,12 @@ it('a script that is refused is counted, and one that returns an error of its ow
     (await (await fetch(`${cluster.urls[2]}/metrics`)).text()).match(/(?<=^quorate_redis_refused_total)\{.*/gm) ?? []
   const before = await refused()
   await client.pipeline(['EVAL', "return redis.error_reply('ERR busy')", 0], 'EVALSHA 00 0', 'SET word a', 'INCR word')
+  const chosen = [
+    "error('the order needs a customer')",
+    "return {err='ERR syntax error'}",
+    "redis.call('incr', KEYS[1])",
+  ]
+  await client.pipeline(...chosen.map((script) => ['EVAL', script, 1, 'word']))
   expect(await refused()).toEqual(before)
   await client.pipeline(['EVAL', "redis.pcall('xadd', KEYS[1])", 1, 'k'], ['EVAL_RO', 'return cmsgpack.pack(1)', 0])
   expect(await refused()).toEqual([...before, '{command="xadd"} 1', '{command="eval_ro"} 1'])

@@ -5,7 +5,7 @@
 
 import { scopeOfPrefix } from '../../../support/prefix-scope.ts'
 import { shown } from '../arguments.ts'
-import type { Call } from '../call.ts'
+import { type Call, NOTHING_WRITTEN } from '../call.ts'
 import type { Endpoint } from '../routing/endpoint.ts'
 import { QuorateError, UnavailableError } from '../errors/errors.ts'
 import { bucketPath, type HttpRequest, type JsonReply, jsonReplyOf, queryText } from '../requests/http.ts'
@@ -71,7 +71,7 @@ export class PrefixDeletion {
       ? `At least ${deleted} ${deleted === 1 ? 'key was' : 'keys were'} deleted; run it again to delete the rest.`
       : '0 keys were deleted.'
     // What the message says of one request's fate is not true of the whole call.
-    const message = `${error.message.replaceAll('; nothing was written', '')}\n${progress}`
+    const message = `${error.message.replaceAll(NOTHING_WRITTEN, '')}\n${progress}`
     const stack = error.stack?.replace(error.message, () => message)
     return Object.assign(error, { message, stack, deleted, outcome: mayHaveDeleted ? 'unknown' : 'not-applied' })
   }

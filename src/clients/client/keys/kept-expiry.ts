@@ -13,9 +13,12 @@ export function keptExpiry(expiresAt: Date | null): Expiry {
   return { ttlMs: undefined, expiresAtMs: expiresAt.getTime(), isExpiryKept: true }
 }
 
-/** The refusal has no code of its own in any release. */
-export function refusesExpiry({ code, message }: Pick<Failure, 'code' | 'message'>): boolean {
-  return code === 'bad-request' && message.includes('the expiry must be in the future')
+/** Nodes of releases up to 0.7.0 do not send `invalid`. */
+const OLDER_REFUSAL = /^(?:operation \d+: )?the expiry must be in the future/
+
+export function refusesExpiry({ code, problem }: Failure | QuorateError): boolean {
+  if (code !== 'bad-request' || problem === undefined) return false
+  return problem['invalid'] === 'expiry' || OLDER_REFUSAL.test(String(problem['detail']))
 }
 
 /** Whether nothing was written because the expiry that one of `writes` keeps has passed. */

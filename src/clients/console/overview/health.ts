@@ -186,33 +186,33 @@ function* reachability(facts: Facts): Generator<Finding> {
 
 function* serving({ reports }: Facts): Generator<Finding> {
   for (const { name, vitals } of reports) {
-    const finding = vitals?.notReady ? notServing(name, vitals.notReady) : null
+    const finding = vitals && notServing(name, vitals)
     if (finding) yield { ...finding, about: [name] }
   }
 }
 
 /** Explains the reason that a member's /readyz gives. Returns null for the last step of a leave, which is not a fault. */
-export function notServing(name: string, reason: string): (Finding & { readonly word: string }) | null {
-  if (/^this node (?:is leaving|has left) the cluster/.test(reason)) return null
-  if (reason === 'starting')
+export function notServing(name: string, vitals: Vitals): (Finding & { readonly word: string }) | null {
+  const { notReady, notReadyCode: code } = vitals
+  if (notReady === null || code === 'leaving') return null
+  if (code === 'starting')
     return { tone: 'info', word: 'Starting', what: `${name} is starting.`, advice: 'It serves clients in a moment.' }
-  if (reason === 'this node is shutting down')
+  if (code === 'stopping')
     return {
       tone: 'warn',
       word: 'Shutting down',
       what: `${name} is shutting down.`,
       advice: 'The others take over its requests.',
     }
-  const offset = /^this node's clock is (\d+ ms)/.exec(reason)?.[1]
-  if (offset !== undefined)
+  const reason = sentence(notReady.replaceAll('this node', name))
+  if (code === 'clock-off')
     return {
       tone: 'bad',
       word: 'Clock is off',
-      what: `${name} does not serve clients, because its clock is ${offset} off.`,
-      advice: 'Synchronize the clock of its machine, for example with NTP. It then serves again by itself.',
+      what: `${name} does not serve clients, because its clock is off.`,
+      advice: `${reason} Synchronize the clock of its machine, for example with NTP. It then serves again by itself.`,
     }
-  const advice = sentence(reason.replaceAll('this node', name))
-  return { tone: 'bad', word: 'Not serving', what: `${name} does not serve clients.`, advice }
+  return { tone: 'bad', word: 'Not serving', what: `${name} does not serve clients.`, advice: reason }
 }
 
 function* capacity(facts: Facts): Generator<Finding> {

@@ -60,7 +60,7 @@ function stateOf(
     return reachableFrom === 'others' ? ['warn', `Cut off from ${node}`] : ['bad', 'Unreachable']
   if (status === 'joining') return ['info', 'Joining']
   if (status === 'leaving') return ['info', 'Leaving']
-  const fault = report?.vitals?.notReady && notServing(name, report.vitals.notReady)
+  const fault = report?.vitals && notServing(name, report.vitals)
   if (fault) return [fault.tone, fault.word]
   if (report?.vitals?.full) return ['bad', 'Full']
   if (slow) return ['warn', 'Slow']

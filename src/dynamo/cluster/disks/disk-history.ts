@@ -13,7 +13,7 @@
 //   under the same cluster name, until the operator pardons it. No pardon is automatic, because members that admit the
 //   directory may only have restarted and forgotten its later writes.
 
-import { QuorateError, reportIfBug } from '../../../errors.ts'
+import { ExcludedError, type QuorateError, reportIfBug } from '../../../errors.ts'
 import type { RunPosition } from '../../../support/protocol/history-messages.ts'
 import { type Lsn, type Storage, tryToStore } from '../../storage/storage.ts'
 import { wasServedByEarlierRelease } from '../feature-levels.ts'
@@ -130,7 +130,7 @@ export class DiskHistory {
   load(): void {
     const { storage, clusterName, self, endedRuns } = this.#deps
     const id = markIdOf(storage, clusterName, endedRuns)
-    if (id !== null) throw new QuorateError('cluster', explain(self, id))
+    if (id !== null) throw new ExcludedError('outdated', explain(self, id))
   }
 
   /** The durable LSN that heartbeats report, or 0 while this run is not in the history. */
@@ -162,7 +162,7 @@ export class DiskHistory {
     // The node exits even if the disk fails to keep the mark.
     void mark()
       .catch(reportIfBug)
-      .then(() => onFatal(new QuorateError('cluster', reason)))
+      .then(() => onFatal(new ExcludedError('outdated', reason)))
   }
 }
 

@@ -19,7 +19,7 @@ import { ClusterFormation, type FormationStatus, type RefusedCandidate } from '.
 import type { Identity } from '../../../core/membership/identity.ts'
 import type { ClusterParams, MemberTable } from '../../../core/membership/member-table.ts'
 import { pendingRemovals } from '../../../core/removal/replacements.ts'
-import { QuorateError } from '../../../errors.ts'
+import { ExcludedError, QuorateError } from '../../../errors.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { PeerPresence } from './admission.ts'
 import { PersistentRefusal } from './persistent-refusal.ts'
@@ -256,7 +256,7 @@ export class ClusterEntry {
     await onNewStorage()
     // Newer tables may have arrived meanwhile.
     const announced = this.#state.cluster.announce(self)
-    if (announced === 'unknown-member') throw new QuorateError('cluster', 'the name has left the cluster')
+    if (announced === 'unknown-member') throw new ExcludedError('left', 'the name has left the cluster')
     this.#enter(announced, before)
     await storage.synced(storage.lastLsn)
   }

@@ -18,7 +18,7 @@ import type { Proposer } from '../../../core/membership/proposer.ts'
 import { withReopeningStep } from '../../../core/membership/reopening.ts'
 import { pendingRemovals, withCancellation, withRequest } from '../../../core/removal/replacements.ts'
 import { Ring } from '../../../core/ring/ring.ts'
-import { invariant, QuorateError, reportIfBug } from '../../../errors.ts'
+import { ExcludedError, type FinalRefusal, invariant, QuorateError, reportIfBug } from '../../../errors.ts'
 import type { FeatureSupport } from '../../../support/protocol/feature-support.ts'
 import type { PeerAdmission } from '../../link/settings.ts'
 import type { GoodbyeFrame, HelloFrame } from '../../../support/protocol/messages.ts'
@@ -189,7 +189,7 @@ export class Membership {
   #foreignDataError(owner: string): QuorateError {
     const { name } = this.#self
     const detail = `this storage belongs to ${owner}: start it under that name, or give ${name} a directory of its own`
-    return new QuorateError('cluster', detail)
+    return new ExcludedError('replaced', detail)
   }
 
   /** Null as soon as there is a table. */
@@ -287,7 +287,7 @@ export class Membership {
   }
 
   /** Records the refusal, and returns whether it is final. */
-  #mustStopAfterGoodbye(peer: string | null, reason: GoodbyeFrame['reason']): boolean {
+  #mustStopAfterGoodbye(peer: string | null, reason: GoodbyeFrame['reason']): reason is FinalRefusal {
     switch (reason) {
       case 'replaced':
         return true
@@ -306,16 +306,16 @@ export class Membership {
     }
   }
 
-  #refusedError(peer: string | null, reason: GoodbyeFrame['reason'], detail: string): QuorateError {
+  #refusedError(peer: string | null, reason: FinalRefusal, detail: string): QuorateError {
     const { name } = this.#self
     const hasLeft = this.#table !== null && !this.belongs
     if (hasLeft)
-      return new QuorateError(
-        'cluster',
+      return new ExcludedError(
+        'left',
         `${name} has left this cluster; move its directory aside and keep it, and with an empty directory it may join again. ${HOW_TO_READ}`,
       )
     const explanation = peer === null ? detail : `${peer}: ${detail}`
-    return new QuorateError('cluster', `this node may not join: ${reason} (${explanation})`)
+    return new ExcludedError(reason, `this node may not join: ${reason} (${explanation})`)
   }
 
   /** Handles a peer's member table or formation view. */
@@ -490,7 +490,7 @@ export class Membership {
     const isReplaced = listedStorage !== undefined && listedStorage !== this.#self.storage
     if (before && isReplaced) {
       const detail = `${name} has another storage now: ${listedStorage}; move this directory aside and keep it, and start with an empty directory. ${HOW_TO_READ}`
-      return onFatal(new QuorateError('cluster', detail))
+      return onFatal(new ExcludedError('undone', detail))
     }
     // After its commit, this node may have dropped partitions that the reopened transition expects it to hold.
     if (before && given.transitions.layouts.length < before.transitions.layouts.length) {

@@ -44,10 +44,11 @@ export const NO_ROOM: Refusal = overloaded(
   'this node is already sending as many bytes of values as it can buffer; retry',
 )
 
-export function refusalOfRejected({ reason, detail, nowMs, firstWrite }: Rejected): Refusal {
+export function refusalOfRejected({ reason, detail, invalid, nowMs, firstWrite }: Rejected): Refusal {
   if (reason === 'overloaded') return SHED
   if (firstWrite !== undefined) return refusalOf(problemOfFirstWrite(firstWrite))
   const code = REJECTIONS[reason]
+  if (invalid !== undefined) return new Refusal(code, detail, { fields: { invalid } })
   if (reason === 'unauthenticated')
     return new Refusal(code, `${detail}; send a valid one as "Authorization: Bearer <token>"`, { headers: CHALLENGE })
   if (reason === 'forbidden') return new Refusal(code, `${detail}; GET /v1/whoami lists its scopes`)

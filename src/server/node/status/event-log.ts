@@ -134,9 +134,9 @@ export class EventLog {
 }
 
 function alertsOf(name: string, vitals: Vitals, earlier: Vitals['traffic'] = vitals.traffic): string[] {
-  const { notReady, full, memory, evictableBytes, disk, traffic } = vitals
+  const { notReady, notReadyCode, full, memory, evictableBytes, disk, traffic } = vitals
   const isTight = (usedBytes = 0, bytesMax = 0): boolean => bytesMax > 0 && usedBytes >= NEARLY_FULL * bytesMax
-  const isPlanned = /^starting$|^this node (?:is shutting down|is leaving|has left)/.test(notReady ?? '')
+  const isPlanned = notReadyCode === 'starting' || notReadyCode === 'stopping' || notReadyCode === 'leaving'
   const alerts: string[] = []
   if (notReady !== null && !isPlanned) alerts.push(`does not serve clients: ${notReady.replaceAll('this node', name)}`)
   if (full !== null) alerts.push(`refuses writes, because its storage is full (${full})`)

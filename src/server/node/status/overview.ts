@@ -1,7 +1,7 @@
 // Collects the vital signs of every member with one peer request each. A member that is known to be unreachable is not
 // asked, and one that has just gone silent delays the report by at most `BUDGET_MS`.
 
-import type { MemberReport } from '../../../support/schemas/status.ts'
+import type { MemberReport, NotReadyCode, Vitals } from '../../../support/schemas/status.ts'
 import type { VitalsReply } from '../../../support/protocol/vitals-messages.ts'
 import type { MembersOverview } from '../api.ts'
 import type { Components } from '../components.ts'
@@ -9,6 +9,14 @@ import { progressOf } from './member-poll.ts'
 import { poll } from './poll.ts'
 
 const BUDGET_MS = 750
+
+/** Members of releases up to 0.7.0 send no `notReadyCode`, and match these sentences themselves. */
+const OLDER_REASONS: readonly (readonly [RegExp, NotReadyCode])[] = [
+  [/^starting$/, 'starting'],
+  [/^this node is shutting down$/, 'stopping'],
+  [/^this node (?:is leaving|has left) the cluster/, 'leaving'],
+  [/^this node's clock is \d+ ms/, 'clock-off'],
+]
 
 /** `own` is read after the replies, so that it is the newest part of the report. */
 export async function overviewOf(
@@ -30,5 +38,11 @@ export async function reportOf(components: Components, name: string): Promise<Me
     return { name, vitals: null, progress: await progressOf(components, name, BUDGET_MS) }
   const withRefused = featureLevels.supports(name, 'refusedCommands')
   const reply = await poll(links, name, { type: 'vitals', withRefused }, BUDGET_MS)
-  return reply ? reported(reply) : { name, vitals: null, progress: null }
+  return reply ? reported({ ...reply, vitals: withCode(reply.vitals) }) : { name, vitals: null, progress: null }
+}
+
+function withCode(vitals: Vitals): Vitals {
+  const { notReady, notReadyCode } = vitals
+  if (notReady === null || notReadyCode !== undefined) return vitals
+  return { ...vitals, notReadyCode: OLDER_REASONS.find(([pattern]) => pattern.test(notReady))?.[1] ?? 'other' }
 }

@@ -20,7 +20,7 @@ export function ownVitals(
   options: NodeOptions,
   lifecycle: LifecycleState,
   parts: StorageLayer & ControlPlane & RepairLayer,
-  withRefused: boolean,
+  { withRefused, withCode }: { readonly withRefused: boolean; readonly withCode: boolean },
 ): VitalsReply {
   const { storage, links, membership, repairScheduler } = parts
   const { clock, name } = options
@@ -31,11 +31,12 @@ export function ownVitals(
   const others = (membership.table?.names ?? []).filter((member) => member !== name)
   const processes = 1 + others.filter((member) => nodeNameOf(member) === nodeNameOf(name)).length
   const unwritable = storage.writeObstacle && unwritableOf('this node', storage.writeObstacle)
+  const notServing = lifecycle.notServing()
+  const notReady = notServing?.reason ?? unwritable ?? (options.disk?.isHung ? hungDiskOf('this node') : null)
   const vitals: Vitals = {
     atMs: Math.round(clock.monotonic()),
-    notReady: bounded(
-      lifecycle.whyNotServing() ?? unwritable ?? (options.disk?.isHung ? hungDiskOf('this node') : null),
-    ),
+    notReady: bounded(notReady),
+    ...(withCode && notReady !== null && { notReadyCode: notServing?.code ?? 'other' }),
     full: full ? fullReason : null,
     keys: storage.memtable.totalKeys,
     memory: { usedBytes: Math.max(memory.residentBytes, memory.dataBytes), bytesMax: memory.bytesMax },

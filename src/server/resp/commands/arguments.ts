@@ -9,13 +9,13 @@ import { KEY_BYTES_MAX, TTL_SECONDS_MAX } from '../../service/limits.ts'
 import { BINARY_KEY_BYTES_MAX, nameOfKey } from '../../../support/binary-keys.ts'
 import { errorOfRejected } from '../failures.ts'
 import type { Words } from '../parser.ts'
-import { ReplyError } from '../reply.ts'
+import { OrdinaryError, ReplyError } from '../reply.ts'
 import type { Context } from './command.ts'
 
 export const SYNTAX: ReplyError = new ReplyError('ERR syntax error')
-export const NOT_AN_INTEGER: ReplyError = new ReplyError('ERR value is not an integer or out of range')
+export const NOT_AN_INTEGER: ReplyError = new OrdinaryError('ERR value is not an integer or out of range')
 
-export const OVERFLOW: ReplyError = new ReplyError('ERR increment or decrement would overflow')
+export const OVERFLOW: ReplyError = new OrdinaryError('ERR increment or decrement would overflow')
 export const WRONG_TYPE: ReplyError = new ReplyError(
   'WRONGTYPE Operation against a key holding the wrong kind of value',
 )

@@ -1,9 +1,9 @@
 // Floating-point numbers as Redis prints them, and the arithmetic of INCRBYFLOAT. Redis adds 80-bit floats and prints 17
 // decimals, so 0.1 + 0.2 is 0.3 there, and not with JavaScript's numbers.
 
-import { ReplyError } from '../reply.ts'
+import { OrdinaryError, type ReplyError } from '../reply.ts'
 
-export const NOT_A_FLOAT: ReplyError = new ReplyError('ERR value is not a valid float')
+export const NOT_A_FLOAT: ReplyError = new OrdinaryError('ERR value is not a valid float')
 
 /** The exact value of a float, as a fraction. */
 export type Float = readonly [numerator: bigint, denominator: bigint] | 'infinite'
@@ -49,7 +49,7 @@ export function floatOf(bytes: Uint8Array): Float | null {
 /** Returns the sum as Redis prints it. */
 export function addFloats(a: Float, b: Float): string {
   const sum = a === 'infinite' || b === 'infinite' ? null : nearest(a[0] * b[1] + b[0] * a[1], a[1] * b[1])
-  if (sum === null) throw new ReplyError('ERR increment would produce NaN or Infinity')
+  if (sum === null) throw new OrdinaryError('ERR increment would produce NaN or Infinity')
   const scaled = divided(magnitude(sum[0]) * 10n ** BigInt(DECIMALS), sum[1])
   const digits = String(scaled).padStart(DECIMALS + 1, '0')
   const fraction = `.${digits.slice(-DECIMALS)}`.replace(/\.?0*$/, '')

@@ -7,7 +7,7 @@ import type { Draft } from '../draft.ts'
 import { REPLY_TOO_LARGE } from '../failures.ts'
 import { REPLY_BYTES_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
-import { OK, type Reply, ReplyError } from '../reply.ts'
+import { OK, OrdinaryError, type Reply, ReplyError } from '../reply.ts'
 import { integerOf, OVERFLOW, wordOf, wrongArity } from './arguments.ts'
 import { bulkOf, bytesOf, Editor, readingMembers, removing, scanning, textsOf } from './collections.ts'
 import type { KeyCommand } from './command.ts'
@@ -61,7 +61,7 @@ function hincrby(words: Words, draft: Draft): Reply {
   const amount = integerOf(words[3])
   return update(words, draft, (text) => {
     const value = parseInt64(text)
-    if (value === null) throw new ReplyError('ERR hash value is not an integer')
+    if (value === null) throw new OrdinaryError('ERR hash value is not an integer')
     if (!isInt64(value + amount)) throw OVERFLOW
     return value + amount
   })
@@ -73,7 +73,7 @@ function hincrbyfloat(words: Words, draft: Draft): Reply {
   if (amount === 'infinite') throw new ReplyError('ERR value is NaN or Infinity')
   return update(words, draft, (text) => {
     const value = floatOf(bytesOf(text))
-    if (value === null) throw new ReplyError('ERR hash value is not a float')
+    if (value === null) throw new OrdinaryError('ERR hash value is not a float')
     return addFloats(value, amount)
   })
 }

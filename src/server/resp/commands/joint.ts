@@ -11,14 +11,14 @@ import { needsTransactions, PartlyApplied, TOO_MANY_KEYS } from '../failures.ts'
 import type { Result } from '../key-operation.ts'
 import { READ_MEMBERS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
-import { asReply, OK, type Reply, ReplyError } from '../reply.ts'
+import { asReply, OK, OrdinaryError, type Reply } from '../reply.ts'
 import { olderMembersOf, runAlone } from '../several-keys.ts'
 import { contentOf, keyOf, wordOf, wrongArity } from './arguments.ts'
 import { collectionIn, contentWith } from './collections.ts'
 import type { Context, KeyCommand, Shared } from './command.ts'
 import { DELETE, keysOf, onKey, programPlan, TOO_MANY_MEMBERS, writing } from './plans.ts'
 
-const NO_SUCH_KEY = new ReplyError('ERR no such key')
+const NO_SUCH_KEY = new OrdinaryError('ERR no such key')
 
 /** Pairs of a key and its step. */
 function putsOf(words: Words, context: Context): (readonly [string, Step])[] {

@@ -1,7 +1,7 @@
 // Arities and subcommands, and COMMAND, which describes them to clients.
 
 import type { Words } from '../parser.ts'
-import { type Reply, ReplyError } from '../reply.ts'
+import { type Reply, ReplyError, UnsupportedPart } from '../reply.ts'
 import { quoted, wordOf, wrongArity } from './arguments.ts'
 import type { Command, LocalCommand } from './command.ts'
 
@@ -21,8 +21,9 @@ export function subcommandOf<Name extends string>(words: Words, arities: Readonl
   const name = wordOf(words[1]) as Name
   if (!Object.hasOwn(arities, name)) {
     const known = Object.keys(arities).join(', ').toUpperCase()
-    throw new ReplyError(
+    throw new UnsupportedPart(
       `ERR unknown subcommand '${quoted(words[1])}'. Quorate supports ${command.toUpperCase()} ${known}.`,
+      `${command}|${quoted(words[1]).toLowerCase()}`,
     )
   }
   if (!hasArity(words, arities[name])) throw wrongArity(`${command}|${name}`)

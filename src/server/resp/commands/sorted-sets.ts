@@ -5,7 +5,7 @@ import type { Member } from '../../../core/atomic/member-list.ts'
 import type { Draft } from '../draft.ts'
 import { SHORT_REPLY_ELEMENTS_MAX } from '../limits.ts'
 import type { Words } from '../parser.ts'
-import { type Reply, ReplyError } from '../reply.ts'
+import { OrdinaryError, type Reply, ReplyError } from '../reply.ts'
 import { integerOf, popCountOf, SYNTAX, wordOf } from './arguments.ts'
 import {
   bulkOf,
@@ -61,7 +61,7 @@ function nextScore(before: number | undefined, given: number, flags: ReadonlySet
   if (before === undefined) return flags.has('xx') ? undefined : given
   if (flags.has('nx')) return undefined
   const score = flags.has('incr') ? before + given : given
-  if (Number.isNaN(score)) throw new ReplyError('ERR resulting score is not a number (NaN)')
+  if (Number.isNaN(score)) throw new OrdinaryError('ERR resulting score is not a number (NaN)')
   return (flags.has('gt') && score <= before) || (flags.has('lt') && score >= before) ? undefined : score
 }
 

@@ -12,6 +12,7 @@
  */
 export const SANDBOX: string = String.raw`
 local host = { call = host_call, pcall = host_pcall, sha1hex = host_sha1hex, encode = host_encode, decode = host_decode }
+local note_refusal = host_note_refusal
 local COMPILED_MAX, COMPILED_BYTES_MAX = 1000, 1048576
 
 local function refuse() error('Attempt to modify a readonly table', 2) end
@@ -46,7 +47,7 @@ local globals = {
     call = host.call, pcall = host.pcall, sha1hex = host.sha1hex,
     error_reply = function(...) return single_field('err', ...) end,
     status_reply = function(...) return single_field('ok', ...) end,
-    setresp = function(version) if version ~= 2 then error('scripts get replies in RESP2 only', 2) end end,
+    setresp = function(version) if version ~= 2 then error(note_refusal('scripts get replies in RESP2 only'), 2) end end,
     replicate_commands = function() return true end,
     log = function() end,
     LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
@@ -57,7 +58,7 @@ for name in ('string table math coroutine'):gmatch('%S+') do globals[name] = lib
 for name in ([[assert error getmetatable ipairs next pairs rawequal rawget rawset select setmetatable tonumber tostring type
   unpack xpcall _VERSION]]):gmatch('%S+') do globals[name] = _G[name] end
 setmetatable(globals, { __index = function(_, name)
-  error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+  error(note_refusal("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'"), 2)
 end })
 local environment_meta = { __index = globals, __newindex = refuse, __metatable = false }
 

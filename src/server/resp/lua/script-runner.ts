@@ -27,8 +27,10 @@ import {
   attempt,
   isArray,
   NULL_ARRAY,
+  OrdinaryError,
   type Reply,
   ReplyError,
+  UnsupportedPart,
   ValueTooLarge,
   weightOf,
 } from '../reply.ts'
@@ -42,6 +44,10 @@ import { LuaError, type LuaTable, type LuaValue, LuaVm, OUT_OF_MEMORY } from './
 const NO_SCRIPT = new ReplyError('NOSCRIPT No matching script. Please use EVAL.')
 /** Redis allows these commands in a script, so Quorate refuses the whole script instead of running part of it. */
 const NOT_IN_SCRIPTS = ['select', 'info', 'command']
+const REFUSAL_CHARS_MAX = 100
+// Lua 5.1 has no codes for its own errors.
+const LUA_MISSING_FUNCTION = /attempt to call field/
+const LUA_STACK_OVERFLOW = /(?:stack overflow|error in error handling)$/
 const SHORT_BYTES_MAX = 64
 const RESP3_FIELDS = ['double', 'big_number', 'verbatim_string', 'map', 'set']
 
@@ -53,6 +59,8 @@ interface Run {
   readonly readOnly: ReplyError | null
   /** Replaces the script's result, even if the script has caught the error. */
   refusal: ReplyError | null
+  /** The start of the last error that the script was given, other than an `OrdinaryError`. Lua keeps only its text. */
+  lastRefused: string | null
 }
 
 export class ScriptRunner {
@@ -70,11 +78,15 @@ export class ScriptRunner {
     this.#vm = vm
     this.#scripts = scripts
     this.#knownMembersWithout = knownMembersWithout
-    vm.define('host_pcall', (...values) => luaOf(this.#command(values)))
+    vm.define('host_pcall', (...values) => luaOf(this.#call(values)))
     vm.define('host_call', (...values) => {
-      const reply = this.#command(values)
+      const reply = this.#call(values)
       if (reply instanceof ReplyError) throw new LuaError(luaOf(reply) as LuaTable)
       return luaOf(reply)
+    })
+    vm.define('host_note_refusal', (text) => {
+      this.#run.lastRefused = (text as string).slice(0, REFUSAL_CHARS_MAX)
+      return text as string
     })
     vm.define('host_sha1hex', (...values) => {
       if (values.length !== 1) throw new LuaError(new Map([['err', 'ERR wrong number of arguments']]))
@@ -113,7 +125,7 @@ export class ScriptRunner {
     const shebang = shebangOf(source)
     if (name.endsWith('_ro') && shebang?.mayWrite) throw WRITE_FLAG
     const readOnly = name.endsWith('_ro') || shebang?.mayWrite === false ? READ_ONLY : mayWrite ? null : NO_PERMISSION
-    const run: Run = (this.#run = { program, drafts, micros, readOnly, refusal: null })
+    const run: Run = (this.#run = { program, drafts, micros, readOnly, refusal: null, lastRefused: null })
     const seed = program.seed === undefined ? null : Math.floor(drafts.random() * 2 ** 31)
     const inputs = keyCount === null ? [] : [words.slice(3, 3 + keyCount), words.slice(3 + keyCount), seed]
     let result = this.#vm.call(sha, null, ...inputs) as LuaTable
@@ -121,16 +133,23 @@ export class ScriptRunner {
       result = this.#vm.call(sha, source.toString('latin1', shebang?.length), ...inputs) as LuaTable
     if (this.#vm.isOutOfMemory) throw OUT_OF_MEMORY
     if (result.has('invalid'))
-      throw errorOf(`ERR Error compiling script (new function): ${textOf(result.get('invalid'))}`)
+      throw new ReplyError(errorTextOf(`ERR Error compiling script (new function): ${textOf(result.get('invalid'))}`))
     this.#scripts.add(source, sha)
     if (run.refusal) throw run.refusal
     if (keyCount === null) return sha
     const text = textOf(result.get('error'))
     const line = textOf(result.get('line'))
-    if (text === null) return replyOf(result.get('value') ?? null)
-    const error = errorOf(`${text} script: ${sha}${line === null ? '' : `, on @user_script:${line}`}.`)
-    if (/(?:stack overflow|error in error handling)$/.test(text)) throw error
+    if (text === null) return replyOf(result.get('value') ?? null, run)
+    const error = errorOf(`${text} script: ${sha}${line === null ? '' : `, on @user_script:${line}`}.`, run)
+    if (LUA_STACK_OVERFLOW.test(text)) throw error
     return error
+  }
+
+  #call(values: readonly LuaValue[]): Reply {
+    const reply = this.#command(values)
+    if (reply instanceof ReplyError && !(reply instanceof OrdinaryError))
+      this.#run.lastRefused = reply.message.slice(0, REFUSAL_CHARS_MAX)
+    return reply
   }
 
   #command(values: readonly LuaValue[]): Reply {
@@ -143,7 +162,10 @@ export class ScriptRunner {
     const command = COMMANDS.get(name)
     const refuse = (why: string): Reply => (run.refusal ??= new ReplyError(`${why}; nothing was written`))
     if (UNSUPPORTED.has(name) || NOT_IN_SCRIPTS.includes(name) || (command?.kind === 'scan' && name !== 'script'))
-      return refuse(`ERR Quorate does not support '${name}' in a script`)
+      return (run.refusal ??= new UnsupportedPart(
+        `ERR Quorate does not support '${name}' in a script; nothing was written`,
+        name,
+      ))
     if (command === undefined) return new ReplyError('ERR Unknown Redis command called from script')
     if (!hasArity(words, command.arity))
       return new ReplyError('ERR Wrong number of args calling Redis command from script')
@@ -156,7 +178,7 @@ export class ScriptRunner {
     try {
       for (const word of keysOf(command, words)) useKey(keyOf(word), run)
     } catch (error) {
-      return refuse(asReply(error).message.replace(/; nothing was written$/, ''))
+      return error === TOO_MANY_KEYS ? (run.refusal ??= TOO_MANY_KEYS) : refuse(asReply(error).message)
     }
     const reply = runOnDrafts(run.drafts, command, words)
     if (reply === TOO_MANY_MEMBERS) return (run.refusal ??= TOO_MANY_MEMBERS)
@@ -200,8 +222,15 @@ function messageOf(text: string): string {
     .replaceAll(/[\r\n]/g, ' ')
 }
 
-function errorOf(text: string): ReplyError {
-  return new ReplyError(messageOf(text).replaceAll(/\p{Cc}/gu, ' '))
+function errorTextOf(text: string): string {
+  return messageOf(text).replaceAll(/\p{Cc}/gu, ' ')
+}
+
+/** A script's error is its own choice, unless it passes on a refusal or misses a function. */
+function errorOf(text: string, { lastRefused }: Run): ReplyError {
+  const message = errorTextOf(text)
+  const isRefusal = (lastRefused !== null && message.includes(lastRefused)) || LUA_MISSING_FUNCTION.test(message)
+  return isRefusal ? new ReplyError(message) : new OrdinaryError(message)
 }
 
 function luaOf(reply: Reply): LuaValue {
@@ -215,7 +244,7 @@ function luaOf(reply: Reply): LuaValue {
   return 'status' in reply ? new Map([['ok', reply.status]]) : luaOf(asResp2(reply))
 }
 
-function replyOf(value: LuaValue): Reply {
+function replyOf(value: LuaValue, run: Run): Reply {
   // A buffer takes more of the heap than a short string.
   if (typeof value === 'string') return value.length > SHORT_BYTES_MAX ? Buffer.from(value, 'latin1') : bulkOf(value)
   if (typeof value === 'number') {
@@ -226,11 +255,11 @@ function replyOf(value: LuaValue): Reply {
   if (!(value instanceof Map)) return value === true ? 1 : null
   const error = value.get('err')
   const status = value.get('ok')
-  if (typeof error === 'string') return errorOf(error)
+  if (typeof error === 'string') return errorOf(error, run)
   if (typeof status === 'string') return { status: messageOf(status) }
   const field = RESP3_FIELDS.find((name) => value.has(name))
   if (field) throw new ReplyError(`ERR Quorate does not support a reply of the form {${field}=…}; nothing was written`)
   const items: Reply[] = []
-  while (value.has(items.length + 1)) items.push(replyOf(value.get(items.length + 1) as LuaValue))
+  while (value.has(items.length + 1)) items.push(replyOf(value.get(items.length + 1) as LuaValue, run))
   return items
 }

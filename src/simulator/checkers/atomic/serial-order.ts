@@ -27,9 +27,11 @@ export function whyNoOrder<Operation extends Interval, State>(
   model: Model<Operation, State>,
   statesMax: number = STATES_MAX,
 ): string | null {
-  const why = searchBy('start', history, model, statesMax)
+  const first = searchBy('start', history, model, statesMax)
   // One wrong early choice can spend all states on the orders of unknown operations. Another preference may avoid it.
-  return why?.startsWith('undecided') ? searchBy('end', history, model, statesMax) : why
+  const failure = first?.isUndecided ? searchBy('end', history, model, statesMax) : first
+  if (failure === null) return null
+  return failure.isUndecided ? `undecided after ${statesMax} states; ${failure.why}` : failure.why
 }
 
 /** Of concurrent operations, the search tries the one with the earliest `time` first. */
@@ -38,7 +40,7 @@ function searchBy<Operation extends Interval, State>(
   history: readonly Operation[],
   { initial, isAnswered, nameOf, statesAfter }: Model<Operation, State>,
   statesMax: number,
-): string | null {
+): { readonly why: string; readonly isUndecided: boolean } | null {
   // Answered operations come first, so that an unknown one is used only where it is needed.
   const operations = history.toSorted((a, b) => Number(isAnswered(b)) - Number(isAnswered(a)) || a[time] - b[time])
   const visited = new Set<string>()
@@ -64,5 +66,5 @@ function searchBy<Operation extends Interval, State>(
   }
 
   if (search(0n, initial)) return null
-  return visited.size >= statesMax ? `undecided after ${statesMax} states; ${best.why}` : best.why
+  return { why: best.why, isUndecided: visited.size >= statesMax }
 }

@@ -63,7 +63,8 @@ export async function openSide(side: SideName, flags: SideFlags, io: CommandIo):
       .replace(/QUORATE_(?=TLS_CA)/g, trust.variable)
   const ask: Side['ask'] = (work) =>
     work.catch((error: unknown) => {
-      throw error instanceof CommandError ? new CommandError(reworded(error.message), error.status) : error
+      if (!(error instanceof CommandError)) throw error
+      throw new CommandError(reworded(error.message), error.status, undefined, error.problemCode)
     })
   const options = {
     ...(address.url !== undefined && { url: address.url }),

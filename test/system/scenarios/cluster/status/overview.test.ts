@@ -1,6 +1,7 @@
 // The cluster-wide overview, with members that are down or of an older version.
 
 import { expect, test } from 'vitest'
+import { LEAVING } from '../../../../../src/server/node/lifecycle.ts'
 import { configure, nodeOf, Scenario } from '../scenario.ts'
 
 test('a dead member has no report, one of level 0 reports only its transfers, and the others report all', async () => {
@@ -43,4 +44,24 @@ test('a member reports the memory that its caches could give up', async () => {
   await s.write(s.r0, 'tea'.repeat(1000))
   const { reports } = await s.cluster.time.runToCompletion(nodeOf(s.f).status.overview())
   expect(reports.find(({ name }) => name === s.r0.name)?.vitals?.evictableBytes).toBeGreaterThan(3000)
+})
+
+test('a reason not to serve has its code, and the words by which members of level 6 know it', async () => {
+  const s = await Scenario.begin({ nodes: 5 })
+  await s.kill(s.r1)
+  configure(s.r1, { featureLevel: 6 })
+  await s.restart(s.r1)
+  const expectReported = async (notReadyCode: string, words: RegExp): Promise<void> => {
+    for (const asker of [s.r0, s.r1, s.r2]) {
+      const { reports } = await s.cluster.time.runToCompletion(nodeOf(asker).status.overview())
+      const vitals = reports.find(({ name }) => name === s.r0.name)?.vitals
+      expect([vitals?.notReadyCode, vitals?.notReady]).toEqual([notReadyCode, expect.stringMatching(words)])
+    }
+  }
+  s.r0.process?.clock.jump(-1500)
+  await s.until(() => nodeOf(s.r0).lifecycle.whyNotServing() !== null)
+  await expectReported('clock-off', /^this node's clock is \d+ ms/)
+  await s.cluster.time.runToCompletion(nodeOf(s.r0).lifecycle.awaitRequests(0))
+  await expectReported('stopping', /^this node is shutting down$/)
+  expect(LEAVING).toBe('this node is leaving the cluster')
 })
