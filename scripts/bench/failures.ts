@@ -3,16 +3,17 @@
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { measureEtcd } from './failures/etcd.ts'
 import type { Recorder } from './failures/load.ts'
-import { measureQuorate } from './failures/quorate.ts'
+import { measurePools, measureQuorate } from './failures/quorate.ts'
 import { fullTable, headlineTable, type Measured } from './failures/tables.ts'
 import { etcdVersion } from './parts/etcd.ts'
 import { publishBlock, publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine, printStatus } from './parts/report.ts'
 import { inRounds, roundsOf } from './parts/rounds.ts'
-import { inSession } from './parts/session.ts'
+import { inSession, type Session } from './parts/session.ts'
 
-const USAGE = 'npm run bench -- failures [--seconds 5] [--rounds 3] [--rate 200] [--period-ms 1000] [--write]'
+const USAGE = 'npm run bench -- failures [--pool] [--seconds 5] [--rounds 3] [--rate 200] [--period-ms 1000] [--write]'
 const options = {
+  pool: { type: 'boolean', default: false },
   seconds: { type: 'string', default: '5' },
   rounds: { type: 'string', default: '3' },
   rate: { type: 'string', default: '200' },
@@ -27,20 +28,34 @@ const plan = {
   periodMs: wholeNumber('period-ms', flags['period-ms'], 10, USAGE),
 }
 const etcd = etcdVersion()
-if (flags.write && etcd === null) refuse('--write needs etcd on the PATH, because the tables compare with it', USAGE)
+if (flags.write && !flags.pool && etcd === null)
+  refuse('--write needs etcd on the PATH, because the tables compare with it', USAGE)
 
 await inSession(async (session) => {
-  const all: Measured[] = []
-  const record: Recorder = (row, state, tail) => {
+  process.stdout.write(`${machineLine()}\n`)
+  if (!flags.pool) await atFixedRate(session)
+  const pools: Measured[] = []
+  await measurePools(session, plan, recorderOf(pools))
+  process.stdout.write(`\n${fullTable(pools)}\n`)
+  if (flags.write) publishWithCaption('failures-pool', fullTable(pools))
+})
+
+function recorderOf(all: Measured[]): Recorder {
+  return (row, state, tail) => {
     all.push({ row, state, ...tail })
-    printStatus(`${row}, ${state.toLowerCase()}: p99 ${tail.p99Ms.toFixed(1)} ms`)
+    printStatus(`${row}, ${state.toLowerCase()}: p99 ${tail.p99Ms.toFixed(1)} ms, slowest ${tail.maxMs.toFixed(0)} ms`)
   }
+}
+
+async function atFixedRate(session: Session): Promise<void> {
+  const all: Measured[] = []
+  const record = recorderOf(all)
   await session.scoped((scope) => measureQuorate(scope, plan, record))
   if (etcd === null) printStatus('etcd is not on the PATH, so it is left out')
   else await inRounds(plan.rounds, () => measureEtcd(session, plan, record))
   const settings = `${plan.rate} calls a second, ${plan.rounds} rounds of ${plan.seconds} s`
-  process.stdout.write(`${machineLine()}\n${settings}\n\n${fullTable(all)}\n\n${headlineTable(all)}\n`)
+  process.stdout.write(`${settings}\n\n${fullTable(all)}\n\n${headlineTable(all)}\n`)
   if (!flags.write) return
   publishWithCaption('failures', fullTable(all), etcd)
   publishBlock('failures-headline', headlineTable(all))
-})
+}

@@ -1,10 +1,13 @@
-// The load that both stores get. Calls are due at a fixed rate, or a stall would hide the calls that it delays.
+// The two loads. In the one that both stores get, calls are due at a fixed rate, or a stall would hide the calls that it
+// delays. In a pool of writers, each waits for its last write, so a few stalled writes stop them all.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { runLoad } from '../../harness/load/loop.ts'
 
 export const KEYS: readonly string[] = Array.from({ length: 1000 }, (_, at) => `key-${at}`)
 export const VALUE: string = 'x'.repeat(100)
 const WRITE_SHARE = 0.2
+export const WRITERS = 16
 
 export interface Load {
   /** Calls a second. */
@@ -49,7 +52,22 @@ export async function measure(store: Store, { rate, seconds }: Load): Promise<Ta
     while (performance.now() < dueAt) await sleep(Math.max(1, dueAt - performance.now()))
     calls.push(call(dueAt))
   }
-  const times = (await Promise.all(calls)).sort((a, b) => a - b)
+  const times = await Promise.all(calls)
   if (wrong > 0) throw new Error(`${wrong} reads returned a wrong value`)
+  return tailOf(times, failed)
+}
+
+export async function measurePool(write: (key: string) => Promise<unknown>, seconds: number): Promise<Tail> {
+  const times: number[] = []
+  let failed = 0
+  await runLoad(WRITERS, { seconds }, async ({ index, dueAt }) => {
+    await write(KEYS[index % KEYS.length] ?? '').catch(() => failed++)
+    times.push(performance.now() - dueAt)
+  })
+  return tailOf(times, failed)
+}
+
+function tailOf(times: number[], failed: number): Tail {
+  times.sort((a, b) => a - b)
   return { p99Ms: times[Math.ceil(0.99 * times.length) - 1] ?? Number.NaN, maxMs: times.at(-1) ?? Number.NaN, failed }
 }

@@ -17,7 +17,7 @@ export function fullTable(all: readonly Measured[]): string {
       row,
       state,
       cellOf(rounds.map(({ p99Ms }) => p99Ms)),
-      headlineFigure([Math.max(...rounds.map(({ maxMs }) => maxMs))]),
+      slowestOf(rounds),
       whole(rounds.reduce((sum, { failed }) => sum + failed, 0)),
     ]),
   )
@@ -27,9 +27,16 @@ export function fullTable(all: readonly Measured[]): string {
 export function headlineTable(all: readonly Measured[]): string {
   const rows = [...Map.groupBy(all, ({ row }) => row)].map(([row, ofRow]) => [
     row,
-    ...HEADLINE_STATES.map((wanted) => cellOf(ofRow.filter(({ state }) => state === wanted).map(({ p99Ms }) => p99Ms))),
+    ...HEADLINE_STATES.map((wanted) => {
+      const rounds = ofRow.filter(({ state }) => state === wanted)
+      return `${cellOf(rounds.map(({ p99Ms }) => p99Ms))} / ${slowestOf(rounds)}`
+    }),
   ])
-  return markdown(['p99 in ms', 'At rest', 'One of three killed', 'One of three frozen'], rows)
+  return markdown(['p99 / slowest call, in ms', 'At rest', 'One of three killed', 'One of three frozen'], rows)
+}
+
+function slowestOf(rounds: readonly Tail[]): string {
+  return headlineFigure([Math.max(...rounds.map(({ maxMs }) => maxMs))])
 }
 
 function cellOf(values: readonly number[]): string {

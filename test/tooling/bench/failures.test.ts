@@ -1,7 +1,7 @@
 // What the failures benchmark counts, and how it shows that.
 
 import { expect, test } from 'vitest'
-import { measure } from '../../../scripts/bench/failures/load.ts'
+import { measure, measurePool, WRITERS } from '../../../scripts/bench/failures/load.ts'
 import { fullTable, headlineTable } from '../../../scripts/bench/failures/tables.ts'
 
 test('failed calls are counted, and a wrong value ends the benchmark', async () => {
@@ -11,11 +11,25 @@ test('failed calls are counted, and a wrong value ends the benchmark', async () 
   await expect(measure({ get: () => Promise.resolve('other'), set: fail }, load)).rejects.toThrow('a wrong value')
 })
 
+test('each writer of a pool has one write in flight, and failed writes are counted', async () => {
+  let started = 0
+  let ended = 0
+  const inFlight = new Set<number>()
+  const write = async (): Promise<never> => {
+    inFlight.add(++started - ended)
+    await new Promise(setImmediate)
+    ended++
+    throw new Error('no quorum')
+  }
+  expect((await measurePool(write, 0.5)).failed).toBe(started)
+  expect(Math.max(...inFlight)).toBe(WRITERS)
+})
+
 test('the tables have the median of steady rounds, and the range of others', () => {
   const p99s = { 'At rest': [10, 11, 12], Frozen: [10, 20, 90], Killed: [7000, 7001, 7002] }
   const all = (['At rest', 'Frozen', 'Killed'] as const).flatMap((state) =>
     p99s[state].map((p99Ms) => ({ row: 'a', state, p99Ms, maxMs: 2 * p99Ms, failed: 1 })),
   )
-  expect(headlineTable(all)).toContain('| a | 11 | 7,000 | 10 to 90 |')
+  expect(headlineTable(all)).toContain('| a | 11 / 24 | 7,000 / 14,000 | 10 to 90 / 180 |')
   expect(fullTable(all)).toContain('| a | Frozen | 10 to 90 | 180 | 3 |')
 })
