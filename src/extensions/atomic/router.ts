@@ -2,6 +2,7 @@
 // write of an uncontended key itself. Everything else goes to the first reachable primary replica in the key's preference
 // list, so that a contended key has one proposer. Members that have declared themselves slow come last, on every node.
 // A silent member comes after those: a second proposer costs a few rounds, but a command that is sent to it is in doubt.
+// A read, or a write with an idempotency token, goes on to the next primary as soon as its proposer falls silent.
 // Commands on caches are forwarded in the same way, and share these forwarding slots, but never ask the acceptors.
 //
 // Invariant: a write goes to a second proposer only if the first certainly applied nothing, or if it has an idempotency
@@ -144,6 +145,7 @@ export class Router {
     const isRead = isReadOnly(command)
     const effect = isRead ? 'none' : effectOf(command)
     const isCache = settings.eviction
+    const isRemembered = command.token !== null && command.locking === undefined
     const startedAt = clock.monotonic()
     let view = clusterView()
     let round!: PaxosRound
@@ -171,7 +173,11 @@ export class Router {
         if (isCache) return this.#inOrder(round.acceptors)
         return slowLast(this.#inOrder(slowLast(round.acceptors, replicas.declaredSlow)), replicas.hedges.silent)
       },
-      hedges: isRead && !isCache ? replicas.hedges : undefined,
+      hedgesAt: (member) => {
+        // A proposer that knows write numbers refuses a late copy, by its age or by its client's floor.
+        const isHedged = isRead || (isRemembered && featureLevels.supports(member, 'writeNumbers'))
+        return isHedged && !isCache ? replicas.hedges : undefined
+      },
       withoutPrimary: () => (isRead && !isCache && round.isQuorumInReach ? this.#read(round, command, asksAll) : null),
       canAsk: (member) => canAsk(member) && !(isUnchecked && isLost(name.partition)),
       ask: (member, budgetMs, mayHaveApplied) => {
@@ -191,7 +197,9 @@ export class Router {
       },
     })
     forwarded.then(
-      ({ reply, losses, mayApply }) => {
+      async ({ reply, losses, mayApply, pending }) => {
+        // The silence may have been a false alarm, and the client must not go on while the command can still start.
+        if (pending.length > 0 && reply?.verdict !== 'done') reply = (await firstDone(pending)) ?? reply
         if (reply === null) receiver.resolve(failureOf(round, losses, mayApply))
         else receiver.resolve(mayApply || reply.verdict === 'no-quorum' ? { ...reply, mayApply } : reply)
       },
@@ -311,6 +319,14 @@ export class Router {
       replicas.queueAtomic(member, group, bytes, { question: { request, trace }, deadlineAt, done })
     })
   }
+}
+
+async function firstDone(answers: readonly Promise<CommandReply | Loss>[]): Promise<CommandReply | null> {
+  for (const pending of answers) {
+    const answer = await pending
+    if (answer.type === 'command' && answer.verdict === 'done') return answer
+  }
+  return null
 }
 
 function effectOf({ token, locking }: Command): Forwardable<CommandReply>['effect'] {

@@ -36,7 +36,7 @@ test.for([
     self: 'self',
     deadlineAt: Infinity,
     effect: 'none',
-    hedges,
+    hedgesAt: () => hedges,
     startPass: () => ['a', 'b'],
     canAsk: () => true,
     ask: (member) => new Promise((resolve) => setImmediate(resolve, { type: member })),

@@ -17,8 +17,8 @@ export interface Forwardable<Reply> {
   readonly deadlineAt: number
   /** `none`: the request stores nothing. `idempotent`: a second primary can tell whether the first applied it. */
   readonly effect: 'none' | 'idempotent' | 'not-idempotent'
-  /** With it, the request leaves a primary that falls silent for the next one. Its effect must be `none`. */
-  readonly hedges?: EarlyHedges | undefined
+  /** If it returns hedges, the request fails over to the next primary when `member` falls silent. It must be repeatable. */
+  hedgesAt?(member: string): EarlyHedges | undefined
   /** Starts a pass, and returns the primaries in the order in which to ask them. */
   startPass(): readonly string[]
   /** Tries to answer without a primary, at the start of each pass. A reply that is not null is final. */
@@ -39,6 +39,8 @@ export interface Forwarded<Reply> {
   readonly losses: ReadonlyMap<string, Loss>
   /** Whether an attempt without a final reply may take effect. */
   readonly mayApply: boolean
+  /** The answers that are still to come from silent primaries which may apply the request. */
+  readonly pending: readonly Promise<Reply | Loss>[]
 }
 
 const PAUSE_MS = 25
@@ -76,12 +78,13 @@ export class Forwarder {
     let mayApply = false
     // Primaries that did not reply are not asked again: they may still have the first copy queued, and would run both.
     const failed: string[] = []
+    const pending: Promise<Reply | Loss>[] = []
     for (;;) {
       const primaries = request.startPass()
       const losses = new Map<string, Loss>()
       const direct = request.withoutPrimary?.()
       let reply: Reply | null = direct ? await direct : null
-      if (reply !== null) return { reply, losses, mayApply }
+      if (reply !== null) return { reply, losses, mayApply, pending }
       for (const member of primaries) {
         if (deadlineAt <= clock.monotonic() || !request.canAsk(member) || failed.includes(member)) continue
         invariant(!mayApply || effect === 'idempotent', 'a request that may have run is sent again only if repeatable')
@@ -90,21 +93,26 @@ export class Forwarder {
         const maySend = !isForwarded || this.#takeSlot() || (await this.#waitForSlot(deadlineAt))
         if (maySend) {
           const leftMs = deadlineAt - clock.monotonic()
-          if (leftMs > 0) answer = await unlessSilent(request, member, primaries, request.ask(member, leftMs, mayApply))
-          if (isForwarded) this.#freeSlot()
+          const asked = leftMs > 0 ? request.ask(member, leftMs, mayApply) : NOT_SENT
+          const heard: Reply | Loss | null = await (isForwarded
+            ? unlessSilent(request, member, primaries, asked)
+            : asked)
+          answer = heard ?? FAILED
+          if (heard === null && effect !== 'none') pending.push(Promise.resolve(asked).finally(() => this.#freeSlot()))
+          else if (isForwarded) this.#freeSlot()
         }
         if (isLoss(answer)) losses.set(member, answer)
         else reply = answer
         const verdict = isLoss(answer) ? answer.type : request.verdictOf(answer)
-        if (verdict === 'final') return { reply, losses, mayApply }
+        if (verdict === 'final') return { reply, losses, mayApply, pending }
         const mayHaveRun = verdict === 'failed' || verdict === 'unknown'
         if (effect === 'none' || !mayHaveRun) continue
         mayApply = true
-        if (effect !== 'idempotent') return { reply, losses, mayApply }
+        if (effect !== 'idempotent') return { reply, losses, mayApply, pending }
         if (verdict === 'failed') failed.push(member)
       }
       if (clock.monotonic() + PAUSE_MS >= Math.min(deadlineAt, request.retriesUntil(reply)))
-        return { reply, losses, mayApply }
+        return { reply, losses, mayApply, pending }
       await sleep(clock, PAUSE_MS)
     }
   }
@@ -141,21 +149,22 @@ export class Forwarder {
   }
 }
 
-/** Returns the member's answer, or a loss as soon as the request should go on to a later one of `primaries`. */
+/** Returns the member's answer, or null as soon as the request should go on to a later one of `primaries`. */
 function unlessSilent<Reply>(
   request: Forwardable<Reply>,
   member: string,
   primaries: readonly string[],
   answer: Promise<Reply | Loss> | Reply | Loss,
-): Promise<Reply | Loss> | Reply | Loss {
-  const { hedges, effect } = request
+): Promise<Reply | Loss | null> | Reply | Loss {
+  const hedges = request.hedgesAt?.(member)
   if (hedges === undefined) return answer
-  invariant(effect === 'none', 'only a request that stores nothing leaves a silent primary')
-  const { promise: lost, resolve } = Promise.withResolvers<Loss>()
+  invariant(request.effect !== 'not-idempotent', 'only a repeatable request leaves a silent primary')
+  hedges.countRequest()
+  const { promise: lost, resolve } = Promise.withResolvers<null>()
   const onSilence = (): void => {
     const later = primaries.slice(primaries.indexOf(member) + 1)
     const hasOther = later.some((other) => request.canAsk(other) && !hedges.silent.has(other))
-    if (hedges.silent.has(member) && hasOther && hedges.tryHedge()) resolve(FAILED)
+    if (hedges.silent.has(member) && hasOther && hedges.tryHedge()) resolve(null)
   }
   const waiter: Waiter = { place: NOT_WAITING, onSilence }
   hedges.add(waiter)

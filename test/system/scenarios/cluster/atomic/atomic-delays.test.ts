@@ -25,8 +25,8 @@ async function fillWindow({ cluster }: Scenario, through: Host): Promise<void> {
 
 test('a first attempt that the network delays until after its retry does not count again', async () => {
   const scenario = await begin()
-  const { r0, f, cluster } = scenario
-  cluster.network.cut(f.name, r0.name)
+  const { r0, r1, r2, f, cluster } = scenario
+  for (const primary of [r0, r1, r2]) cluster.network.cut(f.name, primary.name)
   const first = beginIncrement(f, ONCE)
   await cluster.time.runFor(1500)
   expect(await increment(scenario, r0, { ...ONCE, retryAgeMs: 1500 })).toMatchObject({ value: 1n })

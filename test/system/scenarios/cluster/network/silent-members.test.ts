@@ -89,6 +89,25 @@ test.for(['atomic', 'counter'] as const)(
   },
 )
 
+test('an atomic increment with an idempotency key leaves a frozen primary, and counts once', async () => {
+  const s = await begin('atomic')
+  s.r0.process!.pause(600)
+  const sent = [s.f, s.r1].map((host) => beginIncrement(host, { idempotencyKey: host.name }))
+  expect(await msOf(s, sent)).toBeLessThan(200)
+  await s.cluster.time.runFor(1000)
+  expect(await increment(s, s.r0)).toMatchObject({ value: 4n })
+})
+
+test('an atomic write that no other primary can complete gets the answer of the silent one', async () => {
+  const s = await begin('atomic')
+  s.cluster.network.cut(s.r1.name, s.r0.name)
+  s.cluster.network.cut(s.r1.name, s.r2.name)
+  s.cluster.network.cut(s.f.name, s.r2.name)
+  await s.cluster.time.runFor(5000)
+  s.r0.process!.pause(1200)
+  expect(await increment(s, s.f, { idempotencyKey: 'once' })).toMatchObject({ value: 2n })
+})
+
 test('a write asks no fallback for a silent primary before the hedge delay', async () => {
   const s = await begin('lww')
   const alarms = alarmsOf([s.r1])
