@@ -37,7 +37,7 @@ export interface Operation {
   idempotencyKey?: string | undefined
   /** It gets its own idempotency key in a bucket of any mode. */
   needsIdempotencyKey?: boolean | undefined
-  /** On a retry under an idempotency key: the time since the first attempt. */
+  /** On a retry under an idempotency key: the time since the first attempt. See also `routing/hedged-writes.ts`. */
   retryAgeMs?: number | undefined
   /** A write that may take effect twice, and so needs no idempotency key. */
   readonly isRepeatable?: boolean | undefined

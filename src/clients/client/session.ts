@@ -140,8 +140,8 @@ export class Session {
     const write = op === 'get' ? null : new WriteAttempts(this.settings, this.writeNumbers, call, operation)
     // Other operations need a certain mode, so a deleted bucket refuses them anyway.
     const followsMode = (op === 'put' || op === 'delete') && operation.expectConflict === undefined
-    const send: Attempts<Success>['send'] = (endpoint, timeoutMs) => {
-      write?.prepare()
+    const send: Attempts<Success>['send'] = (endpoint, timeoutMs, claimedAgeMs) => {
+      write?.prepare(claimedAgeMs)
       const expectConflict = followsMode ? this.settings.modeOf(bucket) : undefined
       return this.#sender.send(endpoint, call, expectConflict ? { ...operation, expectConflict } : operation, timeoutMs)
     }
@@ -151,10 +151,11 @@ export class Session {
       route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings), stays },
       isWrite: op !== 'get',
       isHedged: op === 'get' && operation.leaseMs === undefined && !stays,
-      send: (endpoint, timeoutMs) =>
+      isRemembered: () => write?.willBeRemembered === true,
+      send: (endpoint, timeoutMs, claimedAgeMs) =>
         write?.needsSettings === true
           ? write.loadSettings(endpoint, timeoutMs).then((failure) => failure ?? send(endpoint, timeoutMs))
-          : send(endpoint, timeoutMs),
+          : send(endpoint, timeoutMs, claimedAgeMs),
       onFailure: (failure) => {
         if (failure.code === 'precondition-failed') this.#noteCondition(bucket, parseReceipt(failure.receipt))
         if (failure.code !== 'wrong-bucket-mode')

@@ -33,6 +33,12 @@ export class WriteAttempts {
     return this.#call.isInDoubt && this.#lacksKey && this.#settings.known(this.#operation.bucket) === undefined
   }
 
+  /** Whether the next attempt will have an idempotency key and go to an atomic bucket. */
+  get willBeRemembered(): boolean {
+    const { bucket, isRepeatable, expectConflict = this.#settings.modeOf(bucket) } = this.#operation
+    return expectConflict === 'atomic' && isRepeatable !== true && this.#settings.known(bucket)?.isAtomic === true
+  }
+
   get #lacksKey(): boolean {
     return this.#operation.idempotencyKey === undefined && this.#operation.isRepeatable !== true
   }
@@ -43,7 +49,7 @@ export class WriteAttempts {
   }
 
   /** Gives the operation its idempotency key and its age. Throws if another attempt would not be safe. */
-  prepare(): void {
+  prepare(claimedAgeMs: number | undefined): void {
     const operation = this.#operation
     // A bucket that only its first write makes atomic does not look atomic before that.
     const isAtomic = operation.expectConflict === 'atomic' || this.#settings.known(operation.bucket)?.isAtomic === true
@@ -54,6 +60,7 @@ export class WriteAttempts {
       }
       this.#isRemembered = isAtomic && operation.idempotencyKey !== undefined
       this.#firstAt = clock.now()
+      operation.retryAgeMs = claimedAgeMs
     } else if (isAtomic && this.#lacksKey) throw this.#call.refused(NOT_REPEATABLE)
     else if (operation.idempotencyKey !== undefined) operation.retryAgeMs = Math.ceil(clock.now() - this.#firstAt)
   }

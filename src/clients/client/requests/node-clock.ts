@@ -8,7 +8,7 @@
 import { clock } from '../time.ts'
 
 /** A `Date` header is rounded down to the second. */
-const DATE_PRECISION_MS = 1000
+export const DATE_PRECISION_MS = 1000
 
 export class NodeClock {
   /** The node's time at zero on the `performance.now()` clock, which neither clock steps nor fake timers move. */

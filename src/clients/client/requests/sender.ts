@@ -187,7 +187,11 @@ class NodeQueue {
         pending.needsBatch = members.length > 1 && (isExpiryKept === true || combines !== undefined)
       } else if (sendsModes && isModeUnknown(result)) this.#endpoint.modelessUntil = clock.now() + UNSUPPORTED_MS
       else return this.#answer(pending, result)
-      if (pending.operation.op !== 'get') pending.call.isWriting = false
+      if (pending.operation.op !== 'get') {
+        // The write may have been hedged, and its first attempt must not get a new deadline.
+        if (this.#endpoint.silence.beganAt >= sentAt) return this.#answer(pending, NOT_SENT)
+        pending.call.isWriting = false
+      }
       this.#waiting.push(pending)
     })
     this.#schedule()

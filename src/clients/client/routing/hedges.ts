@@ -1,9 +1,7 @@
-// Lets a read that waits for a silent address (`silence.ts`) ask another one too. The first success counts.
+// Lets a call that waits for a silent address (`silence.ts`) ask another one too. That applies to reads, and to the
+// writes that `hedged-writes.ts` describes.
 //
-// A write is never hedged. A node refuses an attempt only once its time is up, so before that the silent node could
-// still apply it, even after the key's next write.
-//
-// An overloaded node can seem silent, and hedges would then add to the load. So they are limited to a share of all reads
+// An overloaded node can seem silent, and hedges would then add to the load. So they are limited to a share of all calls
 // (Dean and Barroso, "The Tail at Scale", 2013).
 
 import type { Endpoint } from './endpoint.ts'
@@ -15,8 +13,8 @@ const BURST_MAX = 1000
 export class Hedges {
   #allowance = BURST_MAX
 
-  /** Resolves with the result of an attempt at `endpoint`, or earlier with null if the read should ask elsewhere. */
-  unlessSilent<T>({ silence }: Endpoint, attempt: Promise<T>, hasOther: () => boolean): Promise<T | null> {
+  /** Resolves with the result of an attempt at `endpoint`, or earlier with null if the call should ask elsewhere. */
+  unlessSilent<T>({ silence }: Endpoint, attempt: Promise<T>, mayHedge: () => boolean): Promise<T | null> {
     if (this.#allowance < BURST_MAX) this.#allowance += SHARE
     return new Promise((resolve) => {
       const end = (result: T | Promise<T> | null): void => {
@@ -24,7 +22,7 @@ export class Hedges {
         resolve(result)
       }
       const onSilence = (): void => {
-        if (this.#allowance < 1 || !hasOther()) return
+        if (this.#allowance < 1 || !mayHedge()) return
         this.#allowance--
         end(null)
       }

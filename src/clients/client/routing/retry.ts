@@ -24,9 +24,12 @@ const MARGIN_MS = 10
 export interface Attempts<T> {
   readonly route: Route | null
   readonly isWrite: boolean
-  /** Whether a second attempt may start while the first waits for a silent address (`hedges.ts`). */
+  /** Whether a second attempt of a read may start while the first waits for a silent address (`hedges.ts`). */
   readonly isHedged?: boolean
-  send(endpoint: Endpoint, timeoutMs: number): Promise<T | Failure>
+  /** Whether an atomic key will remember the result of the write, so that it may be hedged (`hedged-writes.ts`). */
+  readonly isRemembered?: () => boolean
+  /** `claimedAgeMs` is the retry age that the first attempt of such a write must carry. */
+  send(endpoint: Endpoint, timeoutMs: number, claimedAgeMs?: number): Promise<T | Failure>
   /**
    * Overrides what follows a failure. `again` repeats at once, after the request was changed; `later` repeats after a
    * backoff; `fail` ends the call.
@@ -38,8 +41,9 @@ export async function withRetries<T extends { readonly ok: true }>(
   topology: Topology,
   call: Call,
   attempts: Attempts<T>,
+  tried: Endpoint[] = [],
 ): Promise<T> {
-  let tried: Endpoint[] = []
+  const { route, isWrite } = attempts
   let waits = 0
   let retryAfterMs = 0
   let attemptMsMax = ATTEMPT_MS_MAX
@@ -47,7 +51,7 @@ export async function withRetries<T extends { readonly ok: true }>(
   for (;;) {
     call.throwIfStopped()
     const now = clock.now()
-    const endpoint = topology.choose(attempts.route, tried, now)
+    const endpoint = topology.choose(route, tried, now)
     if (endpoint === null) {
       if (tried.length === 0) await untilUsable(topology, call, now)
       else await backOff(call, waits++, retryAfterMs)
@@ -59,21 +63,32 @@ export async function withRetries<T extends { readonly ok: true }>(
     const isOnlyAddress = topology.endpoints.length === 1
     const shareMs = isOnlyAddress ? leftMs : Math.min(attemptMsMax, Math.max(ATTEMPT_MS_MIN, call.timeoutMs / 3))
     call.waitingFor = endpoint
-    const sent = attempts.send(endpoint, Math.max(1, Math.ceil(Math.min(leftMs, shareMs))))
+    const timeoutMs = Math.max(1, Math.ceil(Math.min(leftMs, shareMs)))
+    const mayClaimAge = route !== null && !isOnlyAddress && !call.isInDoubt && attempts.isRemembered?.() === true
+    const claimedAgeMs = mayClaimAge ? topology.hedgedWrites.ageMsFor(route, timeoutMs) : undefined
+    const isHedgedWrite = mayClaimAge && claimedAgeMs !== undefined
+    const sent = attempts.send(endpoint, timeoutMs, claimedAgeMs)
     const answer: Promise<T | Failure> = overtaken === null ? sent : Promise.race([overtaken, sent])
-    const result = await (attempts.isHedged === true && !isOnlyAddress
-      ? topology.hedges.unlessSilent(endpoint, answer, () => topology.hasOther(endpoint, tried))
+    // A write that has not left the sender's queue is withdrawn from it instead.
+    const mayHedge = (): boolean => (!isWrite || call.isWriting) && topology.hasOther(endpoint, tried)
+    const result = await (isHedgedWrite || (attempts.isHedged === true && !isOnlyAddress)
+      ? topology.hedges.unlessSilent(endpoint, answer, mayHedge)
       : answer)
     if (result === null) {
       call.record(endpoint, NO_RESPONSE)
       tried.push(endpoint)
-      overtaken = successOf(endpoint, answer)
+      const first = successOf(endpoint, answer)
+      if (isHedgedWrite) {
+        topology.hedgedWrites.add(route, first)
+        return await hedgeWrite(call, first, () => withRetries(topology, call, attempts, tried))
+      }
+      overtaken = first.then((success) => success ?? new Promise<T>(() => {}))
       continue
     }
     call.isWriting = false
     if (!result.ok && result.code === 'timeout' && leftMs <= shareMs) {
       if (leftMs >= SILENCE_MS_MIN && !isOnlyAddress) endpoint.failed(result)
-      call.isInDoubt ||= attempts.isWrite && result.outcome === 'unknown'
+      call.isInDoubt ||= isWrite && result.outcome === 'unknown'
       throw call.timedOut()
     }
     call.waitingFor = null
@@ -82,9 +97,17 @@ export async function withRetries<T extends { readonly ok: true }>(
       return result
     }
     if (result === NOT_SENT) continue
-    if (result.code === 'timeout') attemptMsMax *= 2
+    if (isHedgedWrite && result.code === 'retry-too-old') {
+      topology.hedgedWrites.noteBusy(route)
+      call.isInDoubt = true
+      continue
+    }
+    if (result.code === 'timeout') {
+      attemptMsMax *= 2
+      tried.push(...topology.aliasesOf(endpoint))
+    }
     call.record(endpoint, result)
-    call.isInDoubt ||= attempts.isWrite && result.outcome === 'unknown'
+    call.isInDoubt ||= isWrite && result.outcome === 'unknown'
     const isBreakerFault = result.fault === 'node' || result.fault === 'busy'
     if (isBreakerFault) endpoint.failed(result)
     const nodeTime = result.code === 'deadline-passed' ? result.problem?.['nowMs'] : undefined
@@ -100,16 +123,29 @@ export async function withRetries<T extends { readonly ok: true }>(
   }
 }
 
-/** Resolves only if an attempt that was hedged succeeds after all. Its failure still opens the breaker. */
-function successOf<T extends { readonly ok: true }>(endpoint: Endpoint, attempt: Promise<T | Failure>): Promise<T> {
-  return new Promise((resolve) => {
-    const take = (result: T | Failure): void => {
-      if (result.ok) resolve(result)
-      else if (result.fault === 'node' || result.fault === 'busy') endpoint.failed(result)
-    }
-    // The later attempt reports whatever is wrong with the request itself.
-    attempt.then(take, () => {})
-  })
+/** Retries a write while its first attempt is open. The retries claim no extra age, so they are always awaited. */
+async function hedgeWrite<T>(call: Call, first: Promise<T | null>, retry: () => Promise<T>): Promise<T> {
+  call.isWriting = false
+  call.isInDoubt = true
+  try {
+    return await retry()
+  } catch (error) {
+    const success = call.isInDoubt ? await first : null
+    if (success === null) throw error
+    return success
+  }
+}
+
+/** The result of an attempt that was hedged, or null if it fails. Its failure still opens the breaker. */
+async function successOf<T extends { readonly ok: true }>(
+  endpoint: Endpoint,
+  attempt: Promise<T | Failure>,
+): Promise<T | null> {
+  // The later attempt reports whatever is wrong with the request itself.
+  const result = await attempt.catch(() => NOT_SENT)
+  if (result.ok) return result
+  if (result.fault === 'node' || result.fault === 'busy') endpoint.failed(result)
+  return null
 }
 
 /** The result of an attempt that was withdrawn from a node's queue. */

@@ -18,6 +18,8 @@ const HALF_LIFE_MS = 2000
 
 export class Silence {
   isSilent = false
+  /** When the address last fell silent. */
+  beganAt: number = -Infinity
   /** They are called when the address falls silent. */
   readonly listeners: Set<() => void> = new Set()
   readonly #probe: () => Promise<number> | null
@@ -94,7 +96,14 @@ export class Silence {
       await pause(limitMs / STEPS)
       if (this.#responses > responses) return
     }
+    this.begin()
+  }
+
+  /** Marks the address as silent until its next response. */
+  begin(): void {
+    if (this.isSilent) return
     this.isSilent = true
+    this.beganAt = clock.now()
     for (const listener of this.listeners) listener()
   }
 }

@@ -7,11 +7,13 @@
 //
 // A slow address is used only when no other is left. The client's own measurements (`pace.ts`) find a stalled node or a
 // bad route to it, and the cluster's report finds a node that answers probes promptly but is slow to reach its peers.
-// A silent address (`silence.ts`) comes after the slow ones.
+// A silent address (`silence.ts`) comes after the slow ones. A member may have several addresses, such as a host name and
+// an IP address. When one falls silent, each of the others counts as silent until it answers a probe.
 
 import { Affinity } from './affinity.ts'
 import { timeoutMsOf } from '../arguments.ts'
 import { Endpoint, type EndpointOptions } from './endpoint.ts'
+import { HedgedWrites } from './hedged-writes.ts'
 import { Hedges } from './hedges.ts'
 import { jsonReplyOf } from '../requests/http.ts'
 import {
@@ -49,6 +51,7 @@ export interface Route {
 export class Topology {
   readonly seeds: readonly Endpoint[]
   readonly hedges: Hedges = new Hedges()
+  readonly hedgedWrites: HedgedWrites = new HedgedWrites()
   /** Null unless the token is a function. */
   readonly tokens: TokenSource | null
   readonly #options: EndpointOptions
@@ -80,8 +83,21 @@ export class Topology {
     this.#options = { ...options, token }
     this.discovers = options.discover ?? true
     this.#onNewCluster = onNewCluster
-    this.seeds = urls.map((url) => new Endpoint(url, true, this.#options, [], this.#probeQuiet))
+    this.seeds = urls.map((url) => this.#newEndpoint(url, true, []))
     this.#endpoints = this.seeds
+  }
+
+  #newEndpoint(url: string, isSeed: boolean, otherHosts: readonly string[]): Endpoint {
+    const endpoint = new Endpoint(url, isSeed, this.#options, otherHosts, this.#probeQuiet)
+    // This listener is the first, so no call that leaves the address goes to an alias.
+    endpoint.silence.listeners.add(() => {
+      for (const alias of this.aliasesOf(endpoint)) {
+        alias.silence.begin()
+        alias.pace.wantedAt = clock.now()
+        this.suspect(alias)
+      }
+    })
+    return endpoint
   }
 
   get endpoints(): readonly Endpoint[] {
@@ -95,6 +111,11 @@ export class Topology {
 
   addressesOf(member: string): readonly Endpoint[] {
     return this.#byMember.get(member) ?? []
+  }
+
+  /** The other addresses of the same member. */
+  aliasesOf(endpoint: Endpoint): readonly Endpoint[] {
+    return endpoint.name === null ? [] : this.addressesOf(endpoint.name).filter((one) => one !== endpoint)
   }
 
   /**
@@ -127,8 +148,9 @@ export class Topology {
     const usable = this.#endpoints.filter((endpoint) => this.#offers(endpoint, tried, now))
     const quick = usable.filter((endpoint) => !this.#passesOver(endpoint, now))
     const heard = quick.length > 0 ? quick : usable.filter(({ silence }) => !silence.isSilent)
-    const best = heard.length > 0 ? heard : usable
-    return best[this.#turn++ % best.length] ?? null
+    if (heard.length > 0) return heard[this.#turn++ % heard.length] ?? null
+    // The most recent silence is the likeliest to be a false alarm.
+    return usable.sort((a, b) => b.silence.beganAt - a.silence.beganAt)[0] ?? null
   }
 
   /** Whether a call could go to another address that is not silent. */
@@ -289,7 +311,7 @@ export class Topology {
     for (const { name, url } of this.#members) {
       const addresses = this.seeds.filter((seed) => seed.name === name && seed.url !== url)
       if (url !== null) {
-        const advertised = before.get(url) ?? new Endpoint(url, false, this.#options, seedHosts, this.#probeQuiet)
+        const advertised = before.get(url) ?? this.#newEndpoint(url, false, seedHosts)
         advertised.name ??= name
         if (!before.has(url)) this.#probe(advertised, now)
         before.set(url, advertised)
