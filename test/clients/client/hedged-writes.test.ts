@@ -1,6 +1,5 @@
 // An atomic write leaves a silent node early, and its first attempt can neither count again nor overtake a later call.
 
-import { pack } from 'msgpackr'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Bucket, connect } from '../../../src/clients/client/index.ts'
 import { clock } from '../../../src/clients/client/time.ts'
@@ -52,29 +51,21 @@ async function members(answer: (isFirst: boolean, request: Received) => Answer =
   return { bucket, first, alias, second, freeze }
 }
 
-test.for<[string, (bucket: Bucket) => Promise<unknown>, Answer]>([
-  ['set', (bucket) => bucket.set('k', 1), DONE],
-  ['increment', (bucket) => bucket.increment('k', 1, { idempotencyKey: 'mine' }), DONE],
-  [
-    'transaction',
-    (bucket) => bucket.transaction((tx) => tx.set('k', 1)),
-    { status: 200, body: pack({ replayed: true }) },
-  ],
-])(
-  '%s goes to another member while its first attempt, which claims its greatest age, is open',
-  async ([, write, answer]) => {
-    const { bucket, first, alias, second, freeze } = await members(() => answer)
-    freeze()
-    await write(bucket)
-    expect([first, alias, second].map((node) => writesAt(node).length)).toEqual([1, 0, 1])
-    const [attempt, retry] = [writesAt(first)[0]!, writesAt(second)[0]!]
-    const deadline = Number(attempt.headers['quorate-deadline']) - clock.originMs
-    expect(retry.headers['idempotency-key']).toBe(attempt.headers['idempotency-key'])
-    expect(retry.at).toBeLessThan(deadline)
-    expect(ageOf(retry)).toBeGreaterThan(0)
-    expect(ageOf(attempt)).toBeGreaterThan(deadline - attempt.at)
-  },
-)
+test.for<[string, (bucket: Bucket) => Promise<unknown>]>([
+  ['set', (bucket) => bucket.set('k', 1)],
+  ['increment', (bucket) => bucket.increment('k', 1, { idempotencyKey: 'mine' })],
+])('%s goes to another member while its first attempt, which claims its greatest age, is open', async ([, write]) => {
+  const { bucket, first, alias, second, freeze } = await members()
+  freeze()
+  await write(bucket)
+  expect([first, alias, second].map((node) => writesAt(node).length)).toEqual([1, 0, 1])
+  const [attempt, retry] = [writesAt(first)[0]!, writesAt(second)[0]!]
+  const deadline = Number(attempt.headers['quorate-deadline']) - clock.originMs
+  expect(retry.headers['idempotency-key']).toBe(attempt.headers['idempotency-key'])
+  expect(retry.at).toBeLessThan(deadline)
+  expect(ageOf(retry)).toBeGreaterThan(0)
+  expect(ageOf(attempt)).toBeGreaterThan(deadline - attempt.at)
+})
 
 test('a write whose retry is refused keeps its key, and takes the result of its first attempt', async () => {
   const { bucket, second, freeze } = await members((isFirst, { method }) =>

@@ -142,9 +142,7 @@ export async function sendTransaction(
       route: { bucket, key, n: session.settings.known(bucket)?.n, joins: false },
       isWrite,
       isHedged: !isWrite,
-      // A node accepts a transaction with a retry age even if one of its expiry times has passed.
-      isRemembered: () => isWrite && operations.every(({ expiresAtMs }) => expiresAtMs === undefined),
-      async send(endpoint, timeoutMs, claimedAgeMs) {
+      async send(endpoint, timeoutMs) {
         const ops = all.map((operation, at) => {
           const { bucket: _bucket, ...fields } = fieldsOf(operation, endpoint)
           return at < checks.length ? { ...fields, op: 'check' } : fields
@@ -154,9 +152,8 @@ export async function sendTransaction(
         const headers: Record<string, string> = { ...request.headers, 'quorate-expect-conflict': 'atomic' }
         if (isWrite) {
           headers['idempotency-key'] = write.idempotencyKey
-          if (!call.isInDoubt) write.firstAt = clock.now()
-          const ageMs = call.isInDoubt ? Math.ceil(clock.now() - write.firstAt) : claimedAgeMs
-          if (ageMs !== undefined) headers['quorate-retry-age'] = String(ageMs)
+          if (call.isInDoubt) headers['quorate-retry-age'] = String(Math.ceil(clock.now() - write.firstAt))
+          else write.firstAt = clock.now()
         }
         call.isWriting = isWrite
         const response = await endpoint.send({ ...request, headers }, timeoutMs)
