@@ -92,7 +92,7 @@ export function packReply(reply: Reply): Uint8Array {
 export function decodeReply(bytes: Uint8Array | undefined): Reply {
   const revived = (item: unknown): Reply => {
     if (Array.isArray(item)) return item.map(revived)
-    return typeof item === 'object' && item !== null && 'error' in item ? errorOf(item as PackedError) : (item as Reply)
+    return typeof item === 'object' && item !== null && 'error' in item ? errorOf(item) : (item as Reply)
   }
   return bytes ? revived(unpack(packr, bytes)) : new ReplyError('ERR the node that has this key cannot run the command')
 }

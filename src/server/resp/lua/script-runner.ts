@@ -86,7 +86,7 @@ export class ScriptRunner {
     })
     vm.define('host_note_refusal', (text) => {
       this.#run.lastRefused = (text as string).slice(0, REFUSAL_CHARS_MAX)
-      return text as string
+      return text
     })
     vm.define('host_sha1hex', (...values) => {
       if (values.length !== 1) throw new LuaError(new Map([['err', 'ERR wrong number of arguments']]))

@@ -59,9 +59,9 @@ test('a reason not to serve has its code, and the words by which members of leve
     }
   }
   s.r0.process?.clock.jump(-1500)
-  await s.until(() => nodeOf(s.r0).lifecycle.whyNotServing() !== null)
+  await s.until(() => s.r0.node!.lifecycle.whyNotServing() !== null)
   await expectReported('clock-off', /^this node's clock is \d+ ms/)
-  await s.cluster.time.runToCompletion(nodeOf(s.r0).lifecycle.awaitRequests(0))
+  await s.cluster.time.runToCompletion(s.r0.node!.lifecycle.awaitRequests(0))
   await expectReported('stopping', /^this node is shutting down$/)
   expect(LEAVING).toBe('this node is leaving the cluster')
 })
