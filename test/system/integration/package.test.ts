@@ -398,6 +398,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
       'support/binary-keys.ts',
       'support/duration.ts',
       'support/message-pack.ts',
+      'support/narrowed-context.ts',
       'support/prefix-scope.ts',
     ])
   })
