@@ -24,6 +24,12 @@ export interface QuorateStoreOptions extends ConnectionOptions {
 type AppSession = any
 // oxlint-disable-next-line typescript/no-explicit-any
 type Callback<Result = void> = (error: any, result?: Result) => void
+/**
+ * A promise of the result, or nothing if the method got a callback. Subclasses override the methods as returning `void`,
+ * which overloads would reject, and a union would not let callers use the promise.
+ */
+// oxlint-disable-next-line typescript/no-explicit-any
+type PromiseOrVoid = any
 
 /** What a session object was loaded from or last saved as. */
 interface Origin {
@@ -48,54 +54,40 @@ export class QuorateStore extends EventEmitter {
     this.#sessions = new SessionBucket(connection, ttl * 1000)
   }
 
-  get(id: string): Promise<AppSession>
-  get(id: string, callback: Callback<AppSession>): void
-  get(id: string, callback?: Callback<AppSession>): Promise<AppSession> | void {
+  get(id: string, callback?: Callback<AppSession>): PromiseOrVoid {
     return respond(hidingId(id, this.#get(id)), callback)
   }
 
-  set(id: string, session: object): Promise<void>
-  set(id: string, session: object, callback?: Callback): void
-  set(id: string, session: object, callback?: Callback): Promise<void> | void {
+  set(id: string, session: object, callback?: Callback): PromiseOrVoid {
     return respond(hidingId(id, this.#save(id, session, 'all')), callback)
   }
 
   /** Renews the session's expiry from its cookie, and changes no other field. */
-  touch(id: string, session: object): Promise<void>
-  touch(id: string, session: object, callback?: Callback): void
-  touch(id: string, session: object, callback?: Callback): Promise<void> | void {
+  touch(id: string, session: object, callback?: Callback): PromiseOrVoid {
     return respond(hidingId(id, this.#save(id, session, 'cookie')), callback)
   }
 
   /** Ends the session. Later saves under its id have no effect for the session's TTL plus an hour. */
-  destroy(id: string): Promise<void>
-  destroy(id: string, callback?: Callback): void
-  destroy(id: string, callback?: Callback): Promise<void> | void {
+  destroy(id: string, callback?: Callback): PromiseOrVoid {
     return respond(hidingId(id, this.#sessions.destroy(id)), callback)
   }
 
   /** Reads all sessions, by id. */
-  all(): Promise<Record<string, AppSession>>
-  all(callback: Callback<Record<string, AppSession>>): void
-  all(callback?: Callback<Record<string, AppSession>>): Promise<Record<string, AppSession>> | void {
+  all(callback?: Callback<Record<string, AppSession>>): PromiseOrVoid {
     const sessions: [string, SessionFields][] = []
     const listed = this.#forEach((id, { session }) => sessions.push([id, session]))
     const byId = listed.then(() => Object.fromEntries(sessions))
     return respond(byId, callback)
   }
 
-  length(): Promise<number>
-  length(callback: Callback<number>): void
-  length(callback?: Callback<number>): Promise<number> | void {
+  length(callback?: Callback<number>): PromiseOrVoid {
     let count = 0
     const counted = this.#forEach(() => count++).then(() => count)
     return respond(counted, callback)
   }
 
   /** Destroys all sessions. */
-  clear(): Promise<void>
-  clear(callback?: Callback): void
-  clear(callback?: Callback): Promise<void> | void {
+  clear(callback?: Callback): PromiseOrVoid {
     const cleared = this.#forEach((id) => this.#sessions.destroy(id))
     return respond(cleared, callback)
   }
@@ -106,9 +98,7 @@ export class QuorateStore extends EventEmitter {
   }
 
   /** As in express-session's own stores, the request gets a new session even if the old one cannot be destroyed. */
-  regenerate(request: object): Promise<void>
-  regenerate(request: object, callback: Callback): void
-  regenerate(request: object, callback?: Callback): Promise<void> | void {
+  regenerate(request: object, callback?: Callback): PromiseOrVoid {
     const { sessionID } = request as { readonly sessionID: string }
     // A subclass may override only the form of `destroy` that takes a callback.
     const destroyed = promisify((done: Callback) => this.destroy(sessionID, done))()
@@ -116,9 +106,7 @@ export class QuorateStore extends EventEmitter {
     return respond(regenerated, callback)
   }
 
-  load(id: string): Promise<AppSession>
-  load(id: string, callback: Callback<AppSession>): void
-  load(id: string, callback?: Callback<AppSession>): Promise<AppSession> | void {
+  load(id: string, callback?: Callback<AppSession>): PromiseOrVoid {
     const request = { sessionID: id, sessionStore: this }
     const session = this.#get(id).then((loaded): unknown => (loaded ? this.createSession(request, loaded) : undefined))
     return respond(hidingId(id, session), callback)

@@ -142,3 +142,21 @@ test.for(Object.entries(FRAMEWORKS))('%s answers 500 to a wrong token and to a m
     await expect(new Browser().send(app, ['save'])).rejects.toThrow(/^500 /)
   }
 })
+
+test('a subclass may override methods in the form that takes a callback and returns nothing', async () => {
+  const ids: string[] = []
+  class LoggingStore extends QuorateStore {
+    override get(id: string, callback: (error: unknown, session?: object) => void): void {
+      super.get(id, callback)
+    }
+
+    override destroy(id: string, callback?: (error: unknown) => void): void {
+      ids.push(id)
+      super.destroy(id, callback)
+    }
+  }
+  const store = new LoggingStore({ client: (await serve()).admin })
+  expressSession({ store, secret: 'secret', resave: false, saveUninitialized: false })
+  await store.regenerate({ sessionID: ID })
+  expect(ids).toEqual([ID])
+})
