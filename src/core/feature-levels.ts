@@ -121,6 +121,8 @@ export const LEVEL_OF = {
   narrowedContexts: 7,
   /** A member's vital signs have `notReadyCode`. */
   notReadyCodes: 7,
+  /** A write may have `hedgeGeneration`. An older node refuses that option. */
+  hedgedWrites: 7,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

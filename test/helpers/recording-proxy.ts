@@ -7,6 +7,8 @@ export interface RecordingProxy {
   readonly port: number
   /** Everything that passed, as Latin-1 text. */
   recording(): string
+  /** Holds back what clients send. The returned function lets it pass, and resolves when the target has responded. */
+  freeze(): () => Promise<unknown>
   close(): void
 }
 
@@ -17,6 +19,14 @@ export async function recordingProxy(
 ): Promise<RecordingProxy> {
   const streams: Buffer[][] = []
   const sockets: Socket[] = []
+  const targets: Socket[] = []
+  let isFrozen = false
+  const thaw = (): Promise<unknown> => {
+    isFrozen = false
+    const waiting = targets.filter((target) => target.writable && target.writableLength > 0)
+    for (const target of targets) target.uncork()
+    return Promise.all(waiting.map((target) => new Promise((done) => target.once('data', done).once('close', done))))
+  }
   const forward = (from: Socket, to: Socket, change: (text: string) => string): void => {
     const chunks: Buffer[] = []
     streams.push(chunks)
@@ -29,6 +39,8 @@ export async function recordingProxy(
   }
   const server = createServer({ noDelay: true }, (client) => {
     const target = connect({ port: targetPort(), host: '127.0.0.1', noDelay: true })
+    targets.push(target)
+    if (isFrozen) target.cork()
     forward(client, target, alter)
     forward(target, client, (text) => text)
   })
@@ -36,6 +48,11 @@ export async function recordingProxy(
   return {
     port: (server.address() as AddressInfo).port,
     recording: () => Buffer.concat(streams.flat()).toString('latin1'),
+    freeze: () => {
+      isFrozen = true
+      for (const target of targets) target.cork()
+      return thaw
+    },
     close: () => {
       server.close()
       for (const socket of sockets) socket.destroy()

@@ -39,6 +39,8 @@ export interface Operation {
   needsIdempotencyKey?: boolean | undefined
   /** On a retry under an idempotency key: the time since the first attempt. See also `routing/hedged-writes.ts`. */
   retryAgeMs?: number | undefined
+  /** On a first attempt that may be hedged: the only generation of the bucket in which it may apply. */
+  hedgeGeneration?: number | undefined
   /** A write that may take effect twice, and so needs no idempotency key. */
   readonly isRepeatable?: boolean | undefined
   /**

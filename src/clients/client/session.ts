@@ -137,7 +137,10 @@ export class Session {
   async execute(call: Call, operation: Operation, onFailure?: Attempts<Success>['onFailure']): Promise<Success> {
     const { op, bucket, key } = operation
     const isHot = op === 'get' && this.#hotReads.note(bucket, key)
-    const write = op === 'get' ? null : new WriteAttempts(this.settings, this.writeNumbers, call, operation)
+    const write =
+      op === 'get'
+        ? null
+        : new WriteAttempts(this.settings, this.writeNumbers, this.topology.hedgedWrites, call, operation)
     // Other operations need a certain mode, so a deleted bucket refuses them anyway.
     const followsMode = (op === 'put' || op === 'delete') && operation.expectConflict === undefined
     const send: Attempts<Success>['send'] = (endpoint, timeoutMs, claimedAgeMs) => {
@@ -151,12 +154,13 @@ export class Session {
       route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings), stays },
       isWrite: op !== 'get',
       isHedged: op === 'get' && operation.leaseMs === undefined && !stays,
-      isRemembered: () => write?.willBeRemembered === true,
+      mayHedgeWrite: () => write?.mayBeHedged === true,
       send: (endpoint, timeoutMs, claimedAgeMs) =>
         write?.needsSettings === true
           ? write.loadSettings(endpoint, timeoutMs).then((failure) => failure ?? send(endpoint, timeoutMs))
           : send(endpoint, timeoutMs, claimedAgeMs),
       onFailure: (failure) => {
+        if (write?.noteHedgeRefusal(failure) === true) return 'again'
         if (failure.code === 'precondition-failed') this.#noteCondition(bucket, parseReceipt(failure.receipt))
         if (failure.code !== 'wrong-bucket-mode')
           return write?.isFinal(failure) === true ? 'fail' : onFailure?.(failure)

@@ -78,6 +78,8 @@ export interface RetryOptions {
   readonly idempotencyKey?: string
   /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. */
   readonly retryAgeMs?: number
+  /** Marks a first attempt whose client may retry before its deadline. It runs only in this generation of its bucket. */
+  readonly hedgeGeneration?: number
   /** How many of a client's writes this one stands for. See `core/combined-writes.ts`. */
   readonly combines?: number
   /** When the request reached this node, in monotonic time. By default, when the coordinator gets it. */
@@ -340,6 +342,8 @@ type FailureCause =
   | { readonly type: 'integer-overflow' }
   /** This attempt did nothing. The key may have forgotten an earlier one, so the write's outcome is unknown. */
   | { readonly type: 'retry-too-old' }
+  /** An attempt with `hedgeGeneration` did nothing: its key is too busy, or its bucket has this other `generation`. */
+  | { readonly type: 'hedge-refused'; readonly generation?: number }
   | { readonly type: 'not-serving'; readonly detail: string }
   | UpgradeRequired
   | WrongBucketMode

@@ -234,6 +234,7 @@ export class AtomicCoordinator {
     if (verdict === 'mismatch') return { type: 'idempotency-mismatch', ...diagnostics }
     if (verdict === 'storage-full') return { type: 'storage-full', outcome, ...diagnostics }
     if (verdict === 'too-old') {
+      if (options.hedgeGeneration !== undefined && !mayApply) return { type: 'hedge-refused', ...diagnostics }
       const isHeldUp = ageMs === 0 && !mayApply && heldSince(this.#deps.pauses, options) !== null
       return isHeldUp ? heldUpRefusal(plan) : { type: 'retry-too-old', ...diagnostics }
     }

@@ -112,6 +112,12 @@ export const TIME: OptionType<number> = {
   pattern: TIME_DIGITS,
 }
 
+export const COUNT: OptionType<number> = {
+  ...TIME,
+  wanted: 'a whole number, 0 or more',
+  schema: Type.Integer({ minimum: 0 }),
+}
+
 export function parseLevel(text: string): Level | undefined {
   const lower = text.toLowerCase()
   if (lower === 'one' || lower === 'quorum' || lower === 'all') return lower

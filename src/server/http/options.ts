@@ -16,6 +16,7 @@ import {
 import { BATCH_TAGS_CHARS_MAX } from './batch/limits.ts'
 import {
   BOOLEAN,
+  COUNT,
   duration,
   LEVEL,
   type OptionType,
@@ -165,6 +166,12 @@ export const OPTIONS = {
     duration(0, TTL_SECONDS_MAX * 1000, 'milliseconds', '2s'),
     WRITE,
     'On a retry with an Idempotency-Key in an atomic or counter bucket: the time since the first attempt was sent. If that may be beyond the window, the retry fails with `retry-too-old` instead of being applied again.',
+  ),
+  hedgeGeneration: option(
+    { header: 'quorate-hedge-generation', field: 'hedgeGeneration' },
+    COUNT,
+    ['put', 'delete', 'touch', 'increment'],
+    'On the first attempt of an atomic write with an Idempotency-Key that may be retried before its deadline: the bucket’s Quorate-Generation. In another generation, or if the key does not remember as far back as Quorate-Retry-Age, the attempt fails with `hedge-refused`.',
   ),
   lease: option(
     { header: 'quorate-lease', field: 'lease' },

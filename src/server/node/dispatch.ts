@@ -21,9 +21,9 @@ import { emptyReceipt, type StartDeps } from '../../dynamo/coordinator/plan.ts'
 import { answer, type Item } from '../../core/receiver.ts'
 import type { KeyCoordinator } from '../../dynamo/coordinator/key-coordinator.ts'
 import type { ReadFastPath } from '../../dynamo/coordinator/read/fast-read.ts'
-import type { Failure, Operations, PutOptions, PutOutcome } from '../../dynamo/coordinator/operations.ts'
+import type { Failure, Operations, PutOptions, PutOutcome, RetryOptions } from '../../dynamo/coordinator/operations.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
-import { bucketNameOf } from '../../core/bucket-generation.ts'
+import { bucketNameOf, parseStoredName } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
 import { type ConflictMode, MERGE_POLICIES, type MergePolicy } from '../../core/causality/merge-policy.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
@@ -81,7 +81,8 @@ export function dispatcher(deps: DispatchDeps): Run {
       const isAlone = calls.length === 1 && sizeOf(call) === 1
       if (isModeUnknown) refuse(call, adviceOnUnknownMode(bucketNameOf(stored)), batch.view)
       else if (whyReadOnly !== null && isWrite(call)) refuse(call, whyReadOnly, batch.view)
-      else if (!refuseForMode(deps, call, conflict, batch.view)) start(deps, call as AnyCall, conflict, batch, isAlone)
+      else if (!refuseForGeneration(call, batch.view) && !refuseForMode(deps, call, conflict, batch.view))
+        start(deps, call as AnyCall, conflict, batch, isAlone)
     }
   }
 }
@@ -89,6 +90,17 @@ export function dispatcher(deps: DispatchDeps): Run {
 function refuse(call: Call, detail: string, view: ClusterView | null): void {
   const receipt = emptyReceipt(0, view?.self ?? '', 0)
   for (const one of singlesOf(call)) one.resolve({ type: 'not-serving', detail, receipt })
+}
+
+/** Answers a write whose retry may have been dropped with another generation, and returns whether it did. */
+function refuseForGeneration(call: Call, view: ClusterView | null): boolean {
+  const { bucket, hedgeGeneration }: RetryOptions & { readonly bucket: string } = call.options
+  if (hedgeGeneration === undefined) return false
+  const { generation } = parseStoredName(bucket)
+  if (generation === hedgeGeneration) return false
+  const receipt = emptyReceipt(0, view?.self ?? '', 0)
+  for (const one of singlesOf(call)) one.resolve({ type: 'hedge-refused', generation, receipt })
+  return true
 }
 
 /** Answers a call that needs a bucket of another mode, and returns whether it did. */

@@ -20,7 +20,7 @@ export function lookupOf<W extends Write>(write: W, node: Pick<NodeApi, 'nowMs' 
   if (idempotencyKey === undefined || !(ops ?? [write]).some((one) => hasExpired(one, nowMs))) return null
   if (node.getBucket(bucket).settings.conflict !== 'atomic') return null
   const valid = ops ? { ...write, ops: ops.map((one) => withValidExpiry(one, nowMs)) } : withValidExpiry(write, nowMs)
-  return { ...valid, expectConflict: 'atomic', retryAgeMs: RESULT_WINDOW_MS }
+  return { ...valid, expectConflict: 'atomic', retryAgeMs: RESULT_WINDOW_MS, hedgeGeneration: undefined }
 }
 
 /** Replaces an expiry that has passed by the shortest life. An idempotency key does not cover the expiry. */

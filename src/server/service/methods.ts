@@ -494,8 +494,9 @@ export function seal(
 }
 
 function prepareRetry(request: DeleteRequest, options: Mutable<RetryOptions>): Rejected | null {
-  const { idempotencyKey, retryAgeMs, combines } = request
+  const { idempotencyKey, retryAgeMs, combines, hedgeGeneration } = request
   if (combines !== undefined) options.combines = combines
+  if (hedgeGeneration !== undefined) options.hedgeGeneration = hedgeGeneration
   if (idempotencyKey === undefined) return null
   options.idempotencyKey = idempotencyKey
   if (retryAgeMs === undefined || retryAgeMs === 0) return checkIdempotencyKey(idempotencyKey)

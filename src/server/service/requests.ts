@@ -110,6 +110,8 @@ export interface DeleteRequest extends KeyRequest {
   readonly retryAgeMs?: number | undefined
   /** See `RetryOptions`. */
   readonly combines?: number | undefined
+  /** See `RetryOptions`. */
+  readonly hedgeGeneration?: number | undefined
   /** From a lease read. It makes a PUT a lease write, and a DELETE a negative entry. */
   readonly leaseToken?: string | undefined
 }

@@ -10,6 +10,7 @@ const patiently = { timeout: 50_000 }
 
 const DONE = success(200, 'c', { value: 1 }, 'linearizable')
 const ageOf = ({ headers }: Received): number => Number(headers['quorate-retry-age'] ?? 0)
+const generationOf = ({ headers }: Received): unknown => headers['quorate-hedge-generation']
 const writesAt = ({ received }: StubNode): Received[] => received.filter(({ method }) => method !== 'GET')
 
 interface Members {
@@ -23,7 +24,10 @@ interface Members {
 }
 
 /** `answer` answers the writes, except to the key `ready`. */
-async function members(answer: (isFirst: boolean, request: Received) => Answer = () => DONE): Promise<Members> {
+async function members(
+  answer: (isFirst: boolean, request: Received) => Answer = () => DONE,
+  features: Record<string, string> = { 'quorate-hedges': '?1' },
+): Promise<Members> {
   const start = (isFirst: boolean): Promise<StubNode> =>
     stubNode((request) =>
       request.method === 'GET' || request.path.endsWith('/ready') ? DONE : answer(isFirst, request),
@@ -35,6 +39,7 @@ async function members(answer: (isFirst: boolean, request: Received) => Answer =
     node.members = [first, second].map(({ url }) => ({ name: url, status: url === self.url ? 'self' : 'alive' }))
     node.preferenceLists = [[0, 1]]
     node.settings = { n: 3, conflict: 'atomic' }
+    node.bucketHeaders = { 'quorate-generation': '4', ...features }
   }
   const db = await connect([first.url, alias.url, second.url], { timeout: '60s' })
   onTestFinished(() => db.close())
@@ -62,6 +67,7 @@ test.for<[string, (bucket: Bucket) => Promise<unknown>]>([
   const [attempt, retry] = [writesAt(first)[0]!, writesAt(second)[0]!]
   const deadline = Number(attempt.headers['quorate-deadline']) - clock.originMs
   expect(retry.headers['idempotency-key']).toBe(attempt.headers['idempotency-key'])
+  expect([attempt, retry].map(generationOf)).toEqual(['4', undefined])
   expect(retry.at).toBeLessThan(deadline)
   expect(ageOf(retry)).toBeGreaterThan(0)
   expect(ageOf(attempt)).toBeGreaterThan(deadline - attempt.at)
@@ -80,16 +86,26 @@ test('a write whose retry is refused keeps its key, and takes the result of its 
   expect((await calls)[0]).toBe(1)
 })
 
-test('clear waits for the first attempt of a write that has succeeded elsewhere', async () => {
-  const { bucket, freeze } = await members()
-  const thaw = freeze()
+test('writes are not hedged unless all members check the generation', async () => {
+  const { bucket, first } = await members(() => DONE, {})
   await bucket.set('k', 1)
-  await expect(bucket.clear({ timeout: '200ms' })).rejects.toMatchObject({ code: 'timeout', outcome: 'not-applied' })
-  thaw()
-  await bucket.clear()
+  expect(writesAt(first).map((write) => [ageOf(write), generationOf(write)])).toEqual([[0, undefined]])
 })
 
-test('a key that refuses the claimed age gets a retry with the true one, and then no more claims', async () => {
+test.for<[string, Answer, unknown[]]>([
+  ['a new generation', problem(409, 'hedge-refused', { generation: 5 }), ['5', '5']],
+  ['a busy key', problem(409, 'hedge-refused'), [undefined, '4']],
+  ['an unknown header', problem(400, 'bad-header', { header: 'quorate-hedge-generation' }), [undefined, undefined]],
+  ['an unknown field', problem(400, 'unknown-property', { properties: ['hedgeGeneration'] }), [undefined, undefined]],
+])('a write that is refused for %s starts again as a plain one', async ([, refusal, later]) => {
+  const sent: Received[] = []
+  const { bucket } = await members((_, request) => (sent.push(request) === 1 ? refusal : DONE))
+  for (const key of ['k', 'k', 'other']) await bucket.set(key, 1)
+  expect(sent.map(generationOf)).toEqual(['4', undefined, ...later])
+  expect(ageOf(sent[1]!)).toBe(0)
+})
+
+test('a refusal of the claimed age that leaves the write in doubt leads to a retry with the true age', async () => {
   const sent: Received[] = []
   const { bucket } = await members((_, request) =>
     sent.push(request) === 1 ? problem(503, 'retry-too-old', { outcome: 'unknown' }) : DONE,

@@ -24,6 +24,7 @@ export interface StubNode {
   /** The requests for keys and batches. */
   readonly received: Received[]
   settings: object
+  bucketHeaders?: Record<string, string>
   members: object[]
   preferenceLists?: number[][]
   /** How long every response is held back. */
@@ -62,7 +63,8 @@ export async function stubNode(...answers: readonly (Answer | ((request: Receive
     return resolve
   }
   const answerTo = (request: Received): Answer => {
-    if (request.path.startsWith('/v1/buckets/')) return { status: 200, body: node.settings }
+    if (request.path.startsWith('/v1/buckets/'))
+      return { status: 200, headers: node.bucketHeaders ?? {}, body: node.settings }
     if (!/^\/v1\/(?:kv|batch|changes|transactions)/.test(request.path))
       return { status: 200, body: { id: 'stub', members: node.members, preferenceLists: node.preferenceLists } }
     const answer = answers[Math.min(received.push(request), answers.length) - 1]!

@@ -73,6 +73,7 @@ test('options and unrelated parameters are still accepted beside a body', async 
 const IGNORED_IN_QUERY = [
   'deadline',
   'retryAge',
+  'hedgeGeneration',
   'lease',
   'contentEncoding',
   'meta',

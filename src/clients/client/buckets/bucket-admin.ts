@@ -85,7 +85,7 @@ export async function deleteBucket(session: Session, name: string, given: Delete
   const { query, options } = splitQuery(given)
   const request = { method: 'DELETE', path: checkedPath(name) + query } as const
   try {
-    await dropKeys(session, name, `deleting bucket ${shown(name)}`, request, options)
+    await ask(session, `deleting bucket ${shown(name)}`, request, options)
   } catch (error) {
     // A bucket that may still exist keeps its expected mode.
     session.contexts.clear(name)
@@ -108,7 +108,7 @@ export async function clearBucket(
   const preparing = beforeClear?.(wait)
   if (preparing) await preparing
   try {
-    await dropKeys(session, name, what, request, wait)
+    await ask(session, what, request, wait)
   } catch (error) {
     if (!(error instanceof QuorateError && (error.status === 404 || error.status === 405))) throw error
     const details = { outcome: error.outcome, cause: error }
@@ -132,24 +132,10 @@ function ask(session: Session, what: string, request: HttpRequest, options: Wait
   checkOptions(options, WAIT)
   return session.call(
     () => what,
-    false,
+    request.method !== 'GET',
     options,
     (call) => session.json(call, () => request),
   )
-}
-
-function dropKeys(
-  session: Session,
-  name: string,
-  what: string,
-  request: HttpRequest,
-  options: WaitOptions,
-): Promise<Fields> {
-  const send = async (call: Call): Promise<Fields> => {
-    await session.topology.hedgedWrites.untilEnded(name)
-    return session.json(call, () => request)
-  }
-  return session.call(() => what, true, options, send)
 }
 
 function checkedPath(name: string): string {

@@ -38,6 +38,8 @@ interface Cached {
   combines?: number | null
   /** Whether the last lookup had the header `Quorate-Narrows`. */
   narrows?: boolean
+  /** The bucket's generation, if the last lookup had the header `Quorate-Hedges`. */
+  hedgeGeneration?: number | undefined
   /** The first lookup, while it is in progress. */
   first: Promise<void> | null
 }
@@ -79,6 +81,16 @@ export class SettingsCache {
     return this.combinedValueBytesMax(bucket) !== null && this.#buckets.get(bucket)?.narrows === true
   }
 
+  /** The generation to which a write that may be hedged is bound. Undefined unless all members enforce that. */
+  hedgeGenerationOf(bucket: string): number | undefined {
+    return this.#buckets.get(bucket)?.hedgeGeneration
+  }
+
+  noteHedgeGeneration(bucket: string, generation: number | undefined): void {
+    const cached = this.#buckets.get(bucket)
+    if (cached !== undefined) cached.hedgeGeneration = generation
+  }
+
   noteCombiningRefused(bucket: string): void {
     const cached = this.#buckets.get(bucket)
     if (cached !== undefined) cached.combines = null
@@ -96,7 +108,10 @@ export class SettingsCache {
 
   /** Takes the settings from a response, and resolves when the bucket's ring is loaded too. */
   async learn(bucket: string, json: Fields): Promise<void> {
-    await this.#store(this.#add(bucket), json)
+    const cached = this.#add(bucket)
+    await this.#store(cached, json)
+    // Hedging needs the headers of a lookup. Its settings are not stored, because they may be older than these.
+    if (json['conflict'] === 'atomic' && this.#topology.endpoints.length > 1) void this.#loadHeaders(bucket, cached)
   }
 
   /** Asks one node now. Returns a failure only if another attempt or another token may cure it. */
@@ -122,26 +137,35 @@ export class SettingsCache {
 
   #add(bucket: string): Cached {
     if (this.#buckets.size >= BUCKETS_MAX) this.#buckets.clear()
-    const cached = { settings: undefined, mode: this.modeOf(bucket), lookUpAt: 0, first: null }
+    const { mode, hedgeGeneration } = this.#buckets.get(bucket) ?? {}
+    const cached = { settings: undefined, mode, hedgeGeneration, lookUpAt: 0, first: null }
     this.#buckets.set(bucket, cached)
     return cached
   }
 
   async #lookUp(bucket: string, cached: Cached): Promise<void> {
-    const topology = this.#topology
     cached.lookUpAt = clock.now() + RETRY_MS
     cached.combines ??= null
+    const json = await this.#loadHeaders(bucket, cached)
+    if (json !== null) await this.#store(cached, json)
+  }
+
+  /** Stores what the headers of a bucket say, and returns its settings. Null if the request fails. */
+  async #loadHeaders(bucket: string, cached: Cached): Promise<Fields | null> {
+    const topology = this.#topology
     let endpoint = topology.choose(null, [], clock.now())
     if (endpoint === null && topology.probes.length > 0) {
       await Promise.race(topology.probes)
       endpoint = topology.choose(null, [], clock.now())
     }
-    if (endpoint === null) return
+    if (endpoint === null) return null
     const reply = await ask(endpoint, bucket, LOOKUP_TIMEOUT_MS)
-    if (!reply.ok) return
+    if (!reply.ok) return null
     cached.combines = Number(reply.headers['quorate-combines']) || null
     cached.narrows = 'quorate-narrows' in reply.headers
-    await this.#store(cached, reply.json)
+    const generation = Number(reply.headers['quorate-generation'])
+    cached.hedgeGeneration = 'quorate-hedges' in reply.headers && generation >= 0 ? generation : undefined
+    return reply.json
   }
 
   async #store(cached: Cached, { n, r, w, conflict, eviction, localCacheMs }: Fields): Promise<void> {

@@ -25,6 +25,7 @@ export const NODE_ERROR_CODES = [
   'expectation-failed',
   'forbidden',
   'headers-too-large',
+  'hedge-refused',
   'host-not-allowed',
   'idempotency-mismatch',
   'increment-unsupported',

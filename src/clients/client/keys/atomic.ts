@@ -3,6 +3,7 @@
 
 import type { Call } from '../call.ts'
 import type { Endpoint } from '../routing/endpoint.ts'
+import type { HedgedWrites } from '../routing/hedged-writes.ts'
 import type { Failure, Operation, Success } from '../operations.ts'
 import type { SettingsCache } from '../buckets/settings-cache.ts'
 import { clock } from '../time.ts'
@@ -15,15 +16,18 @@ export function isLinearizable({ receipt }: Success): boolean {
 export class WriteAttempts {
   readonly #settings: SettingsCache
   readonly #numbers: WriteNumbers
+  readonly #hedged: HedgedWrites
   readonly #call: Call
   readonly #operation: Operation
   #numbered: NumberedWrite | null = null
   #firstAt = 0
   #isRemembered = false
+  #isHedgeRefused = false
 
-  constructor(settings: SettingsCache, numbers: WriteNumbers, call: Call, operation: Operation) {
+  constructor(settings: SettingsCache, numbers: WriteNumbers, hedged: HedgedWrites, call: Call, operation: Operation) {
     this.#settings = settings
     this.#numbers = numbers
+    this.#hedged = hedged
     this.#call = call
     this.#operation = operation
   }
@@ -33,9 +37,10 @@ export class WriteAttempts {
     return this.#call.isInDoubt && this.#lacksKey && this.#settings.known(this.#operation.bucket) === undefined
   }
 
-  /** Whether the next attempt will have an idempotency key and go to an atomic bucket. */
-  get willBeRemembered(): boolean {
+  /** Whether the next attempt will have an idempotency key and go to a known generation of an atomic bucket. */
+  get mayBeHedged(): boolean {
     const { bucket, isRepeatable, expectConflict = this.#settings.modeOf(bucket) } = this.#operation
+    if (this.#isHedgeRefused || this.#settings.hedgeGenerationOf(bucket) === undefined) return false
     return expectConflict === 'atomic' && isRepeatable !== true && this.#settings.known(bucket)?.isAtomic === true
   }
 
@@ -53,6 +58,8 @@ export class WriteAttempts {
     const operation = this.#operation
     // A bucket that only its first write makes atomic does not look atomic before that.
     const isAtomic = operation.expectConflict === 'atomic' || this.#settings.known(operation.bucket)?.isAtomic === true
+    operation.hedgeGeneration =
+      claimedAgeMs === undefined ? undefined : this.#settings.hedgeGenerationOf(operation.bucket)
     if (!this.#call.isInDoubt) {
       if ((isAtomic || operation.needsIdempotencyKey === true) && this.#lacksKey) {
         this.#numbered = this.#numbers.begin(operation.bucket, [operation.key])
@@ -71,6 +78,21 @@ export class WriteAttempts {
     this.#numbered.end()
     this.#operation.idempotencyKey = undefined
     this.#operation.retryAgeMs = undefined
+  }
+
+  /** Returns whether the attempt failed only because it might have been hedged. The next attempt is then a plain one. */
+  noteHedgeRefusal({ code, problem = {} }: Failure): boolean {
+    const { bucket, key, hedgeGeneration } = this.#operation
+    if (hedgeGeneration === undefined) return false
+    const { generation, header, properties } = problem
+    // A node that has been rolled back does not know the option.
+    const isUnknown = header === 'quorate-hedge-generation' || String(properties).includes('hedgeGeneration')
+    if (isUnknown) this.#settings.noteHedgeGeneration(bucket, undefined)
+    else if (code !== 'hedge-refused' && code !== 'retry-too-old') return false
+    else if (typeof generation === 'number') this.#settings.noteHedgeGeneration(bucket, generation)
+    else this.#hedged.noteBusy({ bucket, key })
+    this.#isHedgeRefused = true
+    return true
   }
 
   /** Returns whether the failure ends the write. */

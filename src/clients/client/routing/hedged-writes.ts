@@ -3,12 +3,12 @@
 // An ordinary retry starts after the first attempt's deadline, which keeps that attempt from applying. A hedged write
 // starts earlier, so the key itself must refuse the first attempt. Only an atomic key can: it decides all attempts in one
 // order, and remembers the result under the idempotency key. In other modes the silent node may have stored its attempt
-// alone, and spreads it later. Three rules cover the cases in which an atomic key has no result:
+// alone, and spreads it later. Two rules cover the cases in which an atomic key has no result:
 //
-// - A busy key forgets results. So the first attempt claims the greatest age at which a node would still accept it, and a
-//   key that does not remember that far back refuses it. The write is then retried with its true age, and not hedged.
+// - A busy key forgets results, and so does a bucket that is cleared or deleted. So the first attempt claims the greatest
+//   age at which a node would still accept it, and names the bucket's generation. It is refused if the key does not
+//   remember that far back, or in another generation. If no retry has been sent, the write starts again, and is not hedged.
 // - A write that ends in doubt has left no result, so it keeps its place in the key's queue until the first attempt ends.
-// - Clearing or deleting a bucket drops its results, so those calls wait for the bucket's first attempts too.
 
 import { DATE_PRECISION_MS } from '../requests/node-clock.ts'
 import { clock } from '../time.ts'
@@ -20,8 +20,6 @@ const BUSY_MS = 60_000
 const BUSY_KEYS_MAX = 1000
 
 export class HedgedWrites {
-  /** The first attempts that have been hedged and have not ended, each with its bucket. */
-  readonly #open = new Map<Promise<unknown>, string>()
   /** The keys that have refused a claimed age, each with the time until which its writes are not hedged. */
   readonly #busyUntil = new Map<string, number>()
 
@@ -33,23 +31,12 @@ export class HedgedWrites {
     return 2 * timeoutMs + DATE_PRECISION_MS
   }
 
-  noteBusy(route: Route): void {
+  noteBusy(route: Pick<Route, 'bucket' | 'key'>): void {
     if (this.#busyUntil.size >= BUSY_KEYS_MAX) this.#busyUntil.clear()
     this.#busyUntil.set(idOf(route), clock.now() + BUSY_MS)
   }
-
-  /** `firstAttempt` must not reject. */
-  add({ bucket }: Route, firstAttempt: Promise<unknown>): void {
-    this.#open.set(firstAttempt, bucket)
-    void firstAttempt.then(() => this.#open.delete(firstAttempt))
-  }
-
-  /** Resolves when the bucket's first attempts that are open now have ended. */
-  async untilEnded(bucket: string): Promise<void> {
-    await Promise.all([...this.#open].flatMap(([attempt, itsBucket]) => (itsBucket === bucket ? [attempt] : [])))
-  }
 }
 
-function idOf({ bucket, key }: Route): string {
+function idOf({ bucket, key }: Pick<Route, 'bucket' | 'key'>): string {
   return `${bucket}/${key}`
 }

@@ -27,7 +27,7 @@ export interface Attempts<T> {
   /** Whether a second attempt of a read may start while the first waits for a silent address (`hedges.ts`). */
   readonly isHedged?: boolean
   /** Whether an atomic key will remember the result of the write, so that it may be hedged (`hedged-writes.ts`). */
-  readonly isRemembered?: () => boolean
+  readonly mayHedgeWrite?: () => boolean
   /** `claimedAgeMs` is the retry age that the first attempt of such a write must carry. */
   send(endpoint: Endpoint, timeoutMs: number, claimedAgeMs?: number): Promise<T | Failure>
   /**
@@ -64,9 +64,9 @@ export async function withRetries<T extends { readonly ok: true }>(
     const shareMs = isOnlyAddress ? leftMs : Math.min(attemptMsMax, Math.max(ATTEMPT_MS_MIN, call.timeoutMs / 3))
     call.waitingFor = endpoint
     const timeoutMs = Math.max(1, Math.ceil(Math.min(leftMs, shareMs)))
-    const mayClaimAge = route !== null && !isOnlyAddress && !call.isInDoubt && attempts.isRemembered?.() === true
+    const mayClaimAge = route !== null && !isOnlyAddress && !call.isInDoubt && attempts.mayHedgeWrite?.() === true
     const claimedAgeMs = mayClaimAge ? topology.hedgedWrites.ageMsFor(route, timeoutMs) : undefined
-    const isHedgedWrite = mayClaimAge && claimedAgeMs !== undefined
+    const isHedgedWrite = claimedAgeMs !== undefined
     const sent = attempts.send(endpoint, timeoutMs, claimedAgeMs)
     const answer: Promise<T | Failure> = overtaken === null ? sent : Promise.race([overtaken, sent])
     // A write that has not left the sender's queue is withdrawn from it instead.
@@ -78,10 +78,7 @@ export async function withRetries<T extends { readonly ok: true }>(
       call.record(endpoint, NO_RESPONSE)
       tried.push(endpoint)
       const first = successOf(endpoint, answer)
-      if (isHedgedWrite) {
-        topology.hedgedWrites.add(route, first)
-        return await hedgeWrite(call, first, () => withRetries(topology, call, attempts, tried))
-      }
+      if (isHedgedWrite) return await hedgeWrite(call, first, () => withRetries(topology, call, attempts, tried))
       overtaken = first.then((success) => success ?? new Promise<T>(() => {}))
       continue
     }
@@ -97,11 +94,6 @@ export async function withRetries<T extends { readonly ok: true }>(
       return result
     }
     if (result === NOT_SENT) continue
-    if (isHedgedWrite && result.code === 'retry-too-old') {
-      topology.hedgedWrites.noteBusy(route)
-      call.isInDoubt = true
-      continue
-    }
     if (result.code === 'timeout') {
       attemptMsMax *= 2
       tried.push(...topology.aliasesOf(endpoint))

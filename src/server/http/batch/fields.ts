@@ -140,6 +140,7 @@ export function readWrite(fields: Fields, defaults: Defaults, conditions: Incomi
   request.precondition = readPrecondition(conditions)
   request.idempotencyKey = optionalToken('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
   request.retryAgeMs = readField(OPTIONS.retryAge, fields['retryAge']) ?? defaults.retryAgeMs
+  request.hedgeGeneration = readField(OPTIONS.hedgeGeneration, fields['hedgeGeneration'])
   request.leaseToken = optionalToken('leaseToken', fields['leaseToken']) ?? defaults.leaseToken
   request.combines = readCombines(fields['combines'])
   return request

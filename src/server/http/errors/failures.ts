@@ -200,6 +200,13 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
           'the key may have forgotten the first attempt of this write, so it was not applied again; that attempt may have taken effect, or still may, even if a read does not show it',
         fields: { outcome: 'unknown' },
       }
+    case 'hedge-refused':
+      return {
+        code: 'hedge-refused',
+        detail:
+          'the key may have forgotten a retry of this write, so this attempt was not applied; if you have sent no retry, send the write again without Quorate-Hedge-Generation and Quorate-Retry-Age',
+        fields: { outcome: 'not-applied', ...(failure.generation !== undefined && { generation: failure.generation }) },
+      }
     case 'clock-ahead':
       return {
         code: 'clock-ahead',

@@ -46,6 +46,7 @@ const ResultJson = Type.Object({
   retryAfter: optional(integer('As Retry-After.')),
   conflict: optional(text('If the operation does not fit its bucket: the mode of the bucket.')),
   configured: optional(flag('Of `wrong-bucket-mode`: whether the bucket has settings of its own.')),
+  generation: optional(integer('Of `hedge-refused`: the generation of the bucket, if it differs.')),
   operation: optional(text('Of `quorum-not-met`: whether the `read` or the `write` failed.')),
   required: optional(integer('Of `quorum-not-met`: how many replicas had to answer.')),
   acknowledged: optional(integer('Of `quorum-not-met`: how many did.')),

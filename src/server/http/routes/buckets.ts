@@ -115,7 +115,14 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
     answer: jsonDoc(
       'The current settings.',
       BucketJson,
-      headerDocs('ETag', 'Quorate-Generation', 'Quorate-New-Buckets', 'Quorate-Combines', 'Quorate-Narrows'),
+      headerDocs(
+        'ETag',
+        'Quorate-Generation',
+        'Quorate-New-Buckets',
+        'Quorate-Combines',
+        'Quorate-Narrows',
+        'Quorate-Hedges',
+      ),
     ),
     problems: ['bad-key', 'key-too-long'],
     handler: (request, reply) => {
@@ -127,6 +134,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       const bytesMax = Math.min(valueBytesMax, state.settings.maxBytes ?? Infinity)
       if (node.knownMembersWithout('combinedWrites').length === 0) reply.header('quorate-combines', bytesMax)
       if (node.knownMembersWithout('narrowedContexts').length === 0) reply.header('quorate-narrows', '?1')
+      if (node.knownMembersWithout('hedgedWrites').length === 0) reply.header('quorate-hedges', '?1')
       return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), state)
     },
   })

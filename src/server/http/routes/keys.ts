@@ -236,6 +236,7 @@ function parseRetriable(request: HttpKeyRequest): ParsedRequest {
   const parsed: ParsedRequest = parseWrite(request)
   parsed.idempotencyKey = readOption(OPTIONS.idempotencyKey, request.raw.headers)
   parsed.retryAgeMs = readOption(OPTIONS.retryAge, request.raw.headers)
+  parsed.hedgeGeneration = readOption(OPTIONS.hedgeGeneration, request.raw.headers)
   ageRetry(parsed, callerOf(request.raw)?.pausedMs ?? 0)
   return parsed
 }
