@@ -101,7 +101,7 @@ export class QuorateStore extends EventEmitter {
   regenerate(request: object, callback?: Callback): PromiseOrVoid {
     const { sessionID } = request as { readonly sessionID: string }
     // A subclass may override only the form of `destroy` that takes a callback.
-    const destroyed = promisify((done: Callback) => this.destroy(sessionID, done))()
+    const destroyed = promisify((done: Callback) => void this.destroy(sessionID, done))()
     const regenerated = destroyed.finally(() => generate(this, request))
     return respond(regenerated, callback)
   }
