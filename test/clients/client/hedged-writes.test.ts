@@ -14,7 +14,7 @@ const generationOf = ({ headers }: Received): unknown => headers['quorate-hedge-
 const writesAt = ({ received }: StubNode): Received[] => received.filter(({ method }) => method !== 'GET')
 
 interface Members {
-  readonly bucket: Bucket
+  readonly bucket: Bucket<unknown>
   /** The first primary replica of every key, and its second address. */
   readonly first: StubNode
   readonly alias: StubNode
@@ -56,7 +56,7 @@ async function members(
   return { bucket, first, alias, second, freeze }
 }
 
-test.for<[string, (bucket: Bucket) => Promise<unknown>]>([
+test.for<[string, (bucket: Bucket<unknown>) => Promise<unknown>]>([
   ['set', (bucket) => bucket.set('k', 1)],
   ['increment', (bucket) => bucket.increment('k', 1, { idempotencyKey: 'mine' })],
 ])('%s goes to another member while its first attempt, which claims its greatest age, is open', async ([, write]) => {

@@ -66,3 +66,13 @@ test('a write succeeds on a key that is too busy to accept a retry of any age', 
   await Promise.all(Array.from({ length: RESULTS_MAX }, increment))
   expect(await db.bucket('b').increment('busy')).toBe(RESULTS_MAX + 1)
 })
+
+test('a delete keeps its generation and idempotency key while its bucket is not atomic', async () => {
+  const node = await startNode()
+  const { port } = await serve('siblings', node)
+  const headers = { authorization: 'Bearer admin', 'idempotency-key': 'mine', 'quorate-hedge-generation': '1' }
+  const response = await fetch(`http://127.0.0.1:${port}/v1/kv/b/k`, { method: 'DELETE', headers })
+  expect(response.status).toBe(409)
+  expect(await response.json()).toMatchObject({ code: 'hedge-refused', outcome: 'not-applied', generation: 0 })
+  expect(node.asked[0]).toMatchObject({ idempotencyKey: 'mine' })
+})

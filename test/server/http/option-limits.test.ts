@@ -100,7 +100,7 @@ async function statusOf(
   const spelled = typeof value === 'object' ? value.a : String(value)
   const headers = {
     ...(op === 'touch' && option !== OPTIONS.ttl && { 'quorate-ttl': '60' }),
-    ...((option === OPTIONS.retryAge || option === OPTIONS.hedgeGeneration) && { 'idempotency-key': key }),
+    ...(option === OPTIONS.retryAge && { 'idempotency-key': key }),
     ...(place === 'header' && { [option.header!.replace('*', 'a')]: spelled }),
   }
   const query = place === 'parameter' ? { [option.parameter!]: spelled } : {}

@@ -155,8 +155,10 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   // Buckets that are not atomic ignore the Idempotency-Key of a DELETE, even a malformed one.
   const isAtomic = ({ params, raw }: HttpKeyRequest): boolean =>
     service.checkReady(arrivedBeforeDrain(raw)) === null && node.getBucket(params.bucket).settings.conflict === 'atomic'
+  // The bucket may become atomic before the delete starts, so one that may be hedged always keeps its options.
   const parseDelete = (request: HttpKeyRequest): DeleteRequest =>
-    request.raw.headers['idempotency-key'] !== undefined && isAtomic(request)
+    'quorate-hedge-generation' in request.raw.headers ||
+    (request.raw.headers['idempotency-key'] !== undefined && isAtomic(request))
       ? parseRetriable(request)
       : parseWrite(request)
   const remove = handler(parseDelete, (parsed) => service.call('delete', parsed), deleteResponse)
