@@ -146,7 +146,7 @@ test.for(Object.entries(FRAMEWORKS))('%s answers 500 to a wrong token and to a m
 test('a subclass may override methods in the form that takes a callback and returns nothing', async () => {
   const ids: string[] = []
   class LoggingStore extends QuorateStore {
-    override get(id: string, callback: (error: unknown, session?: object) => void): void {
+    override get(id: string, callback: (error: unknown) => void): void {
       super.get(id, callback)
     }
 

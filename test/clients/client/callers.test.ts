@@ -106,8 +106,8 @@ describe('code runs as the caller that passed it', () => {
 
   test('the callbacks of the session store', async () => {
     const store = new QuorateStore({ client: (await serve()).admin })
-    await expectOwnUsers((note) => new Promise((done) => store.set('id', { cookie: {} }, () => done(note(0)))))
-    await expectOwnUsers((note) => new Promise((done) => store.get('id', () => done(note(0)))))
+    await expectOwnUsers((note) => new Promise((done) => void store.set('id', { cookie: {} }, () => done(note(0)))))
+    await expectOwnUsers((note) => new Promise((done) => void store.get('id', () => done(note(0)))))
   })
 })
 
