@@ -12,7 +12,11 @@
 
 import { DATE_PRECISION_MS } from '../requests/node-clock.ts'
 import { clock } from '../time.ts'
-import type { Route } from './topology.ts'
+
+interface KeyName {
+  readonly bucket: string
+  readonly key: string
+}
 
 /** With fewer replicas, every quorum includes the silent one. */
 const REPLICAS_MIN = 3
@@ -24,19 +28,19 @@ export class HedgedWrites {
   readonly #busyUntil = new Map<string, number>()
 
   /** The age that a first attempt with this timeout must claim. Undefined if the write is not to be hedged. */
-  ageMsFor(route: Route, timeoutMs: number): number | undefined {
+  ageMsFor(route: KeyName & { readonly n: number | undefined }, timeoutMs: number): number | undefined {
     const isBusy = this.#busyUntil.size > 0 && clock.now() < (this.#busyUntil.get(idOf(route)) ?? 0)
     if (isBusy || (route.n ?? 0) < REPLICAS_MIN) return undefined
     // A batch has the deadline of its longest timeout, which is less than twice its shortest.
     return 2 * timeoutMs + DATE_PRECISION_MS
   }
 
-  noteBusy(route: Pick<Route, 'bucket' | 'key'>): void {
+  noteBusy(route: KeyName): void {
     if (this.#busyUntil.size >= BUSY_KEYS_MAX) this.#busyUntil.clear()
     this.#busyUntil.set(idOf(route), clock.now() + BUSY_MS)
   }
 }
 
-function idOf({ bucket, key }: Pick<Route, 'bucket' | 'key'>): string {
+function idOf({ bucket, key }: KeyName): string {
   return `${bucket}/${key}`
 }
