@@ -92,6 +92,7 @@ const server = app.listen(Number(process.env['PORT'] ?? 3000), '127.0.0.1', (err
   curl -c cookies.txt ${url}/login -d user=alice
   curl -b cookies.txt ${url}/
   curl -b cookies.txt ${url}/logout -X POST
+  curl -c cookies.txt ${url}/login -d user=alice
   curl -b cookies.txt ${url}/logout-everywhere -X POST`)
 })
 
