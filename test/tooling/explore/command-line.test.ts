@@ -27,7 +27,7 @@ test(
   'a random walk finds a mutant beyond the exhaustive depth, and its steps can be replayed',
   { timeout: TIMEOUT_MS },
   () => {
-    const setup = ['--members', '4', '--w', 'one', '--rules', '1', '--steps', '1']
+    const setup = ['--members', '4', '--w', 'one', '--rules', '1', '--steps', '1', '--commands', '24']
     const mutant = ['--mutant', 'cutover-needs-no-handover']
     const found = explore(...setup, ...mutant, '--walks', '2000')
     expect(found.stdout).toMatch(/steps at random\n[^]*rule 1 is broken/)
