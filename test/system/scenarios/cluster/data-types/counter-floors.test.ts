@@ -181,6 +181,8 @@ describe('a counter with a client that numbers its increments', () => {
     await restartAt(levelRequiredFor('counter-survey') - 1)
     await goOn(scenario, r0, FIRST)
     await increment(scenario, r1, { ...numbered(20), by: 10n })
+    // The quorum need not include r0.
+    await scenario.cluster.time.runFor(100)
     expect(await listedAt(r0)).toBe(MANY + 1)
     expect(requestsSent(scenario, 'counter-survey')).toBe(0)
     await restartAt(levelRequiredFor('counter-survey'))
