@@ -11,6 +11,8 @@ describe.each([5, 3])('a write that needs a full replica while another of %i nod
     const scenario = await Scenario.begin({ nodes, bucket: { conflict, sloppy: nodes === 3 } })
     const { r0, r1, r2, f, cluster } = scenario
     await scenario.write(r0, VALUE.repeat(5), { w: 'all' })
+    // An atomic write waits only for a majority.
+    await cluster.time.runFor(1000)
     await scenario.fill(r1)
     await scenario.kill(r2)
     const refused = { type: 'storage-full', outcome: 'not-applied' }
