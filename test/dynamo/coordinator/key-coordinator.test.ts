@@ -244,6 +244,9 @@ test('an idempotent write sent through two coordinators matches the ETag from ei
   cluster.startAll()
   expect(await cluster.untilServing()).toBe(true)
   const [one, other] = cluster.hosts.map(({ node }) => node!.coordinator)
+  // The first write of a bucket takes longer, so one attempt could find the other and make no version of its own.
+  await cluster.time.runToCompletion(one!.put({ ...PUT, key: 'first' }))
+  await cluster.time.runFor(1000)
   const options = { ...PUT, idempotencyKey: 'once' }
   const stored = await cluster.time.runToCompletion(Promise.all([one!.put(options), other!.put(options)]))
   const tokens = stored.map((outcome) => (outcome.type === 'stored' ? outcome.etag : null))
