@@ -44,7 +44,7 @@ export async function lockExisting(path: string): Promise<Release> {
   }
 }
 
-/** Identifies the directory's lock, whoever holds it; null if there is none. Rejects with the system's error. */
+/** Identifies the directory's lock, of any process; null if there is none. Rejects with the system's error. */
 export async function lockIdOf(path: string): Promise<string | null> {
   const numbers = await lockNumbers(path)
   if (numbers.length === 0) return null

@@ -37,7 +37,7 @@ export class HeldLock implements Lock {
   readonly #grant: Grant
   readonly #onRelease: () => void
   readonly #controller = new AbortController()
-  /** The async context of the holder. The signal's listeners run in it, whoever ends the lock. */
+  /** The async context of the holder. The signal's listeners run in it, even if another call ends the lock. */
   readonly #holder = new AsyncResource('QuorateLock')
   /** When the write behind the current lease was first sent. */
   #leasedAt: number
