@@ -73,7 +73,7 @@ export type BackupPart =
   /** An intact record that no request can carry. Its key is null if the line is too long to parse. */
   | { readonly type: 'unusable'; readonly key: string | null; readonly subject: string; readonly reason: string }
 
-export function compress(lines: string): Promise<Buffer> {
+export function compress(lines: string | Buffer): Promise<Buffer> {
   return promisify(gzip)(lines)
 }
 

@@ -25,9 +25,10 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
   const { layout, output, stopwatch, env } = run
   const { prefix, names } = layout
   const { index, cursor, keys: keysBefore } = position
-  const write = async (lines: string): Promise<void> => {
-    if (lines !== '') await output.write(await layout.encode(lines))
+  const write = async (lines: string | Buffer): Promise<void> => {
+    if (lines.length > 0) await output.write(await layout.encode(lines))
   }
+  const sink = await layout.openSink(write, position, run.connection)
   // The line waits for the first page, so that a pipe that loses its snapshot before then does not get it twice.
   let bucketLine = cursor === null ? layout.bucketLine(bucket) : ''
   let hasGap = false
@@ -36,7 +37,7 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
     await write(bucketLine)
     bucketLine = ''
     if (event.type === 'records') {
-      await write(linesOf(event.records, layout, position))
+      await sink.add(Buffer.from(linesOf(event.records, layout, position)), event.lost)
       position.keys += event.records.length
       for (const { values } of event.records) position.values += values.length
       for (const [key, reason] of event.lost) {
@@ -44,6 +45,7 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
         env.warn(`${quote(key)} in ${quote(bucket)} is left out: ${escapeText(reason)}`)
       }
     } else if (event.type === 'page-end') {
+      await sink.endPage(event.cursor === null)
       await endPage(run, position, event.cursor)
       const text = `${bucket}: ${counted(position.keys, 'key')}, ${stopwatch.rate(position.keys)}/s`
       progress.update((index + event.fraction) / position.buckets.length, text)

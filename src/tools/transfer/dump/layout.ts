@@ -8,6 +8,7 @@ import type { Connection } from '../connection.ts'
 import type { Output } from '../output.ts'
 import { revisionFloorOf } from '../revisions.ts'
 import type { Position } from './position.ts'
+import { allRecords, type RecordSink, type WriteLines } from './record-sink.ts'
 
 export interface Listing {
   readonly buckets: readonly BucketEntry[]
@@ -30,7 +31,9 @@ export interface Layout {
   bucketLine(name: string): string
   /** The line of the first record that is live data, after a snapshot was abandoned. */
   markedLine(record: ExportRecord): string
-  encode(lines: string): Promise<Buffer>
+  /** For the bucket at `position`, from its cursor on. */
+  openSink(write: WriteLines, position: Position, connection: Connection): Promise<RecordSink>
+  encode(lines: string | Buffer): Promise<Buffer>
   /** Writes what follows the last bucket. */
   end(output: Output, position: Position): Promise<void>
 }
@@ -49,6 +52,7 @@ export function exportLayout(bucket: string, prefix: string, isCompressed: boole
     head: () => Promise.resolve(null),
     bucketLine: () => '',
     markedLine: markedExportLineOf,
+    openSink: (write) => Promise.resolve(allRecords(write)),
     encode: isCompressed ? compress : (lines) => Promise.resolve(Buffer.from(lines)),
     async end(output) {
       // An empty file is not valid gzip.
@@ -82,6 +86,7 @@ export function backupLayout(names: readonly string[], isSalvage: boolean): Layo
     },
     bucketLine,
     markedLine: markedBackupLineOf,
+    openSink: (write) => Promise.resolve(allRecords(write)),
     encode: compress,
     end: endBackup,
   }
