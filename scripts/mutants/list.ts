@@ -583,9 +583,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'evicted-writes-not-synced',
     guarantee: 'G1, G18',
     needs: fault('missed-eviction'),
-    edits: [
-      edit('dynamo/repair/partition-sync.ts', 'if (page.evicted) merged +=', 'if (page.evicted && false) merged +='),
-    ],
+    edits: [edit('dynamo/repair/partition-sync.ts', 'page.evicted ? await', 'false ? await')],
   },
   {
     name: 'bulk-fill-overwrites-writes',

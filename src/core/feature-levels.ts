@@ -115,6 +115,8 @@ export const LEVEL_OF = {
   // Release 0.8.0.
   /** The cursor of a delete by prefix may say that hints were pending. An older node refuses such a cursor. */
   hintsInCursors: 7,
+  /** Anti-entropy may compare permanent roots. An older member would take one for a difference, and walk the trees. */
+  permanentRoots: 7,
   /** A transition is reopened when a new replica is removed. An older member would commit it. */
   reopening: 7,
   /** A context may spare some elements of a set or map. An older node refuses such a context. */

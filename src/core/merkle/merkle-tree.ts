@@ -29,6 +29,9 @@ export class MerkleTree {
   /** The root's digest, as two signed words. */
   #high = 0
   #low = 0
+  /** The sum behind `permanentRoot`, as two signed words. */
+  #permanentHigh = 0
+  #permanentLow = 0
   /** Two words per leaf; null while the tree is empty. */
   #words: Uint32Array | null = null
 
@@ -52,6 +55,24 @@ export class MerkleTree {
     // A wrong `before` would otherwise stay in the sums forever, and anti-entropy would never converge.
     invariant(this.#keys === 0 && this.#high === 0 && this.#low === 0, 'a tree without keys sums to zero')
     this.#words = null
+  }
+
+  /** Replaces the digest of a key's permanent values, which are those without an expiry. Null means that it has none. */
+  updatePermanent(before: Hash64 | null, after: Hash64 | null): void {
+    this.#permanentHigh = (this.#permanentHigh + (after?.hi ?? 0) - (before?.hi ?? 0)) | 0
+    this.#permanentLow = (this.#permanentLow + (after?.lo ?? 0) - (before?.lo ?? 0)) | 0
+  }
+
+  /**
+   * The digest of all permanent values. Its bits are inverted, so that it does not match the full root of a replica that
+   * has lost everything else.
+   */
+  get permanentRoot(): Hash64 {
+    return { hi: ~this.#permanentHigh >>> 0, lo: ~this.#permanentLow >>> 0 }
+  }
+
+  get isAllPermanent(): boolean {
+    return this.#permanentHigh === this.#high && this.#permanentLow === this.#low
   }
 
   get root(): Hash64 {

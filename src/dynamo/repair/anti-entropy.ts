@@ -17,6 +17,7 @@ export interface AntiEntropyDeps extends SyncRequestsDeps, DigestComparisonDeps,
 
 export interface RoundOutcome extends FinishedRound {
   readonly differing: number
+  /** The keys that gained or lost a live value. */
   readonly keysMerged: number
 }
 
@@ -71,7 +72,7 @@ export class AntiEntropy {
    * runs one round at a time.
    */
   async round(peer: string): Promise<RoundOutcome> {
-    const { bootstrap, rebuildTracker, clock } = this.#deps
+    const { bootstrap, rebuildTracker, clock, replica } = this.#deps
     rebuildTracker.resetIfRestarted()
     const { syncDigest, membersDigest } = requireClusterView(this.#deps)
     const startedAt = clock.monotonic()
@@ -85,10 +86,13 @@ export class AntiEntropy {
       skips: this.#skips,
       hasMetBootstrap: bootstrap.isActive,
       hasPulledAll: true,
+      invalidated: 0,
       noteWalk: (partition, walk) => this.treeWalks.set(partition, walk),
     }
     const partitions = await this.#comparison.partitionsToSync(round.requests)
-    const keysMerged = await this.#syncAll(round, partitions)
+    const repairedBefore = replica.sync.repaired
+    await this.#syncAll(round, partitions)
+    const keysMerged = replica.sync.repaired - repairedBefore + round.invalidated
 
     const { shortage } = round.skips
     if (shortage !== null) {
@@ -140,16 +144,12 @@ export class AntiEntropy {
   }
 
   /** Syncs the partitions, a few at a time. After a failure, rejects once all running syncs have ended. */
-  async #syncAll(round: AntiEntropyRound, partitions: readonly PartitionId[]): Promise<number> {
-    let merged = 0
+  async #syncAll(round: AntiEntropyRound, partitions: readonly PartitionId[]): Promise<void> {
     const left = [...partitions].reverse()
     const worker = async (): Promise<void> => {
       try {
-        for (let partition = left.pop(); partition !== undefined; partition = left.pop()) {
-          // `merged += await` would read the total before the wait, and lose what other workers add meanwhile.
-          const count = await new PartitionSync(this.#deps, round, partition).run()
-          merged += count
-        }
+        for (let partition = left.pop(); partition !== undefined; partition = left.pop())
+          await new PartitionSync(this.#deps, round, partition).run()
       } catch (error) {
         // Only the first worker's error reaches the caller.
         if (!(error instanceof MalformedBytes)) reportIfBug(error)
@@ -161,7 +161,6 @@ export class AntiEntropy {
     const ends = await Promise.allSettled(Array.from({ length: CONCURRENT_SYNCS }, worker))
     const failed = ends.find((end) => end.status === 'rejected')
     if (failed) throw failed.reason
-    return merged
   }
 }
 

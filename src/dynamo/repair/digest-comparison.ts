@@ -6,12 +6,14 @@
 
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import type { MerkleTree } from '../../core/merkle/merkle-tree.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import type { Peers } from '../link/peers.ts'
 import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import { isOrphaned } from './orphans.ts'
 import type { RebuildTracker } from './rebuild-tracker.ts'
-import { digestOf, type Entries, entriesFor, packEntries, unpackPartitions } from './sync-digests.ts'
+import type { RootChoice } from './root-choice.ts'
+import { digestOf, type Entries, entriesFor, entryOf, packEntries, unpackPartitions } from './sync-digests.ts'
 import { requireClusterView, type SyncRequests } from './sync-requests.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 
@@ -19,6 +21,7 @@ export interface DigestComparisonDeps extends SyncServiceDeps {
   readonly peers: Peers
   readonly bootstrap: BootstrapState
   readonly rebuildTracker: RebuildTracker
+  readonly roots: RootChoice
   /** While this node bootstraps, receives a peer's highest ballot before any partition is synced with that peer. */
   readonly onBallotFloor?: (ballot: number) => void
   /** See `Placements.prepareFor`. A peer may hold partitions of a bucket that this node has not heard of yet. */
@@ -34,6 +37,8 @@ interface OwnSide {
   readonly entries: Entries
   /** The durable partition clock behind each entry. */
   readonly clocks: ReadonlyMap<PartitionId, DotSet>
+  /** The tree behind each entry that has the full root. */
+  readonly fullTrees: ReadonlyMap<PartitionId, MerkleTree>
 }
 
 export class DigestComparison {
@@ -47,22 +52,26 @@ export class DigestComparison {
 
   /** Resolves with the partitions to sync from the peer, in ascending order. */
   async partitionsToSync(requests: SyncRequests): Promise<PartitionId[]> {
-    const { storage, bootstrap, clock } = this.#deps
+    const { storage, bootstrap, clock, roots } = this.#deps
     const { peer } = requests
     const clusterView = requireClusterView(this.#deps)
     const startedAtMs = clock.now()
     const clocks = new Map<PartitionId, DotSet>()
-    const entries = await entriesFor(peer, clusterView, this.#deps, (partition, partitionClock) => {
+    const fullTrees = new Map<PartitionId, MerkleTree>()
+    const entries = await entriesFor(peer, clusterView, this.#deps, (partition, partitionClock, tree) => {
       clocks.set(partition, partitionClock.clone())
+      const isFull = roots.isFullComparisonDue(partition, tree, peer) || !roots.prefersPermanent(partition, peer)
+      if (isFull) fullTrees.set(partition, tree)
+      return entryOf(partitionClock, isFull ? tree.root : tree.permanentRoot)
     })
     await storage.synced(storage.lastLsn)
-    const own = { peer, clusterView, startedAtMs, entries, clocks }
+    const own = { peer, clusterView, startedAtMs, entries, clocks, fullTrees }
     const { syncDigest } = clusterView
     const digest = digestOf(entries)
 
     // Try a single digest first. It costs the peer as much as the per-partition comparison, so it only pays if nothing
-    // differs.
-    const expectsEqual = !bootstrap.isActive && !this.#differed.has(peer)
+    // differs. The peer computes it from full roots.
+    const expectsEqual = !bootstrap.isActive && !this.#differed.has(peer) && fullTrees.size === entries.size
     if (expectsEqual) {
       const { equal } = await requests.ask({ type: 'compare', digest, entries: null, syncDigest })
       if (equal) {
@@ -101,12 +110,15 @@ export class DigestComparison {
   }
 
   /** Records the local clock as the peer's for each complete partition that does not differ. */
-  #reportEqualClocks({ peer, clusterView, clocks, startedAtMs }: OwnSide, differing: ReadonlySet<PartitionId>): void {
-    const { replica, reported } = this.#deps
+  #reportEqualClocks(own: OwnSide, differing: ReadonlySet<PartitionId>): void {
+    const { peer, clusterView, clocks, fullTrees, startedAtMs } = own
+    const { replica, reported, roots } = this.#deps
     const theirStorage = clusterView.storageOf(peer) ?? ''
     for (const [partition, clock] of clocks) {
       if (differing.has(partition) || replica.isBootstrapping(partition)) continue
       reported.reportPulled(partition, peer, theirStorage, clock, startedAtMs)
+      const tree = fullTrees.get(partition)
+      if (tree) roots.noteFullComparison(partition, tree, peer)
     }
   }
 

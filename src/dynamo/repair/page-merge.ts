@@ -51,15 +51,14 @@ export class Skips {
   }
 }
 
-type Outcome = 'changed' | 'unchanged' | 'skipped'
+type Outcome = 'done' | 'skipped'
 
 /** A sync, with the memory that tombstones took when the page arrived. That is 0 unless the storage was full. */
 interface PageInProgress extends SyncInProgress {
   readonly tombstoneBytes: number
 }
 
-/** Returns the number of records that changed. */
-export async function mergePage(deps: PageMergeDeps, inProgress: SyncInProgress, page: SyncReply): Promise<number> {
+export async function mergePage(deps: PageMergeDeps, inProgress: SyncInProgress, page: SyncReply): Promise<void> {
   const { space, memtable } = deps.storage
   const sync = { ...inProgress, tombstoneBytes: space.isFull ? tombstoneBytesOf(memtable) : 0 }
   const { partition, throttle } = sync
@@ -69,32 +68,28 @@ export async function mergePage(deps: PageMergeDeps, inProgress: SyncInProgress,
     await turns.next()
     sync.assertStillOwned()
   }
-  let changed = 0
   sync.assertStillOwned()
 
   for (const { bucket, key, keyState } of page.records) {
     if (turns.isOver(WORK.merged)) await nextSlice()
     const name = { partition, bucket, key }
-    const outcome = sync.belongs(name) ? mergeKeyState(deps, sync, name, decodeKeyState(keyState)) : 'unchanged'
+    const outcome = sync.belongs(name) ? mergeKeyState(deps, sync, name, decodeKeyState(keyState)) : 'done'
     if (outcome !== 'skipped') sync.noteReceived(name, key.length + keyState.length, false)
-    if (outcome === 'changed') changed++
   }
 
   for (const packed of page.packed ? unpackRecords(page.packed) : []) {
     if (turns.isOver(WORK.copied)) await nextSlice()
     const name = { partition, bucket: packed.bucket, key: packed.key }
-    const outcome = sync.belongs(name) ? mergePacked(deps, sync, name, packed) : 'unchanged'
+    const outcome = sync.belongs(name) ? mergePacked(deps, sync, name, packed) : 'done'
     if (outcome !== 'skipped') sync.noteReceived(name, packed.key.length + packed.bytes.length, true)
-    if (outcome === 'changed') changed++
   }
 
   throttle.noteWork(turns.sliceMs)
-  return changed
 }
 
 function mergePacked(deps: PageMergeDeps, sync: PageInProgress, name: KeyName, packed: PackedRecord): Outcome {
   const { replica, storage } = deps
-  if (replica.sync.storeIfNew(name, packed.record, packed.bytes)) return 'changed'
+  if (replica.sync.storeIfNew(name, packed.record, packed.bytes)) return 'done'
   // A write that arrived during the bootstrap is merged with the full context of the peer's record.
   const hasRecord = storage.memtable.has(name.partition, name.bucket, name.key)
   const contextClock = hasRecord ? sync.peerClock : undefined
@@ -107,7 +102,7 @@ function mergeKeyState({ replica }: PageMergeDeps, sync: PageInProgress, name: K
   const mayUseReserve = isReserveOpen && !bringsValue(arriving)
   const room = { mayUseReserve, tombstoneBytes }
   const merged = replica.sync.merge(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), room)
-  if (typeof merged !== 'string') return merged.changed ? 'changed' : 'unchanged'
+  if (typeof merged !== 'string') return 'done'
   if (merged === 'disk' && mayUseReserve) skips.firstShort = partition
   skips.add(partition, merged)
   return 'skipped'

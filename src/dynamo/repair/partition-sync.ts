@@ -4,7 +4,8 @@
 // 2. It joins the peer's clock into the local one.
 // 3. It walks the Merkle trees, if they differ although the clocks are equal or if this replica is bootstrapping. They
 //    find the differences that clocks cannot: records lost to corruption, and obsolete versions that a bootstrapping
-//    replica accepted.
+//    replica accepted. While either replica is purging, most rounds compare only the values that no purge removes
+//    (`root-choice.ts`).
 //
 // Invariants: this node joins the peer's clock only after it has merged every record that it lacked, and has accounted
 // for the writes that the peer has evicted. It never joins the clock of a bootstrapping peer.
@@ -17,6 +18,7 @@ import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import { type Conflict, decodeKeyState, EMPTY_KEY_STATE, type KeyState } from '../../core/causality/key-state.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
+import { hexOf } from '../../core/hash64.ts'
 import { beginDiff, continueDiff } from '../../core/merkle/diff.ts'
 import { idOf, type KeyName, type PartitionId, replicationOf } from '../../core/ring/partition.ts'
 import { invariant, QuorateError } from '../../errors.ts'
@@ -25,6 +27,7 @@ import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import { EvictedWrites } from './evicted-writes.ts'
 import { mergePage, type Skips, type SyncInProgress } from './page-merge.ts'
 import type { RebuildTracker } from './rebuild-tracker.ts'
+import type { RootChoice } from './root-choice.ts'
 import { type PageQuery, peerLostError, requireClusterView, type SyncRequests } from './sync-requests.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { buildTree, type RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
@@ -32,6 +35,7 @@ import { buildTree, type RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
 export interface PartitionSyncDeps extends SyncServiceDeps {
   readonly bootstrap: BootstrapState
   readonly rebuildTracker: RebuildTracker
+  readonly roots: RootChoice
 }
 
 /** What the syncs of one round share. */
@@ -44,6 +48,8 @@ export interface AntiEntropyRound {
   hasMetBootstrap: boolean
   /** False once the peer has withheld the records of a partition, because it is bootstrapping there. */
   hasPulledAll: boolean
+  /** The records of caches that were dropped because the peer may have evicted a later write. */
+  invalidated: number
   /** Receives each walk that has repaired a complete replica. */
   readonly noteWalk: (partition: PartitionId, walk: TreeWalk) => void
 }
@@ -57,7 +63,7 @@ export interface TreeWalk {
   readonly digests: number
   /** The records that the peer sent. */
   readonly records: number
-  /** The local records that changed. */
+  /** The local records that gained or lost a live value. */
   readonly repaired: number
 }
 
@@ -90,9 +96,8 @@ export class PartitionSync {
     this.#copyId = deps.bootstrap.copyIdOf(partition)
   }
 
-  /** Resolves with the number of records that changed. */
-  async run(): Promise<number> {
-    const { replica, storage, indexes, clock } = this.#deps
+  async run(): Promise<void> {
+    const { replica, storage, indexes, clock, roots } = this.#deps
     const { requests, throttle } = this.#round
     const partition = this.#partition
     if (!this.#wasBootstrapping) throttle.charge(ROUTINE_SYNC_MS)
@@ -108,13 +113,13 @@ export class PartitionSync {
     // 1. Merge the peer's records.
     const theirs = decodeDotSet(first.clock)
     const evicted = new EvictedWrites(this.#deps, partition, () => this.#assertStillOwned())
-    let merged = 0
     let page = first
     for (;;) {
-      merged += await this.#merge(page, { clock: theirs, evicted })
+      await this.#merge(page, { clock: theirs, evicted })
       // After a skip, later pages matter only for their deletes, and those free nothing in an empty partition.
-      if (this.#hasSkipped && (page.next === null || storage.memtable.count(partition) === 0)) return merged
-      if (page.evicted) merged += await evicted.invalidate(page.evicted)
+      if (this.#hasSkipped && (page.next === null || storage.memtable.count(partition) === 0)) return
+      const invalidated = page.evicted ? await evicted.invalidate(page.evicted) : 0
+      this.#round.invalidated += invalidated
       if (page.next === null) break
       page = await requests.nextPageOfCompletePeer(query, page.next)
     }
@@ -129,12 +134,13 @@ export class PartitionSync {
     await buildTree(indexes, partition, new TimeSlicer(clock))
     this.#assertStillOwned()
     invariant(theirs.isSubsetOf(storage.clockOf(partition)), 'the clock of one copy of a partition only grows')
-    if (this.#needsTreeWalk(first.root, theirs)) merged += await this.#walkTrees(first.root ?? '')
-    if (this.#hasSkipped) return merged
+    const tree = indexes.tree(partition)
+    if (first.root === tree.rootHex) roots.noteFullComparison(partition, tree, requests.peer)
+    else if (this.#needsTreeWalk(first.root, theirs)) await this.#walkTrees(first.root ?? '')
+    if (this.#hasSkipped) return
 
     await storage.synced(joinedLsn)
     this.#noteDone(theirs, startedAtMs)
-    return merged
   }
 
   /** Whether a record of the partition did not fit. */
@@ -150,8 +156,8 @@ export class PartitionSync {
     if (this.#wasBootstrapping) rebuildTracker.note(peer, this.#partition, 'done')
   }
 
-  /** Returns the number of records that the page changed. `from` is absent if the peer is bootstrapping. */
-  #merge(page: SyncReply, from?: CompletePeer): Promise<number> {
+  /** `from` is absent if the peer is bootstrapping. */
+  #merge(page: SyncReply, from?: CompletePeer): Promise<void> {
     const { replica, rebuildTracker } = this.#deps
     const isBootstrapping = replica.isBootstrapping(this.#partition)
     const sync: SyncInProgress = {
@@ -171,25 +177,24 @@ export class PartitionSync {
   }
 
   /** Merges the records of a bootstrapping peer, without using or joining its clock. */
-  async #syncWithBootstrappingPeer(query: PageQuery, first: SyncReply): Promise<number> {
+  async #syncWithBootstrappingPeer(query: PageQuery, first: SyncReply): Promise<void> {
     this.#round.hasMetBootstrap = true
     // Tombstone GC must no longer rely on a clock that the peer reported earlier.
     this.#deps.reported.retract(this.#partition, this.#round.requests.peer)
     if (!this.#wasBootstrapping) {
       this.#round.hasPulledAll = false
-      return 0
+      return
     }
 
     // This replica is bootstrapping too. It merges the peer's records even if complete replicas exist, because the peer
     // may hold the only copy of a write that it accepted while bootstrapping.
     let page = first
-    let merged = await this.#merge(page)
+    await this.#merge(page)
     while (page.next !== null) {
       page = await this.#round.requests.page(query, page.next)
-      merged += await this.#merge(page)
+      await this.#merge(page)
     }
     if (!this.#hasSkipped) this.#noteBootstrappingPeerMerged()
-    return merged
   }
 
   /** If no replica is complete, the bootstrap ends once the records of all of them are merged. */
@@ -201,22 +206,23 @@ export class PartitionSync {
   }
 
   /**
-   * Different trees are normal while the clocks differ. They need a walk if the clocks are equal, or if this replica may
-   * have accepted obsolete versions while bootstrapping.
+   * Decides about a peer's root that is not this replica's full root. That is normal while the clocks differ, but a
+   * bootstrapping replica may also have accepted obsolete versions.
    */
   #needsTreeWalk(theirRoot: string | null, theirs: DotSet): boolean {
-    const { storage, indexes } = this.#deps
-    const areClocksEqual = storage.clockOf(this.#partition).equals(theirs)
-    const areTreesEqual = theirRoot === indexes.tree(this.#partition).rootHex
-    return !areTreesEqual && (areClocksEqual || this.#wasBootstrapping)
+    const { storage, indexes, roots } = this.#deps
+    if (this.#wasBootstrapping) return true
+    if (!storage.clockOf(this.#partition).equals(theirs)) return false
+    const tree = indexes.tree(this.#partition)
+    if (theirRoot !== hexOf(tree.permanentRoot)) return true
+    return roots.isFullComparisonDue(this.#partition, tree, this.#round.requests.peer)
   }
 
   /**
    * Finds the Merkle leaves that differ and reconciles every record in them, including records that only this node has.
-   * Returns the number of records that changed.
    */
-  async #walkTrees(theirRoot: string): Promise<number> {
-    const { indexes, replica, storage, clock } = this.#deps
+  async #walkTrees(theirRoot: string): Promise<void> {
+    const { indexes, replica, storage, clock, roots } = this.#deps
     const { requests, throttle } = this.#round
     const partition = this.#partition
 
@@ -230,7 +236,7 @@ export class PartitionSync {
       differing.push(step.type === 'ask' ? step.nodes : step.leaves)
       digests += reply.digests.length
     }
-    if (step.leaves.length === 0) return 0
+    if (step.leaves.length === 0) return roots.noteFullComparison(partition, tree, requests.peer)
 
     // Reconcile the peer's records in those leaves.
     const query = { partition, clock: await replica.sync.durableClock(partition), leaves: step.leaves }
@@ -238,10 +244,10 @@ export class PartitionSync {
     if (page.bootstrapping || page.clock === null) throw peerLostError(requests.peer)
     const theirs = decodeDotSet(page.clock)
     const sent = new Set<string>()
-    let changed = this.#reconcilePage(page, theirs, sent)
+    let repaired = this.#reconcilePage(page, theirs, sent)
     while (page.next !== null) {
       page = await requests.nextPageOfCompletePeer(query, page.next)
-      changed += this.#reconcilePage(page, theirs, sent)
+      repaired += this.#reconcilePage(page, theirs, sent)
     }
 
     // Reconcile the local records in those leaves that the peer did not send.
@@ -255,32 +261,36 @@ export class PartitionSync {
       }
       if (!leaves.has(indexes.leafOf(entry.hash)) || sent.has(idOf(entry))) continue
       const name = { partition, bucket: entry.bucket, key: entry.key }
-      if (this.#belongs(name) && this.#reconcile(name, EMPTY_KEY_STATE, theirs)) changed++
+      if (this.#belongs(name) && this.#reconcile(name, EMPTY_KEY_STATE, theirs)) repaired++
     }
     throttle.noteWork(turns.sliceMs)
-    const walk = { peer: requests.peer, differing, digests, records: sent.size, repaired: changed }
-    if (changed > 0 && !this.#wasBootstrapping) this.#round.noteWalk(partition, walk)
-    return changed
+    const walk = { peer: requests.peer, differing, digests, records: sent.size, repaired }
+    if (repaired > 0 && !this.#wasBootstrapping) this.#round.noteWalk(partition, walk)
+    // A lost version is not restored while the local clock is ahead, so such a walk must be repeated.
+    const isConclusive = !this.#hasSkipped && storage.clockOf(partition).isSubsetOf(theirs)
+    if (isConclusive) roots.noteFullComparison(partition, tree, requests.peer)
   }
 
-  /** Returns the number of records that changed, and adds the ids of the page's keys to `sent`. */
+  /** Returns the number of repaired records, and adds the ids of the page's keys to `sent`. */
   #reconcilePage(page: SyncReply, theirs: DotSet, sent: Set<string>): number {
     this.#assertStillOwned()
-    let changed = 0
+    let repaired = 0
     for (const { bucket, key, keyState } of page.records) {
       sent.add(idOf({ bucket, key }))
       const name = { partition: this.#partition, bucket, key }
-      if (this.#belongs(name) && this.#reconcile(name, decodeKeyState(keyState), theirs)) changed++
+      if (this.#belongs(name) && this.#reconcile(name, decodeKeyState(keyState), theirs)) repaired++
     }
-    return changed
+    return repaired
   }
 
-  /** Returns whether the record changed. One for which there is no room counts as skipped. */
+  /** Returns whether the record was repaired. One for which there is no room counts as skipped. */
   #reconcile(name: KeyName, keyState: KeyState, theirs: DotSet): boolean {
     const conflict = this.#conflictOf(name.bucket)
-    const result = this.#deps.replica.sync.reconcile(name, keyState, theirs, conflict, this.#wasBootstrapping)
+    const { sync } = this.#deps.replica
+    const repairedBefore = sync.repaired
+    const result = sync.reconcile(name, keyState, theirs, conflict, this.#wasBootstrapping)
     if (typeof result === 'string') this.#round.skips.add(this.#partition, result)
-    return result === true
+    return sync.repaired > repairedBefore
   }
 
   /**

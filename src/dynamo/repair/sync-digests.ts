@@ -1,13 +1,15 @@
 // The first step of anti-entropy: digests that show cheaply whether two nodes agree on the partitions that they share.
 // There is one entry per partition, covering its clock and Merkle root, and one digest over all entries.
 //
-// Invariant: barring hash collisions, equal entries mean equal clocks and the same dots for every key. Each entry is a
-// consistent view, but the set of entries is not, because it is computed over several time slices.
+// Invariant: barring hash collisions, equal entries mean equal clocks and the same dots for all that the root covers
+// (`root-choice.ts`). Each entry is a consistent view, but the set of entries is not, because it is computed over
+// several time slices.
 
 import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
-import { hash64, hexOf } from '../../core/hash64.ts'
+import { type Hash64, hash64, hexOf } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
+import type { MerkleTree } from '../../core/merkle/merkle-tree.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { WordHash } from '../../core/word-hash.ts'
 import type { Clock } from '../../support/ports/clock.ts'
@@ -25,14 +27,14 @@ export interface SyncDigestDeps {
 }
 
 /**
- * Computes an entry for every non-empty partition for which both this node and `peer` are primaries. `onEntry` is
- * called as each entry is computed, with the partition clock that it covers (not a copy).
+ * Computes an entry for every non-empty partition for which both this node and `peer` are primaries. `entryFor` gets
+ * the partition's clock (not a copy) and tree, and returns the `entryOf` one of the roots.
  */
 export async function entriesFor(
   peer: string,
   clusterView: ClusterView,
   { clock: time, storage, indexes }: SyncDigestDeps,
-  onEntry: (partition: PartitionId, clock: DotSet) => void = () => {},
+  entryFor: (partition: PartitionId, clock: DotSet, tree: MerkleTree) => string,
 ): Promise<Entries> {
   const { ring, self } = clusterView
   const turns = new TimeSlicer(time)
@@ -44,15 +46,17 @@ export async function entriesFor(
     if (turns.isOver(WORK.partition)) await turns.next()
     if (!indexes.prepare(partition, 0)) await buildTree(indexes, partition, turns)
     const clock = storage.clockOf(partition)
-    const { root } = indexes.tree(partition)
     if (clock.isEmpty && storage.memtable.count(partition) === 0) continue
-    const hash = new WordHash()
-    hash.add(root.hi, root.lo)
-    clock.hashInto(hash)
-    entries.set(partition, hexOf(hash.finish()))
-    onEntry(partition, clock)
+    entries.set(partition, entryFor(partition, clock, indexes.tree(partition)))
   }
   return entries
+}
+
+export function entryOf(clock: DotSet, root: Hash64): string {
+  const hash = new WordHash()
+  hash.add(root.hi, root.lo)
+  clock.hashInto(hash)
+  return hexOf(hash.finish())
 }
 
 export function digestOf(entries: Entries): string {

@@ -8,6 +8,7 @@ import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import { contextOf, type KeyRecord } from '../../core/causality/record.ts'
 import { steadyDotAt } from '../../core/causality/steady-record.ts'
+import { hexOf } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { childDigests } from '../../core/merkle/diff.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
@@ -26,10 +27,11 @@ import type { PartitionIndexes } from '../replica/partition-index.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
 import { ClientLoad } from './client-load.ts'
 import { encodeMarks, type Marks, marksMissedBy, type EvictedWritesDeps } from './evicted-writes.ts'
-import { differing, digestOf, entriesFor, packPartitions, unpackEntries } from './sync-digests.ts'
+import { differing, digestOf, entriesFor, entryOf, packPartitions, unpackEntries } from './sync-digests.ts'
 import { type Page, readPage, type Selection } from './sync-page.ts'
 import { isOrphaned } from './orphans.ts'
 import type { ReportedClocks } from './reported-clocks.ts'
+import type { RootChoice } from './root-choice.ts'
 import { buildTree, TimeSlicer } from './throttle.ts'
 
 export interface SyncServiceDeps extends EvictedWritesDeps {
@@ -53,11 +55,13 @@ const NO_MARKS: Marks = new Map()
 export class SyncService {
   readonly #deps: SyncServiceDeps
   readonly #featureLevels: FeatureSupport
+  readonly #roots: RootChoice
   readonly #load: ClientLoad
 
-  constructor(deps: SyncServiceDeps, featureLevels: FeatureSupport) {
+  constructor(deps: SyncServiceDeps, featureLevels: FeatureSupport, roots: RootChoice) {
     this.#deps = deps
     this.#featureLevels = featureLevels
+    this.#roots = roots
     this.#load = new ClientLoad(deps)
   }
 
@@ -66,11 +70,15 @@ export class SyncService {
     // The peer takes "equal" as proof of what this replica holds, so a bootstrapping partition is always reported as
     // different.
     const bootstrapping: PartitionId[] = []
-    const mine = await entriesFor(from.name, this.#clusterViewWith(from), this.#deps, (partition) => {
+    const theirs = request.entries && unpackEntries(request.entries)
+    const mine = await entriesFor(from.name, this.#clusterViewWith(from), this.#deps, (partition, clock, tree) => {
       if (replica.isBootstrapping(partition)) bootstrapping.push(partition)
+      const full = entryOf(clock, tree.root)
+      // An entry does not say which root it has, so try both.
+      return theirs === null || theirs.get(partition) === full ? full : entryOf(clock, tree.permanentRoot)
     })
     await replica.waits.synced(storage.lastLsn, null, budgetMs)
-    if (request.entries === null) {
+    if (theirs === null) {
       return {
         type: 'compare',
         equal: bootstrapping.length === 0 && digestOf(mine) === request.digest,
@@ -78,7 +86,7 @@ export class SyncService {
       }
     }
     const orphans = storage.partitions().filter((partition) => this.#servesOrphan(partition, from))
-    const mismatched = new Set([...differing(mine, unpackEntries(request.entries)), ...bootstrapping, ...orphans])
+    const mismatched = new Set([...differing(mine, theirs), ...bootstrapping, ...orphans])
     return {
       type: 'compare',
       equal: mismatched.size === 0,
@@ -99,7 +107,9 @@ export class SyncService {
     const isFirstPage = request.cursor === null
     if (isFirstPage) this.#noteReport(from, request, theirs)
     const clock = storage.clockOf(partition).clone()
-    const root = indexes.tree(partition).rootHex
+    const tree = indexes.tree(partition)
+    const showsPermanent = !request.bootstrapping && this.#roots.prefersPermanent(partition, from.name)
+    const root = hexOf(showsPermanent ? tree.permanentRoot : tree.root)
     const pull: Pull = { from, request, theirs, isBootstrappingHere: bootstrapping }
 
     const knowsBulk = this.#featureLevels.supports(from.name, 'bulkSync')

@@ -11,6 +11,8 @@ import { LEAVES } from '../../core/merkle/merkle-tree.ts'
 const IMMEDIATELY = -1
 
 export class DueLeaves {
+  /** The monotonic time at which tombstone GC last removed more than causal metadata from the partition. */
+  purgedAt: number = -Infinity
   /** When each leaf is due, in milliseconds of the hybrid clock. `Infinity` means never. */
   readonly #atMs = new Float64Array(LEAVES).fill(IMMEDIATELY)
   readonly #isWaiting = new Uint8Array(LEAVES)

@@ -65,6 +65,7 @@ export class Maintenance {
     if (next && this.#storage.space.isReserveSpent && storedBytesOf(record) < 2 * storedBytesOf(next))
       return { purged: 0, isWaiting: true, againAtMs: -Infinity }
     if (pruned.purged > 0) this.#purgeHorizon.advance(record.versions, criteria.purgeBeforeMs)
+    this.#indexes.dueLeaves(partition).purgedAt = this.#clock.monotonic()
     // Nothing waits for a purge, so its WAL entry goes with the next write.
     const isDeferred = true
     this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, next, [], isDeferred)

@@ -13,6 +13,7 @@ import { type PartitionId, partitionOf } from '../../core/ring/partition.ts'
 import { PartitionMap } from '../../core/ring/partition-map.ts'
 import { comparePositions, type Memtable, type MemtableEntry, type ScanPosition } from '../storage/memtable/memtable.ts'
 import { DueLeaves } from './due-leaves.ts'
+import { neverExpires } from './pruning.ts'
 
 type Digest = ReturnType<typeof keyDigest>
 
@@ -20,6 +21,13 @@ type Digest = ReturnType<typeof keyDigest>
 export function digestOf(hash: KeyHash, record: KeyRecord | null): Digest | null {
   if (record === null || (record.versions.length === 0 && record.tokenTombstones.length === 0)) return null
   return keyDigest(hash, record.versions, record.tokenTombstones)
+}
+
+/** The digest of the record's values without an expiry, or null if it has none. `whole` is that of the whole record. */
+function permanentDigestOf(hash: KeyHash, record: KeyRecord | null, whole: Digest | null): Digest | null {
+  if (record === null || !record.versions.some(neverExpires)) return null
+  if (record.tokenTombstones.length === 0 && record.versions.every(neverExpires)) return whole
+  return keyDigest(hash, record.versions.filter(neverExpires), [])
 }
 
 interface TreeBuild {
@@ -70,9 +78,15 @@ export class PartitionIndexes {
   /** Updates the indexes, if they exist yet, after a record changed. `dueAtMs` is when the new record needs pruning. */
   update(partition: PartitionId, at: ScanPosition, before: KeyRecord, after: KeyRecord | null, dueAtMs: number): void {
     const tree = this.#trees.get(partition) ?? this.#treeCovering(partition, at)
-    if (tree && this.isInTrees(at.bucket))
-      tree.update(this.leafOf(at.hash), digestOf(at.hash, before), digestOf(at.hash, after))
+    if (tree && this.isInTrees(at.bucket)) this.#updateTree(tree, at.hash, before, after)
     if (dueAtMs !== Infinity) this.#due.get(partition)?.note(this.leafOf(at.hash), dueAtMs)
+  }
+
+  #updateTree(tree: MerkleTree, hash: KeyHash, before: KeyRecord | null, after: KeyRecord | null): void {
+    const removed = digestOf(hash, before)
+    const added = digestOf(hash, after)
+    tree.update(this.leafOf(hash), removed, added)
+    tree.updatePermanent(permanentDigestOf(hash, before, removed), permanentDigestOf(hash, after, added))
   }
 
   dueLeaves(partition: PartitionId): DueLeaves {
@@ -106,7 +120,7 @@ export class PartitionIndexes {
       const next = build.entries.next()
       if (next.done) break
       const { hash, bucket, bytes } = next.value
-      if (this.isInTrees(bucket)) build.tree.update(this.leafOf(hash), null, digestOf(hash, decodeRecord(bytes)))
+      if (this.isInTrees(bucket)) this.#updateTree(build.tree, hash, null, decodeRecord(bytes))
       build.reached = next.value
     }
     this.#builds.delete(partition)

@@ -150,7 +150,7 @@ function belowFloor({ versions }: KeyRecord, stable: DotSet, floor: DotSet): Dot
   return stable.intersect(floor.union(DotSet.retiredUpTo(stable.retired)))
 }
 
-function neverExpires(version: Version): boolean {
+export function neverExpires(version: Version): boolean {
   return version.expiresAtMs === null && version.content !== null
 }
 

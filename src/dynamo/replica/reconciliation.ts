@@ -4,7 +4,7 @@
 import { isLockedVersion } from '../../core/atomic/register.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import type { Conflict, KeyState } from '../../core/causality/key-state.ts'
+import { type Conflict, holds, type KeyState } from '../../core/causality/key-state.ts'
 import { MERGE_POLICIES } from '../../core/causality/merge-policy.ts'
 import { contextOf, type KeyRecord } from '../../core/causality/record.ts'
 import { compareByTimestamp, isLive, type Version } from '../../core/causality/version.ts'
@@ -53,6 +53,15 @@ export function isLostHere(
   // If this replica once received a purgeable version and no longer has it, it purged it, and `held` came later.
   const wasPurged = mayBePurged(version) && clock.has(version.dot)
   return isNewer && !wasPurged
+}
+
+/** Whether a change adds or removes a version that no replica may have purged by `nowMs`. */
+export function changesLiveVersions(before: readonly Version[], after: readonly Version[], nowMs: number): boolean {
+  const mayBePurged = mayBePurgedBy(nowMs, Infinity)
+  return (
+    after.some((version) => !holds(before, version.dot) && !mayBePurged(version)) ||
+    before.some((version) => !holds(after, version.dot) && !mayBePurged(version))
+  )
 }
 
 /** In `lww`: the peer purged the version held here, and then accepted a write with a smaller timestamp. */

@@ -17,7 +17,7 @@ import type { Evictor } from './eviction/evictor.ts'
 import { mergeFitsInMemory } from './memory-room.ts'
 import type { PartitionIndexes } from './partition-index.ts'
 import type { PurgeHorizon } from './purge-horizon.ts'
-import { isLostHere, isPurgedAtPeer, mayBePurgedBy } from './reconciliation.ts'
+import { changesLiveVersions, isLostHere, isPurgedAtPeer, mayBePurgedBy } from './reconciliation.ts'
 import type { Records } from './records.ts'
 import { bringsValue, type ReplicaLimits } from './write-limits.ts'
 
@@ -53,6 +53,7 @@ export class ReplicaSync {
   readonly #nowMs: () => number
   readonly #peakTimeMs: () => number
   readonly #isClockOff: () => boolean
+  #repaired = 0
 
   constructor(deps: ReplicaSyncDeps) {
     this.#storage = deps.storage
@@ -64,6 +65,16 @@ export class ReplicaSync {
     this.#nowMs = deps.nowMs
     this.#peakTimeMs = deps.peakTimeMs
     this.#isClockOff = deps.isClockOff
+  }
+
+  /** How often a sync has added or removed a live value. Tombstones and expired versions come and go without damage. */
+  get repaired(): number {
+    return this.#repaired
+  }
+
+  #countIfRepair(before: KeyRecord | undefined, after: KeyRecord | null): void {
+    if (changesLiveVersions(before?.versions ?? NO_VERSIONS, after?.versions ?? NO_VERSIONS, this.#nowMs()))
+      this.#repaired++
   }
 
   /** Returns a copy of the partition clock once all of its dots are durable. Only such a clock may be sent to peers. */
@@ -96,7 +107,9 @@ export class ReplicaSync {
     const isRemoval = before !== undefined && !bringsValue(keyState)
     // A cache has made room for the record by evicting others.
     if (cache === undefined && !mergeFitsInMemory(space, before, merged, isRemoval, tombstoneBytes)) return 'memory'
-    if (merged.changed) this.#records.commit(name, entry, before, merged, cache)
+    if (!merged.changed) return merged
+    this.#countIfRepair(before, merged.record)
+    this.#records.commit(name, entry, before, merged, cache)
     return merged
   }
 
@@ -112,6 +125,7 @@ export class ReplicaSync {
     if (this.#evictor.of(bucket) !== undefined || bytes.length > storage.space.diskRoomBytes) return false
     this.#evictor.makeRoom(undefined, key, record)
     if (!storage.space.hasMemoryForRepair()) return false
+    this.#countIfRepair(undefined, record)
     storage.putRecord(partition, bucket, key, bytes, dots)
     const position = { bucket, key, hash: keyHash(bucket, key) }
     this.#indexes.update(partition, position, EMPTY_RECORD, record, expiryOf(bytes, 0))
@@ -174,6 +188,7 @@ export class ReplicaSync {
     const merged = mergeIntoRecord(kept, clockWithoutKey, keyState, conflict)
     if (!mergeFitsOnDisk(this.#storage.space, record, merged)) return 'disk'
     if (!mergeFitsInMemory(this.#storage.space, record, merged, false)) return 'memory'
+    this.#countIfRepair(record, merged.record)
     this.#records.commit(name, entry, record, merged, undefined)
     return true
   }

@@ -16,6 +16,7 @@ import { registerRepairHandlers } from '../../dynamo/repair/peer-handlers.ts'
 import { reclaim } from '../../dynamo/repair/reclaiming.ts'
 import { RebuildTracker } from '../../dynamo/repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../../dynamo/repair/reported-clocks.ts'
+import { RootChoice } from '../../dynamo/repair/root-choice.ts'
 import { SourceCheck } from '../../dynamo/repair/source-check.ts'
 import { Absences } from './membership/absences.ts'
 import type { ControlPlane } from './control-plane.ts'
@@ -70,8 +71,10 @@ export function buildRepairLayer(
     awaitedRemoved: () => below.removedMembers.awaited,
     onHasAllData: (digest) => membership.acknowledgeStreaming(digest),
   })
+  const roots = new RootChoice({ ...below, clock, purgeIntervalMs: timings.purgeIntervalMs })
   const antiEntropy = new AntiEntropy({
     ...repair,
+    roots,
     peers: links,
     bootstrap,
     rebuildTracker,
@@ -168,7 +171,7 @@ export function buildRepairLayer(
   below.buckets.onDeleted(() => repairScheduler.onBucketDeleted())
   if (below.buckets.hasDeletions) repairScheduler.onBucketDeleted()
   registerRepairHandlers(below.requests, {
-    syncService: new SyncService(repair, featureLevels),
+    syncService: new SyncService(repair, featureLevels, roots),
     storage,
     handoffBytesMax: limits.handoffBytesMax,
     preparePlacements: below.placements.prepareFor,

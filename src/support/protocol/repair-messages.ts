@@ -73,7 +73,7 @@ export const SYNC = {
     next: nullable(BINARY),
     /**
      * On the first page only: the sender's durable partition clock and its Merkle root, both taken before any record
-     * was read.
+     * was read. From feature level 7 on, a complete requester may get the permanent root (repair/root-choice.ts).
      */
     clock: nullable(BINARY),
     root: nullable(LABEL),

@@ -211,6 +211,7 @@ test('nothing is packed for a member of feature level 3', async () => {
   const older = new SyncService(
     { ...x, clock: TURNING_CLOCK, clusterView: () => x.clusterView },
     membersAt(() => 3),
+    x.roots,
   )
   x.syncService.sync = async (...args) => {
     const reply = await older.sync(...args)

@@ -7,6 +7,7 @@ import { AntiEntropy } from '../../../src/dynamo/repair/anti-entropy.ts'
 import { SyncService } from '../../../src/dynamo/repair/sync-service.ts'
 import { RebuildTracker } from '../../../src/dynamo/repair/rebuild-tracker.ts'
 import { ReportedClocks } from '../../../src/dynamo/repair/reported-clocks.ts'
+import { RootChoice } from '../../../src/dynamo/repair/root-choice.ts'
 import { membersAt } from '../../support/protocol/fake-feature-support.ts'
 import { fakePeers } from '../link/fake-peers.ts'
 import { type MemoryPrimary, memoryPrimaries, TURNING_CLOCK } from '../replica/memory-primary.ts'
@@ -15,6 +16,7 @@ export interface SyncingPrimary extends MemoryPrimary {
   readonly antiEntropy: AntiEntropy
   readonly syncService: SyncService
   readonly reported: ReportedClocks
+  readonly roots: RootChoice
   /** Called before this replica answers a request. */
   onRequest: (request: Request) => Promise<void>
 }
@@ -43,12 +45,15 @@ export async function syncingPrimaries(
       await asked.onRequest(request)
       return { reply: await answer(asked.syncService, from, request), storage: asked.storageId, time: 0 }
     })
+    const roots = new RootChoice({ ...deps, featureLevels: membersAt(), purgeIntervalMs: 10_000 })
     primaries.push({
       ...primary,
       reported,
-      syncService: new SyncService(deps, membersAt()),
+      roots,
+      syncService: new SyncService(deps, membersAt(), roots),
       antiEntropy: new AntiEntropy({
         ...deps,
+        roots,
         peers,
         bootstrap,
         rebuildTracker,
