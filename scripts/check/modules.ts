@@ -27,6 +27,7 @@ export const PARTS: Readonly<Record<string, readonly string[] | null>> = {
   ],
   core: null,
   errors: null,
+  owned: null,
 }
 
 export interface AllowedImports {
@@ -41,7 +42,7 @@ export interface AllowedImports {
 }
 
 /** Importable from everywhere. */
-export const OPEN_TO_ALL: readonly string[] = ['errors']
+export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned']
 
 /** The one file that may compute the name of an import, because the user names the module. */
 export const LOADS_USER_CODE = 'src/tools/cli/merge-simulation.ts'
@@ -66,6 +67,7 @@ const ENGINE = [
 
 export const MODULES: Readonly<Record<string, AllowedImports>> = {
   errors: { values: [], packages: [], nodeModules: false },
+  owned: { values: [], packages: [], nodeModules: false },
   'message-pack': { values: [], packages: ['msgpackr'], nodeModules: false },
   'export-record': { values: [], packages: [] },
   duration: { values: [], packages: [], nodeModules: false },

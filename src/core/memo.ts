@@ -1,5 +1,7 @@
 // Memoization for pure functions. Arguments and results must be immutable. A call that throws is not cached.
 
+import { ownedBytes } from '../owned.ts'
+
 /** Caches a result for as long as its argument is reachable. */
 export function memoByIdentity<A extends object, R extends object | string>(compute: (of: A) => R): (of: A) => R {
   const results = new WeakMap<A, R>()
@@ -38,7 +40,7 @@ export function memoByBytes<R>(
   return (bytes) => {
     const known = results.findLast((one) => one.bytes.length === bytes.length && one.bytes.equals(bytes))
     if (known) return known.result
-    const copy = Buffer.from(bytes)
+    const copy = ownedBytes(bytes)
     const result = compute(copy)
     if (isSmall(result) && results.push({ bytes: copy, result }) > countMax) results.shift()
     return result

@@ -20,7 +20,8 @@ function contentTypeOf(value: unknown): string {
 const CODEC: Codec<unknown> = {
   encode: (value) => (contentTypeOf(value) === STRUCTURED ? serialize(value) : (value as string | Uint8Array)),
   decode(bytes, { contentType }): unknown {
-    const copy = Buffer.from(bytes)
+    // The client gives a codec a copy that it may keep.
+    const copy = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     if (contentType === STRUCTURED) return deserialize(copy)
     return contentType === BYTES || !isUtf8(copy) ? copy : copy.toString()
   },

@@ -3,6 +3,7 @@
 // from a commit that has failed, and nothing has to invalidate it.
 
 import type { Content } from '../causality/version.ts'
+import { ownedBytes } from '../../owned.ts'
 import { hashOfLongBytes } from '../hash64.ts'
 import { Collection, type CollectionType, parseEntries } from './decoded-collection.ts'
 import { decodeFrom, isSimilar, type Sample, samplesOf } from './similar-values.ts'
@@ -84,8 +85,7 @@ export class DecodedValues {
     const earlier = bytes.length >= SAMPLED_BYTES_MIN ? this.#similarTo(type, bytes) : null
     const derived = earlier && decodeFrom(earlier, bytes)
     if (derived !== null) return rememberedOf(derived, bytes, null)
-    // The bytes may be a view of a larger buffer, or of one that is used again.
-    return rememberedOf(parse(type, bytes), bytes, new Uint8Array(bytes))
+    return rememberedOf(parse(type, bytes), bytes, ownedBytes(bytes))
   }
 
   #similarTo(type: CollectionType<unknown>, bytes: Buffer): Decoded {

@@ -5,6 +5,7 @@
 // Invariant: `of(key)` never decreases, except through `drop`, when the stored proposal takes over the promise.
 
 import { invariant } from '../../errors.ts'
+import { ownedText } from '../../owned.ts'
 import { type Ballot, NO_BALLOT } from './paxos.ts'
 
 /** The capacity of `#young`. When it is full, `#old` is folded into the floor and `#young` takes its place. */
@@ -44,7 +45,7 @@ export class Promises {
   promise(key: string, ballot: Ballot): void {
     invariant(ballot >= this.of(key), 'a promise is never lowered')
     this.observe(ballot)
-    this.#young.set(key, ballot)
+    this.#young.set(ownedText(key), ballot)
     if (this.#young.size < this.#generationKeysMax) return
     for (const folded of this.#old.values()) this.raiseBallotFloor(folded)
     this.#old = this.#young

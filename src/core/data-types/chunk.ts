@@ -4,6 +4,7 @@
 // Invariant: a chunk's elements are sorted by name, there is at least one, and they never change.
 
 import { invariant } from '../../errors.ts'
+import { ownedBytes, ownedText } from '../../owned.ts'
 import { ByteReader, ByteWriter, MalformedBytes } from '../bytes.ts'
 import type { Actor, Dot } from '../causality/dot.ts'
 import type { DotSet } from '../causality/dot-set.ts'
@@ -158,13 +159,12 @@ export class PackedChunk implements Chunk {
   #encoding: Encoding
 
   constructor(chunk: Chunk, indexes: ActorIndexes, renderer: Renderer) {
-    // A name may be a slice that keeps the text of a whole request in memory.
-    this.firstName = Buffer.from(chunk.firstName).toString()
-    this.lastName = Buffer.from(chunk.lastName).toString()
+    this.firstName = ownedText(chunk.firstName)
+    this.lastName = ownedText(chunk.lastName)
     this.size = chunk.size
     this.contentBytes = chunk.contentBytes
     this.#renderer = renderer
-    this.#json = unpooled(chunk.render(renderer))
+    this.#json = ownedBytes(chunk.render(renderer))
     this.#encoding = encodingOf(chunk.elements(), indexes)
     const namesBytes = 2 * (this.firstName.length + this.lastName.length)
     this.memoryBytes = OVERHEAD_BYTES.chunk + namesBytes + this.encodedBytes + this.#json.length
@@ -240,12 +240,5 @@ function encodingOf(elements: readonly Element[], indexes: ActorIndexes): Encodi
     entries.counterMax = Math.max(entries.counterMax, counter)
     return entries.index
   })
-  return { bytes: unpooled(writer.finish()), byActor: [...byActor.values()] }
-}
-
-/** A copy that keeps no larger buffer in memory. */
-function unpooled(bytes: Uint8Array): Buffer {
-  const copy = Buffer.allocUnsafeSlow(bytes.length)
-  copy.set(bytes)
-  return copy
+  return { bytes: ownedBytes(writer.finish()), byActor: [...byActor.values()] }
 }

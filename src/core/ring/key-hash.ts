@@ -3,6 +3,7 @@
 // each leaf is a contiguous range of a listing.
 
 import { bucketNameOf } from '../bucket-generation.ts'
+import { ownedText } from '../../owned.ts'
 import { hash64, hash64OfBytes, seedOf } from '../hash64.ts'
 import type { Hash64 } from '../hash64.ts'
 
@@ -22,7 +23,7 @@ function bucketSeed(bucket: string): bigint {
   if (bucketSeeds.size >= BUCKET_SEEDS_MAX) bucketSeeds.clear()
   // All generations of a bucket place a key alike, so clients can compute its partition from the names alone.
   const seed = seedOf(bucketNameOf(bucket))
-  bucketSeeds.set(bucket, seed)
+  bucketSeeds.set(ownedText(bucket), seed)
   return seed
 }
 

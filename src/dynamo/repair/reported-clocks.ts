@@ -28,6 +28,8 @@ export interface Pulled {
 export class ReportedClocks {
   readonly #reports = new Map<PartitionId, Map<string, Report>>()
   readonly #pulls = new Map<PartitionId, Map<string, Pull>>()
+  /** The members at the last call of `#dropFormerMembers`. */
+  #membersDigest = ''
 
   /** `clock` is kept, not copied. */
   report(partition: PartitionId, member: string, storage: string, clock: DotSet): void {
@@ -62,6 +64,7 @@ export class ReportedClocks {
     clusterView: ClusterView,
     own: DotSet,
   ): DotSet | null {
+    if (clusterView.membersDigest !== this.#membersDigest) this.#dropFormerMembers(clusterView)
     let stable = own
     for (const primary of primaries) {
       if (primary === clusterView.self) continue
@@ -70,6 +73,12 @@ export class ReportedClocks {
       stable = stable.intersect(report.clock)
     }
     return stable
+  }
+
+  #dropFormerMembers(clusterView: ClusterView): void {
+    this.#membersDigest = clusterView.membersDigest
+    for (const reports of [...this.#reports.values(), ...this.#pulls.values()])
+      for (const member of reports.keys()) if (!clusterView.storageOf(member)) reports.delete(member)
   }
 
   /** Narrows the result of `stable` to what this node has pulled. Null if it has not pulled from some primary yet. */

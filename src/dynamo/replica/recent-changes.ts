@@ -6,6 +6,7 @@
 import type { Dot } from '../../core/causality/dot.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import { ownedText } from '../../owned.ts'
 import type { Storage } from '../storage/storage.ts'
 
 interface Change {
@@ -46,8 +47,8 @@ export class RecentChanges {
   add(partition: PartitionId, bucket: string, key: string, dots: readonly Dot[]): void {
     if (this.#buckets.size === 0 || !this.#buckets.has(bucket)) return
     const log = this.#logsOf(partition).at(-1) as Log
-    log.changes.push({ bucket, key, dots })
-    log.bytes += CHANGE_BYTES + key.length
+    log.changes.push({ bucket: ownedText(bucket), key: ownedText(key), dots })
+    log.bytes += CHANGE_BYTES + bucket.length + key.length
     if (log.bytes * this.#partitions() > BYTES_MAX) this.#logs.set(partition, [log, this.#newLog(partition)])
   }
 

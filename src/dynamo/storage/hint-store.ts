@@ -3,7 +3,7 @@
 // Invariants: a hint is removed only by `remove` of its current revision or by `dropTarget`. The store stays within its
 // byte budget, and merging never grows a hint beyond what a link frame can carry.
 
-import { areIdentical, kept } from '../../core/bytes.ts'
+import { areIdentical, Split } from '../../core/bytes.ts'
 import type { Actor } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { NONE_RETIRED } from '../../core/causality/actor.ts'
@@ -17,7 +17,9 @@ import {
 } from '../../core/causality/key-state.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import { invariant } from '../../errors.ts'
+import { ownedBytes, ownedText } from '../../owned.ts'
 import type { Lsn, StoredHint } from './format/entries.ts'
+import { keptTail } from './memtable/value-tails.ts'
 
 export interface Hint extends KeyName {
   readonly target: string
@@ -102,6 +104,11 @@ const NO_DOTS: DotSet = DotSet.empty()
 
 function sizeOf({ keyState, mergedAway, bucket, key }: StoredHint): number {
   return OVERHEAD_BYTES + keyState.length + INTERVAL_BYTES * mergedAway.intervalCount + bucket.length + key.length
+}
+
+/** The copy of an encoded key state that a hint keeps. */
+export function ownedKeyState(bytes: Buffer | Split): Buffer | Split {
+  return bytes instanceof Split ? new Split(ownedBytes(bytes.head), keptTail(bytes.tail, true)) : ownedBytes(bytes)
 }
 
 export class HintStore {
@@ -211,10 +218,10 @@ export class HintStore {
     const hint: StoredHint = {
       target,
       partition: address.partition,
-      bucket: address.bucket,
-      key: address.key,
+      bucket: ownedText(address.bucket),
+      key: ownedText(address.key),
       conflict,
-      keyState: kept(bytes),
+      keyState: ownedKeyState(bytes),
       mergedAway,
       revision: wal.nextLsn,
       sinceMs: held?.sinceMs ?? Math.max(0, Math.floor(this.#now())),

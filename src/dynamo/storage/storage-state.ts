@@ -3,7 +3,7 @@
 // Invariant: the same sequence of changes gives the same state, and applying a change twice in a row equals applying it
 // once.
 
-import { kept as keptBytes, MalformedBytes, type Split, TAIL_BYTES_MIN } from '../../core/bytes.ts'
+import { MalformedBytes, type Split, TAIL_BYTES_MIN } from '../../core/bytes.ts'
 import { type Dot, ACTOR_BYTES } from '../../core/causality/dot.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet } from '../../core/causality/dot-set-bytes.ts'
@@ -11,10 +11,11 @@ import { decodeRecord, splitRecord } from '../../core/causality/record-encoding.
 import { unstrip } from '../../core/causality/record-pruning.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { PartitionMap } from '../../core/ring/partition-map.ts'
+import { ownedBytes, ownedText } from '../../owned.ts'
 import { ClocksAtLoss } from './recovery/clocks-at-loss.ts'
 import type { Entry, Lsn } from './format/entries.ts'
 import type { EntryTarget } from './format/entry-reader.ts'
-import type { HintStore } from './hint-store.ts'
+import { type HintStore, ownedKeyState } from './hint-store.ts'
 import { PackedMemtable } from './memtable/packed-memtable.ts'
 
 const CLOCK_BYTES = { actor: ACTOR_BYTES + 2, interval: 4 }
@@ -111,9 +112,10 @@ export class StorageState implements EntryTarget {
     return held === null || bytes === null ? held === bytes : Buffer.compare(held, bytes) === 0
   }
 
+  /** Keeps `bytes`, which should come from `ownedBytes`. */
   setCatalog(name: string, bytes: Uint8Array | null): void {
     if (bytes === null) this.catalog.delete(name)
-    else this.catalog.set(name, bytes)
+    else this.catalog.set(ownedText(name), bytes)
   }
 
   /** Applies a recovered record. Its bytes are copied, so that they do not pin the read buffer. */
@@ -138,9 +140,9 @@ export class StorageState implements EntryTarget {
         if (entry.replace) return this.replaceClock(entry.partition, entry.clock)
         return this.joinClock(entry.partition, entry.clock)
       case 'catalog':
-        return this.setCatalog(entry.name, entry.bytes && Buffer.from(entry.bytes))
+        return this.setCatalog(entry.name, entry.bytes && ownedBytes(entry.bytes))
       case 'hint':
-        return this.hints.restore({ ...entry.hint, keyState: keptBytes(entry.hint.keyState) })
+        return this.hints.restore({ ...entry.hint, keyState: ownedKeyState(entry.hint.keyState) })
       case 'hint-removed':
         return this.hints.restoreRemoval(entry.target, entry.address)
       case 'hints-dropped':

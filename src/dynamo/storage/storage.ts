@@ -10,6 +10,7 @@ import { DotSet } from '../../core/causality/dot-set.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
 import { codeOf, invariant, messageOf, QuorateError, reportIfBug } from '../../errors.ts'
+import { ownedBytes } from '../../owned.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Disk, WriteObstacle } from '../../support/ports/disk.ts'
 import type { Random } from '../../support/ports/random.ts'
@@ -497,7 +498,7 @@ export class Storage {
    * and settings.
    */
   setCatalog(name: string, bytes: Uint8Array | null): Lsn {
-    const kept = bytes && Buffer.from(bytes)
+    const kept = bytes && ownedBytes(bytes)
     const lsn = this.#logged((sink) => encodeCatalogEntry(sink, name, kept))
     if (this.#options.copiedCatalogNames?.includes(name) && !this.#state.hasCatalogEntry(name, kept))
       this.#wal?.noteCopiedChange()

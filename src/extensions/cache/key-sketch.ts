@@ -10,6 +10,7 @@
 
 import { bucketNameOf } from '../../core/bucket-generation.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
+import { ownedText } from '../../owned.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { KeyRate } from '../../support/protocol/status-messages.ts'
 
@@ -111,7 +112,7 @@ export class KeySketch {
       for (const [other] of dropped) this.#names.delete(other)
     }
     // All generations of a bucket hash alike, so they share counters.
-    this.#names.set(slot, { bucket: bucketNameOf(bucket), key })
+    this.#names.set(slot, { bucket: ownedText(bucketNameOf(bucket)), key: ownedText(key) })
   }
 
   #ranked(): [number, Pick<KeyRate, 'bucket' | 'key'>][] {

@@ -6,6 +6,7 @@
 
 import type { GetOutcome } from '../../dynamo/coordinator/operations.ts'
 import type { Version } from '../../core/causality/version.ts'
+import { ownedBytes, ownedText } from '../../owned.ts'
 import type { Answer } from './shared-answer.ts'
 
 /** The conditions under which a cached answer may be served. */
@@ -31,8 +32,8 @@ export interface LocalCacheDeps {
   readonly nowMs: () => number
 }
 
-/** Estimates of the heap that an entry, a version and an interval of a context take besides their text. */
-const OVERHEAD_BYTES = { entry: 1024, version: 512, interval: 64 }
+/** Estimates of the heap that an entry, a version, a metadata field and an interval of a context take besides their text. */
+const OVERHEAD_BYTES = { entry: 1024, version: 512, field: 112, interval: 64 }
 /** The largest share of the budget that one entry may take. */
 const ENTRY_SHARE_MAX = 1 / 4
 
@@ -109,7 +110,14 @@ export class LocalCache {
     }
     const answer = found.type === 'found' ? { ...found, versions: versions.map(withOwnBytes) } : found
     const expiresAtMs = Math.min(...versions.map((version) => version.expiresAtMs ?? Infinity))
-    this.#entries.set(id, { ...validity, answer, readAt, expiresAtMs, bytes })
+    this.#entries.set(ownedText(id), {
+      ...validity,
+      bucket: ownedText(validity.bucket),
+      answer,
+      readAt,
+      expiresAtMs,
+      bytes,
+    })
     this.bytes += bytes
   }
 
@@ -122,11 +130,11 @@ export class LocalCache {
 function bytesOf({ content }: Version): number {
   if (content === null) return OVERHEAD_BYTES.version
   const characters = content.meta.reduce((sum, [name, value]) => sum + name.length + value.length, 0)
-  return OVERHEAD_BYTES.version + content.bytes.length + 2 * (characters + content.contentType.length)
+  const overheadBytes = OVERHEAD_BYTES.version + OVERHEAD_BYTES.field * content.meta.length
+  return overheadBytes + content.bytes.length + 2 * (characters + content.contentType.length)
 }
 
-/** Copies the value. It is a view into a larger network or storage buffer, which the cache would otherwise keep alive. */
 function withOwnBytes(version: Version): Version {
   const { content } = version
-  return content === null ? version : { ...version, content: { ...content, bytes: new Uint8Array(content.bytes) } }
+  return content === null ? version : { ...version, content: { ...content, bytes: ownedBytes(content.bytes) } }
 }

@@ -4,6 +4,7 @@
 
 import type { Version } from '../../core/causality/version.ts'
 import { type DataType, type Packed, stateOf } from '../../core/data-types/data-type.ts'
+import { ownedText } from '../../owned.ts'
 
 /** The limit on the estimated memory of one data type's states. */
 const RECENT_BYTES_MAX = 16 << 20
@@ -32,7 +33,7 @@ export class RecentStates<State> {
     if (!packed) return state
     const memoryBytes = packed.memoryBytes + 2 * keyId.length
     if (memoryBytes > this.#bytesMax) return packed.state
-    this.#byKey.set(keyId, { state: packed.state, memoryBytes })
+    this.#byKey.set(ownedText(keyId), { state: packed.state, memoryBytes })
     this.#bytes += memoryBytes
     for (const oldest of this.#byKey.keys()) {
       if (this.#bytes <= this.#bytesMax) break

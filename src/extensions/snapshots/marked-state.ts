@@ -7,6 +7,7 @@ import { type Held, NO_BALLOT } from '../../core/atomic/paxos.ts'
 import { kept } from '../../core/bytes.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
+import { ownedBytes, ownedText } from '../../owned.ts'
 import {
   comparePositions,
   type Memtable,
@@ -62,7 +63,8 @@ export class MarkedState {
     }
     if (saved.has(key)) return 0
     const { ballot, register } = heldIn(this.#memtable.peek(partition, bucket, key))
-    saved.set(key, { bucket, key, hash: keyHash(bucket, key), ballot, register: register && unpooledCopy(register) })
+    key = ownedText(key)
+    saved.set(key, { bucket: ownedText(bucket), key, hash: keyHash(bucket, key), ballot, register: register && ownedBytes(register) })
     const bytes = SAVED_OVERHEAD_BYTES + 2 * key.length + (register?.length ?? 0)
     this.#bytes += bytes
     return bytes
@@ -123,13 +125,6 @@ function markedOf(entry: MemtableEntry): Marked {
   const { bucket, key, hash, lsn } = entry
   const { ballot, register } = heldIn({ bucket, key, hash, lsn, bytes: kept(entry.bytes) })
   return { bucket, key, hash, ballot, register }
-}
-
-/** A small copy from Node's pool would keep the pool's whole slab alive, which the budget does not count. */
-function unpooledCopy(bytes: Uint8Array): Buffer {
-  const copy = Buffer.allocUnsafeSlow(bytes.length)
-  copy.set(bytes)
-  return copy
 }
 
 /** Tests the UTF-8 bytes of a key, from `from` up to `to`. */

@@ -12,6 +12,7 @@ import {
   type FeedIdentity,
   newCursor,
 } from './feed-cursor.ts'
+import { ownedText } from '../../owned.ts'
 
 interface Entry {
   readonly cursor: FeedCursor | EventId
@@ -81,7 +82,7 @@ export class CursorCache {
     const known = this.#entries.get(text)
     if (known?.feed === JSON.stringify(identity)) return known.cursor
     const decoded = decodeCursor(text, identity)
-    if (typeof decoded !== 'string') this.#keep(text, decoded, identity)
+    if (typeof decoded !== 'string') this.#keep(ownedText(text), decoded, identity)
     return decoded
   }
 

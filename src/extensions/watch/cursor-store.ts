@@ -11,6 +11,7 @@ import { ByteReader, ByteWriter } from '../../core/bytes.ts'
 import { hashOfFields } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { QuorateError, race, reportIfBug } from '../../errors.ts'
+import { ownedBytes, ownedText } from '../../owned.ts'
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { CursorReply, CursorRequest, StoredCursor } from '../../support/protocol/watch-messages.ts'
@@ -165,7 +166,7 @@ export class CursorStore {
     writer.bytes(cursor.bytes)
     const entry = writer.finish()
     const stored = this.#deps.storage.space.isFull ? undefined : this.#write(name, entry)
-    this.#held.set(name, decode(stored ?? Buffer.from(entry)))
+    this.#held.set(ownedText(name), decode(stored ?? ownedBytes(entry)))
     this.#sweep()
     void this.#keepSweeping()
   }

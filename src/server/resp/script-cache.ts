@@ -2,6 +2,7 @@
 // every member, and a node that lacks a script asks the others.
 
 import { hash } from 'node:crypto'
+import { ownedBytes } from '../../owned.ts'
 import type { ScriptRequest } from '../node/api.ts'
 import { SCRIPTS_BYTES_MAX, SCRIPTS_MAX } from './limits.ts'
 
@@ -30,7 +31,7 @@ export class ScriptCache {
 
   add(source: Uint8Array, sha: string = hash('sha1', source)): void {
     if (this.get(sha)) return
-    this.#sources.set(sha, Buffer.from(source))
+    this.#sources.set(sha, ownedBytes(source))
     this.#bytes += source.length
     for (const [oldest, { length }] of this.#sources) {
       if (this.#sources.size <= SCRIPTS_MAX && this.#bytes <= SCRIPTS_BYTES_MAX) break

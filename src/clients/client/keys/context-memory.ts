@@ -1,6 +1,8 @@
 // Remembers the latest context of recently used keys, in bounded memory. Two generations approximate LRU without a
 // list: when the young one reaches half the budget, the old one is dropped.
 
+import { ownedText } from '../../../owned.ts'
+
 /** The approximate size of a map entry, its object and two string headers. */
 const ENTRY_BYTES = 120
 
@@ -35,7 +37,10 @@ export class ContextMemory {
     const before = this.#young.get(id)
     if (before === undefined) this.#old.delete(id)
     this.#youngBytes += bytesOf(id, remembered) - (before === undefined ? 0 : bytesOf(id, before))
-    this.#young.set(id, remembered)
+    this.#young.set(before === undefined ? ownedText(id) : id, {
+      ...remembered,
+      context: ownedText(remembered.context),
+    })
     if (this.#youngBytes <= this.#generationBytesMax) return
     this.#old = this.#generationBytesMax > 0 ? this.#young : new Map<string, Remembered>()
     this.#young = new Map()

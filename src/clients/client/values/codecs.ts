@@ -2,6 +2,7 @@
 // whose bytes it could decode by accident (`stored-forms.ts`).
 
 import { Blob } from 'node:buffer'
+import { ownedBytes } from '../../../owned.ts'
 import { isAnyArrayBuffer, isDataView, isDate, isNativeError, isRegExp, isSharedArrayBuffer } from 'node:util/types'
 import { Packr } from 'msgpackr'
 import { unpack } from '../../../support/message-pack.ts'
@@ -55,7 +56,7 @@ const CODECS: Readonly<Record<CodecName, BuiltInCodec<unknown>>> = {
       throw new TypeError(`the bytes codec takes a Uint8Array (got ${shown(value)})`)
     },
     // A copy, because several callers may share one response, and a small value should not keep a whole batch alive.
-    decode: (bytes) => Buffer.from(bytes),
+    decode: ownedBytes,
   },
   msgpack: {
     contentType: 'application/msgpack',

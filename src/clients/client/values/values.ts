@@ -6,6 +6,7 @@ import { checkHeaderName, checkHeaderText, invalid, shown, shownKey, ttlMsOf } f
 import { type BuiltInCodec, codecOf, type OnLoss } from './codecs.ts'
 import { dataTypeValueOf } from './data-types.ts'
 import { ConflictError, DecodeError, messageOf } from '../errors/errors.ts'
+import { ownedBytes } from '../../../owned.ts'
 import { type Content, isRecord, NO_META, type Operation, type StoredSibling } from '../operations.ts'
 import { digitsOf, INCREMENT_TYPE, isTextType } from './stored-forms.ts'
 import type { BucketOptions, Duration, Entry, Merge, Sibling, ValueOptions } from '../api/types.ts'
@@ -117,7 +118,8 @@ export class Values<T> {
 
   /** A codec may change or keep its input, which other calls share and which may be a write that is not sent yet. */
   #decodeCopy(sibling: StoredSibling): T {
-    return this.#codec.decode(Buffer.from(sibling.value), sibling)
+    const copy = this.#isOwnCodec ? ownedBytes(sibling.value) : Buffer.from(sibling.value)
+    return this.#codec.decode(copy, sibling)
   }
 
   /** A node writes sums and data types without the codec, which may not notice that they are not its own. */

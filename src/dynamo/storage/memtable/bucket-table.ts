@@ -3,6 +3,7 @@
 // Invariant: a number belongs to one bucket while that bucket has live records. Afterwards it may be reused.
 
 import { type PartitionId, partitionOf } from '../../../core/ring/partition.ts'
+import { ownedText } from '../../../owned.ts'
 import { LABELS } from './index-page.ts'
 
 /** That makes 1,024 bits. In a ring with more partitions, several share a bit. */
@@ -62,7 +63,7 @@ export class BucketNumbers {
     let use = this.#byName.get(name)
     if (use === undefined) {
       use = {
-        name,
+        name: ownedText(name),
         number: this.#free.pop() ?? this.#byNumber.length,
         keys: 0,
         bytes: 0,
@@ -70,7 +71,7 @@ export class BucketNumbers {
         isTagged: false,
         partitionBits: new Array<number>(PARTITION_WORDS).fill(0),
       }
-      this.#byName.set(name, use)
+      this.#byName.set(use.name, use)
       this.#byNumber[use.number] = use
     }
     this.#last = use

@@ -3,6 +3,8 @@
 // Invariants: a tail keeps its number until it is removed, and it pins at most `AROUND_BYTES_MAX` more memory than its
 // length.
 
+import { ownedBytes } from '../../../owned.ts'
+
 /** How much larger than the tail its buffer may be, to allow for the rest of the message that carried it. */
 const AROUND_BYTES_MAX = 16 << 10
 
@@ -69,7 +71,5 @@ export class Tails {
 /** Returns the tail itself if it is immutable and its buffer holds little else, and a copy otherwise. */
 export function keptTail(tail: Uint8Array, isConstant: boolean): Uint8Array {
   if (isConstant && tail.buffer.byteLength <= tail.length + AROUND_BYTES_MAX) return tail
-  const copy = Buffer.allocUnsafeSlow(tail.length)
-  copy.set(tail)
-  return copy
+  return ownedBytes(tail)
 }
