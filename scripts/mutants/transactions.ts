@@ -168,7 +168,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     ({ seed }) => seed % 2 === 1,
   ),
   mutant('listing-ignores-lock', [
-    edit('dynamo/replica/list.ts', 'isLockedVersion) ? null :', 'isLockedVersion) ? false :'),
+    edit('dynamo/replica/listed-key.ts', 'isLockedVersion) ? null :', 'isLockedVersion) ? false :'),
   ]),
 ]
 

@@ -125,6 +125,8 @@ export const LEVEL_OF = {
   notReadyCodes: 7,
   /** A write may have `hedgeGeneration`. An older node refuses that option. */
   hedgedWrites: 7,
+  /** One replica sends the values of a page: a scan may have `linesOf`, and that of a snapshot `precededBy`. */
+  pageSenders: 7,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

@@ -1,6 +1,9 @@
 // A key with its values, and the line of JSON that stands for it in exports and backups.
 
 import { isUtf8 } from 'node:buffer'
+import { contentEncodingOf, userMetaOf } from '../core/causality/content-encoding.ts'
+import { msFromHybrid } from '../core/causality/hybrid-clock.ts'
+import type { Version } from '../core/causality/version.ts'
 
 /** The content type, encoding and metadata values are header values: each character is one byte. */
 export interface Value {
@@ -18,52 +21,108 @@ export interface ExportRecord {
   readonly values: readonly Value[]
 }
 
-/** `transfer/input/to-record.ts` reads it back. */
-export function lineOf({ key, values }: ExportRecord): string {
-  return lineOfFields(key, values.map(fieldsOf))
+export interface ExportLine {
+  /** With its line end. */
+  readonly text: string
+  /** The number of siblings. */
+  readonly values: number
 }
 
-/** The line of the first record that is live data, in an export that began with a snapshot. */
-export function markedExportLineOf({ key, values }: ExportRecord): string {
-  return lineOfFields(key, values.map(fieldsOf), { snapshot: false })
+/** The content type of a listing with `lines=true`. */
+export const PAGE_OF_LINES_TYPE = 'application/x-ndjson'
+
+/** The first line of such a page. */
+export interface PageHead {
+  readonly cursor: string | null
+  readonly more: boolean
+  /** The partition in which the next page begins, and the number of partitions. They are equal after the last page. */
+  readonly partition: number
+  readonly partitions: number
+  /** The number of lines that follow, and of the values in them. */
+  readonly lines: number
+  readonly values: number
+  /** The keys that the caller must read itself. Each belongs `after` this many of the lines. */
+  readonly unread: readonly { readonly key: string; readonly after: number }[]
+}
+
+/** `transfer/input/to-record.ts` reads it back. */
+export function lineOf({ key, values }: ExportRecord): string {
+  const [only] = values
+  const fields =
+    only !== undefined && values.length === 1
+      ? withFieldsOf(only, { key })
+      : { key, siblings: values.map((value) => withFieldsOf(value, {})) }
+  return `${JSON.stringify(fields)}\n`
+}
+
+/** The line for the versions that a read has returned. Siblings of the same millisecond keep their order. */
+export function exportLineOf(key: string, versions: readonly Version[]): ExportLine {
+  const oldestFirst =
+    versions.length === 1
+      ? versions
+      : versions.toSorted((a, b) => msFromHybrid(a.timestamp) - msFromHybrid(b.timestamp))
+  const values = valuesOf(oldestFirst)
+  return { text: lineOf({ key, values }), values: values.length }
+}
+
+/** Leaves out tombstones. */
+export function valuesOf(versions: readonly Version[]): Value[] {
+  const values: Value[] = []
+  for (const { content, expiresAtMs } of versions) {
+    if (content === null) continue
+    const { bytes, contentType } = content
+    values.push({
+      bytes: Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
+      contentType,
+      contentEncoding: contentEncodingOf(content) ?? null,
+      meta: userMetaOf(content),
+      expiresAtMs,
+    })
+  }
+  return values
+}
+
+/** Marks the line of the first record that is live data, in an export that began with a snapshot. */
+export function markedExportLineOf(line: string): string {
+  return `${JSON.stringify({ ...(JSON.parse(line) as object), snapshot: false })}\n`
 }
 
 /**
  * The same for a backup. Release 0.4.0 must restore it, and refuses a record with an unknown field anywhere but inside
  * its content type. So the mark is there.
  */
-export function markedBackupLineOf({ key, values }: ExportRecord): string {
-  const fields = values.map((value, at) => {
-    if (at > 0) return fieldsOf(value)
-    const base64 = Buffer.from(value.contentType, 'latin1').toString('base64')
-    return { ...fieldsOf(value), contentType: { base64, snapshot: false } }
-  })
-  return lineOfFields(key, fields)
+export function markedBackupLineOf(line: string): string {
+  type Fields = { contentType: string | object; siblings?: Fields[] }
+  const record = JSON.parse(line) as Fields
+  const first = record.siblings?.[0] ?? record
+  const { contentType } = first
+  const asObject =
+    typeof contentType === 'string' ? { base64: Buffer.from(contentType).toString('base64') } : contentType
+  first.contentType = { ...asObject, snapshot: false }
+  return `${JSON.stringify(record)}\n`
 }
 
-function lineOfFields(key: string, fields: readonly object[], mark?: object): string {
-  const described = fields.length === 1 ? fields[0] : { siblings: fields }
-  return `${JSON.stringify({ key, ...described, ...mark })}\n`
-}
-
-function fieldsOf({ bytes, contentType, contentEncoding, meta, expiresAtMs }: Value): object {
-  return {
-    ...textOrBase64(bytes),
-    contentType: headerJson(contentType),
-    ...(contentEncoding !== null && { contentEncoding }),
-    ...(meta.length > 0 && { meta: Object.fromEntries(meta.map(([name, value]) => [name, headerJson(value)])) }),
-    expiresAt: typeof expiresAtMs === 'number' ? new Date(expiresAtMs).toISOString() : expiresAtMs,
-  }
+/** Assigns the fields one by one, because spreading objects would take most of a line's time. */
+function withFieldsOf(value: Value, fields: Record<string, unknown>): object {
+  const { bytes, contentType, contentEncoding, meta, expiresAtMs } = value
+  const text = textOf(bytes)
+  if (text === null) fields['base64'] = bytes.toString('base64')
+  else fields['text'] = text
+  fields['contentType'] = headerJson(contentType)
+  if (contentEncoding !== null) fields['contentEncoding'] = contentEncoding
+  if (meta.length > 0) fields['meta'] = Object.fromEntries(meta.map(([name, header]) => [name, headerJson(header)]))
+  fields['expiresAt'] = typeof expiresAtMs === 'number' ? new Date(expiresAtMs).toISOString() : expiresAtMs
+  return fields
 }
 
 /** Text from this size on is written in base64 if its escapes would be longer, which bounds the size of a line. */
 const LARGE_TEXT_BYTES = 64 * 1024
 
-function textOrBase64(bytes: Buffer): { readonly text: string } | { readonly base64: string } {
-  const text = isUtf8(bytes) ? bytes.toString() : null
-  const isText =
-    text !== null && (bytes.length < LARGE_TEXT_BYTES || Buffer.byteLength(JSON.stringify(text)) < bytes.length * 1.33)
-  return isText ? { text } : { base64: bytes.toString('base64') }
+/** Null if the value is written in base64. */
+function textOf(bytes: Buffer): string | null {
+  if (!isUtf8(bytes)) return null
+  const text = bytes.toString()
+  return bytes.length < LARGE_TEXT_BYTES || Buffer.byteLength(JSON.stringify(text)) < bytes.length * 1.33 ? text : null
 }
 
 function headerJson(value: string): string | { readonly base64: string } {

@@ -9,6 +9,7 @@ import type { Lease } from '../../core/causality/lease-token.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
+import type { ExportLine, PageHead } from '../../support/export-record.ts'
 import type { EndCause } from '../../support/protocol/snapshot-messages.ts'
 import type { DeletionQuorums } from './write/deletion-quorums.ts'
 
@@ -470,11 +471,25 @@ export interface ListOptions extends Pick<GetOptions, 'expectConflict' | 'salvag
   readonly end?: string | undefined
   /** Lists an atomic bucket as of this snapshot, in hash order, and gives the page `found`. */
   readonly snapshot?: SnapshotId
+  /** Gives the page `exported`, in place of a snapshot's `found`. Only in hash order, and without `salvage`. */
+  readonly lines?: PartitionRange
   /**
    * The caller will delete the keys, with at least this `w`. The listing, which must be in hash order, then fails instead
    * of missing a strict write, and gives the page `deletion`.
    */
   readonly forDeletion?: { readonly w?: Level | undefined }
+}
+
+/** Without a cursor, the listing starts at `from`. A page ends before `to`, with a cursor that continues there. */
+export interface PartitionRange {
+  readonly from: number
+  readonly to: number
+}
+
+/** The values of a page, and how far it reaches. */
+export interface Exported extends Pick<PageHead, 'partition' | 'partitions'> {
+  /** One for each key. It is null if the caller must read the key, as when its replicas disagree. */
+  readonly lines: readonly (ExportLine | null)[]
 }
 
 /** What a snapshot has for a key. */
@@ -506,6 +521,8 @@ export interface Page {
   readonly counted?: number
   /** With `snapshot`: the value of each key. */
   readonly found?: readonly SnapshotValue[]
+  /** With `lines`. */
+  readonly exported?: Exported
   /** With `forDeletion`: the quorums for the deletes, or that the bucket may have further keys in damaged files. */
   readonly deletion?: DeletionQuorums | 'keys-lost'
   /** With `forDeletion`, in a cache: those of `keys` that have no value to serve, such as negative entries. */

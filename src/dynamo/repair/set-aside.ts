@@ -5,7 +5,6 @@
 // Invariant: the records and hints stay until that file is durable, or until the bucket is cleared or deleted.
 
 import { bucketNameOf } from '../../core/bucket-generation.ts'
-import { contentEncodingOf, userMetaOf } from '../../core/causality/content-encoding.ts'
 import { sameDot } from '../../core/causality/dot.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { isReferenced } from '../../core/causality/value-ref.ts'
@@ -14,7 +13,7 @@ import { hash64, hexOf } from '../../core/hash64.ts'
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
 import type { KeyName } from '../../core/ring/partition.ts'
 import { QuorateError, reportIfBug } from '../../errors.ts'
-import { lineOf, type Value } from '../../support/export-record.ts'
+import { lineOf, valuesOf } from '../../support/export-record.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Disk, DiskFile } from '../../support/ports/disk.ts'
 import { TEMPORARY } from '../storage/format/file-header.ts'
@@ -143,7 +142,7 @@ export class SetAside {
       if (name === null) continue
       const versions = await this.#versionsOf(name)
       unreadable += versions.filter(isReferenced).length
-      const values = versions.filter((version) => !isReferenced(version)).flatMap(valueOf)
+      const values = valuesOf(versions.filter((version) => !isReferenced(version)))
       if (values.length === 0) continue
       keys++
       text += lineOf({ key: name.key, values })
@@ -182,11 +181,4 @@ export class SetAside {
       .filter(({ dot }, at, all) => all.findIndex((other) => sameDot(dot, other.dot)) === at)
       .sort(compareByTimestamp)
   }
-}
-
-function valueOf({ content, expiresAtMs }: Version): Value[] {
-  if (content === null) return []
-  const bytes = Buffer.from(content.bytes)
-  const contentEncoding = contentEncodingOf(content) ?? null
-  return [{ bytes, contentType: content.contentType, contentEncoding, meta: userMetaOf(content), expiresAtMs }]
 }

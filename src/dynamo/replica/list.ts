@@ -1,15 +1,13 @@
 // Lists one replica's keys of a bucket in some of its partitions, in (hash, key) order. Each key has a digest, so that
 // the coordinator can tell whether the replicas agree. The scan passes over other buckets in the index, tests
 // the prefix on raw bytes, and yields to the event loop. An ordered bucket's index serves ranges in key order, and
-// finds the keys of a rare prefix. On request, a count for each partition takes the place of its keys.
+// finds the keys of a rare prefix. On request, a count for each partition takes the place of its keys, or the
+// keys come with their values (`scan-lines.ts`).
 //
 // Invariant: the member table and the bucket's settings were those of the request throughout the scan. Otherwise a
 // partition may have been dropped meanwhile, or the keys may be in other partitions, and either would look empty.
 
-import { isLockedVersion } from '../../core/atomic/register.ts'
-import { liveOf } from '../../core/causality/attempts.ts'
 import { type HybridClock, msFromHybrid } from '../../core/causality/hybrid-clock.ts'
-import type { KeyRecord } from '../../core/causality/record.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
 import { hash64FromHex, hexOf } from '../../core/hash64.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
@@ -27,7 +25,6 @@ import type {
 } from '../../support/protocol/listing-messages.ts'
 import {
   comparePositions,
-  type Memtable,
   type MemtableEntry,
   type RecordTest,
   type ScanPosition,
@@ -36,12 +33,12 @@ import type { SortedKeys } from '../storage/memtable/sorted-keys.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import { KeyCounter } from './key-counter.ts'
 import type { KeyIndexes } from './key-indexes.ts'
-import { digestOf } from './partition-index.ts'
+import { listedKeyOf, livenessOf } from './listed-key.ts'
 import type { ReplicaService } from './replica-service.ts'
 import type { Refused } from './replica.ts'
+import { ScanLines, type ScanLinesDeps } from './scan-lines.ts'
 
-export interface ListDeps {
-  readonly memtable: Memtable
+export interface ListDeps extends ScanLinesDeps {
   readonly bootstrap: Pick<BootstrapState, 'isBootstrapping'>
   readonly service: Pick<ReplicaService, 'isResyncing' | 'synced'>
   readonly clusterView: () => ClusterView
@@ -73,11 +70,14 @@ export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: n
   const steps = scan.run()
   while (!steps.next().done) await scan.pause()
   if (scan.refusal !== null) return scan.refusal
+  if (scan.lines !== null) await scan.lines.loadFromDisk(() => scan.leftMs > budgetMs / 2)
   return await deps.service.synced(request.bucket, scan.reply, scan.leftMs, request.salvage)
 }
 
 /** One page of a listing in (hash, key) order. Its generators yield wherever the caller must await `pause`. */
 class HashOrderScan {
+  /** Null unless the page has values. */
+  readonly lines: ScanLines | null
   readonly #deps: ListDeps
   readonly #request: ScanRequest
   readonly #budgetMs: number
@@ -109,6 +109,7 @@ class HashOrderScan {
     this.#ring = ring
     this.#settings = settingsOf(request.bucket).settings
     this.#nowMs = msFromHybrid(hybrid.read(clock.now()))
+    this.lines = request.linesOf ? new ScanLines(deps, request, this.#settings.conflict, this.#nowMs) : null
     this.#prefix = Buffer.from(request.prefix)
     this.#refusal = refusalOf(clusterView(), request)
     this.#indexed = this.#refusal === null ? fewWithPrefix(deps, request) : null
@@ -179,16 +180,23 @@ class HashOrderScan {
     for (const entry of this.#candidates(partition, start)) {
       if (entry !== null && (start === null || comparePositions(entry, start) > 0)) {
         const last = this.#keys.at(-1)
-        const isPageFull = last !== undefined && this.#keys.length >= limit
+        const isPageFull = last !== undefined && (this.#keys.length >= limit || this.lines?.isFull === true)
         if (isPageFull) {
           this.#end = { hash: last.hash, key: last.key }
           break
         }
-        const key = listedKeyOf(entry, this.#nowMs)
-        if (key !== null) this.#keys.push(key)
+        this.#addKey(partition, entry)
       }
       if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
     }
+  }
+
+  #addKey(partition: PartitionId, entry: MemtableEntry): void {
+    const record = decodeRecord(entry.bytes)
+    const listed = listedKeyOf(entry, record, this.#nowMs)
+    if (listed === null) return
+    this.lines?.add(partition, listed, record.versions)
+    this.#keys.push(listed)
   }
 
   *#countPartition(partition: PartitionId, start: ScanPosition | null): Generator<void> {
@@ -229,18 +237,6 @@ function startOf({ bucket, after }: ScanRequest): ScanPosition | null {
   if (!after) return null
   const hash = hash64FromHex(after.hash)
   return hash ? { hash, key: after.key, bucket } : null
-}
-
-/** Null for a stub (a record with only causal history), which is equivalent to no record. */
-function listedKeyOf({ hash, key, bytes }: MemtableEntry, nowMs: number): ListedKey | null {
-  const record = decodeRecord(bytes)
-  const digest = digestOf(hash, record)
-  if (digest === null) return null
-  return { hash: hexOf(hash), key, digest: hexOf(digest), live: livenessOf(record, nowMs) }
-}
-
-function livenessOf({ versions }: KeyRecord, nowMs: number): ListedKey['live'] {
-  return versions.some(isLockedVersion) ? null : liveOf(versions, nowMs).length > 0
 }
 
 /** The records with the prefix, by partition and in scan order. Null without an index, or if there are too many. */
@@ -330,7 +326,7 @@ function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, inde
     const partition = ring.partitionIdOf(bucket, key, settings.n)
     if (!wanted.has(partition)) continue
     const entry = memtable.peek(partition, bucket, key)
-    const listed = entry && listedKeyOf(entry, nowMs)
+    const listed = entry && listedKeyOf(entry, decodeRecord(entry.bytes), nowMs)
     if (listed) keys.push(listed)
   }
   return { type: 'scan', keys, end, bootstrapping, resyncing }

@@ -66,9 +66,7 @@ export class DataTypeCoordinator {
     return this.#withWriter(plan, ({ kind, recent }) => {
       const keyId = keyIdOf(options)
       const state = recent.keep(keyId, recent.decode(keyId, removals?.versions ?? versions, removals?.asOfMs ?? 0))
-      const newest = versions.reduce((a, b) => (compareByTimestamp(b, a) > 0 ? b : a))
-      const contentType = `application/json; quorate-type=${kind.name}`
-      const shown: Version = { ...newest, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }
+      const shown = shownVersion(kind, state, versions)
       const expiries = new Set(versions.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
       const changing = expiries.size > 1 ? { changesAtMs: Math.min(...expiries) } : null
       return { ...found, ...changing, versions: [shown], context: covering(kind, state, found.context) }
@@ -140,6 +138,13 @@ export class DataTypeCoordinator {
     const plan = startPlan(this.#deps, options)
     return 'type' in plan ? plan : { type, conflict: plan.settings.conflict, ...emptyResult(plan, plan.w) }
   }
+}
+
+/** The one version that a read shows for the joined state of the `live` versions. */
+export function shownVersion<State>(kind: Kind<State>, state: State, live: readonly Version[]): Version {
+  const newest = live.reduce((a, b) => (compareByTimestamp(b, a) > 0 ? b : a))
+  const contentType = `application/json; quorate-type=${kind.name}`
+  return { ...newest, content: { contentType, meta: NO_META, bytes: bodyOf(kind, state) } }
 }
 
 const BODY_START = Buffer.from('{"value":')

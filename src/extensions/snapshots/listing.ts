@@ -1,5 +1,6 @@
 // Lists a bucket as of a snapshot, in (hash, key) order and with the cursors of a live listing. Any node can do that,
-// because the id names the holders.
+// because the id names the holders. The first holder of each partition sends its registers, and the others only their
+// ballots. If one of those is higher, the round is repeated with the registers of all.
 //
 // Invariant: a key's register is the one with the highest ballot among all counted holders. A majority is not enough: a
 // snapshot writes nothing back, so two majorities could disagree about a proposal that was in flight, and one key of a
@@ -15,9 +16,12 @@ import { keyHash } from '../../core/ring/key-hash.ts'
 import { ListingCursors } from '../../dynamo/coordinator/listing/listing-cursor.ts'
 import type { ListOptions, ListOutcome, SnapshotFailure, SnapshotValue } from '../../dynamo/coordinator/operations.ts'
 import { comparePositions, partitionAt, startOf } from '../../dynamo/coordinator/listing/scan-order.ts'
+import { exportedOf, startingPosition } from '../../dynamo/coordinator/listing/page-bounds.ts'
 import type { Memtable } from '../../dynamo/storage/memtable/memtable.ts'
+import { type ExportLine, exportLineOf } from '../../support/export-record.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Clock } from '../../support/ports/clock.ts'
-import type { ListPosition } from '../../support/protocol/listing-messages.ts'
+import { type ListPosition, PAGE_LINE_CHARS } from '../../support/protocol/listing-messages.ts'
 import type {
   EndCause,
   MarkedRecord,
@@ -31,6 +35,7 @@ import { PAGE_BYTES, RECORDS_MAX } from './limits.ts'
 
 export interface SnapshotListingDeps extends HoldersDeps {
   readonly clock: Clock
+  readonly featureLevels: FeatureSupport
   readonly notServing: () => string | null
   /** Only its sizes are used, to guess how many partitions fill a page. */
   readonly memtable: Pick<Memtable, 'usageOf'>
@@ -49,8 +54,9 @@ export async function listSnapshot(
   if (whyNotServing !== null) return { type: 'not-serving', detail: whyNotServing }
   const view = deps.clusterView()
   const cursors = new ListingCursors(bucketNameOf(options.bucket), options.prefix)
-  const after = options.cursor === null ? startOf(0, view.ring.partitions) : cursors.decode(options.cursor)
-  if (after === undefined) return { type: 'bad-cursor' }
+  const { partitions } = view.ring
+  const after = startingPosition(options, cursors, partitions)
+  if (after === 'bad-cursor') return { type: 'bad-cursor' }
   const holders = holdersOf(view, id)
   if (holders === null) return { type: 'snapshot-expired', cause: 'members', member: null }
 
@@ -67,11 +73,13 @@ export async function listSnapshot(
   const more = stop.type !== 'end-of-bucket'
   return {
     type: 'page',
-    keys: page.entries.map(({ position }) => position.key),
-    found: page.entries.map(({ value }) => value),
+    keys: page.entries.map(({ key }) => key),
+    ...(options.lines === undefined
+      ? { found: page.found }
+      : { exported: exportedOf(page.lines, more ? page.position : null, partitions) }),
     cursor: more ? cursors.encode(page.position) : null,
     more,
-    ...(options.cursorPerKey && { cursors: page.entries.map(({ position }) => cursors.encode(position)) }),
+    ...(options.cursorPerKey && { cursors: page.entries.map((position) => cursors.encode(position)) }),
   }
 }
 
@@ -79,6 +87,8 @@ export async function listSnapshot(
 type PageStop = { readonly type: 'end-of-bucket' | 'end-of-page' } | SnapshotFailure
 
 const END_OF_PAGE: PageStop = { type: 'end-of-page' }
+
+type HolderRequest = SnapshotScanRequest | SnapshotGetRequest
 
 interface PagePlan {
   readonly view: ClusterView
@@ -94,7 +104,10 @@ interface Candidate extends ListPosition {
 
 /** One page while it is being filled. */
 class SnapshotPage {
-  readonly entries: { readonly position: ListPosition; readonly value: SnapshotValue }[] = []
+  readonly entries: ListPosition[] = []
+  /** The values of `entries` are in one of these two, as the options say. */
+  readonly found: SnapshotValue[] = []
+  readonly lines: ExportLine[] = []
   /** Every key up to here that has a value is in `entries`. */
   position: ListPosition
   readonly #deps: SnapshotListingDeps
@@ -106,6 +119,9 @@ class SnapshotPage {
   readonly #anchors = new Map<string, Register | null>()
   /** The size of the values and of those anchors. */
   #bytes = 0
+  #lineChars = 0
+  /** The holders in the order in which they send registers. Null if each sends all that it has. */
+  #senders: readonly string[] | null
 
   constructor(deps: SnapshotListingDeps, plan: PagePlan, after: ListPosition) {
     const { bucket, timeoutMs } = plan.options
@@ -115,15 +131,19 @@ class SnapshotPage {
     this.#bucket = bucketNameOf(bucket)
     this.#deadlineAt = deps.clock.monotonic() + timeoutMs
     this.#halfTimeAt = this.#deadlineAt - timeoutMs / 2
+    const { holders, view } = plan
+    const selfFirst = holders.toSorted((a, b) => Number(b === view.self) - Number(a === view.self))
+    this.#senders = deps.featureLevels.allSupport('pageSenders') ? selfFirst : null
   }
 
   /** Runs rounds until there is a reason to stop. Each round asks all holders for the same range of partitions. */
   async fill(): Promise<PageStop> {
     const { view, id, options } = this.#plan
     const { partitions } = view.ring
+    const endPartition = Math.min(options.lines?.to ?? partitions, partitions)
     let examined = 0
     for (let span = this.#firstSpan(); ; span *= SPAN_GROWTH) {
-      const lastPartition = Math.min(partitionAt(this.position, partitions) + span, partitions) - 1
+      const lastPartition = Math.min(partitionAt(this.position, partitions) + span, endPartition) - 1
       // Deleted keys take up room in replies, so each round asks for more of them.
       const limit = Math.min(Math.max(options.limit - this.entries.length, 2 * examined), RECORDS_MAX)
       const replies = await this.#askAll({
@@ -140,6 +160,10 @@ class SnapshotPage {
       const endOfRange = lastPartition + 1 < partitions ? startOf(lastPartition + 1, partitions) : null
       const end = earliestOf([endOfRange, ...replies.map((reply) => reply.end)])
       const candidates = this.#candidatesIn(replies, end)
+      if (this.#senders !== null && candidates.some(isLeftOut)) {
+        this.#senders = null
+        continue
+      }
       examined += candidates.length
       for (const candidate of candidates) {
         const stop = this.#isFull ? END_OF_PAGE : await this.#add(candidate)
@@ -147,7 +171,7 @@ class SnapshotPage {
       }
       if (end === null) return { type: 'end-of-bucket' }
       this.position = end
-      if (this.#isFull || this.#isLate) return END_OF_PAGE
+      if (this.#isFull || this.#isLate || partitionAt(end, partitions) >= endPartition) return END_OF_PAGE
     }
   }
 
@@ -166,7 +190,9 @@ class SnapshotPage {
   }
 
   get #isFull(): boolean {
-    return this.entries.length >= this.#plan.options.limit || this.#bytes >= PAGE_BYTES
+    return (
+      this.entries.length >= this.#plan.options.limit || this.#bytes >= PAGE_BYTES || this.#lineChars >= PAGE_LINE_CHARS
+    )
   }
 
   /** A page ends at half time, even with no keys. A long scan would otherwise always time out. */
@@ -213,15 +239,26 @@ class SnapshotPage {
     if (value === null) return
     this.#bytes += value.content.bytes.length
     const versions = [versionOf(value, value.content)]
-    this.entries.push({ position: this.position, value: { versions, etag: etagOf(value), revision } })
+    this.entries.push(this.position)
+    if (this.#plan.options.lines === undefined) this.found.push({ versions, etag: etagOf(value), revision })
+    else {
+      const line = exportLineOf(key, versions)
+      this.lines.push(line)
+      this.#lineChars += line.text.length
+    }
+  }
+
+  #requestFor(holder: string, request: HolderRequest): HolderRequest {
+    if (request.type !== 'snapshot-scan' || this.#senders === null) return request
+    return { ...request, precededBy: this.#senders.slice(0, this.#senders.indexOf(holder)) }
   }
 
   /** Returns the reply of every counted holder, or why there is none of some. */
-  async #askAll(request: SnapshotScanRequest | SnapshotGetRequest): Promise<MarkedRecords[] | SnapshotFailure> {
+  async #askAll(request: HolderRequest): Promise<MarkedRecords[] | SnapshotFailure> {
     const { clock, ask } = this.#deps
     const { holders } = this.#plan
     const budgetMs = Math.max(1, this.#deadlineAt - clock.monotonic())
-    const answers = await Promise.all(holders.map((holder) => ask(holder, request, budgetMs)))
+    const answers = await Promise.all(holders.map((holder) => ask(holder, this.#requestFor(holder, request), budgetMs)))
     const replies: MarkedRecords[] = []
     const silent: string[] = []
     const ends: { readonly cause: EndCause; readonly member: string }[] = []
@@ -239,12 +276,17 @@ class SnapshotPage {
   }
 }
 
+function isLeftOut({ register }: Pick<MarkedRecord, 'register'>): boolean {
+  return register?.length === 0
+}
+
 function newestByKey(replies: readonly MarkedRecords[]): ReadonlyMap<string, MarkedRecord> {
   const newest = new Map<string, MarkedRecord>()
   for (const { records } of replies) {
     for (const record of records) {
       const known = newest.get(record.key)
       if (known === undefined || record.ballot > known.ballot) newest.set(record.key, record)
+      else if (record.ballot === known.ballot && isLeftOut(known)) newest.set(record.key, record)
     }
   }
   return newest

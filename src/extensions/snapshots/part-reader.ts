@@ -38,6 +38,7 @@ interface Source {
 
 /** A scan starts no further partition after this share of its budget, so that a listing of a rare prefix makes progress. */
 const BUDGET_SHARE = 1 / 4
+const LEFT_OUT = Buffer.alloc(0)
 const NOTHING: MarkedRecords = { ended: null, isCovered: true, records: [], end: null }
 
 export function getMarked(deps: PartReaderDeps, request: SnapshotGetRequest): MarkedRecords {
@@ -91,7 +92,7 @@ function sourceOf(
 function* scanPartitions(
   { ring, self }: ClusterView,
   { state, bucket, n }: Source,
-  { prefix, after, lastPartition }: SnapshotScanRequest,
+  { prefix, after, lastPartition, precededBy = [] }: SnapshotScanRequest,
   reply: ReplyRecords,
   isLate: () => boolean,
 ): Generator<number> {
@@ -105,7 +106,8 @@ function* scanPartitions(
       return
     }
     const start = partition === first ? scanPositionOf(after, bucket) : null
-    reply.add(yield* state.collect(id, { bucket, prefix, after: start, ...reply.room }))
+    const isSender = !precededBy.some((holder) => ring.isPrimary(id, holder))
+    reply.add(yield* state.collect(id, { bucket, prefix, after: start, ...reply.room }), isSender)
   }
 }
 
@@ -131,9 +133,9 @@ class ReplyRecords {
   }
 
   /** Takes records until it is full. */
-  add(collected: readonly Marked[]): void {
+  add(collected: readonly Marked[], withRegisters: boolean): void {
     for (const { hash, key, ballot, register } of collected) {
-      this.records.push({ key, ballot, register })
+      this.records.push({ key, ballot, register: withRegisters || register === null ? register : LEFT_OUT })
       this.#bytes += register?.length ?? 0
       if (this.records.length < this.#recordsMax && this.#bytes < PAGE_BYTES) continue
       this.end = { hash: hexOf(hash), key }

@@ -101,12 +101,12 @@ function generalRoutes(
   parts: AppParts,
   document: RouteHooks['document'],
 ): void {
-  const { node, logger, service, limits, access, metrics, watch, responses, scheduler } = parts
+  const { node, logger, service, limits, access, metrics, watch, responses, scheduler, lowPriority } = parts
   if (access.isEnabled)
     scope.addHook('preHandler', function authorizeAgain(request, _reply, next) {
       next(refusalAfterBody(access, request) ?? undefined)
     })
-  listingRoute(scope, { service, responses, scheduler })
+  listingRoute(scope, { service, responses, scheduler, lowPriority })
   const redisBuckets = new Set(options.redis?.databases.map(({ bucket }) => bucket))
   prefixDeletionRoute(scope, { service, node, redisBuckets, monotonic: () => performance.now() })
   bucketRoutes(scope, node, service, limits.valueBytesMax)

@@ -35,6 +35,7 @@ import { dispatcher } from './dispatch.ts'
 import { type HintWriteDeps, keepHint } from './hint-writes.ts'
 import type { LifecycleState } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
+import { shownOf } from './shown-versions.ts'
 import { buildSnapshotPlane, type SnapshotPlane } from './snapshot-plane.ts'
 import type { StorageLayer } from './storage-layer.ts'
 import { buildWatchLayer, type WatchLayer } from './watch-layer.ts'
@@ -77,7 +78,8 @@ export function buildDataPlane(
     mayMissRollover: () => below.missedRollovers.mayHaveMissedOne,
   })
   const keyIndexes = new KeyIndexes(storage.memtable, clock, lifecycle.background.signal)
-  const listDeps = { memtable: storage.memtable, keyIndexes, bootstrap, service, clusterView, hybrid, clock }
+  const linesDeps = { memtable: storage.memtable, load: storage.load.bind(storage), shownOf }
+  const listDeps = { ...linesDeps, keyIndexes, bootstrap, service, clusterView, hybrid, clock }
   const listHere = listKeys.bind(null, listDeps)
   registerReplicaHandlers(below.requests, { service, listHere, featureLevels })
   below.requests.registerGuarded('buckets', () => bucketsForPeer(below))

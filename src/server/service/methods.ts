@@ -135,6 +135,10 @@ const CONDITIONAL_LEASE_WRITE = rejected(
   'bad-option',
   'a write with a lease token takes no precondition or idempotency key: it already applies at most once, and only if the key has not changed',
 )
+const NOT_WITH_LINES = rejected(
+  'bad-option',
+  'lines are listed in the order of the keys’ hashes and with a quorum, so they take no order, start, end or salvage',
+)
 const NOT_WITH_SNAPSHOT = rejected(
   'bad-option',
   'a snapshot is listed in the order of the keys’ hashes, so it takes no order, start, end or salvage',
@@ -388,6 +392,10 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
   if (request.cursorPerKey === true) options.cursorPerKey = true
   if (request.salvage === true) options.salvage = true
   if (request.forDeletion !== undefined) options.forDeletion = request.forDeletion
+  if (request.lines !== undefined) {
+    if (order !== undefined || request.salvage === true) return NOT_WITH_LINES
+    options.lines = request.lines
+  }
   if (request.snapshot === undefined) return options
   if (order !== undefined || request.salvage === true) return NOT_WITH_SNAPSHOT
   const snapshot = openSnapshotId(request.snapshot, node.sealer)

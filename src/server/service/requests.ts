@@ -189,7 +189,7 @@ export interface TransactRequest
   readonly commitMs?: number
 }
 
-export interface ListRequest extends BucketRequest, Pick<ListOptions, 'forDeletion'> {
+export interface ListRequest extends BucketRequest, Pick<ListOptions, 'forDeletion' | 'lines'> {
   /** See `ListOptions`. Below `LIST_OFFSETS`. */
   readonly fromOffset?: number | undefined
   /** See `ListOptions`. */

@@ -16,6 +16,7 @@ import {
   type Message,
   nullable,
   optional,
+  textOf,
   tuple,
   type ValueOf,
 } from './layout.ts'
@@ -24,6 +25,14 @@ import {
 export const LIST_POSITION = tuple({ hash: HASH, key: KEY_OR_EMPTY })
 export type ListPosition = ValueOf<typeof LIST_POSITION>
 
+/** A key whose values are larger gets no line. */
+export const LINE_VALUE_BYTES_MAX: number = 128 << 10
+/** A reply or a page takes no further line once it has this many characters, each of at most three bytes. */
+export const PAGE_LINE_CHARS: number = 1 << 20
+
+/** An `ExportLine`. Escapes and field names make it larger than its values. */
+const LINE = tuple({ text: textOf(64 * LINE_VALUE_BYTES_MAX), values: INTEGER })
+
 /** `digest` is the same on replicas that hold the same versions, so keys on which they agree need no further read. */
 const LISTED_KEY = tuple({
   hash: HASH,
@@ -31,6 +40,10 @@ const LISTED_KEY = tuple({
   digest: LABEL,
   /** Null if a transaction has locked the key, so that only a read can tell. */
   live: nullable(BOOLEAN),
+  /** With `linesOf`: the key's values. */
+  line: optional(LINE),
+  /** With `linesOf`: equal digests do not prove that the value is committed, so no replica's line may be used. */
+  needsRead: optional(BOOLEAN),
 })
 export type ListedKey = ValueOf<typeof LISTED_KEY>
 
@@ -73,6 +86,8 @@ export const SCAN = {
     salvage: optional(BOOLEAN),
     /** The reply has `counts` instead of keys, and `limit` does not apply. Only in hash order. Feature level 5. */
     wantsCounts: optional(BOOLEAN),
+    /** The page has values, and this replica sends those of these partitions. Only in hash order. Feature level 7. */
+    linesOf: optional(listOf(INTEGER)),
   },
   reply: {
     /** In order. */

@@ -15,9 +15,11 @@ import {
   LABEL,
   listOf,
   type Message,
+  NAME,
   nullable,
   type ObjectOf,
   oneOf,
+  optional,
   textOf,
   tuple,
   tupleFor,
@@ -130,7 +132,7 @@ export const SNAPSHOT_COVERAGE = {
 const MARKED_RECORD = tuple({
   key: KEY,
   ballot: AMOUNT,
-  /** Null for a tombstone. */
+  /** Null for a tombstone, and empty if another holder sends it (`precededBy`). */
   register: nullable(BINARY),
 })
 export type MarkedRecord = ValueOf<typeof MARKED_RECORD>
@@ -157,6 +159,8 @@ export const SNAPSHOT_SCAN = {
     /** The scan ends with this partition. */
     lastPartition: INTEGER,
     limit: INTEGER,
+    /** Of a partition that one of these holders has too, the reply has ballots but no registers. Feature level 7. */
+    precededBy: optional(listOf(NAME)),
   },
   reply: MARKED_RECORDS,
 }

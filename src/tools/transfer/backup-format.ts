@@ -73,8 +73,20 @@ export type BackupPart =
   /** An intact record that no request can carry. Its key is null if the line is too long to parse. */
   | { readonly type: 'unusable'; readonly key: string | null; readonly subject: string; readonly reason: string }
 
-export function compress(lines: string | Buffer): Promise<Buffer> {
-  return promisify(gzip)(lines)
+/** The default level takes twice the time for a tenth less space. */
+const GZIP_LEVEL = 2
+const MEMBER_BYTES_MAX = 256 * 1024
+
+/** Makes several members of a long text, which the thread pool compresses side by side. */
+export async function compress(lines: string | Buffer): Promise<Buffer> {
+  const bytes = typeof lines === 'string' ? Buffer.from(lines) : lines
+  const members: Promise<Buffer>[] = []
+  for (let at = 0; at === 0 || at < bytes.length; at += MEMBER_BYTES_MAX) {
+    const part = bytes.subarray(at, at + MEMBER_BYTES_MAX)
+    // Each chunk of output takes one trip to the thread pool.
+    members.push(promisify(gzip)(part, { level: GZIP_LEVEL, chunkSize: 1024 + (part.length >> 1) }))
+  }
+  return Buffer.concat(await Promise.all(members))
 }
 
 export function headerLine(header: BackupHeader): string {

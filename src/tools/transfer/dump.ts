@@ -67,6 +67,7 @@ async function copyInSilence(request: Request, env: Environment): Promise<void> 
 async function copy(request: Request, env: Environment): Promise<void> {
   const { destination, layout, options } = request
   await using connection = await env.connect()
+  connection.hasLowPriority = true
   if (destination.type === 'file') await refuseUnknownBuckets(destination.path, { ...request, connection })
   await using output = await openOutput(destination, layout.job(connection.clusterId), options.resume === true, env)
   await using keeper = new SnapshotKeeper(connection)

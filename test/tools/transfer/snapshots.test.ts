@@ -5,7 +5,7 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { markedBackupLineOf } from '../../../src/support/export-record.ts'
+import { lineOf, markedBackupLineOf } from '../../../src/support/export-record.ts'
 import { bucketLine, compress, headerLine, trailer } from '../../../src/tools/transfer/backup-format.ts'
 import {
   fakeNode,
@@ -452,8 +452,12 @@ describe('a marked record', () => {
     expiresAtMs: null,
   }
   const LINES = [
-    ['as it is written', markedBackupLineOf({ key: 'k', values: [value] }), 1],
-    ['with siblings', markedBackupLineOf({ key: 'k', values: [value, { ...value, bytes: Buffer.from('w') }] }), 2],
+    ['as it is written', markedBackupLineOf(lineOf({ key: 'k', values: [value] })), 1],
+    [
+      'with siblings',
+      markedBackupLineOf(lineOf({ key: 'k', values: [value, { ...value, bytes: Buffer.from('w') }] })),
+      2,
+    ],
     ['with the mark beside its key', '{"key":"k","text":"v","contentType":"text/x-mark","snapshot":false}\n', 1],
   ] as const
 

@@ -16,18 +16,20 @@ import { type ClusterView, NOT_FINALIZED, type SettingsInForce } from '../../../
 import { effectiveQuorum, resolveQuorum } from '../../../core/quorum/level.ts'
 import { partitionOf, REPLICAS_MAX } from '../../../core/ring/partition.ts'
 import { sleep } from '../../../support/ports/clock.ts'
-import type { ListPosition } from '../../../support/protocol/listing-messages.ts'
+import { type ListPosition, PAGE_LINE_CHARS } from '../../../support/protocol/listing-messages.ts'
 import { shown } from '../answers.ts'
 import { deletionQuorums, repliesForDeletion } from '../write/deletion-quorums.ts'
 import { FanOut } from '../replicas/fan-out.ts'
 import type { KeyCoordinatorDeps } from '../key-coordinator.ts'
-import { ListingCursors, offsetOf, positionAt } from './listing-cursor.ts'
+import { ListingCursors, offsetOf } from './listing-cursor.ts'
 import type { GetOptions, GetOutcome, ListOptions, ListOutcome, Page } from '../operations.ts'
 import { planFor } from '../plan.ts'
 import { read } from '../read/quorum-read.ts'
 import { heldInCache, salvage } from './salvage.ts'
-import { partitionAt, startOf } from './scan-order.ts'
-import { type Candidate, type ScanDeps, type Scanned, type ScanPlan, ScanRound, type ScanScope } from './scan-round.ts'
+import { partitionAt } from './scan-order.ts'
+import type { Candidate } from './candidates.ts'
+import { exportedOf, startingPosition } from './page-bounds.ts'
+import { type ScanDeps, type Scanned, type ScanPlan, ScanRound, type ScanScope } from './scan-round.ts'
 import { recordsPerPartition, spanToCount, spanToList } from './scan-span.ts'
 
 export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHere'> {
@@ -94,6 +96,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
     required,
     isSalvage: options.salvage === true,
     isForDeletion: forDeletion !== undefined,
+    wantsLines: options.lines !== undefined && canSendLines(deps, view, inForce),
     halfTimeAt: deps.clock.monotonic() + options.timeoutMs / 2,
     slow: new Set(),
   }
@@ -108,19 +111,18 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
     return { type: 'quorum-not-met', partition, required, acknowledged: stop.acknowledged, cursor }
   }
   const page = pageOf(listing, stop, options, cursors)
+  if (options.lines !== undefined) {
+    const lines = listing.keys.map(({ line }) => line)
+    return { ...page, exported: exportedOf(lines, page.more ? listing.position : null, partitions) }
+  }
   if (forDeletion === undefined) return page
   if (deps.mayHaveLostKeys(options.bucket)) return { ...page, deletion: 'keys-lost' }
   return { ...page, deletion: deletionQuorums(inForce, n, { required, answered: listing.answeredMin }, forDeletion.w) }
 }
 
-/** The position after which the page begins. */
-function startingPosition(
-  { cursor, fromOffset }: ListOptions,
-  cursors: ListingCursors,
-  partitions: number,
-): ListPosition | 'bad-cursor' {
-  if (cursor !== null) return cursors.decode(cursor) ?? 'bad-cursor'
-  return fromOffset === undefined ? startOf(0, partitions) : positionAt(fromOffset)
+/** During a membership change, an atomic read needs majorities of both ring layouts, and a scan asks only one. */
+function canSendLines({ featureLevels }: ListingDeps, { ring }: ClusterView, { settings }: SettingsInForce): boolean {
+  return featureLevels.allSupport('pageSenders') && (settings.conflict !== 'atomic' || ring.pending === null)
 }
 
 /** How many replicas must answer for each partition. An impossible R is an error even where it would not be used. */
@@ -176,7 +178,7 @@ type Liveness = 'live' | 'valueless' | 'absent' | 'unknown'
 
 /** One page while it is being filled. */
 class Listing {
-  readonly keys: ListPosition[] = []
+  readonly keys: Candidate[] = []
   /** See `Page`. */
   readonly valueless = new Set<string>()
   counted = 0
@@ -188,6 +190,8 @@ class Listing {
   readonly #deps: ListingDeps
   readonly #plan: ScanPlan
   readonly #limit: number
+  /** The page ends before this partition. */
+  readonly #endPartition: number
   readonly #mayCount: boolean
   readonly #isSalvageOfCache: boolean
   /** Whether expired values count, because the cache serves them as stale. */
@@ -196,12 +200,19 @@ class Listing {
   readonly #readsMisses: boolean
   readonly #deadlineAt: number
   #turnBeganAt: number
+  #lineChars = 0
 
-  constructor(deps: ListingDeps, plan: ScanPlan, { limit, timeoutMs, mayCount }: ListOptions, after: ListPosition) {
+  constructor(
+    deps: ListingDeps,
+    plan: ScanPlan,
+    { limit, timeoutMs, mayCount, lines }: ListOptions,
+    after: ListPosition,
+  ) {
     this.position = after
     this.#deps = deps
     this.#plan = plan
     this.#limit = limit
+    this.#endPartition = lines?.to ?? Infinity
     this.#mayCount = mayCount === true && !plan.isSalvage && plan.question.range === undefined
     const { eviction, staleWhileRevalidateSeconds } = plan.view.settingsOf(plan.question.bucket).settings
     this.#isSalvageOfCache = plan.isSalvage && eviction
@@ -232,11 +243,12 @@ class Listing {
     let entries = 0
     for (;;) {
       const limit = Math.max(this.#room, Math.min(ENTRIES_MAX, 2 * entries))
-      const span = spanToList(limit, perPartition)
+      const span = Math.min(spanToList(limit, perPartition), this.#endPartition - this.#partition)
       const endOfSpan = this.#partition + span
       const scanned = await this.#scan({ after: this.position, span, limit })
       const stop = await this.#add(scanned)
       if (stop !== null) return stop
+      if (this.#partition >= this.#endPartition) return { type: 'page-full' }
       // If the span has held exactly a page, only another round can tell whether that page is the last.
       if (this.#room === 0 && this.#partition < endOfSpan) return { type: 'page-full' }
       if (this.#isLate) return { type: 'half-time' }
@@ -291,11 +303,15 @@ class Listing {
     while (pending.length > 0) {
       if (this.#room === 0) return { type: 'page-full' }
       const next = pending.splice(0, this.#room)
-      const liveness = await Promise.all(next.map((candidate) => this.#livenessOf(candidate)))
+      const liveness = next.every(({ isLive }) => isLive === true)
+        ? next.map((): Liveness => 'live')
+        : await Promise.all(next.map((candidate) => this.#livenessOf(candidate)))
       for (const [at, candidate] of next.entries()) {
+        if (this.#room === 0) return { type: 'page-full' }
         if (liveness[at] === 'unknown') return noQuorum(candidate, this.#plan.required - 1)
         if (liveness[at] === 'valueless') this.valueless.add(candidate.key)
         if (liveness[at] !== 'absent') this.keys.push(candidate)
+        this.#lineChars += candidate.line?.text.length ?? 0
         this.position = candidate
       }
     }
@@ -316,7 +332,7 @@ class Listing {
 
   /** How many more keys the page takes. */
   get #room(): number {
-    return this.#limit - this.keys.length
+    return this.#lineChars >= PAGE_LINE_CHARS ? 0 : this.#limit - this.keys.length
   }
 
   async #livenessOf({ key, isLive, isLiveAnywhere }: Candidate): Promise<Liveness> {

@@ -3,6 +3,8 @@
 // without `scan` it gets one per partition. A listing in key order must hear from all partitions to list any
 // key. A round that counts asks in the same way, but compares whole partitions instead of keys.
 //
+// If the page has values, the first replica of each partition sends them, and the others send only digests.
+//
 // Invariant: a reply says nothing about keys after its end, so the result ends at the earliest end of any reply.
 
 import type { ClusterView } from '../../../core/membership/cluster-view.ts'
@@ -23,6 +25,7 @@ import { overlapOfWrites } from '../write/deletion-quorums.ts'
 import { QuorumRound } from '../replicas/fan-out.ts'
 import { failWith, isStale, type Loss } from '../replicas/replica-answers.ts'
 import type { Replicas } from '../replicas/replicas.ts'
+import { type Candidate, Candidates } from './candidates.ts'
 import { comparePositions, isValidReply, keyOrder, type Order, partitionAt, startOf } from './scan-order.ts'
 
 export interface ScanDeps {
@@ -40,6 +43,8 @@ export interface ScanPlan {
   readonly isSalvage: boolean
   /** A partition whose answers may miss a write counts as one without a quorum, even with `isSalvage`. */
   readonly isForDeletion: boolean
+  /** Whether replicas are asked for the values. */
+  readonly wantsLines: boolean
   /** From this monotonic time on, a round returns the keys that it has instead of waiting for more. */
   readonly halfTimeAt: number
   /** The members that missed a hedge delay. Later rounds ask them last. */
@@ -56,13 +61,6 @@ export interface ScanScope {
   readonly wantsCounts?: boolean
   /** The partitions to pass over, because an earlier round has counted them. */
   readonly counted?: Scanned['counts']
-}
-
-export interface Candidate extends ListPosition {
-  /** Null if the replicas disagree. */
-  isLive: boolean | null
-  /** Whether some replica holds a live value. */
-  isLiveAnywhere: boolean
 }
 
 export interface Scanned {
@@ -93,9 +91,17 @@ interface PartitionTally {
   answered: number
   /** The answers from replicas that are not resyncing. */
   complete: number
+  /** Whether a replica has sent the values. */
+  hasLines: boolean
   /** The first count that a replica has sent, and the number of replies that had the same one. */
   count: PartitionCount | null
   votes: number
+}
+
+/** The partitions for which a member is about to be asked, and those among them whose values it sends. */
+interface Assignment {
+  readonly partitions: PartitionId[]
+  readonly linesOf: PartitionId[]
 }
 
 /** A request to one member. */
@@ -104,14 +110,6 @@ interface OpenScan {
   isOverdue: boolean
   /** It repeats a request that was refused as stale. */
   readonly isAgain: boolean
-}
-
-/** A key that some reply has listed. */
-interface FoundKey extends Candidate {
-  readonly digest: string
-  readonly tally: PartitionTally
-  /** The number of replies that listed it in the same state. */
-  votes: number
 }
 
 /** The order in which the replicas of a partition are asked. An `unusable` one is never asked. */
@@ -142,7 +140,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   readonly #partitionsToRead: number = 0
   /** The earliest end of a reply, if it is within the last of `#tallies`. */
   #end: ListPosition | null = null
-  readonly #found = new Map<string, FoundKey>()
+  readonly #found: Candidates
   readonly #openAsks = new Map<OpenScan, string>()
   /** Once it has this many keys, the round ends early instead of waiting for a partition with a slow member. */
   #keysEnough = Infinity
@@ -169,6 +167,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     const { range } = plan.question
     this.#isInKeyOrder = range !== undefined
     this.#compare = range ? keyOrder(range.isDescending) : comparePositions
+    this.#found = new Candidates(this.#compare)
     this.#firstPartition = range ? 0 : partitionAt(after, ring.partitions)
     const endPartition = Math.min(ring.partitions, this.#firstPartition + this.#partitionsMax(span))
     for (let partition = this.#firstPartition; partition < endPartition; partition++) {
@@ -185,6 +184,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
         overdue: 0,
         answered,
         complete: answered,
+        hasLines: false,
         count: null,
         votes: 0,
       })
@@ -228,7 +228,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     const reply = isUsable ? answer : null
     this.#countAnswer(ask, reply)
     if (reply === null) return
-    this.#mergeKeys(reply)
+    this.#found.merge(reply.keys, (key) => this.#tallies[partitionAt(key, partitions) - this.#firstPartition])
     this.#mergeCounts(reply)
     if (reply.end) this.#stopAt(reply.end)
   }
@@ -237,6 +237,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   #countAnswer(ask: OpenScan, reply: ScanReply | null): void {
     const bootstrapping = new Set(reply?.bootstrapping)
     const resyncing = new Set(reply?.resyncing)
+    const linesOf = new Set(ask.request.linesOf)
     for (const id of ask.request.partitions) {
       const tally = this.#tallies[partitionOf(id) - this.#firstPartition]
       if (tally === undefined) break
@@ -248,22 +249,8 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
       )
       if (reply === null || bootstrapping.has(id)) continue
       tally.answered++
+      if (linesOf.has(id)) tally.hasLines = true
       if (!resyncing.has(id)) tally.complete++
-    }
-  }
-
-  #mergeKeys(reply: ScanReply): void {
-    const { partitions } = this.#plan.view.ring
-    for (const entry of reply.keys) {
-      const tally = this.#tallies[partitionAt(entry, partitions) - this.#firstPartition]
-      if (tally === undefined) break
-      const { hash, key, digest, live } = entry
-      const known = this.#found.get(key)
-      if (known === undefined)
-        this.#found.set(key, { hash, key, isLive: live, isLiveAnywhere: live === true, digest, tally, votes: 1 })
-      else if (known.digest === digest && known.isLive === live) known.votes++
-      else known.isLive = null
-      if (known !== undefined && live === true) known.isLiveAnywhere = true
     }
   }
 
@@ -347,12 +334,12 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   #askMore(): boolean {
     const assigned = this.#assignPartitions()
     const partitionCount = Math.min(this.#tallies.length, this.#partitionsToRead)
-    for (const [member, ids] of assigned) {
+    for (const [member, { partitions: ids, linesOf }] of assigned) {
       const salvage = this.#plan.isSalvage && !this.#deps.featureLevels.membersWithout('salvageScans').includes(member)
       const groups = this.#olderMembers.includes(member) ? ids.map((id) => [id]) : [ids]
       for (const partitions of groups) {
-        const plain = this.#requestFor(partitions, partitionCount)
-        const request = salvage ? { ...plain, salvage } : plain
+        const options = { ...(salvage && { salvage }), ...(this.#plan.wantsLines && { linesOf }) }
+        const request = { ...this.#requestFor(partitions, partitionCount), ...options }
         this.ask(member, { request, isOverdue: false, isAgain: false })
       }
     }
@@ -360,12 +347,12 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   }
 
   /** Chooses further replicas for the partitions that need them, and counts them as asked. */
-  #assignPartitions(): Map<string, PartitionId[]> {
+  #assignPartitions(): Map<string, Assignment> {
     const { required, isSalvage } = this.#plan
     const rankOf = memoized((member: string) => this.#rankOf(member))
     // Partitions with the same replicas share their `readers`, so those are ranked once.
     const orderOf = memoized((readers: readonly string[]) => askingOrder(readers.map(rankOf)))
-    const assigned = new Map<string, PartitionId[]>()
+    const assigned = new Map<string, Assignment>()
     for (const tally of this.#tallies) {
       if (this.#needsReplica(tally)) this.#assign(tally, orderOf(tally.readers), assigned)
       // The listing cannot pass this partition.
@@ -374,16 +361,20 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     return assigned
   }
 
-  #assign(tally: PartitionTally, order: readonly number[], assigned: Map<string, PartitionId[]>): void {
+  #assign(tally: PartitionTally, order: readonly number[], assigned: Map<string, Assignment>): void {
+    // A replica that is asked later may be replacing the sender, so it sends the values too unless they have arrived.
+    let needsSender = this.#plan.wantsLines && !tally.hasLines
     for (const at of order) {
       const wasAsked = (tally.asked & (1 << at)) !== 0
       if (wasAsked) continue
       tally.asked |= 1 << at
       tally.open++
       const member = tally.readers[at] as string
-      const ids = assigned.get(member)
-      if (ids === undefined) assigned.set(member, [tally.id])
-      else ids.push(tally.id)
+      const assignment = assigned.get(member) ?? { partitions: [], linesOf: [] }
+      assigned.set(member, assignment)
+      assignment.partitions.push(tally.id)
+      if (needsSender) assignment.linesOf.push(tally.id)
+      needsSender = false
       if (!this.#needsReplica(tally)) return
     }
   }
@@ -433,7 +424,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
 
   #hasEnoughBefore({ id }: PartitionTally): boolean {
     if (this.#found.size < this.#keysEnough) return false
-    return [...this.#found.values()].filter(({ isLive, tally }) => isLive && tally.id < id).length >= this.#keysEnough
+    return this.#found.countLiveUpTo(startOf(partitionOf(id), this.#plan.view.ring.partitions)) >= this.#keysEnough
   }
 
   /** Computes `Scanned.end`. */
@@ -470,13 +461,12 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   #finish(acknowledged: number | null): void {
     if (this.#plan.isForDeletion) acknowledged = this.#stopAtDoubt() ?? acknowledged
     const end = this.#endOfResult()
-    const candidates = [...this.#found.values()].filter((found) => end === null || this.#compare(found, end) <= 0)
-    for (const found of candidates) if (found.votes < found.tally.answered) found.isLive = null
+    const candidates = this.#found.finish(end)
     const mayMissWrites = this.#tallies.some(({ complete }) => complete < this.#overlap)
     const answeredMin = this.#tallies.reduce((fewest, { answered }) => Math.min(fewest, answered), REPLICAS_MAX)
     const counts = this.#agreedCounts()
     this.end()
-    this.#done({ candidates: candidates.sort(this.#compare), counts, end, acknowledged, mayMissWrites, answeredMin })
+    this.#done({ candidates, counts, end, acknowledged, mayMissWrites, answeredMin })
   }
 }
 

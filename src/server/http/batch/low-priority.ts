@@ -1,4 +1,5 @@
-// Lets other requests go before the batches that ask for it with `Priority: u=7` (RFC 9218), as an import's do.
+// Lets other requests go before the batches that ask for it with `Priority: u=7` (RFC 9218), as an import's do. A
+// backup's pages ask for it too, and each is one slice.
 //
 // A request waits behind all the operations in progress, on its coordinator and on each replica, and a few batches keep
 // hundreds in progress. So while this node serves other callers, such batches take turns, one slice of keys at a time,
@@ -10,6 +11,8 @@
 import type { EventLoop } from '../../service/admission.ts'
 
 export const SLICE_KEYS_MIN = 16
+/** Listing this many keys with their values costs about as much as one operation. */
+export const LISTED_KEYS_PER_OPERATION = 24
 /** The node counts as serving others for this long after it has noticed one of their operations. */
 export const SERVING_MS = 100
 /** A batch takes turns for at most this long, so that it ends in time even with slow replicas. */
@@ -34,22 +37,36 @@ export class LowPriorityBatches {
 
   /** Passes all keys to `run`, in order, and in slices for as long as the batch must give way. */
   async run<Key>(keys: readonly Key[], run: (slice: readonly Key[]) => Promise<void>): Promise<void> {
-    const loop = this.#loop
-    const giveWayUntil = loop.monotonic() + GIVE_WAY_MS_MAX
+    const giveWayUntil = this.#loop.monotonic() + GIVE_WAY_MS_MAX
     for (let next = 0; next < keys.length;) {
-      const endTurn = await this.#takeTurn()
-      const beganAt = loop.monotonic()
-      const others = this.#takeOthers(beganAt)
-      if (beganAt >= this.#servingUntil || beganAt >= giveWayUntil) {
-        endTurn()
-        return run(keys.slice(next))
-      }
-      const slice = keys.slice(next, next + Math.max(SLICE_KEYS_MIN, others))
-      next += slice.length
-      loop.after(TURN_MS_MAX, endTurn)
-      await run(slice)
-      loop.after(loop.monotonic() - beganAt, endTurn)
+      await this.#inTurn(giveWayUntil, (keysMax) => {
+        const slice = keys.slice(next, next + keysMax)
+        next += slice.length
+        return run(slice)
+      })
     }
+  }
+
+  /** Lists one page, with a lower limit if it must give way. */
+  page<Page>(limit: number, list: (limit: number) => Promise<Page>): Promise<Page> {
+    const giveWayUntil = this.#loop.monotonic() + GIVE_WAY_MS_MAX
+    return this.#inTurn(giveWayUntil, (keysMax) => list(Math.min(limit, keysMax * LISTED_KEYS_PER_OPERATION)))
+  }
+
+  /** `work` gets the size of its slice, which is `Infinity` if it need not give way. */
+  async #inTurn<Result>(giveWayUntil: number, work: (keysMax: number) => Promise<Result>): Promise<Result> {
+    const loop = this.#loop
+    const endTurn = await this.#takeTurn()
+    const beganAt = loop.monotonic()
+    const others = this.#takeOthers(beganAt)
+    if (beganAt >= this.#servingUntil || beganAt >= giveWayUntil) {
+      endTurn()
+      return work(Infinity)
+    }
+    loop.after(TURN_MS_MAX, endTurn)
+    const result = await work(Math.max(SLICE_KEYS_MIN, others))
+    loop.after(loop.monotonic() - beganAt, endTurn)
+    return result
   }
 
   async #takeTurn(): Promise<() => void> {

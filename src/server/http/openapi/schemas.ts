@@ -262,6 +262,13 @@ export const ListQuery = Type.Object({
   ...schemasOf('list', 'parameter'),
   values: flagParameter('`true` adds `items`, the keys with their values. With `snapshot`, that is the default.'),
   snapshot: optional(text('The id of a snapshot. The page then has the keys and values as of that snapshot.')),
+  lines: flagParameter('`true` returns JSON Lines: one line about the page, and then the keys as an export has them.'),
+  fromPartition: optional(
+    Type.Integer({ minimum: 0, description: 'With `lines` and without `cursor`: the partition at which to start.' }),
+  ),
+  toPartition: optional(
+    Type.Integer({ minimum: 1, description: 'With `lines`: the page ends before this partition.' }),
+  ),
   salvage,
 })
 

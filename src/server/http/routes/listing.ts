@@ -3,13 +3,17 @@
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import type { Shape } from '../../../support/schemas/parts.ts'
+import { PAGE_OF_LINES_TYPE } from '../../../support/export-record.ts'
+import { LIST_LIMIT_DEFAULT } from '../../service/limits.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
+import type { LowPriorityBatches } from '../batch/low-priority.ts'
 import type { BodyBudget } from '../guards/body-budget.ts'
 import { jsonDoc } from '../openapi/docs.ts'
-import { problemOfListing, refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
+import { NO_ROOM, problemOfListing, refusalOfRejected, throwIfRejected } from '../errors/failures.ts'
 import { callerOf } from '../connections/incoming-request.ts'
 import { jsonRoutes } from './json-routes.ts'
+import { LINES_CONTENT, pageOfLines } from '../responses/listing-lines.ts'
 import { flagsOf, pageWithValues } from '../responses/listing-values.ts'
 import { OPTIONS, schemasOf } from '../options.ts'
 import { refusalOf, sendProblem } from '../errors/problems.ts'
@@ -21,9 +25,15 @@ export interface ListingRouteDeps {
   /** The budget for the values in responses that are not sent yet. */
   readonly responses: BodyBudget
   readonly scheduler: BatchScheduler
+  readonly lowPriority: LowPriorityBatches
 }
 
-export function listingRoute(app: FastifyInstance, { service, responses, scheduler }: ListingRouteDeps): void {
+const PAGE_DOC = jsonDoc('One page of keys.', PageJson)
+
+export function listingRoute(
+  app: FastifyInstance,
+  { service, responses, scheduler, lowPriority }: ListingRouteDeps,
+): void {
   const route = jsonRoutes(app, 'keys')
   route<{ Params: { readonly bucket: string }; Querystring: Shape<typeof ListQuery> }>('GET', '/v1/kv/:bucket', {
     permission: 'read',
@@ -34,7 +44,7 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
     params: BucketPath,
     querystring: ListQuery,
     headers: Type.Object(schemasOf('list', 'header')),
-    answer: jsonDoc('One page of keys.', PageJson),
+    answer: { ...PAGE_DOC, content: { ...PAGE_DOC.content, ...LINES_CONTENT } },
     problems: [
       'bad-key',
       'bad-quorum',
@@ -58,7 +68,8 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
       // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
       readOption(OPTIONS.sloppy, headers, query)
       const timeoutMs = readOption(OPTIONS.timeout, headers, query)
-      const { prefix, order, start, end, limit, cursor, snapshot } = query
+      const { prefix, order, start, end, limit, cursor, snapshot, fromPartition = 0, toPartition = Infinity } = query
+      const withLines = readFlag('lines', query.lines, 'bad-query')
       const hasValuesByDefault = snapshot !== undefined && query.values === undefined
       const withValues = hasValuesByDefault || readFlag('values', query.values, 'bad-query')
       const trace = readTrace(headers)
@@ -77,12 +88,20 @@ export function listingRoute(app: FastifyInstance, { service, responses, schedul
         timeoutMs,
         trace,
         expectConflict: readOption(OPTIONS.expectConflict, headers),
-        cursorPerKey: withValues,
+        cursorPerKey: withValues && !withLines,
+        ...(withLines && { lines: { from: fromPartition, to: toPartition } }),
         salvage: readFlag('salvage', query.salvage, 'bad-query'),
       }
-      const outcome = await service.call('list', listing)
+      const outcome = await (withLines && listing.caller?.hasLowPriority
+        ? lowPriority.page(limit ?? LIST_LIMIT_DEFAULT, (keys) => service.call('list', { ...listing, limit: keys }))
+        : service.call('list', listing))
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome, bucket))
+      if (outcome.exported !== undefined) {
+        const body = pageOfLines(outcome, outcome.exported)
+        if (!responses.openFor(reply.raw)(body.length)) throw refusalOf(NO_ROOM)
+        return reply.header('cache-control', 'no-store').header('content-type', PAGE_OF_LINES_TYPE).send(body)
+      }
       if (!withValues) return { keys: outcome.keys, cursor: outcome.cursor, more: outcome.more, ...flagsOf(outcome) }
       const deps = { service, scheduler, reserve: responses.openFor(reply.raw) }
       const page = await pageWithValues(deps, listing, outcome, request.routedAtMs)

@@ -1,11 +1,10 @@
 // Copies the records of the buckets to the output, with a checkpoint at the end of each page.
 
 import { counted, escapeText, quote } from '../../command/text.ts'
-import { type ExportRecord, lineOf } from '../../../support/export-record.ts'
 import { SALVAGED } from '../backup-format.ts'
-import { readBucket, type ReaderEvent, salvageBucket } from '../bucket-reader.ts'
 import { lookUpBucket, seesStrictWrites } from '../buckets.ts'
 import type { Progress } from '../environment.ts'
+import { readBucket, type ReaderEvent, salvageBucket } from './bucket-lines.ts'
 import type { Layout } from './layout.ts'
 import type { Position } from './position.ts'
 import { isSalvage, type Run } from './run.ts'
@@ -31,15 +30,16 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
   const sink = await layout.openSink(write, position, run.connection)
   // The line waits for the first page, so that a pipe that loses its snapshot before then does not get it twice.
   let bucketLine = cursor === null ? layout.bucketLine(bucket) : ''
+  let fraction = 0
   let hasGap = false
   let isResyncing = false
   for await (const event of await readerOf(run, position, bucket)) {
     await write(bucketLine)
     bucketLine = ''
     if (event.type === 'records') {
-      await sink.add(Buffer.from(linesOf(event.records, layout, position)), event.lost)
-      position.keys += event.records.length
-      for (const { values } of event.records) position.values += values.length
+      await sink.add(marked(event.lines, layout, position), event.lost)
+      position.keys += event.keys
+      position.values += event.values
       for (const [key, reason] of event.lost) {
         position.lost = (position.lost ?? 0) + 1
         env.warn(`${quote(key)} in ${quote(bucket)} is left out: ${escapeText(reason)}`)
@@ -48,7 +48,8 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
       await sink.endPage(event.cursor === null)
       await endPage(run, position, event.cursor)
       const text = `${bucket}: ${counted(position.keys, 'key')}, ${stopwatch.rate(position.keys)}/s`
-      progress.update((index + event.fraction) / position.buckets.length, text)
+      fraction = event.cursor === null ? 1 : Math.max(fraction, event.fraction)
+      progress.update((index + fraction) / position.buckets.length, text)
     } else if (event.type === 'resyncing') {
       if (!isResyncing)
         env.warn(
@@ -84,12 +85,12 @@ async function readerOf(run: Run, position: Position, bucket: string): Promise<A
 }
 
 /** Marks the first record after a snapshot was abandoned. */
-function linesOf(records: readonly ExportRecord[], layout: Layout, position: Position): string {
+function marked(lines: Buffer, layout: Layout, position: Position): Buffer {
   const { snapshot } = position
-  const [first] = records
-  if (snapshot.type !== 'abandoned' || snapshot.isMarked || first === undefined) return records.map(lineOf).join('')
+  if (snapshot.type !== 'abandoned' || snapshot.isMarked || lines.length === 0) return lines
   position.snapshot = { type: 'abandoned', isMarked: true }
-  return layout.markedLine(first) + records.slice(1).map(lineOf).join('')
+  const end = lines.indexOf('\n') + 1
+  return Buffer.concat([Buffer.from(layout.markedLine(lines.toString('utf8', 0, end))), lines.subarray(end)])
 }
 
 async function endPage({ output, keeper }: Run, position: Position, cursor: string | null): Promise<void> {

@@ -1,7 +1,7 @@
 // What sets a backup apart from an export. Both write the records of some buckets as lines. A backup adds a header, a line
 // before each bucket and a checksum, and is always compressed.
 
-import { type ExportRecord, markedBackupLineOf, markedExportLineOf } from '../../../support/export-record.ts'
+import { markedBackupLineOf, markedExportLineOf } from '../../../support/export-record.ts'
 import { bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
 import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
@@ -29,8 +29,8 @@ export interface Layout {
   head(connection: Connection, buckets: readonly BucketEntry[], position: Position): Promise<Buffer | null>
   /** What precedes the records of a bucket. */
   bucketLine(name: string): string
-  /** The line of the first record that is live data, after a snapshot was abandoned. */
-  markedLine(record: ExportRecord): string
+  /** Marks the line of the first record that is live data, after a snapshot was abandoned. */
+  markedLine(line: string): string
   /** For the bucket at `position`, from its cursor on. */
   openSink(write: WriteLines, position: Position, connection: Connection): Promise<RecordSink>
   encode(lines: string | Buffer): Promise<Buffer>
@@ -53,7 +53,9 @@ export function exportLayout(bucket: string, prefix: string, isCompressed: boole
     bucketLine: () => '',
     markedLine: markedExportLineOf,
     openSink: (write) => Promise.resolve(allRecords(write)),
-    encode: isCompressed ? compress : (lines) => Promise.resolve(Buffer.from(lines)),
+    encode: isCompressed
+      ? compress
+      : (lines) => Promise.resolve(typeof lines === 'string' ? Buffer.from(lines) : lines),
     async end(output) {
       // An empty file is not valid gzip.
       if (isCompressed && output.bytes === 0) await output.write(await compress(''))

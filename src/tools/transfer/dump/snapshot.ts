@@ -1,6 +1,6 @@
 // The snapshot from which an export or a backup reads its atomic buckets: how it is taken, kept alive, read and released.
 
-import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import { failureOfResponse } from '../../../clients/client/requests/http.ts'
 import { type Answer, failure, isFromNode, jsonBody } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
@@ -8,9 +8,13 @@ import { flagAt, jsonObject, type JsonObject, objectsAt, textAt, textsAt } from 
 import { escapeText, quote } from '../../command/text.ts'
 import type { ExportRecord } from '../../../support/export-record.ts'
 import { explain } from '../attempt.ts'
-import { fractionAt, inBackground, PAGE_KEYS_MAX, type ReaderEvent, type ReaderOptions } from '../bucket-reader.ts'
+import { fractionAt, type ReaderOptions } from '../bucket-reader.ts'
 import type { Connection } from '../connection.ts'
 import { valuesIn } from '../key-store.ts'
+import type { ReaderEvent } from './bucket-lines.ts'
+import { BucketPages } from './bucket-pages.ts'
+import { endOf, linesOf, type Page, pageIn, type PageRequest, queryOf } from './page.ts'
+import { readAhead } from './read-ahead.ts'
 
 /** How long an obstacle to taking or reading a snapshot may last, unless `--retry-for` is shorter. */
 export const OBSTACLE_MS_MAX = 5000
@@ -138,20 +142,22 @@ export async function* readSnapshot(
   id: string,
   options: PageOptions,
 ): AsyncGenerator<ReaderEvent, void> {
-  const { bucket } = options
-  let fraction = 0
-  let next: Promise<JsonObject> | null = pageOf(connection, id, options)
-  while (next !== null) {
-    const page: JsonObject = await next
-    const cursor = flagAt(page, 'more') ? textAt(page, 'cursor') : null
-    next = cursor === null ? null : inBackground(pageOf(connection, id, { ...options, cursor }))
-    // The request must leave before this page occupies the thread, so that the cluster works meanwhile.
-    await nextTurn()
-    const records = objectsAt(page, 'items').map((item) => recordOf(item, bucket))
-    yield { type: 'records', records, lost: [] }
-    const last = records.at(-1)
-    if (last !== undefined) fraction = fractionAt(bucket, last.key)
-    yield { type: 'page-end', cursor, fraction: cursor === null ? 1 : fraction }
+  const pages = new BucketPages((request, limit) => pageOf(connection, id, { ...options, ...request }, limit))
+  for await (const { lines, keys, values, cursor, fraction } of readAhead(pages.after(options.cursor), 1)) {
+    yield { type: 'records', lines, keys, values, lost: [] }
+    yield { type: 'page-end', cursor, fraction }
+  }
+}
+
+function pageOfOlderNode(listed: JsonObject, bucket: string): Page {
+  const records = objectsAt(listed, 'items').map((item) => recordOf(item, bucket))
+  const last = records.at(-1)
+  return {
+    ...linesOf(records),
+    unread: [],
+    reach: null,
+    fraction: last ? fractionAt(bucket, last.key) : 0,
+    ...endOf(listed),
   }
 }
 
@@ -166,10 +172,15 @@ function recordOf(item: JsonObject, bucket: string): ExportRecord {
  * Most failures are retried for all of `--retry-for`. A holder that does not answer is not, because every page needs all
  * holders, whereas a new snapshot needs only a majority of the replicas.
  */
-async function pageOf(connection: Connection, id: string, options: PageOptions): Promise<JsonObject> {
+async function pageOf(
+  connection: Connection,
+  id: string,
+  options: PageOptions & PageRequest,
+  limit: number,
+): Promise<Page> {
   const { bucket, prefix, cursor } = options
-  const query = { snapshot: id, limit: String(PAGE_KEYS_MAX), ...(prefix && { prefix }), ...(cursor && { cursor }) }
-  const path = `/v1/kv/${encodeURIComponent(bucket)}?${new URLSearchParams(query)}`
+  const query = { snapshot: id, limit: String(limit), ...(prefix && { prefix }), ...(cursor && { cursor }) }
+  const path = `/v1/kv/${encodeURIComponent(bucket)}?${new URLSearchParams(query)}${queryOf(options)}`
   let reply: PageReply | undefined
   let blocked: PageReply | undefined
   let giveUpAt: number | undefined
@@ -179,7 +190,7 @@ async function pageOf(connection: Connection, id: string, options: PageOptions):
     reply = blocked
     if (!response.ok) return [response]
     const answer = attempt.answerOf(response)
-    reply = replyOf(answer)
+    reply = replyOf(answer, bucket)
     if (reply.type === 'page' || reply.type === 'ended') return []
     if (reply.type === 'failed') {
       const failed = explain(failureOfResponse(response), answer)
@@ -197,17 +208,19 @@ async function pageOf(connection: Connection, id: string, options: PageOptions):
 }
 
 type PageReply =
-  | { readonly type: 'page'; readonly page: JsonObject }
+  | { readonly type: 'page'; readonly page: Page }
   /** `blocked`: another node, or the same one a little later, may still serve the snapshot. */
   | { readonly type: 'ended' | 'blocked'; readonly cause: string }
   | { readonly type: 'failed'; readonly answer: Answer }
 
-function replyOf(answer: Answer): PageReply {
+function replyOf(answer: Answer, bucket: string): PageReply {
+  const page = pageIn(answer)
+  if (page !== null) return { type: 'page', page }
   const body = jsonObject(jsonBody(answer))
   if (answer.status === 200 && body.has('keys')) {
     // A node up to release 0.4.0 ignores the parameter, and lists live data.
     if (!flagAt(body, 'snapshot')) return { type: 'blocked', cause: tooOld(answer.origin) }
-    return body.has('items') ? { type: 'page', page: body } : { type: 'failed', answer }
+    return body.has('items') ? { type: 'page', page: pageOfOlderNode(body, bucket) } : { type: 'failed', answer }
   }
   const code = textAt(body, 'code')
   const cause = `${code}: ${detailOf(body)}`

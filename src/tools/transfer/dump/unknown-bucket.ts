@@ -6,7 +6,8 @@ import { CommandError } from '../../command/exit-status.ts'
 import { jsonObject } from '../../command/json-object.ts'
 import { quote } from '../../command/text.ts'
 import { editDistance } from '../../../support/config/nearest.ts'
-import { holdsKeys, salvageBucket } from '../bucket-reader.ts'
+import { holdsKeys } from '../bucket-reader.ts'
+import { salvageBucket } from './bucket-lines.ts'
 import { configuredBuckets, entriesIn, lookUpBucket } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
 import { earlierContents } from './earlier-contents.ts'
@@ -40,7 +41,7 @@ async function mayHoldKeys(name: string, { connection, options }: Job): Promise<
   if (!isSalvage(options)) return holdsKeys(connection, { ...bucket, readLevels: levels })
   for await (const event of salvageBucket(connection, { bucket: name, prefix: '', levels, cursor: null })) {
     if (event.type === 'gap') return true
-    if (event.type === 'records' && event.records.length + event.lost.length > 0) return true
+    if (event.type === 'records' && event.keys + event.lost.length > 0) return true
   }
   return false
 }

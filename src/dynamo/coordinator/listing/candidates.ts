@@ -1,0 +1,99 @@
+// Merges the keys that the replicas list in one round, and compares their digests.
+//
+// Invariant: a key has a known liveness or a line only if every replica that answered for its partition holds the same
+// versions. A quorum read of those replicas would then return exactly these versions.
+
+import type { ExportLine } from '../../../support/export-record.ts'
+import type { ListedKey, ListPosition } from '../../../support/protocol/listing-messages.ts'
+import type { Order } from './scan-order.ts'
+
+export interface Candidate extends ListPosition {
+  /** Null if the replicas disagree. */
+  isLive: boolean | null
+  /** Whether some replica holds a live value. */
+  isLiveAnywhere: boolean
+  /** The key's values, if the replicas agree and one has sent them. */
+  line: ExportLine | null
+}
+
+/** The number of replicas that have answered for a partition so far. */
+interface Answers {
+  readonly answered: number
+}
+
+interface FoundKey extends Candidate {
+  readonly digest: string
+  readonly partition: Answers
+  /** The number of replies that listed it in the same state. */
+  votes: number
+  needsRead: boolean
+}
+
+export class Candidates {
+  readonly #compare: Order
+  /** In order. */
+  #found: readonly FoundKey[] = []
+
+  constructor(compare: Order) {
+    this.#compare = compare
+  }
+
+  get size(): number {
+    return this.#found.length
+  }
+
+  /** `keys` must be in order. It stops at the first key whose partition the round no longer reads. */
+  merge(keys: readonly ListedKey[], partitionOf: (key: ListPosition) => Answers | undefined): void {
+    const earlier = this.#found
+    const merged: FoundKey[] = []
+    let next = 0
+    for (const listed of keys) {
+      let known = earlier[next]
+      while (known !== undefined && known.key !== listed.key && this.#compare(known, listed) < 0) {
+        merged.push(known)
+        known = earlier[++next]
+      }
+      if (known?.key === listed.key) {
+        addVote(known, listed)
+        merged.push(known)
+        next++
+        continue
+      }
+      const partition = partitionOf(listed)
+      if (partition === undefined) break
+      merged.push(firstVote(listed, partition))
+    }
+    this.#found = merged.concat(earlier.slice(next))
+  }
+
+  countLiveUpTo(end: ListPosition): number {
+    return this.#upTo(end).filter(({ isLive }) => isLive).length
+  }
+
+  /** The round's result, in order. `end` is null at the end of the bucket. */
+  finish(end: ListPosition | null): readonly Candidate[] {
+    const candidates = end === null ? this.#found : this.#upTo(end)
+    for (const found of candidates) {
+      if (found.votes < found.partition.answered) found.isLive = null
+      if (found.isLive === null || found.needsRead) found.line = null
+    }
+    return candidates
+  }
+
+  #upTo(end: ListPosition): readonly FoundKey[] {
+    return this.#found.slice(0, this.#found.findLastIndex((found) => this.#compare(found, end) <= 0) + 1)
+  }
+}
+
+function firstVote({ hash, key, digest, live, line, needsRead = false }: ListedKey, partition: Answers): FoundKey {
+  const isLiveAnywhere = live === true
+  return { hash, key, isLive: live, isLiveAnywhere, line: line ?? null, digest, partition, votes: 1, needsRead }
+}
+
+function addVote(known: FoundKey, { digest, live, line, needsRead }: ListedKey): void {
+  if (known.digest === digest && known.isLive === live) known.votes++
+  else known.isLive = null
+  if (live === true) known.isLiveAnywhere = true
+  if (needsRead === true) known.needsRead = true
+  known.line ??= line ?? null
+}

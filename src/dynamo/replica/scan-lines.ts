@@ -1,0 +1,117 @@
+// Adds the values to the keys of one scan, each as the line that an export has for it.
+//
+// A line is only a shortcut: a key without one gets a quorum read. So whatever is large, damaged or unusual gets none.
+
+import { isCopy } from '../../core/atomic/register.ts'
+import { MalformedBytes } from '../../core/bytes.ts'
+import type { ConflictMode } from '../../core/causality/merge-policy.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
+import { isReferenced, valueLengthOf } from '../../core/causality/value-ref.ts'
+import type { Version } from '../../core/causality/version.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import { QuorateError } from '../../errors.ts'
+import { exportLineOf } from '../../support/export-record.ts'
+import { LINE_VALUE_BYTES_MAX, PAGE_LINE_CHARS, type ScanRequest } from '../../support/protocol/listing-messages.ts'
+import type { Memtable } from '../storage/memtable/memtable.ts'
+import type { Storage } from '../storage/storage.ts'
+import { type ListedKeyDraft, listedKeyOf } from './listed-key.ts'
+
+export interface ScanLinesDeps {
+  readonly memtable: Memtable
+  readonly load: Storage['load']
+  /** What a read returns if its replicas hold these versions, of which one is live. Null if only a read can tell. */
+  readonly shownOf: (mode: ConflictMode, held: readonly Version[], nowMs: number) => readonly Version[] | null
+}
+
+/** The reads of one scan that may wait for the disk together. Clients' reads and the WAL share its queue. */
+const DISK_READS_MAX = 8
+
+export class ScanLines {
+  readonly #deps: ScanLinesDeps
+  readonly #bucket: string
+  readonly #partitions: ReadonlySet<PartitionId>
+  readonly #mode: ConflictMode
+  readonly #nowMs: number
+  readonly #onDisk: { readonly partition: PartitionId; readonly listed: ListedKeyDraft }[] = []
+  /** The size of the stored values, including those that are not loaded yet, and that of the finished lines. */
+  #bytes = 0
+  #chars = 0
+
+  constructor(deps: ScanLinesDeps, { bucket, linesOf }: ScanRequest, mode: ConflictMode, nowMs: number) {
+    this.#deps = deps
+    this.#bucket = bucket
+    this.#partitions = new Set(linesOf)
+    this.#mode = mode
+    this.#nowMs = nowMs
+  }
+
+  get isFull(): boolean {
+    return Math.max(this.#bytes, this.#chars) >= PAGE_LINE_CHARS
+  }
+
+  /** `versions` may be views on the memtable, because they are not kept. */
+  add(partition: PartitionId, listed: ListedKeyDraft, versions: readonly Version[]): void {
+    if (listed.live !== true) return
+    if (this.#mode === 'atomic' && !versions.every(isVote)) listed.needsRead = true
+    if (listed.needsRead === true || !this.#partitions.has(partition)) return
+    const bytes = bytesOf(versions)
+    if (bytes > LINE_VALUE_BYTES_MAX) return
+    this.#bytes += bytes
+    if (versions.some(isReferenced)) this.#onDisk.push({ partition, listed })
+    else this.#addLine(listed, versions)
+  }
+
+  /** Adds the lines of the values that are in files, for as long as there is time. */
+  async loadFromDisk(hasTime: () => boolean): Promise<void> {
+    const waiting = this.#onDisk.values()
+    const work = async (): Promise<void> => {
+      for (const { partition, listed } of waiting) if (hasTime()) await this.#load(partition, listed)
+    }
+    await Promise.all(Array.from({ length: Math.min(DISK_READS_MAX, this.#onDisk.length) }, work))
+  }
+
+  /** Looks the record up again, because its value may have moved or been replaced since the scan passed it. */
+  async #load(partition: PartitionId, listed: ListedKeyDraft): Promise<void> {
+    const { memtable, load } = this.#deps
+    const name = { partition, bucket: this.#bucket, key: listed.key }
+    const entry = memtable.get(partition, name.bucket, name.key)
+    if (entry === undefined) return
+    const record = decodeRecord(entry.bytes)
+    const now = listedKeyOf(entry, record, this.#nowMs)
+    if (now?.digest !== listed.digest || now.live !== true) return
+    try {
+      const versions = await load(name, record.versions, 'none')
+      if (!versions.some(isReferenced)) this.#addLine(listed, versions)
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error
+    }
+  }
+
+  #addLine(listed: ListedKeyDraft, versions: readonly Version[]): void {
+    if (this.#chars >= PAGE_LINE_CHARS) return
+    try {
+      const shown = this.#deps.shownOf(this.#mode, versions, this.#nowMs)
+      if (shown === null) return
+      listed.line = exportLineOf(listed.key, shown)
+      this.#chars += listed.line.text.length
+    } catch (error) {
+      if (!(error instanceof MalformedBytes)) throw error
+    }
+  }
+}
+
+/** A register that anti-entropy has copied does not show that a majority has accepted it. */
+function isVote(version: Version): boolean {
+  return version.content !== null && !isReferenced(version) && !isCopy(version.content.bytes)
+}
+
+/** The size of the values with their content types and metadata. */
+function bytesOf(versions: readonly Version[]): number {
+  let bytes = 0
+  for (const { content } of versions) {
+    if (content === null) continue
+    bytes += valueLengthOf(content) + content.contentType.length
+    for (const [name, value] of content.meta) bytes += name.length + value.length
+  }
+  return bytes
+}

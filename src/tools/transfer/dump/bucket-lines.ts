@@ -1,0 +1,134 @@
+// Reads all records of a bucket as the lines of an export. A page of the listing brings the lines of the keys on which
+// the replicas agree. The other keys are read one by one, and put in their places.
+//
+// Listing and reading both use primary replicas only, at a level that overlaps every strict write. So every strict
+// write that was acknowledged before the first page is included, unless a later write or its expiry has replaced it.
+// `salvageBucket` gives that up, and needs no quorum.
+
+import { lineOf } from '../../../support/export-record.ts'
+import { expectJson, jsonBody } from '../../command/answers.ts'
+import { flagAt, jsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
+import { askForPage, fractionAt, PAGE_KEYS_MAX, type ReaderOptions, readKeys, readResults } from '../bucket-reader.ts'
+import type { Connection } from '../connection.ts'
+import { valuesIn } from '../key-store.ts'
+import { BucketPages } from './bucket-pages.ts'
+import { endOf, type Lines, linesOf, type Page, pageIn, type PageRequest, queryOf } from './page.ts'
+import { inBackground, readAhead } from './read-ahead.ts'
+
+interface Records extends Lines {
+  readonly type: 'records'
+  /** The keys that cannot be read, such as those whose value is lost. */
+  readonly lost: readonly (readonly [key: string, reason: string])[]
+}
+
+export type ReaderEvent =
+  | Records
+  /** Keys may be missing, because no complete replica of some partition answered. */
+  | { readonly type: 'gap' }
+  /** Keys may be missing, because the listing had to count a replica that may have lost writes in a crash. */
+  | { readonly type: 'resyncing' }
+  /** All records before the cursor have been yielded. It is null after the last page. */
+  | { readonly type: 'page-end'; readonly cursor: string | null; readonly fraction: number }
+
+interface OpenPage {
+  readonly page: Page
+  readonly records: AsyncGenerator<Records, void>
+  /** The first result of `records`, which is already being fetched. */
+  readonly first: Promise<IteratorResult<Records, void>>
+}
+
+/** The number of pages whose unread keys are fetched before their turn. */
+const PAGES_AHEAD = 3
+
+export async function* readBucket(connection: Connection, options: ReaderOptions): AsyncGenerator<ReaderEvent, void> {
+  const pages = new BucketPages((request, limit) => fetchPage(connection, options, request, limit))
+  async function* openPages(): AsyncGenerator<OpenPage, void> {
+    for await (const page of pages.after(options.cursor)) {
+      const records = recordsOf(connection, page, options)
+      yield { page, records, first: inBackground(records.next()) }
+    }
+  }
+  for await (const { page, records, first } of readAhead(openPages(), PAGES_AHEAD)) {
+    if (page.isResyncing) yield { type: 'resyncing' }
+    let bytes = 0
+    for (let next = await first; next.done !== true; next = await records.next()) {
+      bytes += next.value.lines.length
+      yield next.value
+    }
+    pages.noteSize(page, bytes - page.lines.length)
+    yield { type: 'page-end', cursor: page.cursor, fraction: page.fraction }
+  }
+}
+
+async function fetchPage(
+  connection: Connection,
+  options: ReaderOptions,
+  request: PageRequest,
+  limit: number,
+): Promise<Page> {
+  const answer = await askForPage(connection, { ...options, cursor: request.cursor }, limit, queryOf(request))
+  const page = pageIn(answer)
+  if (page !== null) return page
+  const listed = expectJson(answer, 'keys')
+  const unread = textsAt(listed, 'keys').map((key) => ({ key, offset: 0 }))
+  const last = unread.at(-1)
+  return {
+    ...linesOf([]),
+    unread,
+    reach: null,
+    fraction: last ? fractionAt(options.bucket, last.key) : 0,
+    ...endOf(listed),
+  }
+}
+
+/** Yields the page's lines with those of its unread keys between them. The last part has the page's own counts. */
+async function* recordsOf(connection: Connection, page: Page, options: ReaderOptions): AsyncGenerator<Records, void> {
+  const offsets = new Map(page.unread.map(({ key, offset }) => [key, offset]))
+  let copied = 0
+  for await (const group of readResults(connection, [...offsets.keys()], options)) {
+    const parts: Buffer[] = []
+    const lost: [string, string][] = []
+    const counts = { keys: 0, values: 0 }
+    for (const [key, result] of group) {
+      const offset = offsets.get(key) as number
+      if (offset > copied) parts.push(page.lines.subarray(copied, offset))
+      copied = offset
+      if (!result.ok) lost.push([key, result.message])
+      // A key without values has been deleted or has expired since it was listed.
+      if (!result.ok || result.values.length === 0) continue
+      parts.push(Buffer.from(lineOf({ key, values: result.values })))
+      counts.keys++
+      counts.values += result.values.length
+    }
+    yield { type: 'records', lines: Buffer.concat(parts), ...counts, lost }
+  }
+  yield { type: 'records', lines: page.lines.subarray(copied), keys: page.keys, values: page.values, lost: [] }
+}
+
+/** Reads what the reachable replicas hold. Values come with the listing, because a GET of an atomic key needs a majority. */
+export async function* salvageBucket(
+  connection: Connection,
+  options: ReaderOptions,
+): AsyncGenerator<ReaderEvent, void> {
+  let { cursor } = options
+  let fraction = 0
+  do {
+    const answer = await askForPage(connection, { ...options, cursor }, PAGE_KEYS_MAX, '&values=true&salvage=true')
+    const problem = jsonObject(answer.status === 200 ? null : jsonBody(answer))
+    const unreadable = problem.has('cursorAfterKey') ? textAt(problem, 'key') : null
+    const page = unreadable === null ? expectJson(answer, 'keys') : problem
+    // A node before release 0.4.0 ignores `salvage`.
+    if (!page.has('partial')) return yield* readBucket(connection, { ...options, cursor })
+    if (flagAt(page, 'partial')) yield { type: 'gap' }
+    const items = objectsAt(page, 'items').map((item) => ({ key: textAt(item, 'key') ?? '', values: valuesIn(item) }))
+    const records = items.flatMap(({ key, values }) => (values === null ? [] : [{ key, values }]))
+    const reason = `${textAt(problem, 'code')}: ${textAt(problem, 'detail')}`
+    yield { type: 'records', ...linesOf(records), lost: unreadable === null ? [] : [[unreadable, reason]] }
+    const large = items.filter(({ values }) => values === null).map(({ key }) => key)
+    for await (const read of readKeys(connection, large, options))
+      yield { type: 'records', ...linesOf(read.records), lost: read.lost }
+    cursor = textAt(page, unreadable === null ? 'cursor' : 'cursorAfterKey')
+    if (items[0]) fraction = fractionAt(options.bucket, items[0].key)
+    yield { type: 'page-end', cursor, fraction: cursor === null ? 1 : fraction }
+  } while (cursor !== null)
+}

@@ -1,0 +1,98 @@
+// Yields the pages of a bucket in order, while it fetches several ranges of partitions at once. One cursor would keep
+// only the replicas of one partition busy.
+//
+// Invariants: the cursor of each page continues with the page after it, so a run can resume from any of them. At most
+// `RANGES` × (`PAGES_PER_RANGE` + 1) pages are held, and a larger partition waits after those until it is the first.
+
+import { PAGE_KEYS_MAX } from '../bucket-reader.ts'
+import type { Page, PageRequest } from './page.ts'
+import { readAhead } from './read-ahead.ts'
+
+export type FetchPage = (request: PageRequest, limit: number) => Promise<Page>
+
+const RANGES = 4
+const PAGES_PER_RANGE = 4
+const PAGE_KEYS_FIRST = 100
+/** A little below the size at which a node ends a page, because the replicas would scan the rest in vain. */
+const LINE_BYTES = 900_000
+/** The size of a page together with its unread keys. */
+const PAGE_BYTES = 4 * 1024 * 1024
+
+export class BucketPages {
+  readonly #fetchPage: FetchPage
+  #limit = PAGE_KEYS_FIRST
+
+  constructor(fetchPage: FetchPage) {
+    this.#fetchPage = fetchPage
+  }
+
+  /** Sizes the next pages by this one, whose unread keys have taken `unreadBytes`. */
+  noteSize(page: Page, unreadBytes: number): void {
+    if (keysIn(page) === 0) return
+    const { length } = page.lines
+    const factor = Math.min(LINE_BYTES / length, PAGE_BYTES / (length + unreadBytes))
+    this.#limit = Math.min(PAGE_KEYS_MAX, Math.ceil(factor * keysIn(page)))
+  }
+
+  async *after(start: string | null): AsyncGenerator<Page, void> {
+    const first = await this.#fetch({ cursor: start })
+    yield first
+    let { cursor } = first
+    for await (const page of this.#rangesAfter(first, start === null)) {
+      // An older node has ignored the range, so the rest takes one cursor.
+      if (page.reach === null) break
+      yield page
+      cursor = page.cursor
+    }
+    while (cursor !== null) {
+      const page = await this.#fetch({ cursor })
+      yield page
+      cursor = page.cursor
+    }
+  }
+
+  async *#rangesAfter(first: Page, isFromStart: boolean): AsyncGenerator<Page, void> {
+    if (first.reach === null || first.cursor === null) return
+    const { partition, partitions } = first.reach
+    const seen = { keys: keysIn(first), from: isFromStart ? 0 : partition, to: partition + 1 }
+    const ranges: AsyncIterable<Page>[] = []
+    for (let from = partition; ;) {
+      while (ranges.length < RANGES && from < partitions) {
+        const to = Math.min(partitions, from + this.#width(seen.keys / (seen.to - seen.from)))
+        ranges.push(readAhead(this.#range(from === partition ? first.cursor : null, from, to), PAGES_PER_RANGE))
+        from = to
+      }
+      const range = ranges.shift()
+      if (range === undefined) return
+      for await (const page of range) {
+        seen.keys += keysIn(page)
+        seen.to = Math.max(seen.to, page.reach?.partition ?? 0)
+        yield page
+      }
+    }
+  }
+
+  /** The number of partitions in a range. Its last page has some room left, so that it rarely needs one more. */
+  #width(keysPerPartition: number): number {
+    return Math.max(1, Math.floor(((PAGES_PER_RANGE - 0.25) * this.#limit) / keysPerPartition))
+  }
+
+  async *#range(start: string | null, from: number, to: number): AsyncGenerator<Page, void> {
+    for (let cursor = start; ;) {
+      const page = await this.#fetch({ cursor, partitions: { from, to } })
+      yield page
+      cursor = page.cursor
+      if (cursor === null || page.reach === null || page.reach.partition >= to) return
+    }
+  }
+
+  async #fetch(request: PageRequest): Promise<Page> {
+    const page = await this.#fetchPage(request, this.#limit)
+    if (page.unread.length === 0) this.noteSize(page, 0)
+    return page
+  }
+}
+
+function keysIn({ keys, unread }: Page): number {
+  return keys + unread.length
+}

@@ -1,0 +1,87 @@
+// One page of a listing with `lines=true`. A node before release 0.8.0 ignores that parameter and the partitions, and
+// answers with its usual JSON.
+
+import { type ExportRecord, lineOf, PAGE_OF_LINES_TYPE, type PageHead } from '../../../support/export-record.ts'
+import { type Answer, failure } from '../../command/answers.ts'
+import {
+  flagAt,
+  jsonObject,
+  type JsonObject,
+  numberAt,
+  objectsAt,
+  parseJson,
+  textAt,
+} from '../../command/json-object.ts'
+
+/** Whole lines of an export, with the number of keys and values in them. */
+export interface Lines {
+  readonly lines: Buffer
+  readonly keys: number
+  readonly values: number
+}
+
+export interface Page extends Lines {
+  /** The keys that must be read separately. Each belongs at this offset of `lines`. */
+  readonly unread: readonly { readonly key: string; readonly offset: number }[]
+  /** Null after the last page. */
+  readonly cursor: string | null
+  /** Null if the node is an older one. */
+  readonly reach: Pick<PageHead, 'partition' | 'partitions'> | null
+  /** The share of the bucket that has been listed, or 0 if the page does not tell. */
+  readonly fraction: number
+  readonly isResyncing: boolean
+}
+
+export interface PageRequest {
+  readonly cursor: string | null
+  /** Without a cursor, the page starts at `from`. It ends before `to`. */
+  readonly partitions?: { readonly from: number; readonly to: number }
+}
+
+const LINE_END = 0x0a
+
+export function queryOf({ cursor, partitions }: PageRequest): string {
+  if (partitions === undefined) return '&lines=true'
+  return `&lines=true${cursor === null ? `&fromPartition=${partitions.from}` : ''}&toPartition=${partitions.to}`
+}
+
+export function linesOf(records: readonly ExportRecord[]): Lines {
+  const values = records.reduce((sum, record) => sum + record.values.length, 0)
+  return { lines: Buffer.from(records.map(lineOf).join('')), keys: records.length, values }
+}
+
+/** Null if the answer is an error, or comes from an older node. */
+export function pageIn(answer: Answer): Page | null {
+  const { status, headers, body } = answer
+  if (status !== 200 || headers.get('content-type')?.startsWith(PAGE_OF_LINES_TYPE) !== true) return null
+  const headBytes = body.indexOf(LINE_END) + 1
+  const head = jsonObject(parseJson(body.toString('utf8', 0, headBytes)))
+  const lines = body.subarray(headBytes)
+  const offsets = [0]
+  for (let at = lines.indexOf(LINE_END); at >= 0; at = lines.indexOf(LINE_END, at + 1)) offsets.push(at + 1)
+  const keys = offsets.length - 1
+  const partition = numberAt(head, 'partition')
+  const partitions = numberAt(head, 'partitions')
+  // Nothing parses the lines, so only their number shows that a proxy has not cut the page short.
+  const isWhole = numberAt(head, 'lines') === keys && offsets.at(-1) === lines.length
+  if (!isWhole || partition === null || partitions === null) throw failure(answer)
+  const unread = objectsAt(head, 'unread').map((one) => ({
+    key: textAt(one, 'key') ?? '',
+    offset: offsets[numberAt(one, 'after') ?? 0] ?? lines.length,
+  }))
+  const values = numberAt(head, 'values') ?? keys
+  return {
+    lines,
+    keys,
+    values,
+    unread,
+    reach: { partition, partitions },
+    fraction: partition / partitions,
+    ...endOf(head),
+  }
+}
+
+/** The fields that the pages of all releases have. */
+export function endOf(head: JsonObject): Pick<Page, 'cursor' | 'isResyncing'> {
+  return { cursor: flagAt(head, 'more') ? textAt(head, 'cursor') : null, isResyncing: flagAt(head, 'resyncing') }
+}

@@ -1,0 +1,18 @@
+// Lets a generator work while its consumer is busy.
+
+/** Starts at once, and keeps up to `count` values ready. An error surfaces when the consumer reaches it. */
+export function readAhead<T>(source: AsyncGenerator<T, void>, count: number): AsyncIterable<T> {
+  // A generator queues its calls, and runs one at a time.
+  const ready = Array.from({ length: count }, () => inBackground(source.next()))
+  const next = (): Promise<IteratorResult<T, void>> => {
+    ready.push(inBackground(source.next()))
+    return ready.shift() as Promise<IteratorResult<T, void>>
+  }
+  return { [Symbol.asyncIterator]: () => ({ next }) }
+}
+
+/** The promise may fail while nothing awaits it, or after its consumer has ended. */
+export function inBackground<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}
