@@ -33,8 +33,8 @@ export function contentTypeOf(code: number): string | undefined {
   return COMMON_CONTENT_TYPES[code]
 }
 
-const TOMBSTONE = 1
-const EXPIRES = 2
+export const TOMBSTONE = 1
+export const EXPIRES = 2
 const HAS_TOKEN = 4
 const META = 8
 const REPLACES = 16

@@ -7,7 +7,7 @@
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import { contextOf, type KeyRecord } from '../../core/causality/record.ts'
-import { steadyDotAt } from '../../core/causality/steady-record.ts'
+import { peekDot } from '../../core/causality/record-peeking.ts'
 import { hexOf } from '../../core/hash64.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { childDigests } from '../../core/merkle/diff.ts'
@@ -168,7 +168,7 @@ export class SyncService {
     return {
       // Under write load most syncs find nothing to send, so nearly all records are passed over without being decoded.
       mayBeWanted: (buffer, at, _bytes, bucket) => {
-        const dot = steadyDotAt(buffer, at)
+        const dot = peekDot(buffer, at)
         return dot === null || !theirs.has(dot) || inDoubt.has(bucket)
       },
       isWanted: (record, currentClock, bucket) =>

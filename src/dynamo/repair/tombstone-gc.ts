@@ -15,7 +15,7 @@ import { DotSet } from '../../core/causality/dot-set.ts'
 import { encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
 import { policyOf } from '../../core/causality/merge-policy.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
-import { expiryOf } from '../../core/causality/steady-record.ts'
+import { peekExpiry } from '../../core/causality/record-peeking.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { LEAVES } from '../../core/merkle/merkle-tree.ts'
 import type { KeyName, PartitionId } from '../../core/ring/partition.ts'
@@ -220,7 +220,7 @@ export class TombstoneGc {
     let leaf = first
     // Skip, without decoding it, any record that has no tombstone, no expired version and no metadata to strip.
     const needsPruning: RecordTest = (buffer, at, _bytes, _bucket, _keyAt, hi) => {
-      const expiresAtMs = expiryOf(buffer, at)
+      const expiresAtMs = peekExpiry(buffer, at)
       if (expiresAtMs !== Infinity) leaf = indexes.leafOf({ hi, lo: 0 })
       if (expiresAtMs < criteria.purgeBeforeMs) return true
       due.note(leaf, expiresAtMs)

@@ -16,7 +16,7 @@ import {
   mergeIntoRecord,
 } from '../../core/causality/record.ts'
 import { splitRecord } from '../../core/causality/record-encoding.ts'
-import { expiryOf } from '../../core/causality/steady-record.ts'
+import { peekExpiry } from '../../core/causality/record-peeking.ts'
 import type { Version } from '../../core/causality/version.ts'
 import { type Conflict, holds, type KeyState } from '../../core/causality/key-state.ts'
 import { keyHash } from '../../core/ring/key-hash.ts'
@@ -139,5 +139,5 @@ export class Records {
 /** When tombstone GC must next visit a record with this encoding. `bytes` is null for a removed record. */
 function pruningDueAtMsOf(bytes: Buffer | Split | null): number {
   if (bytes === null) return Infinity
-  return expiryOf(bytes instanceof Split ? bytes.head : bytes, 0)
+  return peekExpiry(bytes instanceof Split ? bytes.head : bytes, 0)
 }

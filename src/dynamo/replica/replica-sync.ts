@@ -4,7 +4,7 @@
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { EMPTY_RECORD, type KeyRecord, type Merged, mergeIntoRecord } from '../../core/causality/record.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
-import { expiryOf } from '../../core/causality/steady-record.ts'
+import { peekExpiry } from '../../core/causality/record-peeking.ts'
 import type { Version } from '../../core/causality/version.ts'
 import type { Conflict, KeyState } from '../../core/causality/key-state.ts'
 import { MERGE_POLICIES } from '../../core/causality/merge-policy.ts'
@@ -128,7 +128,7 @@ export class ReplicaSync {
     this.#countIfRepair(undefined, record)
     storage.putRecord(partition, bucket, key, bytes, dots)
     const position = { bucket, key, hash: keyHash(bucket, key) }
-    this.#indexes.update(partition, position, EMPTY_RECORD, record, expiryOf(bytes, 0))
+    this.#indexes.update(partition, position, EMPTY_RECORD, record, peekExpiry(bytes, 0))
     return true
   }
 
