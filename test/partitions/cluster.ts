@@ -31,5 +31,7 @@ export interface Cluster extends Machines {
   /** The ids of the versions in the node's own copy. Unlike a read, this repairs nothing. */
   versionsOn(node: string): Promise<readonly string[]>
   hintsOn(node: string): Promise<number>
+  /** Writes another key of the same partition, which expires after `ttlMs`. */
+  putNeighbour(through: string, ttlMs: number): Promise<boolean>
   loseCopy(node: string): Promise<boolean>
 }

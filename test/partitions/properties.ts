@@ -34,6 +34,12 @@ async function replicasConverge(trial: Trial): Promise<void> {
   await trial.expectOnAllReplicas(trial.acknowledged)
 }
 
+async function lostCopyReturns(trial: Trial): Promise<void> {
+  const [replica = ''] = trial.cluster.primaries
+  trial.expect(await trial.cluster.loseCopy(replica), `${replica} has a copy to lose`)
+  await trial.expectOnAllReplicas(trial.acknowledged)
+}
+
 export const PROPERTIES: readonly Property[] = [
   {
     name: 'quorums',
@@ -126,9 +132,17 @@ export const PROPERTIES: readonly Property[] = [
     async check(trial) {
       if (trial.puts.length === 0) return
       await trial.healAndRepair()
-      const [replica = ''] = trial.cluster.primaries
-      trial.expect(await trial.cluster.loseCopy(replica), `${replica} has a copy to lose`)
-      await trial.expectOnAllReplicas(trial.acknowledged)
+      await lostCopyReturns(trial)
+    },
+  },
+  {
+    name: 'steady-expiry',
+    statement: 'Merkle trees restore a lost key while other keys of its partition keep expiring',
+    schedules: new Schedules({ ...ALWAYS_WRITABLE, steps: { put: 4, ...SPLITS }, length: 4 }),
+    async check(trial) {
+      if (trial.puts.length === 0) return
+      await trial.healAndRepair()
+      await trial.duringExpiry(() => lostCopyReturns(trial))
     },
   },
   {

@@ -8,6 +8,7 @@ import type { TestCluster } from '../../src/tools/testing/index.ts'
 import type { Cluster, Found } from './cluster.ts'
 import { KEY } from './generator.ts'
 import type { Model } from './model.ts'
+import { neighboursOf } from './neighbours.ts'
 import type { Schedule } from './schedule.ts'
 
 interface Answer {
@@ -16,11 +17,16 @@ interface Answer {
   readonly text: string
 }
 
+/** The default size of the ring. Keys that share one of its partitions also share one in any smaller ring. */
+const PARTITIONS = 1024
+
 export class RealCluster implements Cluster {
   primaries: readonly string[] = []
   readonly #processes: TestCluster
   /** The bucket and the key, as in a URL. */
   readonly #key: string
+  readonly #bucket: string
+  readonly #neighbours: Iterator<string, never>
 
   static canPlay({ nodes, steps }: Schedule, processes: TestCluster): boolean {
     return nodes === processes.nodes.length && steps.every((step) => step.do !== 'cut')
@@ -42,6 +48,8 @@ export class RealCluster implements Cluster {
   private constructor(processes: TestCluster, bucket: string) {
     this.#processes = processes
     this.#key = `${bucket}/${KEY}`
+    this.#bucket = bucket
+    this.#neighbours = neighboursOf(bucket, PARTITIONS)
   }
 
   setLinks(model: Model): Promise<void> {
@@ -94,6 +102,12 @@ export class RealCluster implements Cluster {
 
   async hintsOn(node: string): Promise<number> {
     return (await this.#json<{ hints: number }>(node, 'hints')).hints
+  }
+
+  async putNeighbour(through: string, ttlMs: number): Promise<boolean> {
+    const key = this.#neighbours.next().value
+    const path = `kv/${this.#bucket}/${key}?ttl=${ttlMs}ms&timeout=20s`
+    return (await this.#send(through, path, { method: 'PUT', body: key })).status < 300
   }
 
   async loseCopy(node: string): Promise<boolean> {

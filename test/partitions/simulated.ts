@@ -19,6 +19,7 @@ import { wait } from '../../src/simulator/machines/virtual-clock.ts'
 import type { Cluster, Found, Machines } from './cluster.ts'
 import { KEY } from './generator.ts'
 import type { Model } from './model.ts'
+import { neighboursOf } from './neighbours.ts'
 import { Player } from './player.ts'
 import type { Property } from './properties.ts'
 import { CLIENTS, REPAIRS, type Request, type Schedule } from './schedule.ts'
@@ -167,6 +168,7 @@ class SimulatedStore extends SimulatedMachines implements Cluster {
   primaries: readonly string[] = []
   /** A client gets the index of its context here as its token. */
   readonly #contexts: CausalContext[] = []
+  readonly #neighbours = neighboursOf(BUCKET, PARTITIONS)
 
   static async start(cluster: SimulatedCluster, { n, r, w, conflict, sloppy }: Schedule): Promise<SimulatedStore> {
     for (const host of cluster.hosts) host.attributes = { ...host.attributes, dev: true }
@@ -213,6 +215,13 @@ class SimulatedStore extends SimulatedMachines implements Cluster {
 
   hintsOn(node: string): Promise<number> {
     return Promise.resolve(this.node(node).status.hints().hints)
+  }
+
+  async putNeighbour(through: string, ttlMs: number): Promise<boolean> {
+    const key = this.#neighbours.next().value
+    const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(key) }
+    const outcome = await this.#ask(through, (node) => node.put({ ...TARGET, key, content, ttlMs }))
+    return outcome?.type === 'stored'
   }
 
   async loseCopy(node: string): Promise<boolean> {

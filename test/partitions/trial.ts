@@ -98,6 +98,20 @@ export class Trial {
     return this.#player.until(() => this.#disagreement(puts))
   }
 
+  /** Runs `check` while other keys of the partition are written and expire. It begins once the first may be purged. */
+  async duringExpiry(check: () => Promise<void>): Promise<void> {
+    const writeOne = async (): Promise<void> => {
+      this.expect(await this.cluster.putNeighbour('node-0', 100), 'a put of another key succeeds')
+      await this.cluster.sleep(100)
+    }
+    for (let i = 0; i < 30; i++) await writeOne()
+    const checked = check()
+    const progress = { isOver: false }
+    void Promise.allSettled([checked]).then(() => (progress.isOver = true))
+    while (!progress.isOver) await writeOne()
+    await checked
+  }
+
   /** Reads with R=N, which needs a healed cluster. */
   async readAll(): Promise<Cart> {
     const found = await this.cluster.get('node-0', 'all')
