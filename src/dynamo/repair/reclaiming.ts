@@ -2,6 +2,7 @@
 // values and old tombstones. It needs no report from other replicas, because eviction marks cover what it removes.
 
 import type { CacheBucket } from '../replica/eviction/cache-bucket.ts'
+import { CleanupThrottle } from './cleanup-throttle.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
@@ -27,10 +28,12 @@ export async function reclaim(deps: ReclaimingDeps, signal: AbortSignal): Promis
   }
   const { evictor } = replica
   while (!signal.aborted && evictor.shrink()) if (turns.isOver(WORK.record)) await pause()
+  const throttle = new CleanupThrottle(deps)
   for (const bucket of Array.from(evictor.buckets)) {
     if (!isClockConfirmed()) return
     for (const work of sweep(bucket, clock.now())) {
       if (!turns.isOver(work * WORK.passedOver)) continue
+      await throttle.afterSlice(turns.sliceMs, signal)
       await pause()
       if (signal.aborted) return
     }

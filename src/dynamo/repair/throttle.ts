@@ -40,16 +40,22 @@ export async function buildTree(indexes: PartitionIndexes, partition: PartitionI
 
 const TREE_STEP = 32
 
+interface SliceThrottle {
+  afterSlice(ms: number, signal?: AbortSignal): Promise<void>
+}
+
 export class TimeSlicer {
   readonly #clock: Clock
   readonly #replica: Pick<Replica, 'served'> | undefined
+  readonly #throttle: SliceThrottle | undefined
   #left = TURN
   #served: number | undefined
   #servedAt = -Infinity
   #begunAt: number
 
   /** With `replica`, slices are shorter while it serves clients. That suits work for which nothing is waiting. */
-  constructor(clock: Clock, replica?: Pick<Replica, 'served'>) {
+  constructor(clock: Clock, replica?: Pick<Replica, 'served'>, throttle?: SliceThrottle) {
+    this.#throttle = throttle
     this.#clock = clock
     this.#replica = replica
     this.#served = replica?.served
@@ -72,6 +78,12 @@ export class TimeSlicer {
 
   /** Yields to the event loop and starts a new slice. Any state may have changed when it resolves. */
   async next(signal?: AbortSignal): Promise<void> {
+    if (this.#throttle) await this.#throttle.afterSlice(this.sliceMs, signal)
+    await this.resume(signal)
+  }
+
+  /** Like `next`, after a wait. The time since the slice began was not work, so it causes no pause. */
+  async resume(signal?: AbortSignal): Promise<void> {
     const from = this.#clock.monotonic()
     await sleep(this.#clock, 0, signal)
     const now = this.#clock.monotonic()

@@ -24,6 +24,7 @@ import type { DueLeaves } from '../replica/due-leaves.ts'
 import type { PruneCriteria, Pruned } from '../replica/pruning.ts'
 import type { PurgeFloors } from '../replica/purge-floors.ts'
 import type { MemtableEntry, RecordTest } from '../storage/memtable/memtable.ts'
+import { CleanupThrottle } from './cleanup-throttle.ts'
 import type { HintHorizon } from './hint-horizon.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
@@ -96,7 +97,7 @@ export class TombstoneGc {
   async #pass(signal: AbortSignal): Promise<void> {
     const { storage, replica, hintHorizon } = this.#deps
     await hintHorizon?.refresh()
-    const turns = new TimeSlicer(this.#deps.clock, replica)
+    const turns = new TimeSlicer(this.#deps.clock, replica, new CleanupThrottle(this.#deps))
     const partitions = storage.partitions()
     for (let at = 0; at < partitions.length && !signal.aborted; at += PARTITIONS_PER_SYNC) {
       await this.#pruneGroup(partitions.slice(at, at + PARTITIONS_PER_SYNC), turns, signal)
@@ -119,7 +120,7 @@ export class TombstoneGc {
     if (!storage.isSynced(storage.lastLsn)) {
       await storage.synced(storage.lastLsn)
       // The clients' writes of the same batch are acknowledged first.
-      await turns.next(signal)
+      await turns.resume(signal)
     }
     for (const [partition, own] of clocks) {
       if (turns.isOver(WORK.partition)) await turns.next(signal)

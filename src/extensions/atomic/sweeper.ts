@@ -25,12 +25,13 @@ import type { ProposalBatchDeps } from './proposal-batch.ts'
 import type { Locks } from './locks.ts'
 import type { Proposer } from './proposer.ts'
 import { PaxosRound, type PaxosRoundDeps } from './paxos-round.ts'
-import { SweepQueue } from './sweep-queue.ts'
+import { SweepQueue, type SweepThrottle } from './sweep-queue.ts'
 
 export interface SweeperDeps
   extends PaxosRoundDeps, Pick<ProposalBatchDeps, 'clusterView' | 'run' | 'nowMs' | 'background' | 'isLost'> {
   readonly isServing: () => boolean
   readonly locks: Locks
+  readonly newThrottle: () => SweepThrottle
 }
 
 const REWRITE: Command = { steps: [], token: null, ageMs: 0 }
@@ -51,7 +52,8 @@ export class Sweeper {
   constructor(deps: SweeperDeps, proposer: Proposer) {
     this.#deps = deps
     this.#proposer = proposer
-    this.#removals = new SweepQueue(deps, REMOVALS, (names) => this.#removeAll(names))
+    const { newThrottle } = deps
+    this.#removals = new SweepQueue(deps, { ...REMOVALS, newThrottle }, (names) => this.#removeAll(names))
     this.#resolutions = new SweepQueue(deps, RESOLUTIONS, (names) => this.#resolveAll(names))
   }
 

@@ -10,6 +10,7 @@ import { Locks } from '../../extensions/atomic/locks.ts'
 import { Proposer } from '../../extensions/atomic/proposer.ts'
 import type { PaxosRoundDeps } from '../../extensions/atomic/paxos-round.ts'
 import { Router } from '../../extensions/atomic/router.ts'
+import { CleanupThrottle } from '../../dynamo/repair/cleanup-throttle.ts'
 import { Sweeper } from '../../extensions/atomic/sweeper.ts'
 import { cacheBatchOf, type CacheCommandsDeps } from '../../extensions/cache/cache-commands.ts'
 import type { KeyCoordinatorDeps } from '../../dynamo/coordinator/key-coordinator.ts'
@@ -114,7 +115,11 @@ export function buildAtomicPlane(
   const locks = new Locks({ clock, clusterView, nowMs, canAsk, replicas, featureLevels, acceptor }, router, proposer)
   proposer.onLockMet((name, lock, waitedMs) => background(locks.resolveIfAbandoned(name, lock, waitedMs)))
   const isServing = (): boolean => lifecycle.whyNotServing() === null
-  const sweeper = new Sweeper({ ...paxos, clusterView, run, nowMs, background, isServing, isLost, locks }, proposer)
+  const newThrottle = (): CleanupThrottle => new CleanupThrottle({ clock, replica, storage })
+  const sweeper = new Sweeper(
+    { ...paxos, clusterView, run, nowMs, background, isServing, isLost, locks, newThrottle },
+    proposer,
+  )
   // The coordinator also runs the read path of ordinary keys, so it needs what their coordinator has.
   const claim = (bucket: string): void => claimBucket(below, bucket)
   const coordinator = new AtomicCoordinator({

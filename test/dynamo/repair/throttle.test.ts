@@ -1,6 +1,7 @@
 // Repair uses the time that clients leave, and keeps a minimum under any load.
 import { expect, it } from 'vitest'
 import type { Clock } from '../../../src/support/ports/clock.ts'
+import { CleanupThrottle, THROTTLED_MS_MAX } from '../../../src/dynamo/repair/cleanup-throttle.ts'
 import { REPAIR_SHARE_MIN, RepairThrottle, TimeSlicer } from '../../../src/dynamo/repair/throttle.ts'
 
 interface Load {
@@ -51,7 +52,7 @@ function nodeUnder(firstLoad: Load) {
     await steps(500, workMs, waitMs)
     return state.pausedMs / (500 * workMs)
   }
-  return { state, throttle, pauseRatio }
+  return { clock, replica, pass, state, throttle, pauseRatio }
 }
 
 const RATIO_MAX = 1 / REPAIR_SHARE_MIN - 1
@@ -128,3 +129,23 @@ it('shortens slices while clients are served, unless the event loop is busy anyw
   nowMs += 2000
   expect(await slice()).toBe(whole)
 })
+
+it.each([
+  { when: 'without clients', load: NO_LOAD, isFull: false, pausedShare: 0 },
+  { when: 'on a saturated node', load: SATURATED, isFull: false, pausedShare: 0.75 },
+  { when: 'on a full node', load: SATURATED, isFull: true, pausedShare: 0 },
+])(
+  '$when, a cleanup of any length pauses for at most $pausedShare of its first seconds',
+  async ({ load, isFull, pausedShare }) => {
+    const { state, clock, replica, pass } = nodeUnder(load)
+    const throttle = new CleanupThrottle({ clock, replica, storage: { space: { isFull } } })
+    const { signal } = new AbortController()
+    while (state.nowMs < 4 * THROTTLED_MS_MAX) {
+      pass(2)
+      state.nowMs += 2
+      await throttle.afterSlice(2, signal)
+    }
+    expect(state.pausedMs).toBeLessThanOrEqual(pausedShare * THROTTLED_MS_MAX)
+    expect(state.pausedMs).toBeGreaterThanOrEqual((pausedShare * THROTTLED_MS_MAX) / 2)
+  },
+)
