@@ -77,6 +77,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/server/http/{fuzz,hostile-bytes,pipelining,watch}.test.ts',
   'test/clients/client/{dispatcher-retries,handles,slow-nodes,together.property,token-function,transaction-groups}.test.ts',
   'test/tools/cli/cluster.test.ts',
+  'test/tools/transfer/differential{,.property}.test.ts',
   'test/tools/transfer/{earlier-file,files,input,redis-source,restore,restore.property,snapshot-contents,snapshots}.test.ts',
   'test/tooling/ci/{fresh-seed,release-check,shards}.test.ts',
   // This one needs a git clone.

@@ -22,7 +22,26 @@ import { readJson } from './input/json-reader.ts'
 import { hasKey, isMarked, ItemError, toRecord } from './input/to-record.ts'
 import type { ExportRecord } from '../../support/export-record.ts'
 
-const VERSION = 1
+const FULL_VERSION = 1
+/** Releases up to 0.7.0 refuse this version, so none of them takes the differences for all of the data. */
+const DIFFERENTIAL_VERSION = 2
+
+/** Gets the fraction of a file that has been read. */
+export type OnProgress = (fraction: number) => void
+
+/** The full backup that a differential one needs. Its checksum identifies it, so it can be moved or renamed. */
+export interface BaseReference {
+  readonly file: string
+  readonly startedAt: string
+  readonly sha256: string
+}
+
+/** Makes the text of a full backup from that of a differential one. */
+export interface Merge {
+  /** False if the base was unpacked, so that its checksum could not be checked. */
+  readonly isBaseVerified: boolean
+  text(difference: AsyncIterable<Buffer>, onProgress: OnProgress): AsyncGenerator<Buffer>
+}
 
 export interface BackupHeader {
   /** Every strict write that was acknowledged before this time is included. */
@@ -40,6 +59,8 @@ export interface BackupHeader {
   readonly snapshot?: boolean
   /** When the snapshot was taken, by the clock of a node. */
   readonly snapshotAt?: string
+  /** Absent in a full backup. */
+  readonly base?: BaseReference
 }
 
 export const NO_SNAPSHOT = 'may hold part of a transaction'
@@ -90,7 +111,8 @@ export async function compress(lines: string | Buffer): Promise<Buffer> {
 }
 
 export function headerLine(header: BackupHeader): string {
-  return `${JSON.stringify({ quorateBackup: VERSION, ...header })}\n`
+  const version = header.base === undefined ? FULL_VERSION : DIFFERENTIAL_VERSION
+  return `${JSON.stringify({ quorateBackup: version, ...header })}\n`
 }
 
 export function bucketLine(name: string): string {
@@ -140,14 +162,24 @@ export type Packing = 'original' | 'unpacked' | 'repacked'
 
 /** All methods throw BrokenInput. They report the fraction of the file that they have read. */
 export class BackupFile {
+  /** Null unless this is a differential backup together with its base. */
+  readonly merge: Merge | null
   readonly #handle: FileHandle
   readonly #size: number
   /** The CRC of each chunk when it was first read, by position. A later pass thus yields only bytes that were checked. */
-  readonly #crcs = new Map<number, number>()
+  #crcs = new Map<number, number>()
 
-  constructor(handle: FileHandle, size: number) {
+  constructor(handle: FileHandle, size: number, merge: Merge | null = null) {
+    this.merge = merge
     this.#handle = handle
     this.#size = size
+  }
+
+  /** The same file, whose `text` and `parts` include the records of its base. */
+  mergedBy(merge: Merge): BackupFile {
+    const merged = new BackupFile(this.#handle, this.#size, merge)
+    merged.#crcs = this.#crcs
+    return merged
   }
 
   async packing(): Promise<Packing> {
@@ -186,15 +218,32 @@ export class BackupFile {
     }
   }
 
+  async header(): Promise<BackupHeader> {
+    for await (const item of readJson(new ByteWindow(this.#ownText(() => {})), { isLines: true }))
+      return headerIn(item.type === 'item' ? item.value : null)
+    throw new BrokenInput(NOT_A_BACKUP)
+  }
+
+  /** The uncompressed lines. They include the checksum only if the packing is not the original one. */
+  text(onProgress: OnProgress): AsyncGenerator<Buffer> {
+    if (this.merge === null) return this.#ownText(onProgress)
+    const difference = this.#ownText(() => {})
+    return this.merge.text(difference, onProgress)
+  }
+
+  async *#ownText(onProgress: OnProgress): AsyncGenerator<Buffer> {
+    const packing = await this.packing()
+    yield* packing === 'original'
+      ? gunzip(this.#bytes(this.#size - TRAILER_BYTES, onProgress))
+      : this.#alteredText(packing, onProgress)
+  }
+
   /** The header comes first. */
   async *parts(onProgress: (fraction: number) => void): AsyncGenerator<BackupPart, void> {
     let names: Set<string> | null = null
     let isInBucket = false
     const packing = await this.packing()
-    const text =
-      packing === 'original'
-        ? gunzip(this.#bytes(this.#size - TRAILER_BYTES, onProgress))
-        : this.#alteredText(packing, onProgress)
+    const text = this.text(onProgress)
     let hasEnded = false
     for await (const item of readJson(new ByteWindow(text), { isLines: true })) {
       if (hasEnded) throw new BrokenInput(`line ${item.line} follows its checksum, which must be the last line`)
@@ -275,10 +324,8 @@ export async function outlineOfFile(path: string): Promise<{ header: BackupHeade
     await using handle = await open(path)
     const backup = new BackupFile(handle, (await handle.stat()).size)
     const caveats = await backup.caveats()
-    for await (const part of backup.parts(() => {}))
-      if (part.type === 'header')
-        return { header: part.header, isSalvaged: part.header.salvaged === true || caveats?.salvaged === true }
-    return null
+    const header = await backup.header()
+    return { header, isSalvaged: header.salvaged === true || caveats?.salvaged === true }
   } catch {
     return null
   }
@@ -288,9 +335,9 @@ function headerIn(value: unknown): BackupHeader {
   const fields = jsonObject(value)
   const version = numberAt(fields, 'quorateBackup')
   if (version === null) throw new BrokenInput(NOT_A_BACKUP)
-  if (version !== VERSION)
+  if (version !== FULL_VERSION && version !== DIFFERENTIAL_VERSION)
     throw new BrokenInput(
-      `it has format ${version}, and this version of quorate reads format ${VERSION}; use a newer one`,
+      `it has format ${version}, and this version of quorate reads formats ${FULL_VERSION} and ${DIFFERENTIAL_VERSION}; use a newer one`,
     )
   const startedAt = textAt(fields, 'startedAt') ?? ''
   const clusterId = textAt(fields, 'clusterId') ?? ''
@@ -305,5 +352,13 @@ function headerIn(value: unknown): BackupHeader {
     ...(snapshotAt !== null && { snapshotAt }),
     buckets: entriesIn(fields),
     ...(revisionFloor !== null && { revisionFloor }),
+    ...(version === DIFFERENTIAL_VERSION && { base: referenceIn(fields.get('base')) }),
   }
+}
+
+function referenceIn(value: unknown): BaseReference {
+  const fields = jsonObject(value)
+  const sha256 = textAt(fields, 'sha256')
+  if (sha256 === null) throw new BrokenInput('it has the format of a differential backup, but names no base')
+  return { file: textAt(fields, 'file') ?? '', startedAt: textAt(fields, 'startedAt') ?? '', sha256 }
 }

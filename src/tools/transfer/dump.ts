@@ -5,6 +5,9 @@ import { CommandError, UsageError } from '../command/exit-status.ts'
 import { quote } from '../command/text.ts'
 import { MAY_LACK_KEYS, SALVAGED } from './backup-format.ts'
 import { type Destination, openDestination } from './destination.ts'
+import { BaseReader } from './differential/base.ts'
+import { checkBase, refuseForeignBase, refuseOverwritingBase } from './dump/base-checks.ts'
+import { differentialLayout } from './dump/differential-layout.ts'
 import { protectEarlierFile } from './dump/earlier-file.ts'
 import { backupLayout, exportLayout, type Layout } from './dump/layout.ts'
 import { noteLosses, writeBuckets } from './dump/passes.ts'
@@ -15,6 +18,7 @@ import { SnapshotKeeper } from './dump/snapshot.ts'
 import { refuseUnknownBuckets } from './dump/unknown-bucket.ts'
 import type { Environment } from './environment.ts'
 import { openOutput } from './output.ts'
+import { openBackup } from './source.ts'
 import { Stopwatch } from './summary.ts'
 
 export function runExport(
@@ -41,7 +45,7 @@ async function dump(file: string, layout: Layout, options: DumpOptions, env: Env
   const request = { file, destination, layout, options, policy }
   if (destination.type === 'stream' && destination.getsMessages && layout.isCompressed)
     await copyInSilence(request, env)
-  else await copy(request, env)
+  else await copyAllOrDifference(request, env)
 }
 
 function refuseUnfitStream(destination: Destination, layout: Layout, options: DumpOptions): void {
@@ -53,7 +57,7 @@ function refuseUnfitStream(destination: Destination, layout: Layout, options: Du
 
 /** Any line on stderr would land in the compressed data. Progress and the summary can be left out, but no warning. */
 async function copyInSilence(request: Request, env: Environment): Promise<void> {
-  await copy(request, {
+  await copyAllOrDifference(request, {
     ...env,
     summarize: async (json, text, usesOutput) => (usesOutput ? undefined : env.summarize(json, text)),
     startProgress: async () => ({ update() {}, stop() {} }),
@@ -64,10 +68,21 @@ async function copyInSilence(request: Request, env: Environment): Promise<void> 
     )
 }
 
+async function copyAllOrDifference(request: Request, env: Environment): Promise<void> {
+  const { file, destination, layout, options } = request
+  if (options.base === undefined) return copy(request, env)
+  await using handle = await openBackup(options.base, env)
+  await refuseOverwritingBase(handle, file, destination, env)
+  const base = await checkBase(handle, options.base, await env.startProgress(destination.type === 'stream'))
+  await using reader = new BaseReader(base)
+  await copy({ ...request, layout: differentialLayout(layout.names, isSalvage(options), base, reader) }, env)
+}
+
 async function copy(request: Request, env: Environment): Promise<void> {
   const { destination, layout, options } = request
   await using connection = await env.connect()
   connection.hasLowPriority = true
+  if (layout.base !== undefined) refuseForeignBase(layout.base, connection.clusterId)
   if (destination.type === 'file') await refuseUnknownBuckets(destination.path, { ...request, connection })
   await using output = await openOutput(destination, layout.job(connection.clusterId), options.resume === true, env)
   await using keeper = new SnapshotKeeper(connection)

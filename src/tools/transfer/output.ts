@@ -39,6 +39,11 @@ export interface Output extends AsyncDisposable {
 const CHECKPOINT_INTERVAL_MS = 1000
 const SNAPSHOT_JOB_SUFFIX = ' with a snapshot'
 
+/** The files that an output to `path` may replace or remove. */
+export function filesWrittenFor(path: string): string[] {
+  return ['', '.partial', '.partial.json', '.partial.new'].map((suffix) => path + suffix)
+}
+
 /** `job` describes what is being written. Only the same job can resume a file. */
 export async function openOutput(
   destination: Destination,

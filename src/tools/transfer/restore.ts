@@ -17,13 +17,15 @@ import { Report } from './restore/report.ts'
 import type { RestoreEnvironment, Run } from './restore/run.ts'
 import { openScratch } from './restore/scratch.ts'
 import { configureTargets, planTargets, type Target } from './restore/settings.ts'
+import { openBase, withBase } from './restore/with-base.ts'
 import { raiseRevisions } from './revisions.ts'
 import { openBackup } from './source.ts'
 
 export async function runRestore(file: string, options: RestoreOptions, env: RestoreEnvironment): Promise<void> {
   checkOptions(options)
+  await using baseHandle = await openBase(file, options, env)
   await using handle = await openBackup(file, env)
-  const backup = new BackupFile(handle, (await handle.stat()).size)
+  const backup = await withBase(new BackupFile(handle, (await handle.stat()).size), file, baseHandle, options, env)
   const filter = await KeyFilter.of(options, env)
   const contents = await verify(backup, file, filter, options, env)
   if (options.prune) checkFitForPruning(contents, env)

@@ -141,15 +141,24 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
 
   test('makes a backup that a scratch node restores', async () => {
     expect(await follow('Back it up')).toMatch(/good day\n?$/)
-    expect(await on('db1').run('ls /var/backups/quorate')).toMatch(/^[1-7]\.backup\n$/)
+    expect(await on('db1').run('ls /var/backups/quorate/*')).toBe('full.backup\n')
+  })
+
+  test('makes a differential backup next, and deletes a base only with its week', async () => {
+    await on('db1').run(`cd /var/backups/quorate
+      for week in 2001-W01 2001-W02; do install -d -o quorate $week; touch -d 2001-01-14 $week/{full,7}.backup; done`)
+    expect(await follow('Back it up')).toMatch(/gone since [^]*good day\n?$/)
+    expect(await on('db1').run('cd /var/backups/quorate; echo 2001*/*')).toBe(
+      '2001-W02/7.backup 2001-W02/full.backup\n',
+    )
   })
 
   test('makes a backup whose timer fires before the node is up', async () => {
-    const files = await on('db1').run(`rm /var/backups/quorate/*; systemctl stop quorate
+    const files = await on('db1').run(`rm -r /var/backups/quorate/*; systemctl stop quorate
       systemctl start quorate-backup &>/run/backup.log &
       until [[ -s /run/backup.log ]]; do sleep 0.1; done
-      systemctl start quorate; wait $!; ls /var/backups/quorate`)
-    expect(files).toMatch(/^[1-7]\.backup\n$/)
+      systemctl start quorate; wait $!; ls /var/backups/quorate/*`)
+    expect(files).toBe('full.backup\n')
     await settled()
   })
 

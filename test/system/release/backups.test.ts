@@ -10,6 +10,7 @@ import { checkOut, whyUnavailable } from '../../../scripts/release/checkout.ts'
 import { releaseOf } from '../../../scripts/release/releases.ts'
 import { runCommand } from '../../../scripts/release/surface/probe.ts'
 import { runCli, saying } from '../../tools/cli/fake-node.ts'
+import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { runPiped } from '../../tools/transfer/piped.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 
@@ -96,5 +97,32 @@ test(
       expect(status, stderr).toBe(0)
       expect(JSON.parse(stdout)).toMatchObject({ keys: 10, snapshot: true })
     }
+  },
+)
+
+test.for(['0.2.0', '0.7.0'])(
+  '%s writes a base, and refuses a differential backup',
+  WITHIN,
+  async (version, { skip }) => {
+    const older = releaseOf(version).commit
+    const why = whyUnavailable(older)
+    if (why !== null) skip(why)
+    using release = checkOut(older)
+    const { url } = await servedNode()
+    const base = join(scratchDirectory(), 'base')
+    const file = `${base}.next`
+    await runCli(['put', 'b', 'old', 'value', '--url', url])
+    expect(await runCommand(release.main, ['backup', base, '--url', url])).toMatchObject({ status: 0 })
+    await runCli(['put', 'b', 'new', 'value', '--url', url])
+    const saved = await runCli(['backup', file, '--base', base, '--url', url, '--json'])
+    expect(JSON.parse(saved.stdout)).toMatchObject({ keys: 2, changed: 1, gone: 0 })
+    const target = (await servedNode()).url
+    expect(await runCommand(release.main, ['restore', file, '--url', target])).toMatchObject({ status: 1 })
+    expect(await runCommand(release.main, ['import', file, '--bucket', 'b', '--url', target])).toMatchObject({
+      status: 2,
+    })
+    expect(await linesAt(target)).toEqual([''])
+    await runCli(['restore', file, '--base', base, '--url', target])
+    expect(await linesAt(target)).toEqual(await linesAt(url))
   },
 )

@@ -10,6 +10,7 @@ export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('<file>', 'the file to write; "-" is standard output')
     .option('--bucket <bucket>', 'only this bucket (repeatable)', collect)
+    .option('--base <file>', 'make a differential backup: store only what differs from this full backup')
     .addHelpText(
       'after',
       `

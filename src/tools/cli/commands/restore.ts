@@ -10,6 +10,7 @@ import { addWriteFlags, environmentOf } from '../transfers/transfer-command.ts'
 export function register(command: Command, io: CommandIo): void {
   addNodeFlags(command)
     .argument('<file>', 'a file from "quorate backup"; "-" reads standard input')
+    .option('--base <file>', 'the full backup that a differential backup needs; the two are restored as one')
     .option(
       '--verify',
       'only check the file, and show what it holds and whether it is a snapshot; this needs no cluster',

@@ -13,6 +13,7 @@ export interface EarlierContents {
   /** Null unless the file is a backup. */
   readonly header: BackupHeader | null
   readonly isSalvaged: boolean
+  /** For a differential backup, these include the keys that its base supplies. */
   readonly keys: number
   /** The buckets of a backup that hold keys. */
   readonly buckets: ReadonlySet<string>
@@ -24,7 +25,8 @@ export interface EarlierContents {
 const LINE_START_BYTES = 2048
 const RECORD = /^\s*\{(?:.*,)??\s*"key"\s*:/
 const BUCKET = /^\{"bucket":/
-const WITHOUT_DATA = /^(?:\s*$|\{"(?:quorateBackup|sha256)":|THIS EXPORT IS INCOMPLETE)/
+const FROM_BASE = /^\{"fromBase":(\d+)\}/
+const WITHOUT_DATA = /^(?:\s*$|\{"(?:quorateBackup|sha256)":|\{"gone":"|THIS EXPORT IS INCOMPLETE)/
 
 /** Null if there is no such file. It stops reading at `keysMax` keys. */
 export async function earlierContents(path: string, keysMax: number = Infinity): Promise<EarlierContents | null> {
@@ -40,9 +42,10 @@ export async function earlierContents(path: string, keysMax: number = Infinity):
     for await (const lines of lineStarts(toUtf8(file, undefined, () => {}))) {
       for (const line of lines) {
         if (WITHOUT_DATA.test(line)) continue
-        if (RECORD.test(line)) {
-          keys++
-          if (bucket !== null) buckets.add(bucket)
+        const count = RECORD.test(line) ? 1 : Number(FROM_BASE.exec(line)?.[1])
+        if (!Number.isNaN(count)) {
+          keys += count
+          if (bucket !== null && count > 0) buckets.add(bucket)
         } else if (outline !== null && BUCKET.test(line)) bucket = textAt(jsonObject(parseJson(line)), 'bucket')
         else hasUnknownParts = true
       }

@@ -36,6 +36,8 @@ export async function protectEarlierFile(path: string, run: Run, position: Posit
 
 function reasonToKeep(earlier: EarlierContents, { layout, options }: Run, position: Position): string | null {
   const { command } = layout
+  if (layout.base !== undefined && earlier.header !== null && earlier.header.base === undefined)
+    return 'held a full backup, which a differential one cannot stand in for'
   if (earlier.keys === 0 && !earlier.hasUnknownParts) return null
   if (position.isPartial === true || position.lost !== undefined) return 'may hold the missing keys'
   if (position.mayLackKeys === true) return 'may hold keys that the cluster has lost'

@@ -2,11 +2,12 @@
 // before each bucket and a checksum, and is always compressed.
 
 import { markedBackupLineOf, markedExportLineOf } from '../../../support/export-record.ts'
-import { bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
+import { type BaseReference, bucketLine, caveatsMember, compress, headerLine, trailer } from '../backup-format.ts'
 import { allBuckets, type BucketEntry, configuredBuckets, lookUpBucket } from '../buckets.ts'
 import type { Connection } from '../connection.ts'
 import type { Output } from '../output.ts'
 import { revisionFloorOf } from '../revisions.ts'
+import type { CheckedBase } from './base-checks.ts'
 import type { Position } from './position.ts'
 import { allRecords, type RecordSink, type WriteLines } from './record-sink.ts'
 
@@ -22,6 +23,8 @@ export interface Layout {
   /** The buckets that the user named. */
   readonly names: readonly string[]
   readonly isCompressed: boolean
+  /** Present in a differential backup. */
+  readonly base?: CheckedBase
   /** Describes what is written. Only the same job can resume a file. */
   job(clusterId: string): string
   list(connection: Connection): Promise<Listing>
@@ -64,7 +67,7 @@ export function exportLayout(bucket: string, prefix: string, isCompressed: boole
 }
 
 /** Without `names`, it takes all buckets. */
-export function backupLayout(names: readonly string[], isSalvage: boolean): Layout {
+export function backupLayout(names: readonly string[], isSalvage: boolean, base?: BaseReference): Layout {
   return {
     command: 'backup',
     prefix: '',
@@ -83,6 +86,7 @@ export function backupLayout(names: readonly string[], isSalvage: boolean): Layo
         ...(revisionFloor !== null && { revisionFloor }),
         snapshot: snapshot.type === 'reading',
         ...(snapshot.type === 'reading' && { snapshotAt: snapshot.takenAt }),
+        ...(base && { base }),
       }
       return compress(headerLine(header))
     },

@@ -9,6 +9,29 @@ export type SnapshotState =
   /** The output began with a snapshot and continues with live data. `isMarked`: a record has said so. */
   | { readonly type: 'abandoned'; readonly isMarked: boolean }
 
+/** How far a differential backup has compared the cluster with its base. */
+export interface Difference {
+  /** The last key of the current bucket that was compared. The base continues after it. */
+  lastKey: string | null
+  /** The number of records that the current bucket takes from the base. */
+  fromBase: number
+  /** Lines of the current bucket that are too few to be worth compressing yet. */
+  unwritten: string
+  /** In all buckets so far: the records that were stored, the keys that are gone, and those that could not be read. */
+  changed: number
+  gone: number
+  unreadable: number
+}
+
+export const NO_DIFFERENCE: Readonly<Difference> = {
+  lastKey: null,
+  fromBase: 0,
+  unwritten: '',
+  changed: 0,
+  gone: 0,
+  unreadable: 0,
+}
+
 export interface Position {
   readonly startedAt: string
   readonly buckets: readonly string[]
@@ -30,6 +53,8 @@ export interface Position {
   mayLackKeys?: boolean
   /** This run or an earlier one has read from too few replicas to see every strict write. */
   isSalvaged?: boolean
+  /** Present after the first page of a differential backup. */
+  difference?: Readonly<Difference>
 }
 
 /** The checkpoints of releases up to 0.4.0 lack two fields. */

@@ -3,7 +3,8 @@
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted, escapeText, quote } from '../../command/text.ts'
 import { ReplacedError } from '../connection.ts'
-import type { Position } from './position.ts'
+import { BrokenInput } from '../input/item.ts'
+import { NO_DIFFERENCE, type Position } from './position.ts'
 import type { Run } from './run.ts'
 
 /** Prints the summary, and then throws if keys are missing. */
@@ -11,12 +12,17 @@ export async function report(run: Run, position: Position): Promise<void> {
   const { file, destination, layout, connection, output, stopwatch, env } = run
   const { command } = layout
   const { startedAt, buckets, keys, values, lost, isPartial, isSalvaged, snapshot } = position
+  const { base } = layout
+  const { changed, gone, unreadable } = position.difference ?? NO_DIFFERENCE
+  if (unreadable > 0)
+    env.warn(`the backup keeps the base's value for ${counted(unreadable, 'key')} that could not be read`)
   const json = {
     file,
     ...(command === 'export' ? { bucket: buckets[0] } : { buckets: buckets.length }),
     keys,
     values,
     lost,
+    ...(base && { base: base.reference, changed, gone, ...(unreadable > 0 && { unreadable }) }),
     bytes: output.bytes,
     startedAt,
     snapshot: snapshot.type === 'complete',
@@ -30,7 +36,8 @@ export async function report(run: Run, position: Position): Promise<void> {
   const from = command === 'export' ? escapeText(buckets[0] ?? '') : counted(buckets.length, 'bucket')
   const done = `${counted(keys, 'key')} of ${from} ${command === 'export' ? 'exported' : 'backed up'}`
   const sizes = `${counted(values, 'value')}, ${counted(output.bytes, 'byte')}`
-  const text = `${done} ${stopwatch.describe(keys)}: ${sizes}${remarkOn(position, command)}`
+  const since = base ? `; ${changed} new or changed and ${gone} gone since ${quote(base.file)}` : ''
+  const text = `${done} ${stopwatch.describe(keys)}: ${sizes}${since}${remarkOn(position, command)}`
   await env.summarize(json, text, destination.type === 'stream' && destination.displacesSummary)
   if (isPartial)
     throw new CommandError(
@@ -53,6 +60,7 @@ function remarkOn({ snapshot, atomicBuckets, isSalvaged }: Position, command: 'e
 /** Returns the error with which a failed run ends. */
 export async function incomplete(error: unknown, { layout, output }: Run): Promise<unknown> {
   const { command } = layout
+  if (error instanceof BrokenInput) return new CommandError(`${escapeText(error.message)}; ${command} incomplete`)
   if (!(error instanceof CommandError) || (error.status === EXIT.usage && output.bytes === 0)) return error
   // A pipeline hides the exit status. A backup lacks its checksum, and an export ends with a line that is not JSON.
   if (output.partialPath === null && command === 'export')

@@ -12,6 +12,8 @@ import type { SnapshotKeeper } from './snapshot.ts'
 
 export interface DumpOptions {
   readonly r?: Level
+  /** The full backup from which a backup stores only the differences. */
+  readonly base?: string
   readonly resume?: boolean
   readonly allowEmpty?: boolean
   /** False with `--no-snapshot`. */

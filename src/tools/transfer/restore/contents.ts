@@ -20,7 +20,7 @@ import { type RestoreOptions, withPrefix } from './options.ts'
 export interface Contents {
   readonly header: BackupHeader
   readonly packing: Packing
-  /** Null unless the packing is the original one. */
+  /** Null unless the packing is the original one, and so is that of the base. */
   readonly sha256: string | null
   readonly caveats: Caveats
   /** The number of keys in the whole file. */
@@ -66,7 +66,7 @@ function flawOf({ packing, caveats, unusable }: Contents): string | null {
   return caveats.mayLackKeys ? MAY_LACK_KEYS : null
 }
 
-function effectOfRefusal(options: RestoreOptions): string {
+export function effectOfRefusal(options: RestoreOptions): string {
   return options.verify === true ? '' : '; nothing was restored'
 }
 
@@ -85,6 +85,7 @@ export function jsonOf(contents: Contents): object {
   return {
     snapshot,
     ...(snapshot && { snapshotAt: contents.header.snapshotAt }),
+    ...(contents.header.base && { base: contents.header.base }),
     ...(salvaged && { salvaged }),
     ...(partial && { partial }),
     ...(mayLackKeys && { mayLackKeys }),
@@ -118,7 +119,8 @@ export async function verify(
   try {
     const packing = await backup.packing()
     const onProgress = (fraction: number): void => progress.update(fraction, 'checking the checksum')
-    const sha256 = packing === 'original' ? await backup.checkDigest(onProgress) : null
+    const isVerifiable = packing === 'original' && backup.merge?.isBaseVerified !== false
+    const sha256 = isVerifiable ? await backup.checkDigest(onProgress) : null
     const counts = new Map<string, { keys: number; values: number; expired: number }>()
     const now = Date.now()
     let header: BackupHeader = { startedAt: '', clusterId: '', buckets: [] }
@@ -191,8 +193,9 @@ export async function describe(
   const doubt = caveats.mayLackKeys ? '; it may lack keys' : ''
   const lack = caveats.partial || caveats.lost > 0 ? '; some keys are missing' : doubt
   const state = sha256 === null ? 'readable, but unverified' : 'intact'
+  const withBase = options.base === undefined ? '' : ` with its base ${quote(options.base)}`
   const lines = [
-    `${quote(file)} is ${state}: ${counted(keys, 'key')}${withPrefix(options)} in ${counted(buckets.length, 'bucket')}, ${age}${lack}`,
+    `${quote(file)}${withBase} is ${state}: ${counted(keys, 'key')}${withPrefix(options)} in ${counted(buckets.length, 'bucket')}, ${age}${lack}`,
     ...buckets.map(
       (one) =>
         `  ${one.name}: ${counted(one.keys, 'key')}, ${counted(one.values, 'value')}, ${one.expired} expired since`,

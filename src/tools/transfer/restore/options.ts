@@ -7,6 +7,8 @@ import type { WriterOptions } from '../bucket-writer.ts'
 
 export interface RestoreOptions extends Pick<WriterOptions, 'concurrency' | 'w'> {
   readonly failuresMax: number
+  /** The full backup that a differential one needs. */
+  readonly base?: string
   readonly verify?: boolean
   /** Accepts a backup that was unpacked or packed again. */
   readonly unverified?: boolean

@@ -1,0 +1,84 @@
+// Checks that `--base` is the full backup which a differential one needs, and makes one backup of the two.
+
+import type { FileHandle } from 'node:fs/promises'
+import { CommandError, UsageError } from '../../command/exit-status.ts'
+import { escapeText, quote } from '../../command/text.ts'
+import { BackupFile, type BaseReference } from '../backup-format.ts'
+import { type Base, checkOrder } from '../differential/base.ts'
+import { mergedText } from '../differential/merge.ts'
+import type { Environment } from '../environment.ts'
+import { BrokenInput } from '../input/item.ts'
+import { isStandardInput, openBackup } from '../source.ts'
+import { checkPacking, effectOfRefusal } from './contents.ts'
+import type { RestoreOptions } from './options.ts'
+
+export async function openBase(file: string, { base }: RestoreOptions, env: Environment): Promise<FileHandle | null> {
+  if (base === undefined) return null
+  if ((await isStandardInput(file)) && (await isStandardInput(base)))
+    throw new UsageError('the backup and its base cannot both come from standard input; name a file for one of them')
+  return openBackup(base, env)
+}
+
+/** Returns a full backup as it is. */
+export async function withBase(
+  backup: BackupFile,
+  file: string,
+  baseHandle: FileHandle | null,
+  options: RestoreOptions,
+  env: Environment,
+): Promise<BackupFile> {
+  const effect = effectOfRefusal(options)
+  const needed = await neededBase(backup).catch((error: unknown) => {
+    if (!(error instanceof BrokenInput)) throw error
+    throw new CommandError(`${quote(file)} is not a valid backup: ${escapeText(error.message)}${effect}`)
+  })
+  if (needed === null) {
+    if (baseHandle === null) return backup
+    throw new UsageError(`${quote(file)} is a full backup; leave out --base, or name the differential backup first`)
+  }
+  const advice = `${quote(file)} is a differential backup, and needs --base with the full backup of ${escapeText(needed.startedAt)}, which was named ${quote(needed.file)}${effect}`
+  if (baseHandle === null || options.base === undefined) throw new CommandError(advice)
+  try {
+    const full = new BackupFile(baseHandle, (await baseHandle.stat()).size)
+    const base = { file: options.base, backup: full, header: await full.header() }
+    if ((await checksumOf(base, env)) !== needed.sha256)
+      throw new BrokenInput(`it is a different backup, of ${base.header.startedAt}`)
+    const packing = await full.packing()
+    if (packing !== 'original' && options.prune)
+      throw new BrokenInput('it was unpacked or packed again, and --prune accepts no unverified file')
+    checkPacking(packing, base.file, options, env)
+    return backup.mergedBy({
+      isBaseVerified: packing === 'original',
+      text: (difference, onProgress) => mergedText(difference, base, onProgress),
+    })
+  } catch (error) {
+    if (!(error instanceof BrokenInput)) throw error
+    throw new CommandError(`the base ${quote(options.base)} cannot be used: ${escapeText(error.message)}; ${advice}`)
+  }
+}
+
+/** A wrong checksum explains a damaged header best, and must not be blamed on the base. */
+async function neededBase(backup: BackupFile): Promise<BaseReference | null> {
+  const header = await backup.header().catch((error: unknown) => {
+    if (error instanceof BrokenInput) return error
+    throw error
+  })
+  const isFull = !(header instanceof BrokenInput) && header.base === undefined
+  if (!isFull && (await backup.packing()) === 'original') await backup.checkDigest(() => {})
+  if (header instanceof BrokenInput) throw header
+  return header.base ?? null
+}
+
+/** The order of an original file was checked when the differential backup was taken. */
+async function checksumOf(base: Base, env: Environment): Promise<string> {
+  const progress = await env.startProgress()
+  const onProgress = (fraction: number): void => progress.update(fraction, 'checking the base')
+  try {
+    if ((await base.backup.packing()) === 'original') return await base.backup.checkDigest(onProgress)
+    const recorded = await checkOrder(base, onProgress)
+    if (recorded === null) throw new BrokenInput('it does not end with a checksum, so it is truncated or altered')
+    return recorded
+  } finally {
+    progress.stop()
+  }
+}
