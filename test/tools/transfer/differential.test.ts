@@ -163,6 +163,7 @@ describe('a differential backup', { timeout: 60_000 }, () => {
     ['##########', '', 0, 'aaaa.aaaaa', { mayLackKeys: true }],
     ['b.?a?.b.a?', '--r 1', 4, 'b.aa..b.aa', { partial: true, salvaged: true }],
     ['??????????', '--r 1', 4, 'aaaa.aaaaa', { partial: true }],
+    ['LabaLa.aL.', '--r 1', 0, 'LabaLa.aL.', { salvaged: true }],
   ])('tells unreadable keys from deleted ones in %s %s', async (state, flags, status, expected, caveats) => {
     held = state
     const ran = await backUp(flags)

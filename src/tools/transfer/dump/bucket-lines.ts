@@ -7,8 +7,8 @@
 
 import { lineOf } from '../../../support/export-record.ts'
 import { expectJson, jsonBody } from '../../command/answers.ts'
-import { flagAt, jsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
-import { askForPage, fractionAt, PAGE_KEYS_MAX, type ReaderOptions, readKeys, readResults } from '../bucket-reader.ts'
+import { flagAt, jsonObject, type JsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
+import { askForPage, fractionAt, PAGE_KEYS_MAX, type ReaderOptions, readResults } from '../bucket-reader.ts'
 import type { Connection } from '../connection.ts'
 import { valuesIn } from '../key-store.ts'
 import { BucketPages } from './bucket-pages.ts'
@@ -29,6 +29,8 @@ export type ReaderEvent =
   | { readonly type: 'resyncing' }
   /** All records before the cursor have been yielded. It is null after the last page. */
   | { readonly type: 'page-end'; readonly cursor: string | null; readonly fraction: number }
+
+type PageContent = Lines & Pick<Page, 'unread'>
 
 interface OpenPage {
   readonly page: Page
@@ -82,7 +84,11 @@ async function fetchPage(
 }
 
 /** Yields the page's lines with those of its unread keys between them. The last part has the page's own counts. */
-async function* recordsOf(connection: Connection, page: Page, options: ReaderOptions): AsyncGenerator<Records, void> {
+async function* recordsOf(
+  connection: Connection,
+  page: PageContent,
+  options: ReaderOptions,
+): AsyncGenerator<Records, void> {
   const offsets = new Map(page.unread.map(({ key, offset }) => [key, offset]))
   let copied = 0
   for await (const group of readResults(connection, [...offsets.keys()], options)) {
@@ -120,15 +126,32 @@ export async function* salvageBucket(
     // A node before release 0.4.0 ignores `salvage`.
     if (!page.has('partial')) return yield* readBucket(connection, { ...options, cursor })
     if (flagAt(page, 'partial')) yield { type: 'gap' }
-    const items = objectsAt(page, 'items').map((item) => ({ key: textAt(item, 'key') ?? '', values: valuesIn(item) }))
-    const records = items.flatMap(({ key, values }) => (values === null ? [] : [{ key, values }]))
+    const items = objectsAt(page, 'items')
     const reason = `${textAt(problem, 'code')}: ${textAt(problem, 'detail')}`
-    yield { type: 'records', ...linesOf(records), lost: unreadable === null ? [] : [[unreadable, reason]] }
-    const large = items.filter(({ values }) => values === null).map(({ key }) => key)
-    for await (const read of readKeys(connection, large, options))
-      yield { type: 'records', ...linesOf(read.records), lost: read.lost }
+    if (unreadable !== null) yield { type: 'records', ...linesOf([]), lost: [[unreadable, reason]] }
+    yield* recordsOf(connection, contentOf(items), options)
     cursor = textAt(page, unreadable === null ? 'cursor' : 'cursorAfterKey')
-    if (items[0]) fraction = fractionAt(options.bucket, items[0].key)
+    if (items[0]) fraction = fractionAt(options.bucket, textAt(items[0], 'key') ?? '')
     yield { type: 'page-end', cursor, fraction: cursor === null ? 1 : fraction }
   } while (cursor !== null)
+}
+
+/** A listing leaves out the values that are too large for it. */
+function contentOf(items: readonly JsonObject[]): PageContent {
+  const lines: Buffer[] = []
+  const unread: { key: string; offset: number }[] = []
+  let offset = 0
+  let valueCount = 0
+  for (const item of items) {
+    const key = textAt(item, 'key') ?? ''
+    const values = valuesIn(item)
+    if (values === null) unread.push({ key, offset })
+    else {
+      const line = Buffer.from(lineOf({ key, values }))
+      lines.push(line)
+      offset += line.length
+      valueCount += values.length
+    }
+  }
+  return { lines: Buffer.concat(lines), keys: lines.length, values: valueCount, unread }
 }
