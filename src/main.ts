@@ -39,6 +39,10 @@ if (major < MAJOR_MIN) {
     const { keepHeapSmall } = await import('./tools/cli/startup/engine-flags.ts')
     keepHeapSmall()
   }
+  if (command === 'import' || command === 'restore') {
+    const { sizeYoungGeneration } = await import('./tools/cli/startup/young-generation.ts')
+    sizeYoungGeneration()
+  }
   const { run } = await import('./tools/cli/program.ts')
   const { finishProcess } = await import('./tools/cli/processes/forced-exit.ts')
   finishProcess(await run(args))

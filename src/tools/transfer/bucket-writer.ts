@@ -12,19 +12,24 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Failure } from '../../clients/client/operations.ts'
+import type { Route } from '../../clients/client/routing/topology.ts'
 import { quote } from '../command/text.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { Bucket } from './buckets.ts'
 import type { Connection } from './connection.ts'
 import { areEqual, changesOf, exportedTypeOf, plainValueOf, whyNotOfType } from './data-types.ts'
+import type { Attempt } from './attempt.ts'
 import { type Found, isBatchable, KeyStore, type Put, readInGroups } from './key-store.ts'
 import { type ExportRecord, mayNotFitHeaders, sizeOf, type Value } from '../../support/export-record.ts'
 import { areOldestOf, planWrite, type Policy, wantedValues } from './write-plan.ts'
+import { type Batch, type Coordinators, WriteQueue } from './write-queue.ts'
 
 export interface WriterOptions {
   readonly policy: Policy
   /** The number of records in flight. */
   readonly concurrency: number
+  /** Whether there are enough records to give each member batches of its own keys. */
+  readonly isBulk?: boolean
   readonly w?: Level | undefined
   /** The `Quorate-TTL` of values that have no expiry date. */
   readonly ttl?: string | undefined
@@ -56,8 +61,8 @@ interface Job {
   readonly label: string
   readonly values: readonly Value[]
   readonly bytes: number
-  /** The start of its puts' idempotency keys. */
-  readonly id: string
+  /** Its number within the writer, which is part of its puts' idempotency keys. */
+  readonly id: number
   /** Whether the original may be beyond the limits of a write, for example after concurrent writes. */
   readonly mayExceedLimits: boolean
   /** What remains to be written, in order. Null if the key must be read first. */
@@ -75,9 +80,6 @@ interface Job {
   isDone: boolean
 }
 
-const BATCHES_IN_FLIGHT = 4
-/** `add` waits while the records that are queued or in flight have this size. */
-const HELD_BYTES_MAX = 32 * 1024 * 1024
 /** How far an expiry that was sent as a TTL may be from the wanted one, and a node's clock from this one. */
 const TTL_TOLERANCE_MS = 5_000
 
@@ -88,12 +90,9 @@ export class BucketWriter {
   readonly #options: WriterOptions
   readonly #policy: Policy
   readonly #id = randomBytes(12).toString('base64url')
-  readonly #keysInFlight = new Set<string>()
   readonly #notices = new Set<string>()
-  #queue: Job[] = []
+  readonly #queue: WriteQueue<Job>
   #ids = 0
-  #heldBytes = 0
-  #batches = 0
   #readsFirst = false
   #isStopped = false
   #isScheduled = false
@@ -106,6 +105,7 @@ export class BucketWriter {
     this.#bucket = bucket
     this.#options = options
     this.#policy = options.policy === 'add' && !bucket.hasSiblings ? 'replace' : options.policy
+    this.#queue = new WriteQueue(options.concurrency, this.#coordinators())
   }
 
   /** Resolves when there is room for the next record. `label` comes back with the outcome. */
@@ -118,15 +118,28 @@ export class BucketWriter {
     if (reason) return this.#options.onOutcome({ type: 'failed', reason }, key, label)
     if (dataType && values[0]?.meta.length) this.#notify('so the metadata of values is dropped')
     const bytes = sizeOf(record)
-    const id = `${this.#id}-${this.#ids++}`
+    const id = this.#ids++
     const mayExceedLimits = values.length > 1 || values.some(dataType === null ? mayNotFitHeaders : exportedTypeOf)
-    const state = { puts: null, hasRead: false, created: false, siblings: null, failure: null, isDone: false }
-    this.#queue.push({ key, label, values, bytes, id, mayExceedLimits, isInDoubt: false, isContended: false, ...state })
-    this.#heldBytes += bytes
+    this.#queue.add({
+      key,
+      label,
+      values,
+      bytes,
+      id,
+      mayExceedLimits,
+      puts: null,
+      hasRead: false,
+      isInDoubt: false,
+      isContended: false,
+      created: false,
+      siblings: null,
+      failure: null,
+      isDone: false,
+    })
     // The records that are at hand now should go into one batch.
     if (!this.#isScheduled) setImmediate(() => this.#dispatch())
     this.#isScheduled = true
-    await this.#until(() => this.#queue.length < this.#options.concurrency && this.#heldBytes < HELD_BYTES_MAX)
+    if (this.#error !== null || !this.#queue.wantsMore) await this.#until(() => this.#queue.wantsMore)
   }
 
   /** Drops the queued records, and retries nothing more. */
@@ -136,7 +149,7 @@ export class BucketWriter {
 
   /** Resolves when every record has its outcome, or was dropped by `stop`. */
   finish(): Promise<void> {
-    return this.#until(() => this.#queue.length === 0 && this.#batches === 0)
+    return this.#until(() => this.#queue.isIdle)
   }
 
   async #until(holds: () => boolean): Promise<void> {
@@ -163,24 +176,17 @@ export class BucketWriter {
 
   #dispatch(): void {
     this.#isScheduled = false
-    if (this.#isStopped) for (const job of this.#queue.splice(0)) this.#heldBytes -= job.bytes
-    const { concurrency } = this.#options
-    const batchesMax = Math.min(concurrency, BATCHES_IN_FLIGHT)
-    while (this.#batches < batchesMax) {
-      const jobs = this.#take(Math.floor(concurrency / batchesMax))
-      if (jobs.length === 0) break
-      this.#batches++
-      void this.#carryOut(jobs)
+    if (this.#isStopped) this.#queue.clear()
+    for (;;) {
+      const batch = this.#queue.take()
+      if (batch === null) break
+      void this.#carryOut(batch)
         .catch((error: unknown) => {
           this.#error ??= error instanceof Error ? error : new Error(String(error))
           this.stop()
         })
         .then(() => {
-          for (const { key, bytes } of jobs) {
-            this.#keysInFlight.delete(key)
-            this.#heldBytes -= bytes
-          }
-          this.#batches--
+          this.#queue.release(batch)
           return this.#dispatch()
         })
     }
@@ -188,28 +194,31 @@ export class BucketWriter {
     this.#changed = Promise.withResolvers()
   }
 
-  #take(count: number): Job[] {
-    const taken: Job[] = []
-    let bytes = 0
-    this.#queue = this.#queue.filter((job) => {
-      const isFull = taken.length === count || bytes >= HELD_BYTES_MAX / (2 * BATCHES_IN_FLIGHT)
-      if (isFull || this.#keysInFlight.has(job.key)) return true
-      this.#keysInFlight.add(job.key)
-      taken.push(job)
-      bytes += job.bytes
-      return false
-    })
-    return taken
+  /** If every member is a replica, each can coordinate any plain write. Other writes go to the first primary replica. */
+  #coordinators(): Coordinators {
+    const { placement } = this.#connection
+    const { isAtomic, dataType, replicas } = this.#bucket
+    const isRouted = (): boolean =>
+      this.#options.isBulk === true && placement.memberCount > (isAtomic || dataType !== null ? 1 : replicas)
+    return {
+      count: () => (isRouted() ? placement.memberCount : 1),
+      nameOf: (key) => (isRouted() ? (placement.primariesOf(this.#routeOf(key))[0] ?? null) : null),
+    }
   }
 
-  async #carryOut(jobs: readonly Job[]): Promise<void> {
+  #routeOf(key: string): Route {
+    const { n } = this.#bucket.settings
+    return { bucket: this.#bucket.name, key, n: typeof n === 'number' ? n : undefined }
+  }
+
+  async #carryOut({ member, jobs }: Batch<Job>): Promise<void> {
     const { readLevels, w, dryRun } = this.#options
     if (!this.#readsFirst && !dryRun)
       for (const job of jobs) job.puts = this.#putsOf(job, job.values, { onlyIfAbsent: true })
     const { name, hasDefaultTtl } = this.#bucket
     let level = 0
     let open = jobs
-    const last = await this.#connection.retry(async (attempt) => {
+    const work = async (attempt: Attempt): Promise<Failure[]> => {
       const r = readLevels[level % readLevels.length]
       const headers = { ...this.#options.headers, 'quorate-r': String(r), ...(w && { 'quorate-w': String(w) }) }
       for (const job of open) job.failure = null
@@ -222,7 +231,9 @@ export class BucketWriter {
       const failures = open.flatMap(({ failure }) => failure ?? [])
       if (failures.some(({ code }) => code === 'quorum-not-met')) level++
       return failures
-    })
+    }
+    const route = member === null || jobs[0] === undefined ? null : this.#routeOf(jobs[0].key)
+    const last = await this.#connection.retry(work, undefined, route)
     if (last !== null) for (const job of open) this.#end(job, { type: 'failed', reason: (job.failure ?? last).message })
     this.#readsFirst = jobs.filter(({ created }) => created).length < jobs.length / 2
   }
@@ -283,10 +294,10 @@ export class BucketWriter {
   /** Sends one put of each job, so that a sibling is written only after the value that replaces the old ones. */
   async #write(store: KeyStore, jobs: readonly Job[]): Promise<void> {
     const ready = jobs.filter(({ puts, isDone }) => puts !== null && !isDone)
-    const results = await store.write(ready.flatMap(({ puts }) => puts?.slice(0, 1) ?? []))
+    const results = await store.write(ready.map(({ puts }) => puts?.[0]).filter((put) => put !== undefined))
     for (const [at, job] of ready.entries()) {
       const result = results[at]
-      const [put, next, ...rest] = job.puts ?? []
+      const put = job.puts?.[0]
       if (result?.ok === false && result.outcome === 'unknown') {
         this.#options.onDoubt?.(job.key)
         job.isInDoubt = !this.#hasIdempotencyKeys
@@ -300,6 +311,7 @@ export class BucketWriter {
       } else if (put !== undefined && result?.status === 400 && isDue(put.value)) {
         // A node refuses an expiry that has passed. The next value inherits this put's context and condition.
         const { context, onlyIfAbsent, ifMatch } = put
+        const [, next, ...rest] = job.puts ?? []
         this.#continue(job, next ? [{ ...next, context, onlyIfAbsent, ifMatch }, ...rest] : [])
       } else if (result?.code === 'precondition-failed') {
         job.puts = null
@@ -321,21 +333,25 @@ export class BucketWriter {
   #putsOf(job: Job, values: readonly Value[], first: Partial<Put>, stored?: Value): Put[] {
     const { dataType } = this.#bucket
     const { ttl } = this.#options
-    const steps = values.flatMap((value) =>
-      dataType ? changesOf(dataType, value, stored).map((change) => ({ value, change })) : [{ value }],
-    )
-    return steps.map(({ value, ...change }, at) => ({
-      key: job.key,
-      // `--ttl` also applies to a value that is marked as having no expiry.
-      value: value.expiresAtMs === null && ttl !== undefined ? { ...value, expiresAtMs: undefined } : value,
-      ttl,
-      idempotencyKey: this.#hasIdempotencyKeys ? `${job.id}-${dataType ? at : job.values.indexOf(value)}` : undefined,
-      context: undefined,
-      onlyIfAbsent: false,
-      ifMatch: undefined,
-      ...(at === 0 && first),
-      ...change,
-    }))
+    const puts: Put[] = []
+    for (const value of values) {
+      for (const change of dataType ? changesOf(dataType, value, stored) : [undefined]) {
+        const { context, onlyIfAbsent = false, ifMatch } = puts.length === 0 ? first : {}
+        const step = dataType ? puts.length : job.values.indexOf(value)
+        puts.push({
+          key: job.key,
+          // `--ttl` also applies to a value that is marked as having no expiry.
+          value: value.expiresAtMs === null && ttl !== undefined ? { ...value, expiresAtMs: undefined } : value,
+          ttl,
+          idempotencyKey: this.#hasIdempotencyKeys ? `${this.#id}-${job.id}-${step}` : undefined,
+          context,
+          onlyIfAbsent,
+          ifMatch,
+          change,
+        })
+      }
+    }
+    return puts
   }
 
   #hasSameExpiry(wanted: Value, { expiresAtMs: held = null }: Value): boolean {

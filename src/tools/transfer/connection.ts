@@ -15,7 +15,7 @@ import type { Failure } from '../../clients/client/operations.ts'
 import { OTHER_CLUSTER, PROBE_TIMEOUT_MS } from '../../clients/client/routing/probes.ts'
 import { backOff, withRetries } from '../../clients/client/routing/retry.ts'
 import { clock } from '../../clients/client/time.ts'
-import { Topology } from '../../clients/client/routing/topology.ts'
+import { type Route, Topology } from '../../clients/client/routing/topology.ts'
 import { ClusterAgent } from '../command/agent.ts'
 import { type Answer, answerOf, expectJson, failure as errorOf } from '../command/answers.ts'
 import type { Credentials } from '../command/credentials.ts'
@@ -110,6 +110,10 @@ export class Connection implements Cluster, AsyncDisposable {
     }
   }
 
+  get placement(): Pick<Topology, 'memberCount' | 'primariesOf'> {
+    return this.#topology
+  }
+
   /** The call is never `run`, so its deadline ends the waits between attempts but interrupts no attempt. */
   #call(timeoutMs: number): Call {
     return new Call({ describe: () => 'the request', isWrite: false, timeoutMs, signal: this.signal }, this.#topology)
@@ -117,11 +121,12 @@ export class Connection implements Cluster, AsyncDisposable {
 
   /**
    * Repeats `work` while it returns failures, one for each request or record that needs another attempt. Returns null
-   * once there are none, or the last failure when the time is up.
+   * once there are none, or the last failure when the time is up. With a `route`, its primary replicas are tried first.
    */
   async retry(
     work: (attempt: Attempt) => Promise<readonly Failure[]>,
     retryMs: number = this.retryMs,
+    route: Route | null = null,
   ): Promise<Failure | null> {
     let attempts = 0
     let giveUpAt: number | undefined
@@ -148,7 +153,7 @@ export class Connection implements Cluster, AsyncDisposable {
       const call = this.#call(Math.min(this.timeoutMs, Math.max(PROBE_TIMEOUT_MS, leftMs)))
       const stopListening = onAbort(this.signal, () => call.abort())
       try {
-        return (await withRetries(this.#topology, call, { route: null, isWrite: false, send })).last
+        return (await withRetries(this.#topology, call, { route, isWrite: false, send })).last
       } catch (error) {
         const failure = this.#outageOf(error)
         if (!mayRetry(failure, 1)) return failure

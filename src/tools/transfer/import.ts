@@ -22,7 +22,7 @@ import { type InputOptions, readRecords } from './input/read-records.ts'
 import { type KeyRule, ruleOfFields, ruleOfTemplate } from './input/to-record.ts'
 import { lookUpTarget } from './new-bucket.ts'
 import { isStandardInput } from './source.ts'
-import { Stopwatch, Tally } from './summary.ts'
+import { oncePerTurn, Stopwatch, Tally } from './summary.ts'
 
 export interface WriteOptions extends Pick<WriterOptions, 'concurrency' | 'w'> {
   readonly ttl?: string
@@ -109,10 +109,7 @@ function fileInput({ chunks, bytes }: Source, options: InputOptions): Input {
     }
   }
   return {
-    async *items(notify) {
-      for await (const entry of readRecords(read(), options, notify))
-        yield { ...entry, label: `line ${entry.line}${entry.line <= entry.position ? `, item ${entry.position}` : ''}` }
-    },
+    items: (notify) => readRecords(read(), options, notify),
     fraction: () => (bytes === 0 ? null : bytesRead / bytes),
     stop: () => chunks.destroy(),
   }
@@ -161,9 +158,14 @@ export class Import {
     const { overwrite, concurrency, w, ttl } = this.#options
     const tally = this.#tally
     const progress = await this.#env.startProgress()
+    const show = oncePerTurn(() => {
+      const fraction = this.#input.fraction?.() ?? null
+      progress.update(fraction, `${tally.stored} imported, ${this.#stopwatch.rate(tally.stored)}/s`)
+    })
     const writer = new BucketWriter(this.#connection, this.#bucket, {
       policy: overwrite === true ? 'replace' : 'add',
       concurrency,
+      isBulk: true,
       w,
       ttl,
       // With a sloppy quorum, a write succeeds with fewer primary replicas than a quorum read needs.
@@ -171,8 +173,7 @@ export class Import {
       onConversion: this.#env.warn,
       onOutcome: (outcome, key, label) => {
         tally.add(outcome, () => `${label}, key ${quote(key)}`)
-        const fraction = this.#input.fraction?.() ?? null
-        progress.update(fraction, `${tally.stored} imported, ${this.#stopwatch.rate(tally.stored)}/s`)
+        show()
         if (!tally.mustStop) return
         writer.stop()
         this.#input.stop?.()

@@ -39,7 +39,7 @@ export interface Put {
   readonly onlyIfAbsent: boolean
   readonly ifMatch: string | undefined
   /** In a counter, set or map bucket: what is sent instead of the value, with the value's expiry. */
-  readonly change?: Change
+  readonly change?: Change | undefined
 }
 
 /** Deletes what a read has found. */
@@ -113,30 +113,31 @@ export class KeyStore {
 
   /** Takes at most 1000 puts, of different keys. */
   async write(puts: readonly Put[]): Promise<Result[]> {
-    const results = new Map<Put, Result | undefined>()
-    let batch = new Map<Put, Operation>()
+    const results = puts.map((): Result | undefined => undefined)
+    const batch: Operation[] = []
+    const positions: number[] = []
     let bytes = 0
     const flush = async (): Promise<void> => {
-      const answers = await this.#batch([...batch.values()])
-      for (const [at, put] of [...batch.keys()].entries()) results.set(put, answers[at])
-      batch = new Map()
+      const answers = await this.#batch(batch.splice(0))
+      for (const [at, position] of positions.splice(0).entries()) results[position] = answers[at]
       bytes = 0
     }
-    for (const put of puts) {
+    for (const [position, put] of puts.entries()) {
       if (put.change === undefined && !isBatchable(put.value)) continue
       const operation = this.#operationOf(put, true)
       const size = estimatedBytes(operation) + ELEMENT_BYTES * (12 + put.value.meta.length)
       if (bytes + size > BATCH_BYTES_MAX) await flush()
-      batch.set(put, operation)
+      batch.push(operation)
+      positions.push(position)
       bytes += size
     }
     await flush()
-    const rest = puts.filter((put) => results.get(put) === undefined).values()
+    const rest = puts.entries()
     const work = async (): Promise<void> => {
-      for (const put of rest) results.set(put, await this.#single(this.#operationOf(put, false)))
+      for (const [position, put] of rest) results[position] ??= await this.#single(this.#operationOf(put, false))
     }
     await Promise.all(Array.from({ length: SINGLE_REQUESTS_MAX }, work))
-    return puts.flatMap((put) => results.get(put) ?? [])
+    return results.filter((result) => result !== undefined)
   }
 
   /** Takes at most 1000 deletions. Under its ETag, one that arrives late cannot remove a newer value. */
@@ -165,10 +166,8 @@ export class KeyStore {
     return {
       bucket: this.#bucket,
       key,
-      ...(change ?? {
-        op: 'put',
-        content: { bytes, contentType, contentEncoding: contentEncoding ?? undefined, meta },
-      }),
+      op: 'put',
+      content: change ? undefined : { bytes, contentType, contentEncoding: contentEncoding ?? undefined, meta },
       isCopy: true,
       expiresAtMs: expiresAtMs ?? undefined,
       ttlMs: sentTtl === undefined ? undefined : sentTtl === 'none' ? null : Math.round(Number(sentTtl) * 1000),
@@ -176,6 +175,7 @@ export class KeyStore {
       context,
       ifMatch,
       ifNoneMatch: onlyIfAbsent ? '*' : undefined,
+      ...change,
     }
   }
 

@@ -27,6 +27,19 @@ export class Stopwatch {
   }
 }
 
+/** Merges the calls that come before the next microtask, so that a batch of outcomes words only one progress line. */
+export function oncePerTurn(show: () => void): () => void {
+  let isQueued = false
+  const run = (): void => {
+    isQueued = false
+    show()
+  }
+  return () => {
+    if (!isQueued) void Promise.resolve().then(run)
+    isQueued = true
+  }
+}
+
 /** Reasons that name a key are all different, so their number is bounded. */
 const REASONS_MAX = 100
 

@@ -104,6 +104,11 @@ export class Topology {
     return this.#endpoints
   }
 
+  /** 0 until a node has reported the members. */
+  get memberCount(): number {
+    return this.#members.length
+  }
+
   /** The probes in progress. They never reject. */
   get probes(): readonly Promise<void>[] {
     return [...this.#probes.values()]
@@ -128,12 +133,18 @@ export class Topology {
     return chosen
   }
 
+  /** The names of a key's primary replicas. There are none until the ring is loaded, which this call starts. */
+  primariesOf({ bucket, key, n }: Route): readonly string[] {
+    if (n === undefined) return []
+    const known = this.#rings.get(n)
+    if (known === undefined || known.isStale) void this.loadRing(n)
+    return known?.ring?.primariesOf(bucket, key) ?? []
+  }
+
   #primaryOf(route: Route | null, tried: readonly Endpoint[], now: number): Endpoint | null {
     if (route?.n === undefined) return null
-    const known = this.#rings.get(route.n)
-    if (known === undefined || known.isStale) void this.loadRing(route.n)
     const candidates: Endpoint[] = []
-    for (const name of known?.ring?.primariesOf(route.bucket, route.key) ?? []) {
+    for (const name of this.primariesOf(route)) {
       const endpoint = this.addressesOf(name).find(
         (one) => this.#offers(one, tried, now) && !this.#passesOver(one, now, route.stays),
       )

@@ -57,6 +57,13 @@ export class ByteWindow {
     return bytes.subarray(0, length)
   }
 
+  /** Like `consume`, for bytes that are known to be one line with its LF or CRLF, and not an empty one. */
+  consumeLine(length: number): void {
+    this.line++
+    this.#isAfterReturn = false
+    this.bytes = this.bytes.subarray(length)
+  }
+
   /** Consumes the rest of the line and its line break, without holding a long line in memory. */
   async skipLine(): Promise<void> {
     do {

@@ -7,7 +7,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { quote } from '../../command/text.ts'
-import { type ByteWindow, isLineBreak } from './byte-window.ts'
+import { type ByteWindow, CARRIAGE_RETURN, isLineBreak, LINE_FEED } from './byte-window.ts'
 import { type BadItem, BrokenInput, type Item, needsOption, NOT_DECODABLE, TOO_LARGE, VALUE_BYTES_MAX } from './item.ts'
 import {
   CLOSE_BRACE,
@@ -54,6 +54,8 @@ class JsonReader {
   /** The width of the white space, commas and opening bracket before the first value on the current line. */
   #indent = 0
   #isInIndent = true
+  /** The last line that `#wholeLine` has looked at. */
+  #triedLine = 0
 
   constructor(window: ByteWindow) {
     this.#window = window
@@ -66,7 +68,15 @@ class JsonReader {
       yield* this.#item('sequence')
     if (first === undefined) return
     if (itemsField === undefined && !entries) {
-      if (first !== OPEN_BRACKET || isLines || (await this.#isFirstOfLines())) return yield* this.#sequence()
+      if (first !== OPEN_BRACKET || isLines || (await this.#isFirstOfLines())) {
+        while (this.#window.bytes[0] === OPEN_BRACE || (await this.#peek()) !== undefined) {
+          this.#isInIndent = false
+          const item = this.#wholeLine()
+          if (item === null) yield* this.#item('sequence')
+          else yield item
+        }
+        return
+      }
       yield* this.#container('array')
     } else {
       const depth = itemsField === undefined ? 0 : await this.#descend(itemsField)
@@ -94,8 +104,26 @@ class JsonReader {
     return isOpening(window.bytes[at]) && window.bytes.subarray(end, at).some(isLineBreak)
   }
 
-  async *#sequence(): Items {
-    while ((await this.#peek()) !== undefined) yield* this.#item('sequence')
+  /**
+   * The short path of a sequence: consumes a line that is in the window and holds exactly one valid object. The parser
+   * then proves where the item ends. For anything else, it returns null and consumes nothing.
+   */
+  #wholeLine(): Item | null {
+    const window = this.#window
+    const { bytes: ahead, line } = window
+    // Trying a line only once keeps the cost linear if it holds many items.
+    if (ahead[0] !== OPEN_BRACE || line === this.#triedLine) return null
+    this.#triedLine = line
+    const feed = ahead.indexOf(LINE_FEED)
+    const end = ahead[feed - 1] === CARRIAGE_RETURN ? feed - 1 : feed
+    if (feed < 0 || end > ITEM_BYTES_MAX || ahead[end - 1] !== CLOSE_BRACE) return null
+    const bytes = ahead.subarray(0, end)
+    const item = bytes.includes(CARRIAGE_RETURN) ? null : parse(bytes, line)
+    if (item?.type !== 'item') return null
+    window.consumeLine(feed + 1)
+    this.#indent = 0
+    this.#isInIndent = true
+    return item
   }
 
   async *#container(container: 'array' | 'object'): Items {
@@ -309,10 +337,12 @@ function startsScalar(byte: number): boolean {
 }
 
 function parse(bytes: Buffer, line: number, key?: string): Item | BadItem {
-  if (!isUtf8(bytes)) return { type: 'bad', line, reason: NOT_DECODABLE }
   const text = bytes.toString()
+  // Invalid bytes decode to U+FFFD, but so does that character itself.
+  if (text.includes('\ufffd') && !isUtf8(bytes)) return { type: 'bad', line, reason: NOT_DECODABLE }
   try {
-    return { type: 'item', line, bytes, value: JSON.parse(text), ...(key !== undefined && { key }) }
+    const item: Item = { type: 'item', line, bytes, value: JSON.parse(text) }
+    return key === undefined ? item : { ...item, key }
   } catch (error) {
     // The position that the parser reports is relative to the item, which would contradict the line number.
     const message =

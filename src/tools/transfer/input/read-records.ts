@@ -32,7 +32,8 @@ export interface InputOptions {
   readonly shortRows?: boolean
 }
 
-export type Entry = { readonly position: number } & (
+/** `label` says where the item is. */
+export type Entry = { readonly label: string } & (
   | { readonly type: 'record'; readonly line: number; readonly record: ExportRecord }
   | BadItem
 )
@@ -88,11 +89,12 @@ export async function* readRecords(
 }
 
 function entryOf(item: Item | BadItem, position: number, { rule, partialKeys }: InputOptions): Entry {
-  if (item.type === 'bad') return { ...item, position }
+  const label = item.line <= position ? `line ${item.line}, item ${position}` : `line ${item.line}`
+  if (item.type === 'bad') return { ...item, label }
   try {
-    return { type: 'record', position, line: item.line, record: toRecord(item, position, rule, partialKeys) }
+    return { type: 'record', label, line: item.line, record: toRecord(item, position, rule, partialKeys) }
   } catch (error) {
-    if (error instanceof ItemError) return { type: 'bad', position, line: item.line, reason: error.message }
+    if (error instanceof ItemError) return { type: 'bad', label, line: item.line, reason: error.message }
     throw error
   }
 }

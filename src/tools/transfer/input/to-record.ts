@@ -21,6 +21,8 @@ export class ItemError extends Error {}
 const JSON_TYPE = 'application/json'
 const VALUE_FIELDS = ['text', 'base64', 'value'] as const
 const DEFAULT_TYPES = { text: 'text/plain; charset=utf-8', base64: 'application/octet-stream', value: JSON_TYPE }
+const PRINTABLE_ASCII = /^[ -~]+$/
+const NO_META: Value['meta'] = []
 const ATTRIBUTES = new Set(['contentType', 'contentEncoding', 'meta', 'expiresAt'])
 
 export function ruleOfFields(names: readonly string[]): KeyRule {
@@ -37,12 +39,40 @@ export function fieldsOfRule(rule: KeyRule): readonly string[] | null {
 
 /** Whether the item has what the rule needs. If a null rule finds nothing, the key is the item's position. */
 export function hasKey(item: Item, rule: KeyRule): boolean {
-  if (rule === null) return item.key !== undefined || (!item.isRow && fieldOf(item, 'key') !== undefined)
+  if (rule === null) return item.key !== undefined || (!item.isRow && isRecord(item.value) && 'key' in item.value)
   return fieldsOfRule(rule)?.every((name) => fieldOf(item, name) !== undefined) === true
 }
 
 /** Throws an ItemError. */
 export function toRecord(item: Item, position: number, rule: KeyRule, allowsEmptyCells: boolean = false): ExportRecord {
+  return ordinaryRecord(item, rule) ?? anyRecord(item, position, rule, allowsEmptyCells)
+}
+
+/**
+ * The short path, for a line with a short key and one value without metadata. Returns null for any other item, and
+ * otherwise returns or throws what `anyRecord` would.
+ */
+export function ordinaryRecord(item: Item, rule: KeyRule): ExportRecord | null {
+  const { value: fields } = item
+  if (!mayDescribe(item, rule) || !isRecord(fields) || item.bytes.length > VALUE_BYTES_MAX) return null
+  const field = 'text' in fields ? 'text' : 'base64' in fields ? 'base64' : 'value'
+  for (const name in fields)
+    if (name !== 'key' && name !== field && name !== 'contentType' && name !== 'expiresAt') return null
+  const { key, contentType = DEFAULT_TYPES[field], expiresAt } = fields
+  // A UTF-16 code unit takes at most three bytes in UTF-8.
+  if (typeof key !== 'string' || 3 * key.length > KEY_BYTES_MAX || !key.isWellFormed()) return null
+  if (key === '' || key === '.' || key === '..') return null
+  if (typeof contentType !== 'string' || !PRINTABLE_ASCII.test(contentType) || !(field in fields)) return null
+  const given = field === 'value' ? '' : fields[field]
+  if (typeof given !== 'string' || !given.isWellFormed()) return null
+  const bytes = bytesOf(item, field, given)
+  return {
+    key,
+    values: [{ bytes, contentType, contentEncoding: null, meta: NO_META, expiresAtMs: expiryOf(expiresAt) }],
+  }
+}
+
+export function anyRecord(item: Item, position: number, rule: KeyRule, allowsEmptyCells: boolean): ExportRecord {
   const key = keyOf(item, position, rule)
   const fields = fieldsOfRule(rule) ?? []
   const empty = fields.filter((name) => fieldOf(item, name)?.value === '')
@@ -65,10 +95,12 @@ function mayDescribe(item: Item, rule: KeyRule): boolean {
 
 /** Whether an item that `toRecord` stores whole may have been meant as a line of an export. */
 export function resemblesExport(item: Item, rule: KeyRule): boolean {
-  if (!mayDescribe(item, rule)) return false
+  if (!mayDescribe(item, rule) || !isRecord(item.value)) return false
+  const { text, base64, value } = item.value
+  if (typeof text === 'string' || typeof base64 === 'string' || value !== undefined) return false
   const fields = withoutMark(jsonObject(item.value))
   const hasField = ['text', 'base64', 'expiresAt'].some((name) => fields.has(name))
-  return valueFieldOf(fields) === undefined && (hasField || (fields.size > 1 && hasOnlyExportFields(fields)))
+  return hasField || (fields.size > 1 && hasOnlyExportFields(fields))
 }
 
 function hasOnlyExportFields(fields: JsonObject): boolean {
@@ -170,17 +202,18 @@ function valueOf(fields: JsonObject, item: Item): Value {
   if (!given.isWellFormed()) throw new ItemError(`its "${field}" has an unpaired surrogate, so it is not valid Unicode`)
   const encoding = fields.get('contentEncoding') ?? null
   return {
-    bytes:
-      field === 'text'
-        ? Buffer.from(given)
-        : field === 'base64'
-          ? fromBase64(given)
-          : (memberOf(item.bytes, field) ?? item.bytes),
+    bytes: bytesOf(item, field, given),
     contentType: headerOf('content type', fields.get('contentType') ?? DEFAULT_TYPES[field]) || DEFAULT_TYPES.base64,
     contentEncoding: encoding === null || encoding === 'identity' ? null : headerOf('content encoding', encoding),
     meta: metaOf(fields.get('meta') ?? {}),
     expiresAtMs: expiryOf(fields.get('expiresAt')),
   }
+}
+
+/** `given` is the string in the field `text` or `base64`. */
+function bytesOf(item: Item, field: (typeof VALUE_FIELDS)[number], given: string): Buffer {
+  if (field === 'value') return memberOf(item.bytes, field) ?? item.bytes
+  return field === 'text' ? Buffer.from(given) : fromBase64(given)
 }
 
 /** Node's decoder skips what it does not understand. This takes both alphabets, line breaks and missing padding. */

@@ -5,6 +5,7 @@ import { BucketWriter, type WriterOptions } from '../bucket-writer.ts'
 import { dataTypeOf } from '../data-types.ts'
 import { valueBytesMaxOf, whyRefused } from '../dry-run.ts'
 import { policyFor } from '../new-bucket.ts'
+import { oncePerTurn } from '../summary.ts'
 import type { Pruner } from './prune.ts'
 import type { Report } from './report.ts'
 import type { Run } from './run.ts'
@@ -18,17 +19,20 @@ export async function load(run: Run, targets: readonly Target[], report: Report,
   let writer: BucketWriter | null = null
   let done = 0
   let skipped = 0
-  const show = (text: string): void => progress.update((done + skipped) / contents.records, text)
+  let name = ''
+  const show = oncePerTurn(() => {
+    const keys = `${counted(done, 'key')}, ${stopwatch.rate(done)}/s${skipped > 0 ? `, ${skipped} others skipped` : ''}`
+    progress.update((done + skipped) / contents.records, name === '' ? keys : `${name}: ${keys}`)
+  })
   const onOutcome: WriterOptions['onOutcome'] = (outcome, key, bucket) => {
     report.add(outcome, bucket, key)
     if (outcome.type === 'expired') pruner?.noteExpired(bucket, key)
     done++
-    show(`${bucket}: ${counted(done, 'key')}, ${stopwatch.rate(done)}/s`)
+    show()
     if (tally.mustStop) writer?.stop()
   }
   try {
     let source = ''
-    let name = ''
     for await (const part of backup.parts(() => {})) {
       if (tally.mustStop) break
       if (pruner !== null) await pruner.listExpired()
@@ -41,7 +45,7 @@ export async function load(run: Run, targets: readonly Target[], report: Report,
         writer = target ? await writerOf(run, target, onOutcome) : null
       } else if (writer === null || filter.skips(source, part)) {
         skipped++
-        show(`${counted(done, 'key')}, ${skipped} others skipped`)
+        show()
       } else if (part.type === 'record') await writer.add(part.record, name)
       else tally.add({ type: 'failed', reason: part.reason }, () => `${part.subject} in ${quote(name)}`)
     }
@@ -58,6 +62,7 @@ async function writerOf(run: Run, target: Target, onOutcome: WriterOptions['onOu
   return new BucketWriter(run.connection, bucket, {
     policy: overwrite ? 'replace' : 'keep',
     concurrency,
+    isBulk: true,
     w,
     readLevels: bucket.readLevels,
     isPlain: dataTypeOf(String(source.settings['conflict'])) === null,

@@ -72,6 +72,8 @@ export class Report {
   /** Keeps the least keys as examples, so that they do not depend on the order of the answers. */
   #offer(effect: Effect, bucket: string, key: string): void {
     const examples = this.#examples[effect]
+    const last = examples[EXAMPLES_MAX - 1]
+    if (last !== undefined && last.key <= key) return
     examples.splice(examples.findLastIndex((other) => other.key <= key) + 1, 0, { bucket, key })
     if (examples.length > EXAMPLES_MAX) examples.pop()
   }
