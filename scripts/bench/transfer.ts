@@ -1,6 +1,7 @@
 // The transfer benchmark: runs `quorate import`, `export`, `backup` and `restore` on three local nodes, with some
 // records and with ten times as many, and compares the time and the peak memory of each command. It also
-// compares the nodes' CPU time for the restore with that for pipelined `SET`s of the same keys.
+// compares the nodes' CPU time for the restore with that for pipelined `SET`s of the same keys. With `--costs`, it
+// measures the planner's costs instead.
 
 import { mkdtempDisposableSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,21 +9,22 @@ import { RawClient } from '../../test/server/resp/raw-client.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import type { Cluster } from '../harness/cluster.ts'
 import { runCommand, writeRecords } from '../harness/command.ts'
-import type { NodeProcess } from '../harness/node-process.ts'
 import { threadCpuSeconds } from '../harness/proc.ts'
-import { until } from '../harness/waiting.ts'
 import { startCluster } from './parts/cluster.ts'
 import { figure, figuresOf } from './parts/figures.ts'
 import { publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine, markdown, printStatus, whole } from './parts/report.ts'
 import { inRounds, roundsOf, warmUntilSteady } from './parts/rounds.ts'
 import { inSession } from './parts/session.ts'
+import { deleteBucket } from './transfer/buckets.ts'
+import { measureCosts, publishCosts } from './transfer/costs.ts'
 
-const USAGE = 'npm run bench -- transfer [--records 10000] [--rounds 3] [--atomic] [--write]'
+const USAGE = 'npm run bench -- transfer [--records 10000] [--rounds 3] [--atomic] [--costs] [--write]'
 const options = {
   records: { type: 'string', default: '10000' },
   rounds: { type: 'string', default: '3' },
   atomic: { type: 'boolean' },
+  costs: { type: 'boolean' },
   write: WRITE,
 } as const
 const { values: flags } = readArguments({ options }, USAGE)
@@ -48,6 +50,12 @@ interface Round extends Readonly<Record<(typeof COMMANDS)[number], Measured>> {
 
 await inSession(async (session) => {
   const cluster = await startCluster(session, { args: ['--resp-databases', `${DATABASE}=${BUCKET}`] }, true)
+  if (flags.costs) {
+    const costs = await measureCosts(cluster, many, rounds)
+    process.stdout.write(`${machineLine()}\n\nCPU µs for each key and each byte:\n${costs}`)
+    if (flags.write) publishCosts(costs)
+    return
+  }
   await warmUntilSteady(async () => (await measure(cluster, few)).import.cpuMicros)
   const rows: string[][] = []
   const ratios: string[] = []
@@ -88,30 +96,18 @@ async function measure(cluster: Cluster, count: number): Promise<Round> {
   const imported = await run('created', 'import', file('in'), '--bucket', BUCKET)
   const exported = await run('keys', 'export', file('out'), '--bucket', BUCKET)
   const backup = await run('keys', 'backup', file('backup'))
-  await deleteBucket(cluster)
+  await deleteBucket(cluster, BUCKET)
 
   const restore = await run('created', 'restore', file('backup'))
-  await deleteBucket(cluster)
+  await deleteBucket(cluster, BUCKET)
 
   await cluster.configure(BUCKET, { conflict })
   const sets = setsOf(file('in'))
   const before = cpuMicros()
   await sendPipelined(cluster, sets)
   const restoreOverSets = restore.cpuMicros / (cpuMicros() - before)
-  await deleteBucket(cluster)
+  await deleteBucket(cluster, BUCKET)
   return { import: imported, export: exported, backup, restore, restoreOverSets }
-}
-
-/** Waits until the records are freed, which is no part of the next command's cost. */
-async function deleteBucket(cluster: Cluster): Promise<void> {
-  await cluster.call(cluster.node(0), 'DELETE', `/v1/buckets/${BUCKET}`)
-  for (const node of cluster.nodes) await until('the deleted records are freed', () => isEmpty(cluster, node), 300_000)
-}
-
-async function isEmpty(cluster: Cluster, node: NodeProcess): Promise<boolean> {
-  const { body } = await cluster.call(node, 'GET', '/v1/stats')
-  const { storage } = JSON.parse(body.toString()) as { storage: { keys: number } }
-  return storage.keys === 0
 }
 
 function setsOf(file: string): string[][] {

@@ -1,14 +1,14 @@
-// Runs `quorate import`, `export`, `backup` or `restore` as a process, and reads its summary and its peak memory.
+// Runs `quorate import`, `export`, `backup` or `restore` as a process, and reads its summary and its resource usage.
 
 import { type ChildProcess, execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import type { NodeProcess } from './node-process.ts'
 
-const REPORT_PEAK = 'process.on("exit", () => process.stdout.write(String(process.resourceUsage().maxRSS * 1024)))'
+const REPORT_USAGE = 'process.on("exit", () => process.stdout.write(JSON.stringify(process.resourceUsage())))'
 const RUNTIME = [
   '--disable-warning=ExperimentalWarning',
-  `--import=data:text/javascript,${encodeURIComponent(REPORT_PEAK)}`,
+  `--import=data:text/javascript,${encodeURIComponent(REPORT_USAGE)}`,
 ]
 
 export interface CommandResult {
@@ -20,6 +20,8 @@ export interface CommandResult {
   /** Its notes and warnings. */
   readonly stderr: string
   readonly peakBytes: number
+  /** The CPU time of its process, including the start. */
+  readonly cpuMicros: number
 }
 
 export interface RunningCommand {
@@ -47,10 +49,18 @@ export function runCommand(node: NodeProcess, ...words: string[]): Promise<Comma
 }
 
 function resultOf({ stdout, stderr }: { readonly stdout: string; readonly stderr: string }): CommandResult {
-  const [line = '', peak] = stdout.split('\n')
+  const [line = '', usage = ''] = stdout.split('\n')
+  const { maxRSS, userCPUTime, systemCPUTime } = JSON.parse(usage) as NodeJS.ResourceUsage
   const summary = JSON.parse(line) as CommandResult['summary']
   const timeOf = (field: string): number | null => (field in summary ? Date.parse(String(summary[field])) : null)
-  return { summary, startedAt: timeOf('startedAt'), snapshotAt: timeOf('snapshotAt'), stderr, peakBytes: Number(peak) }
+  return {
+    summary,
+    startedAt: timeOf('startedAt'),
+    snapshotAt: timeOf('snapshotAt'),
+    stderr,
+    peakBytes: 1024 * maxRSS,
+    cpuMicros: userCPUTime + systemCPUTime,
+  }
 }
 
 /** Writes a file for `quorate import`, with records of about 100 bytes that are numbered from `first`. */

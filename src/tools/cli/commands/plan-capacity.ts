@@ -12,10 +12,11 @@ import {
   type CapacityQuery,
   shareOf,
 } from '../../capacity/plan.ts'
+import { backupPlanOf } from '../../capacity/transfer-times.ts'
 import { CommandError, EXIT } from '../../command/exit-status.ts'
 import { counted } from '../../command/text.ts'
 import { alternativesTo } from '../planner/capacity-alternatives.ts'
-import { lossJson, planJson, questionJson } from '../planner/capacity-json.ts'
+import { backupJson, lossJson, planJson, questionJson } from '../planner/capacity-json.ts'
 import { addCapacityFlags, type CapacityFlags, queryOf, usualOptions } from '../planner/capacity-query.ts'
 import { lossesOf, percent, printPlan, RESOURCE_NAMES, whole } from '../planner/capacity-report.ts'
 import { printJson, printStatus, type CommandIo } from '../terminal/command-io.ts'
@@ -44,6 +45,7 @@ export function register(command: Command, io: CommandIo): void {
           question: questionJson(query),
           plan: planJson(plan),
           loss: loss && lossJson(loss),
+          backup: backupJson(backupPlanOf(plan, query)),
           alternatives: alternatives.map((other) => ({
             options: other.options,
             plan: other.plan && planJson(other.plan),

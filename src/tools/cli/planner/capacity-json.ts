@@ -5,6 +5,7 @@ import type { NodeLoss } from '../../capacity/loss.ts'
 import type { NodeLoad } from '../../capacity/machine.ts'
 import type { Cost, CostModel, RequestCost } from '../../capacity/measured.ts'
 import type { CapacityPlan, CapacityQuery } from '../../capacity/plan.ts'
+import type { BackupPlan } from '../../capacity/transfer-times.ts'
 import { pick } from '../../../core/pick.ts'
 
 type Json = Record<string, unknown>
@@ -52,6 +53,13 @@ export function lossJson(loss: NodeLoss): Json {
     ...pick(loss, 'spareNodes', 'removedShare'),
     removedSeconds: pick(loss.removedSeconds, 'calm', 'busy'),
     expiredSeconds: loss.expiredSeconds,
+  }
+}
+
+export function backupJson(backup: BackupPlan): Json {
+  return {
+    ...pick(backup, 'bytes', 'backupSeconds', 'restoreSeconds'),
+    atomic: backup.atomic && pick(backup.atomic, 'backupSeconds', 'restoreSeconds'),
   }
 }
 

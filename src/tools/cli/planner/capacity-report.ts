@@ -13,6 +13,7 @@ import {
   type Resource,
   shareOf,
 } from '../../capacity/plan.ts'
+import { type BackupPlan, backupPlanOf, type TransferTimes } from '../../capacity/transfer-times.ts'
 import { counted } from '../../command/text.ts'
 import { effectiveQuorum } from '../../../core/quorum/level.ts'
 import { type Alternative, sizeOption } from './capacity-alternatives.ts'
@@ -70,6 +71,8 @@ export async function printPlan(
     await printHeading(io, 'When one node is lost')
     await printFacts(io, lossFacts(plan, loss))
   }
+  await printHeading(io, 'A full backup, without other load')
+  await printFacts(io, backupFacts(backupPlanOf(plan, query)))
   await printHeading(io, 'What would change the answer')
   const others = alternatives.map(({ options, plan: other }) =>
     other === null
@@ -168,6 +171,19 @@ function lossFacts({ fleet }: CapacityPlan, loss: NodeLoss): readonly Fact[] {
       `${age(expiredSeconds)}: the keys of expired items fill the memory of the other nodes until it is rebuilt or removed`,
     ])
   return facts
+}
+
+function backupFacts(backup: BackupPlan): readonly Fact[] {
+  const timeOf = (field: keyof TransferTimes): string => {
+    const usual = age(Math.max(1, backup[field]))
+    const atomic = age(Math.max(1, (backup.atomic ?? backup)[field]))
+    return atomic === usual ? `about ${usual}` : `about ${usual}, or ${atomic} in atomic buckets`
+  }
+  return [
+    ['size', `${formatSize(Math.ceil(backup.bytes))} of keys and values, before compression`],
+    ['backup', timeOf('backupSeconds')],
+    ['restore', timeOf('restoreSeconds')],
+  ]
 }
 
 function settingsOf(

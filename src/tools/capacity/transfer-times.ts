@@ -1,0 +1,58 @@
+// Estimates how long a full backup and its restore take on a planned cluster that serves nothing else.
+//
+// All data passes through one command, on a machine like those of the nodes. Its CPU time is added to that of the
+// busiest node, although the two overlap in part; that allows for the waits for disks, which are not measured.
+
+import { PARTITIONS } from './fleet.ts'
+import { type Cost, costFor, MEASURED_COPIES, REFERENCE_CORE_SHARE } from './measured.ts'
+import type { CapacityPlan, CapacityQuery } from './plan.ts'
+import { TRANSFER_COSTS, type TransferCost, type TransferCosts } from './transfer-costs.ts'
+
+export interface TransferTimes {
+  readonly backupSeconds: number
+  readonly restoreSeconds: number
+}
+
+export interface BackupPlan extends TransferTimes {
+  /** The keys and values, before compression. */
+  readonly bytes: number
+  /** Null if the plan needs eviction or values on disk, which atomic buckets do not have. */
+  readonly atomic: TransferTimes | null
+}
+
+/** How far a restore reads ahead. These mirror `transfer`, which this module may not import; a test keeps them equal. */
+export const RESTORE_LIMITS = { records: 16_384, bytes: 33_554_432, batches: 16 }
+
+export function backupPlanOf(
+  plan: CapacityPlan,
+  query: CapacityQuery,
+  costs: TransferCosts = TRANSFER_COSTS,
+): BackupPlan {
+  const { fleet, demand, limits, cache, diskValues } = plan
+  const items = cache?.items ?? demand.items
+  const bytes = items * demand.itemBytes
+  const copies = Math.min(fleet.copies, fleet.nodes)
+  const cpuSeconds = (micros: Cost): number =>
+    (items * costFor(micros, demand.itemBytes) * REFERENCE_CORE_SHARE) / 1e6 / (query.coreSpeed ?? 1)
+  const linkSeconds = bytes / limits.networkBytesPerSecond
+
+  // The replica that sends a page does most of the nodes' work, and large partitions are read one at a time.
+  const backupSeconds = ({ command, nodes }: TransferCost): number =>
+    Math.max(cpuSeconds(command) + cpuSeconds(nodes), linkSeconds)
+
+  const partitionsAhead = PARTITIONS * Math.min(RESTORE_LIMITS.records / items, RESTORE_LIMITS.bytes / bytes)
+  const replicaSets = Math.max(1, Math.min(partitionsAhead, RESTORE_LIMITS.batches, fleet.nodes / copies))
+  // A coordinator sends each value to the other replicas. If every node is a replica, they take turns at that.
+  const coordinators = fleet.nodes === copies ? copies : Math.max(1, Math.min(partitionsAhead, fleet.nodes))
+  const restoreSeconds = ({ command, nodes }: TransferCost): number =>
+    Math.max(
+      cpuSeconds(command) + cpuSeconds(nodes) / MEASURED_COPIES.write / replicaSets,
+      linkSeconds * Math.max(1, (copies - 1) / coordinators),
+    )
+
+  const timesOf = (mode: 'siblings' | 'atomic'): TransferTimes => ({
+    backupSeconds: backupSeconds(costs[`backup-${mode}`]),
+    restoreSeconds: restoreSeconds(costs[`restore-${mode}`]),
+  })
+  return { bytes, ...timesOf('siblings'), atomic: cache === null && diskValues === null ? timesOf('atomic') : null }
+}
