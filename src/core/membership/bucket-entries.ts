@@ -100,12 +100,17 @@ export function encodeEntry(entry: BucketEntry): Buffer {
   return writer.finish()
 }
 
+/** An entry with its name, as the encoded table lists it. */
+export function encodeRow(bucket: string, entry: BucketEntry): Buffer {
+  const writer = new ByteWriter()
+  writer.text(bucket)
+  writer.bytes(encodeEntry(entry))
+  return writer.finish()
+}
+
 export function encodeBucketTable(table: BucketTable): Buffer {
   const writer = new ByteWriter()
-  writer.list(sortedByName(table), ([bucket, entry]) => {
-    writer.text(bucket)
-    writer.bytes(encodeEntry(entry))
-  })
+  writer.list(sortedByName(table), ([bucket, entry]) => writer.raw(encodeRow(bucket, entry)))
   return writer.finish()
 }
 

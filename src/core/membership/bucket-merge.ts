@@ -20,7 +20,7 @@ import {
 import { cacheSettingIn, fixedSettingChanged, FREE_SETTINGS, usesSettingAbove } from './bucket-settings.ts'
 
 /** Returns `a` itself if `b` adds nothing to it. */
-function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
+export function mergeEntries(a: BucketEntry | undefined, b: BucketEntry): BucketEntry {
   if (!a) return b
   const bySetting = mergeBySetting(a, b)
   if (bySetting) return encodeEntry(bySetting).equals(encodeEntry(a)) ? a : bySetting

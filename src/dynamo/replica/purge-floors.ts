@@ -66,6 +66,11 @@ export class PurgeFloors {
     }
   }
 
+  /** Whether the bucket has ever had a feed. */
+  has(bucket: string): boolean {
+    return this.#buckets.has(bucket)
+  }
+
   /** Undefined if the bucket has never had a feed. `nextAtMs` is the earliest wall time at which the floor may rise. */
   of(bucket: string, partition: PartitionId): { readonly floor: DotSet; readonly nextAtMs: number } | undefined {
     const floors = this.#buckets.get(bucket)

@@ -67,6 +67,8 @@ export function buildAtomicPlane(
   buckets.promises.onRollover((bucket, ended) => revisionFloors.noteRollover(bucket, ended))
   const currentNameOf = (bucket: string): string => storedNameOf(bucket, buckets.generationOf(bucket))
   let floorsTried = 0
+  const mayLackFloor = new Set(buckets.rolledOver)
+  buckets.onDeleted((bucket) => mayLackFloor.add(bucket))
   const nowMs = (): number => msFromHybrid(hybrid.read(clock.now()))
   const isClockOff = (): boolean => lifecycle.clockWatch.isOff
   const isLost = below.losses.isLost.bind(below.losses)
@@ -168,7 +170,8 @@ export function buildAtomicPlane(
       await revisionFloors.learn(currentNameOf(bucket))
     },
     learnMissingRevisionFloors: async (signal) => {
-      const missing = buckets.rolledOver.map(currentNameOf).filter((stored) => !revisionFloors.isKnown(stored))
+      for (const bucket of mayLackFloor) if (revisionFloors.isKnown(currentNameOf(bucket))) mayLackFloor.delete(bucket)
+      const missing = Array.from(mayLackFloor, currentNameOf)
       const until = clock.monotonic() + FLOOR_BUDGET_MS
       const mayGoOn = (): boolean => !signal.aborted && clock.monotonic() < until
       for (let left = Math.min(missing.length, FLOORS_PER_PASS); left > 0 && mayGoOn(); left--)

@@ -118,7 +118,7 @@ export function buildRepairLayer(
   const hintHorizon = new HintHorizon({
     nowMs: () => lifecycle.steadyTime.now(),
     members: () => membership.table?.names ?? [],
-    buckets: () => below.buckets.configured.values().map(({ settings }) => settings),
+    buckets: () => below.buckets.distinctSettings,
     ask: (member) => hintReportOf(below, options, member),
     holdMsMax: timings.tombstoneHoldMsMax,
   })

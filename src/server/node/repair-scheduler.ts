@@ -272,7 +272,7 @@ export class RepairScheduler {
     const { resync, links, buckets } = this.#deps
     return (
       resync.untried.some((member) => links.reachable(member)) &&
-      buckets.configured.values().some(({ settings }) => settings.durability === 'memory')
+      buckets.distinctSettings.some(({ durability }) => durability === 'memory')
     )
   }
 

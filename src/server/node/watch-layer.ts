@@ -4,6 +4,8 @@ import { setMaxListeners } from 'node:events'
 import type { Coordinator } from '../../dynamo/coordinator/calls.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
+import type { BucketEntry } from '../../core/membership/bucket-entries.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
 import { type ChangesDeps, changesHere } from '../../dynamo/replica/changes.ts'
 import { ClockReports, clockScopeOf } from '../../dynamo/replica/clock-reports.ts'
 import type { ListDeps } from '../../dynamo/replica/list.ts'
@@ -88,21 +90,26 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     if (change !== 'removed') recent.add(partition, bucket, key, received)
     interests.changed(bucket, key)
   }
+  let followedDigest = ''
   const follow = (): void => {
-    const all = [...buckets.configured].map(
-      ([name, entry]) => [storedNameOf(name, entry.generation), entry.settings] as const,
-    )
-    const withFeed = new Set(all.filter(([, { changesSeconds }]) => changesSeconds > 0).map(([stored]) => stored))
-    keyIndexes.follow(new Map(all.filter(([, { ordered }]) => ordered)))
+    followedDigest = buckets.digest
+    const ordered = new Map<string, BucketSettings>()
+    const withFeed = new Set<string>()
+    for (const [name, { settings, generation }] of buckets.configured) {
+      if (settings.ordered) ordered.set(storedNameOf(name, generation), settings)
+      if (settings.changesSeconds > 0) withFeed.add(storedNameOf(name, generation))
+    }
+    keyIndexes.follow(ordered)
     recent.follow(withFeed)
     tryToStore(() => purgeFloors.follow(withFeed))
   }
-  let followed = buckets.configured
+  const isFollowed = (bucket: string, { settings, generation }: BucketEntry): boolean =>
+    settings.ordered || settings.changesSeconds > 0 || purgeFloors.has(storedNameOf(bucket, generation))
   follow()
-  buckets.onChange((bucket) => {
-    const hasNewSettings = followed !== buckets.configured
-    followed = buckets.configured
-    if (hasNewSettings) follow()
+  buckets.onChange((bucket, before, after) => {
+    const isAffected = isFollowed(bucket, before ?? buckets.unconfigured(0)) || isFollowed(bucket, after)
+    // One call covers all entries that a merge has changed.
+    if (isAffected && followedDigest !== buckets.digest) follow()
     subscriptions.renew(bucket)
   })
   const onMembers = (): void => {

@@ -5,7 +5,7 @@
 
 import { parseStoredName, storedNameOf } from '../../../core/bucket-generation.ts'
 import { LEVEL_OF } from '../../../core/feature-levels.ts'
-import { hash64, hexOf } from '../../../core/hash64.ts'
+import { hash64 } from '../../../core/hash64.ts'
 import {
   type BucketEntry,
   type BucketTable,
@@ -15,9 +15,11 @@ import {
   withoutEdits,
   withoutSettingsAbove,
 } from '../../../core/membership/bucket-entries.ts'
-import { mergeBucketTables } from '../../../core/membership/bucket-merge.ts'
+import { BucketIndex } from '../../../core/membership/bucket-index.ts'
+import { mergeEntries } from '../../../core/membership/bucket-merge.ts'
 import { type BucketSettings, fixedSettingChanged } from '../../../core/membership/bucket-settings.ts'
 import { NOT_FINALIZED, type SettingsInForce } from '../../../core/membership/cluster-view.ts'
+import { EncodedBucketTable } from '../../../core/membership/encoded-bucket-table.ts'
 import type { Storage } from '../../storage/storage.ts'
 import { TABLE } from './bucket-messages.ts'
 
@@ -45,6 +47,8 @@ const LEFT_BEHIND = 'left-behind/'
 const RESOLVED_MAX = 10_000
 /** A member that is further behind gets the whole table. */
 const RECENT_CHANGES_MAX = 256
+/** Replacing a row moves the later ones, so beyond this many changes it is cheaper to encode the table again. */
+const REPLACED_ROWS_MAX = 256
 
 export class BucketCatalog {
   readonly #storage: Storage
@@ -54,20 +58,20 @@ export class BucketCatalog {
   readonly #leftBehind = new Set<string>()
   /** The latest changes of entries, oldest first. Each has the digest of the table before it. */
   #recent: readonly { readonly before: string; readonly bucket: string }[] = []
-  #table: BucketTable = new Map()
-  #configured: BucketTable = new Map()
-  #reserved: BucketTable = new Map()
-  #withEviction: ReadonlyMap<string, BucketSettings> = new Map()
-  #message: Buffer = Buffer.of(TABLE)
-  #digest = ''
-  #deletedNames = 0
+  readonly #table: Map<string, BucketEntry>
+  readonly #index = new BucketIndex()
+  #encoded: EncodedBucketTable
+  /** Null until it is needed, because members usually exchange only the changed entries. */
+  #message: Buffer | null = null
   #hasReceivedTable = false
 
   constructor(storage: Storage, defaults: () => BucketSettings) {
     this.#storage = storage
     this.#defaults = defaults
     const stored = storage.catalog(CATALOG)
-    this.#adopt(stored ? decodeBucketTable(stored) : new Map())
+    this.#table = new Map(stored ? decodeBucketTable(stored) : [])
+    this.#encoded = new EncodedBucketTable(this.#table)
+    for (const [bucket, entry] of this.#table) this.#index.update(bucket, undefined, entry)
     for (const key of storage.catalogNames(LEFT_BEHIND)) {
       const name = key.slice(LEFT_BEHIND.length)
       const { bucket, generation } = parseStoredName(name)
@@ -76,46 +80,58 @@ export class BucketCatalog {
   }
 
   get digest(): string {
-    return this.#digest
+    return this.#encoded.digest
   }
 
   /** The table as a peer message. */
   get message(): Buffer {
-    return this.#message
+    return (this.#message ??= Buffer.concat([Buffer.of(TABLE), this.#encoded.bytes]))
+  }
+
+  /** Whether a peer's message is this same table. */
+  equalsMessage(bytes: Uint8Array): boolean {
+    return bytes[0] === TABLE && this.#encoded.bytes.equals(bytes.subarray(1))
   }
 
   /** Whether this is the digest of the present table, or of one whose later changes are all remembered. */
   remembers(digest: string): boolean {
-    return digest === this.#digest || this.#recent.some(({ before }) => before === digest)
+    return digest === this.digest || this.#recent.some(({ before }) => before === digest)
   }
 
   /** The entries that a table with this digest may lack; null if that table is not remembered. */
   changesSince(digest: string): BucketTable | null {
     if (!this.remembers(digest)) return null
     const first = this.#recent.findIndex(({ before }) => before === digest)
-    const changed = new Set(first < 0 ? [] : this.#recent.slice(first).map(({ bucket }) => bucket))
-    // Tables with one digest may differ in their withdrawn reservations (`digestOf`).
-    return new Map(this.#table.entries().filter(([bucket, { reservation }]) => changed.has(bucket) || reservation))
+    const changed = first < 0 ? [] : this.#recent.slice(first)
+    // Tables with one digest may differ in their withdrawn reservations (`encoded-bucket-table.ts`).
+    const entries = new Map(this.#index.withReservation)
+    for (const { bucket } of changed) entries.set(bucket, this.#table.get(bucket) as BucketEntry)
+    return entries
   }
 
-  /** The entries of the configured buckets, by name. */
+  /** The entries of the configured buckets, by name. The map changes with the table. */
   get configured(): BucketTable {
-    return this.#configured
+    return this.#index.configured
+  }
+
+  /** The settings of the configured buckets, without duplicates. */
+  get distinctSettings(): readonly BucketSettings[] {
+    return this.#index.distinctSettings
   }
 
   /** The entries of the buckets whose mode is reserved, by name. */
   get reserved(): BucketTable {
-    return this.#reserved
+    return this.#index.reserved
   }
 
-  /** The settings of the buckets with eviction, by stored name. The object is replaced when the table changes. */
+  /** The settings of the buckets with eviction, by stored name. The object is replaced when one of them changes. */
   get withEviction(): ReadonlyMap<string, BucketSettings> {
-    return this.#withEviction
+    return this.#index.withEviction
   }
 
   /** The names of the buckets that are past their first generation. */
-  get rolledOver(): readonly string[] {
-    return [...this.#table].filter(([, { generation }]) => generation > 0).map(([bucket]) => bucket)
+  get rolledOver(): ReadonlySet<string> {
+    return this.#index.rolledOver
   }
 
   /** The stored names of the generations that a creation has ended while this node held keys (repair/set-aside.ts). */
@@ -129,7 +145,7 @@ export class BucketCatalog {
 
   /** The number of names that have been deleted or cleared. */
   get deletedNames(): number {
-    return this.#deletedNames
+    return this.#index.deletedNames
   }
 
   /**
@@ -191,7 +207,7 @@ export class BucketCatalog {
   /** Merges a peer's reply if it is a table. Throws `MalformedBytes`. */
   mergeMessage(bytes: Uint8Array): void {
     if (bytes[0] !== TABLE) return
-    if (this.#message.equals(bytes)) this.#hasReceivedTable = true
+    if (this.equalsMessage(bytes)) this.#hasReceivedTable = true
     else this.#merge(decodeBucketTable(bytes.subarray(1)))
   }
 
@@ -206,21 +222,32 @@ export class BucketCatalog {
 
   #merge(theirs: BucketTable): void {
     this.#hasReceivedTable = true
-    const before = this.#table
-    const merged = mergeBucketTables(before, theirs)
-    const changed = [...merged].filter(([bucket, entry]) => entry !== before.get(bucket))
+    const changed: { bucket: string; before: BucketEntry | undefined; after: BucketEntry }[] = []
+    for (const [bucket, entry] of theirs) {
+      const before = this.#table.get(bucket)
+      const after = mergeEntries(before, entry)
+      if (after !== before) changed.push({ bucket, before, after })
+    }
     if (changed.length === 0) return
     // These marks reach the WAL before the table, which would let the keys be removed.
-    for (const [bucket, entry] of changed) this.#markLeftBehind(bucket, entry)
-    this.#noteChanged(changed.map(([bucket]) => bucket))
-    this.#adopt(merged)
-    this.#storage.setCatalog(CATALOG, this.#message.subarray(1))
-    for (const [bucket, entry] of changed)
-      for (const listener of this.#listeners) listener(bucket, before.get(bucket), entry)
+    for (const { bucket, after } of changed) this.#markLeftBehind(bucket, after)
+    this.#noteChanged(changed.map(({ bucket }) => bucket))
+    for (const { bucket, before, after } of changed) {
+      this.#table.set(bucket, after)
+      this.#index.update(bucket, before, after)
+    }
+    if (changed.length > REPLACED_ROWS_MAX) this.#encoded = new EncodedBucketTable(this.#table)
+    else for (const { bucket, after } of changed) this.#encoded.set(bucket, after)
+    this.#message = null
+    this.#resolved.clear()
+    // The storage copies the bytes.
+    this.#storage.setCatalog(CATALOG, this.#encoded.bytes)
+    for (const { bucket, before, after } of changed)
+      for (const listener of this.#listeners) listener(bucket, before, after)
   }
 
   #noteChanged(buckets: readonly string[]): void {
-    const all = [...this.#recent, ...buckets.map((bucket) => ({ before: this.#digest, bucket }))]
+    const all = [...this.#recent, ...buckets.map((bucket) => ({ before: this.digest, bucket }))]
     // The changes of one merge are forgotten together.
     const forgotten = all.at(-RECENT_CHANGES_MAX - 1)?.before
     this.#recent = all.slice(all.findLastIndex(({ before }) => before === forgotten) + 1)
@@ -240,37 +267,6 @@ export class BucketCatalog {
     this.#leftBehind.add(stored)
     this.#storage.setCatalog(LEFT_BEHIND + stored, Buffer.alloc(0))
   }
-
-  #adopt(table: BucketTable): void {
-    const bytes = encodeBucketTable(table)
-    this.#table = table
-    this.#configured = new Map([...table].filter(([, { revision }]) => revision > 0))
-    this.#reserved = new Map([...table].filter(([, entry]) => isReserved(entry)))
-    const evicting = [...this.#configured].filter(([, { settings }]) => settings.eviction)
-    this.#withEviction = new Map(
-      evicting.map(([name, entry]) => [storedNameOf(name, entry.generation), entry.settings]),
-    )
-    this.#deletedNames = [...table.values()].filter(wasDeleted).length
-    this.#message = Buffer.concat([Buffer.of(TABLE), bytes])
-    this.#digest = digestOf(table, bytes)
-    this.#resolved.clear()
-  }
-}
-
-/**
- * `bytes` is the encoded table. Older nodes store a withdrawn reservation as a plain entry, so the digest is computed as
- * they do. Otherwise every heartbeat would start a sync.
- */
-function digestOf(table: BucketTable, bytes: Buffer): string {
-  const withdrawn = [...table].filter(([, entry]) => entry.reservation && !isReserved(entry))
-  const plain = withdrawn.map(([name, { reservation: _, ...entry }]) => [name, entry] as const)
-  const shared = plain.length === 0 ? bytes : encodeBucketTable(new Map([...table, ...plain]))
-  return hexOf(hash64(shared.toString('latin1')))
-}
-
-/** A configured bucket in generation 1 does not count, because it may only have been created with a member absent. */
-export function wasDeleted({ generation, revision }: BucketEntry): boolean {
-  return generation > (revision > 0 ? 1 : 0)
 }
 
 /** Ignores what is newer than the cache settings, so that a member that was rolled back still serves the bucket. */

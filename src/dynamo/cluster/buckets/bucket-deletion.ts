@@ -10,8 +10,9 @@
 
 import { GENERATION_MAX } from '../../../core/bucket-generation.ts'
 import type { BucketEntry } from '../../../core/membership/bucket-entries.ts'
+import { wasDeleted } from '../../../core/membership/bucket-index.ts'
 import type { FeatureSupport } from '../../../support/protocol/feature-support.ts'
-import { type BucketCatalog, type BucketPrecondition, type BucketState, wasDeleted } from './bucket-catalog.ts'
+import type { BucketCatalog, BucketPrecondition, BucketState } from './bucket-catalog.ts'
 import type { BucketFinalizer, FinalizationRefusal } from './bucket-finalizer.ts'
 import type { BucketPeers } from './bucket-peers.ts'
 import type { BucketReservation } from './bucket-reservation.ts'

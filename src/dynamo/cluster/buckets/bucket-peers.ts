@@ -102,7 +102,7 @@ export class BucketPeers {
     const answer = await this.ask(member, catalog.message)
     if (answer === null) return false
     await this.mergeFrom(member, answer.settings)
-    if (catalog.message.equals(answer.settings)) this.noteDigest(member, catalog.digest)
+    if (catalog.equalsMessage(answer.settings)) this.noteDigest(member, catalog.digest)
     return true
   }
 
@@ -127,7 +127,7 @@ export class BucketPeers {
 
   /** Merges a member's message if it is a table, once its replication factors are placed. Throws `MalformedBytes`. */
   mergeFrom(member: string, message: Uint8Array): Promise<void> {
-    const mayBeNew = message[0] === TABLE && !this.#catalog.message.equals(message)
+    const mayBeNew = message[0] === TABLE && !this.#catalog.equalsMessage(message)
     const entries = mayBeNew ? [...decodeBucketTable(message.subarray(1)).values()] : []
     const factors = entries.map(({ settings }) => settings.n)
     return this.#deps.placements.whenReady(factors, member, () => this.#catalog.mergeMessage(message))

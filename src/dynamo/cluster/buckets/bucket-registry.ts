@@ -89,7 +89,7 @@ export class BucketRegistry extends BucketCatalog {
 
   /** The settings of all buckets, the default included. */
   get settingsInUse(): readonly BucketSettings[] {
-    return [this.#deps.defaults(), ...this.configured.values().map(({ settings }) => settings)]
+    return [this.#deps.defaults(), ...this.distinctSettings]
   }
 
   /** The distinct replication factors of all buckets, the default included. */
@@ -98,13 +98,13 @@ export class BucketRegistry extends BucketCatalog {
   }
 
   get hasDeletions(): boolean {
-    return this.rolledOver.length > 0
+    return this.rolledOver.size > 0
   }
 
   /** Something in the bucket table that a node of feature level 0 would misread; undefined if there is nothing. */
   get newerFeature(): string | undefined {
     if (this.hasDeletions) return 'a deleted bucket'
-    for (const { settings } of this.configured.values()) {
+    for (const settings of this.distinctSettings) {
       const feature = policyOf(settings).feature ?? cacheSettingIn(settings)
       if (feature !== undefined) return feature
     }

@@ -24,23 +24,28 @@ export interface StoredCatalogCopy extends CatalogCopy {
   readonly segment: number
 }
 
-export function encodeCatalogCopy(keys: StorageKeys, { segment, lsn, entries }: StoredCatalogCopy): Buffer[] {
-  const writer = new ByteWriter()
-  writer.varint(segment)
-  writer.varint(lsn)
-  writer.list(entries, ([name, bytes]) => {
+/** The chunks refer to the entries' bytes, which may be large and are never modified. */
+export function encodeCatalogCopy(keys: StorageKeys, { segment, lsn, entries }: StoredCatalogCopy): Uint8Array[] {
+  const head = new ByteWriter()
+  head.varint(segment)
+  head.varint(lsn)
+  head.varint(entries.length)
+  const body: Uint8Array[] = [head.finish()]
+  for (const [name, bytes] of entries) {
+    const writer = new ByteWriter()
     writer.text(name)
     writer.u8(Number(bytes !== null))
-    if (bytes !== null) writer.bytes(bytes)
-  })
-  const body = writer.finish()
-  return [checksumOf(keys, body), body]
+    if (bytes !== null) writer.varint(bytes.length)
+    body.push(writer.finish())
+    if (bytes !== null && bytes.length > 0) body.push(bytes)
+  }
+  return [checksumOf(keys, body), ...body]
 }
 
 /** Throws `MalformedBytes`, also for the copy of another storage. */
 export function decodeCatalogCopy(keys: StorageKeys, bytes: Uint8Array): StoredCatalogCopy {
   const body = bytes.subarray(CRC_BYTES)
-  if (!checksumOf(keys, body).equals(bytes.subarray(0, CRC_BYTES))) throw new MalformedBytes('the checksum is wrong')
+  if (!checksumOf(keys, [body]).equals(bytes.subarray(0, CRC_BYTES))) throw new MalformedBytes('the checksum is wrong')
   const reader = new ByteReader(body)
   const segment = reader.varint()
   const lsn = reader.varint()
@@ -48,8 +53,8 @@ export function decodeCatalogCopy(keys: StorageKeys, bytes: Uint8Array): StoredC
   return { segment, lsn, entries }
 }
 
-function checksumOf(keys: StorageKeys, body: Uint8Array): Buffer {
+function checksumOf(keys: StorageKeys, body: readonly Uint8Array[]): Buffer {
   const checksum = Buffer.alloc(CRC_BYTES)
-  checksum.writeUInt32LE(crc32(body, saltChecksum(keys)))
+  checksum.writeUInt32LE(body.reduce((crc, chunk) => crc32(chunk, crc), saltChecksum(keys)))
   return checksum
 }

@@ -62,8 +62,7 @@ export class FirstQuorum {
  */
 export async function whyIncomplete({ links, bootstrap, resync, buckets }: Components): Promise<string | null> {
   const isRebuilding = bootstrap.isOfStorage
-  const isResyncing =
-    resync.isActive && buckets.configured.values().some(({ settings }) => settings.durability === 'memory')
+  const isResyncing = resync.isActive && buckets.distinctSettings.some(({ durability }) => durability === 'memory')
   if (!isRebuilding && !isResyncing) return null
   const peers = await Promise.all(
     links.members.map((member) => poll(links, member, { type: 'probe', member }, PROBE_MS)),

@@ -27,8 +27,7 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly handover
     return [`${work} is waiting for ${named(dead)}. Start ${them} or repair the network. ${advice}`]
   }
   const risky = ', which may need --force and then loses the writes that no other member has'
-  const needsResync =
-    resync.isActive && buckets.configured.values().some(({ settings }) => settings.durability === 'memory')
+  const needsResync = resync.isActive && buckets.distinctSettings.some(({ durability }) => durability === 'memory')
   const forHandover = parts.handover.waitingFor
   const awaited = participants.filter((name) => waitingFor.includes(name) || forHandover.includes(name))
   const removedSuccessors = forHandover.filter((name) => !participants.includes(name))

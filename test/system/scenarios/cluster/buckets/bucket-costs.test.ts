@@ -3,6 +3,7 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { LEVEL_OF } from '../../../../../src/core/feature-levels.ts'
 import { DEFAULT_BUCKET } from '../../../../../src/core/membership/bucket-settings.ts'
+import { CATALOG } from '../../../../../src/dynamo/cluster/buckets/bucket-catalog.ts'
 import { CHANGES, encodeTableMessage } from '../../../../../src/dynamo/cluster/buckets/bucket-messages.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET } from '../atomic/atomic-helpers.ts'
@@ -61,6 +62,15 @@ test.each([
   addBuckets(r1, 'theirs', theirs)
   expect(await cluster.time.runToCompletion(componentsOf(r0).buckets.exchangeTables([r1.name]))).toEqual([])
   for (const host of [r0, r1]) expect(componentsOf(host).buckets.configured.size).toBe(mine + theirs)
+})
+
+test('a change leaves the stored table intact, which may still be on its way to the disk', async () => {
+  const { r0 } = await Scenario.begin({ nodes: 3 })
+  addBuckets(r0, 'old', 1000)
+  const stored = componentsOf(r0).storage.catalog(CATALOG)!
+  const copy = Buffer.from(stored)
+  addBuckets(r0, 'new', 1)
+  expect(copy.equals(stored)).toBe(true)
 })
 
 test('a member of an older release gets whole tables', async () => {
