@@ -337,6 +337,14 @@ groups:
         annotations:
           summary: '{{ $value }} partitions have several replicas on one host'
           do: 'Run quorate cluster. Its warning says whether hosts or zones are missing.'
+      - alert: QuorateHistoryNearLimit
+        expr: >-
+          max by (limit) (quorate_history_used / quorate_history_max) >= 0.8
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The cluster has used {{ $value | humanizePercentage }} of its limit on {{ $labels.limit }}'
+          do: 'Run quorate cluster. Its warning has the way out, such as reusing the names of deleted buckets.'
       - alert: QuorateClockOff
         expr: >-
           (quorate_clock_offset_seconds > 0.25) * on (instance) group_left (node) quorate_build_info

@@ -62,6 +62,8 @@ export function isReserved({ reservation = 0 }: BucketEntry): boolean {
 export type BucketTable = ReadonlyMap<string, BucketEntry>
 
 const REVISIONS_PER_GENERATION = 2 ** 28
+/** A higher revision would be encoded as the next generation, and so as a deletion. */
+export const REVISION_MAX: number = REVISIONS_PER_GENERATION - 1
 
 /**
  * Generation and revision as one number. Nodes of feature level 0 read it as a revision, so they still merge and pass

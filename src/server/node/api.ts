@@ -58,6 +58,7 @@ export type MembersOutcome =
   | { readonly type: 'unknown-member'; readonly name: string }
   /** The change has an invalid member name or zone. */
   | { readonly type: 'bad-change'; readonly name: string }
+  | { readonly type: 'table-full'; readonly detail: string }
   | Refusal
   | NotServing
 
@@ -155,7 +156,7 @@ export interface StatusApi {
   cluster(): ClusterStatus
   /** Like `cluster`, but also asks each member whether it is bootstrapping. */
   pollCluster(): Promise<ClusterStatus>
-  /** The warnings that name buckets. They are apart from those of `cluster`, because not every token may see a name. */
+  /** The warnings that may name buckets. They are apart from those of `cluster`, because not every token may see a name. */
   bucketWarnings(mayName: (bucket: string) => boolean): readonly string[]
   /** The other known members, and whether each is reachable. */
   peers(): readonly PeerStatus[]

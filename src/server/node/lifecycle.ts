@@ -26,6 +26,7 @@ import type { LifecycleState, NotServing } from './lifecycle-state.ts'
 import type { NodeOptions } from './options.ts'
 import { openComponents, type Components } from './components.ts'
 import { recoverModes } from './mode-recovery.ts'
+import { watchHistoryLimits } from './status/history-limits.ts'
 import { hungDiskOf, unwritableOf } from './status/stalls.ts'
 
 const SHUTTING_DOWN = 'this node is shutting down'
@@ -200,7 +201,9 @@ export class NodeLifecycle implements LifecycleState {
       this.#watchClock(components)
       return Promise.resolve()
     })
+    const checkHistory = watchHistoryLimits(components, (warning) => this.#options.logger.warn({}, warning))
     this.background.every('buckets', timings.failureTimeoutMs, async (signal) => {
+      checkHistory()
       await components.buckets.tick()
       await components.featureLevels.askAboutUnheard(components.links, timings.heartbeatMs)
       await recoverModes(components, timings.heartbeatMs)

@@ -6,6 +6,7 @@
 import type { BucketPrecondition } from '../../dynamo/cluster/buckets/bucket-catalog.ts'
 import type { DeletionOptions } from '../../dynamo/cluster/buckets/bucket-deletion.ts'
 import { adviceOnUnknownMode } from '../../dynamo/cluster/buckets/unknown-modes.ts'
+import { needsRoom, whyTableIsFull } from '../../dynamo/cluster/members/table-size.ts'
 import { storedNameOf } from '../../core/bucket-generation.ts'
 import type { Sealer } from '../../core/causality/context-token.ts'
 import { type BucketSettings, changesNothing, newestFeatureIn } from '../../core/membership/bucket-settings.ts'
@@ -251,6 +252,8 @@ export class QuorateNode implements NodeApi {
     if (table.transitions.isLeaving(this.name) && !undoesChange()) return { type: 'not-serving', detail: LEAVING }
     if (isMade && table.transitions.isIgnored(this.name))
       return { type: 'not-serving', detail: 'this node is being removed: ask another member' }
+    const whyFull = changes.some(needsRoom) ? whyTableIsFull(table) : null
+    if (whyFull !== null) return { type: 'table-full', detail: whyFull }
     const outcome = await guardedChange(this.lifecycle.requireComponents(), this.#options, table, changes, isMade)
     return outcome ?? this.changeMembers(changes, isMade)
   }

@@ -63,6 +63,7 @@ export function addStatsMetrics(set: MetricSet, stats: Fields): void {
     }
   }
   if (Array.isArray(stats['buckets'])) addBuckets(set, stats['buckets'].map(fieldsOf))
+  if (Array.isArray(stats['history'])) addHistory(set, stats['history'].map(fieldsOf))
   const { links } = stats
   if (Array.isArray(links)) {
     const unencrypted = links.filter((link) => fieldsOf(link)['encrypted'] !== true).length
@@ -99,6 +100,17 @@ function addBuckets(set: MetricSet, buckets: readonly Fields[]): void {
     ...samples('hits', { result: 'hit' }),
     ...samples('misses', { result: 'miss' }),
   ])
+}
+
+function addHistory(set: MetricSet, limits: readonly Fields[]): void {
+  const samples = (field: string): Sample[] =>
+    limits.map(({ name, [field]: value }) => [{ limit: String(name) }, Number(value)])
+  set.gauge(
+    'quorate_history_used',
+    'Use of a limit that fills with age, such as the names of deleted buckets.',
+    samples('used'),
+  )
+  set.gauge('quorate_history_max', 'The size of a limit that fills with age.', samples('max'))
 }
 
 function addFrames(set: MetricSet, traffic: Fields, unit: 'frames' | 'bytes', name: string, help: string): void {

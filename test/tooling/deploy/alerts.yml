@@ -429,3 +429,18 @@ tests:
               summary: The certificate of host-2 expires within a day, or has expired
               do: *replace
       - { alertname: QuorateCertificateEnding, eval_time: 35m, exp_alerts: *ending }
+
+  - name: the deleted bucket names reach four fifths of their limit
+    interval: 1m
+    input_series:
+      - { series: 'quorate_history_used{instance="a", limit="deleted-bucket-names"}', values: 7999x10 8000x10 }
+      - { series: 'quorate_history_max{instance="a", limit="deleted-bucket-names"}', values: 10000x21 }
+    alert_rule_test:
+      - { alertname: QuorateHistoryNearLimit, eval_time: 10m }
+      - alertname: QuorateHistoryNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: ticket, limit: deleted-bucket-names }
+            exp_annotations:
+              summary: The cluster has used 80% of its limit on deleted-bucket-names
+              do: Run quorate cluster. Its warning has the way out, such as reusing the names of deleted buckets.

@@ -83,6 +83,15 @@ export class BucketCatalog {
     return this.#encoded.digest
   }
 
+  /** The map changes with the table. */
+  get table(): BucketTable {
+    return this.#table
+  }
+
+  get tableBytes(): number {
+    return this.#encoded.bytes.length
+  }
+
   /** The table as a peer message. */
   get message(): Buffer {
     return (this.#message ??= Buffer.concat([Buffer.of(TABLE), this.#encoded.bytes]))

@@ -10,7 +10,6 @@
 
 import { GENERATION_MAX } from '../../../core/bucket-generation.ts'
 import type { BucketEntry } from '../../../core/membership/bucket-entries.ts'
-import { wasDeleted } from '../../../core/membership/bucket-index.ts'
 import type { FeatureSupport } from '../../../support/protocol/feature-support.ts'
 import type { BucketCatalog, BucketPrecondition, BucketState } from './bucket-catalog.ts'
 import type { BucketFinalizer, FinalizationRefusal } from './bucket-finalizer.ts'
@@ -82,7 +81,8 @@ export async function deleteBucket(
   const keepsSettings = kind === 'clear' && current.configured
   const next = keepsSettings ? { ...entry, generation: entry.generation + 1 } : afterDeletion(deps, bucket, isRollover)
   if (next.generation > GENERATION_MAX) return { type: 'deletion-limit', of: 'generations', limit: GENERATION_MAX }
-  if (!wasDeleted(entry) && catalog.deletedNames >= DELETED_NAMES_MAX)
+  // A reused name may be missing from the count (`wasDeleted`), but must stay usable.
+  if (entry.generation === 0 && catalog.deletedNames >= DELETED_NAMES_MAX)
     return { type: 'deletion-limit', of: 'names', limit: DELETED_NAMES_MAX }
 
   const isCoverEnough = isRollover && withoutAbsent

@@ -7,7 +7,13 @@
 import { GENERATION_MAX } from '../../../core/bucket-generation.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
 import { hash64 } from '../../../core/hash64.ts'
-import { type BucketEntry, editsAfter, encodeEntry, isReserved } from '../../../core/membership/bucket-entries.ts'
+import {
+  type BucketEntry,
+  editsAfter,
+  encodeEntry,
+  isReserved,
+  REVISION_MAX,
+} from '../../../core/membership/bucket-entries.ts'
 import {
   type BucketSettings,
   cacheSettingIn,
@@ -38,7 +44,7 @@ export type BucketChange =
   | { readonly type: 'ok'; readonly settings: BucketSettings }
   | { readonly type: 'precondition-failed'; readonly current: BucketState }
   | { readonly type: 'bucket-fixed'; readonly property: string }
-  /** The changes contradict those of a concurrent request, or do not fit a bucket whose mode is unknown. */
+  /** The changes contradict a concurrent request, do not fit a bucket whose mode is unknown, or exceed `REVISION_MAX`. */
   | { readonly type: 'contradictory'; readonly detail: string }
   | { readonly type: 'not-serving'; readonly detail: string }
   | Exclude<FinalizationRefusal, { readonly type: 'holds-keys' }>
@@ -53,6 +59,13 @@ export interface BucketRegistryDeps
   readonly intents: Intents
   readonly defaults: () => BucketSettings
   readonly featureLevels: FeatureSupport
+}
+
+export const MOVE_TO_NEW_BUCKET =
+  'move its keys to a new bucket with "quorate backup" and "quorate restore --into", and delete it'
+const NO_REVISION_LEFT: BucketChange = {
+  type: 'contradictory',
+  detail: `the settings of a bucket can change at most ${REVISION_MAX} times; ${MOVE_TO_NEW_BUCKET}`,
 }
 
 const ATTEMPTS_MAX = 16
@@ -291,6 +304,7 @@ export class BucketRegistry extends BucketCatalog {
       const refusal = await this.#createInPlace(bucket, changes)
       if (refusal) return refusal
     } else if (!changesNothing(this.stateOf(bucket), changes)) {
+      if (revision === REVISION_MAX) return NO_REVISION_LEFT
       this.mergeEntry(bucket, this.#edited(this.entryOf(bucket), changes))
     }
 

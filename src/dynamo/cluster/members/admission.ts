@@ -10,6 +10,7 @@ import type { PeerAdmission } from '../../link/settings.ts'
 import type { HelloFrame } from '../../../support/protocol/messages.ts'
 import { HOW_TO_READ } from './kept-directory.ts'
 import { decodeTable, type Table } from './table-encoding.ts'
+import { whyTableIsFull } from './table-size.ts'
 
 export interface PeerPresence {
   /** The storage identity at the other end of the member's link; null unless the link is up and responsive. */
@@ -91,7 +92,11 @@ function amongInitialMembers(hello: HelloFrame, theirs: Table, self: Identity): 
 function ofNonMember(hello: HelloFrame, theirs: Table, table: MemberTable): PeerAdmission {
   const merged = theirs.type === 'formed' ? table.merge(theirs.table) : table
   if (merged === 'foreign-cluster') return refused('wrong-cluster', 'the member tables are of different clusters')
-  if (hello.clusterId === null || merged.member(hello.name)) return ACCEPTED
+  if (merged.member(hello.name)) return ACCEPTED
+  if (hello.clusterId === null) {
+    const whyFull = whyTableIsFull(table)
+    return whyFull === null ? ACCEPTED : refused('unknown-member', whyFull)
+  }
   return refused(
     'unknown-member',
     `${hello.name} is no longer a member of ${table.clusterId}; move its directory aside and keep it, and with an empty directory it may join again. ${HOW_TO_READ}`,

@@ -393,7 +393,7 @@ export function problemOfBucketDeletion(
         code: 'too-many-deletions',
         detail:
           outcome.of === 'names'
-            ? `a cluster remembers at most ${outcome.limit} deleted or cleared bucket names; those names can still be used, deleted and cleared again`
+            ? `a cluster remembers at most ${outcome.limit} deleted or cleared bucket names, and this is not one of them; delete its keys instead, and reuse names: those that have been deleted or cleared can be created, deleted and cleared again`
             : `one bucket name has at most ${outcome.limit} generations, and each deletion or clear takes at least one; use another name`,
         fields: { limit: outcome.limit },
       }
@@ -406,6 +406,8 @@ export function problemOfMembers(outcome: Exclude<MembersOutcome, { readonly typ
   switch (outcome.type) {
     case 'unknown-member':
       return unknownMember(outcome.name)
+    case 'table-full':
+      return { code: 'bad-body', detail: outcome.detail }
     case 'bad-change':
       return {
         code: 'bad-body',

@@ -26,6 +26,7 @@ import { bucketSize } from './bucket-size.ts'
 import { clusterStatus, keyPlacement, ringStatus } from './cluster-status.ts'
 import { EventLog } from './event-log.ts'
 import { hintStatus } from './hint-status.ts'
+import { historyWarnings } from './history-limits.ts'
 import { hotKeyReport } from './hot-key-report.ts'
 import { estimateKeys } from './key-estimate.ts'
 import { pollStalls, progressOf, withBootstrapping, withBootstrappingReplicas } from './member-poll.ts'
@@ -94,7 +95,10 @@ export class NodeStatus implements StatusApi {
 
   bucketWarnings(mayName: (bucket: string) => boolean): readonly string[] {
     const { membership, buckets } = this.#joined()
-    return singleCopyWarnings(membership.table?.members ?? [], buckets.configured, mayName)
+    return [
+      ...singleCopyWarnings(membership.table?.members ?? [], buckets.configured, mayName),
+      ...historyWarnings({ membership, buckets }, mayName),
+    ]
   }
 
   peers(): readonly PeerStatus[] {

@@ -10,6 +10,7 @@ import { INDEX_BYTES_PER_KEY } from '../../../dynamo/storage/memtable/index-page
 import type { RecoveryReport, Storage } from '../../../dynamo/storage/storage.ts'
 import type { Components } from '../components.ts'
 import type { LifecycleState } from '../lifecycle-state.ts'
+import { historyLimits } from './history-limits.ts'
 import { movableBytesOf } from './movable-bytes.ts'
 
 type Json = Record<string, unknown>
@@ -34,6 +35,7 @@ export function publicStats(components: Components, lifecycle: LifecycleState, b
     clock: { offsetMs: lifecycle.clockWatch.offsetMs },
     partitionsSharingHost: components.sharedHosts().partitions,
     unacceptedLosses: components.losses.open.length,
+    history: historyLimits(components).map((limit) => pick(limit, 'name', 'used', 'max')),
     requestsInFlight: lifecycle.inFlight,
   }
 }
