@@ -14,6 +14,9 @@ scrape_configs:
         type: A
         port: 7480
         refresh_interval: 10s
+    metric_relabel_configs:
+      # This metric has a series for each partition, and no alert or dashboard uses it.
+      - { source_labels: [__name__], regex: quorate_partition_comparison_age_seconds, action: drop }
 
   - job_name: prometheus
     static_configs:

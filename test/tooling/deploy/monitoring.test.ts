@@ -145,6 +145,15 @@ describe('the dashboard and the alerts', () => {
     expect(queries.filter(([, name]) => !known.has(name) || deprecated.has(name))).toEqual([])
   })
 
+  test('use no metric that the scrape settings drop', () => {
+    const { scrape_configs: jobs } = parse(readFileSync(ALERTS.replace('alerts.yml', 'prometheus.yml'), 'utf8')) as {
+      scrape_configs: { metric_relabel_configs?: { regex: string }[] }[]
+    }
+    const dropped = jobs.flatMap((job) => job.metric_relabel_configs ?? []).map(({ regex }) => regex)
+    expect(dropped).toEqual(['quorate_partition_comparison_age_seconds'])
+    expect(queries.filter(([, name]) => dropped.includes(name))).toEqual([])
+  })
+
   test('say what is wrong and what to do', () => {
     const alerts = rules.filter(({ alert }) => alert !== undefined)
     expect(alerts.length).toBeGreaterThan(10)
