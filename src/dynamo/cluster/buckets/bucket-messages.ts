@@ -10,6 +10,7 @@ import {
   encodeBucketTable,
 } from '../../../core/membership/bucket-entries.ts'
 import { DEFAULT_BUCKET } from '../../../core/membership/bucket-settings.ts'
+import { memoByIdentity } from '../../../core/memo.ts'
 
 export const TABLE = 0
 export const PROPOSAL = 1
@@ -126,7 +127,7 @@ export function encodeProposal(
   writer.text(storage)
   writer.varint(attempt)
   writeEntry(writer, bucket, entry)
-  if (rollover) writeRollover(writer, rollover)
+  if (rollover) writer.raw(encodeRollover(rollover))
   return writer.finish()
 }
 
@@ -157,12 +158,15 @@ function readEntry(reader: ByteReader): readonly [bucket: string, entry: BucketE
   return named
 }
 
-function writeRollover(writer: ByteWriter, { base, next, membersDigest, isCreation, voters }: Rollover): void {
+/** Cached, because all open promises are stored again whenever one of them changes. */
+const encodeRollover = memoByIdentity(({ base, next, membersDigest, isCreation, voters }: Rollover) => {
+  const writer = new ByteWriter(1024)
   for (const entry of [base, next]) writeEntry(writer, '', entry)
   writer.text(membersDigest)
   writer.u8(isCreation ? 1 : 0)
   writer.list(voters, (voter) => writer.text(voter))
-}
+  return writer.finish()
+})
 
 function readRollover(reader: ByteReader): Rollover {
   const [, base] = readEntry(reader)
@@ -187,7 +191,7 @@ export function encodePromises({ open, givenUp }: StoredPromises): Buffer {
     for (const text of [bucket, by, storage]) writer.text(text)
     writer.varint(attempt)
     writer.u8(isDecided ? 1 : 0)
-    if (rollover) writeRollover(writer, rollover)
+    if (rollover) writer.raw(encodeRollover(rollover))
   }
   writer.varint(givenUp.size)
   for (const [storage, attempt] of givenUp) {
