@@ -63,7 +63,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/system/scenarios/cluster/listings/event-ids.test.ts',
   'test/system/scenarios/cluster/members/{failed-newcomers,formation,handover,pending-replacements,raised-w,reads-while-primaries-move}.test.ts',
   'test/system/scenarios/cluster/network/{reachability,silent-members,slow-members}.test.ts',
-  'test/system/scenarios/cluster/repair/{actors,hints,tombstones,watched-repairs}.test.ts',
+  'test/system/scenarios/cluster/repair/{actors,hints,steady-expiry,tombstones,watched-repairs}.test.ts',
   'test/system/scenarios/cluster/resources/full-replica.test.ts',
   'test/system/scenarios/cluster/status/event-log.test.ts',
   'test/system/scenarios/cluster/time/touch.test.ts',

@@ -5,7 +5,7 @@ import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
 import { BUCKET, KEY, nodeOf, Scenario } from '../scenario.ts'
 
 const SHORT = { ttlMs: 500 }
-const componentsOf = (host: Host) => nodeOf(host).components!
+const componentsOf = (host: Host) => host.node!.components!
 
 function totalsOf({ cluster }: Scenario): { repaired: number; treeRequests: number; records: number } {
   const totals = { repaired: 0, treeRequests: 0, records: 0 }
