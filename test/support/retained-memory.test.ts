@@ -126,7 +126,7 @@ test('the recent changes of a partition stay within their share of the budget', 
 })
 
 test('decoded cursors stay within their budget', async () => {
-  const cache = new CursorCache(32 * BUDGET, BUDGET)
+  const cache = new CursorCache(32 * BUDGET, BUDGET, () => 0)
   const feed = { question: [], source: [], partitions: 128 }
   const first = newCursor(feed)
   const bytes = await retainedBy(400, (index) => {

@@ -64,7 +64,13 @@ export class MarkedState {
     if (saved.has(key)) return 0
     const { ballot, register } = heldIn(this.#memtable.peek(partition, bucket, key))
     key = ownedText(key)
-    saved.set(key, { bucket: ownedText(bucket), key, hash: keyHash(bucket, key), ballot, register: register && ownedBytes(register) })
+    saved.set(key, {
+      bucket: ownedText(bucket),
+      key,
+      hash: keyHash(bucket, key),
+      ballot,
+      register: register && ownedBytes(register),
+    })
     const bytes = SAVED_OVERHEAD_BYTES + 2 * key.length + (register?.length ?? 0)
     this.#bytes += bytes
     return bytes

@@ -19,6 +19,8 @@ interface Entry {
   /** The feed's identity as JSON. */
   readonly feed: string
   readonly bytes: number
+  /** In monotonic time. */
+  readonly keptAt: number
 }
 
 export interface HeldCursor extends Disposable {
@@ -26,6 +28,8 @@ export interface HeldCursor extends Disposable {
 }
 
 const BUDGET = { bytesMax: 16 << 20, shareOfNode: 1 / 32 }
+/** A consumer returns within its longest wait. Older entries would only let a few consumers fill the budget in time. */
+const AGE_MS_MAX = 120_000
 /** Estimates of what a decoded cursor takes on the heap. */
 const HEAP_BYTES = { entry: 512, partition: 160, interval: 32 }
 /** Positions up to this size are always held, so that a few large cursors cannot lock out the usual ones. */
@@ -33,6 +37,7 @@ const SMALL_BYTES = 128 << 10
 
 export class CursorCache {
   readonly #bytesMax: number
+  readonly #monotonic: () => number
   /** By text, the oldest first. */
   readonly #entries = new Map<string, Entry>()
   /** A cursor never changes, and belongs to one feed. */
@@ -43,7 +48,8 @@ export class CursorCache {
   readonly #heldBytesMax: number
   #heldBytes = 0
 
-  constructor(nodeBytesMax: number, heldBytesMax: number) {
+  constructor(nodeBytesMax: number, heldBytesMax: number, monotonic: () => number) {
+    this.#monotonic = monotonic
     this.#heldBytesMax = heldBytesMax
     this.#bytesMax = Math.min(BUDGET.bytesMax, nodeBytesMax * BUDGET.shareOfNode)
   }
@@ -98,10 +104,11 @@ export class CursorCache {
     const feed = JSON.stringify(identity)
     const bytes = HEAP_BYTES.entry + text.length + feed.length + ('own' in cursor ? 0 : heapBytesOf(cursor))
     if (bytes > this.#bytesMax) return
-    this.#entries.set(text, { cursor, feed, bytes })
+    const now = this.#monotonic()
+    this.#entries.set(text, { cursor, feed, bytes, keptAt: now })
     this.#bytes += bytes
     for (const [oldest, entry] of this.#entries) {
-      if (this.#bytes <= this.#bytesMax) break
+      if (this.#bytes <= this.#bytesMax && now - entry.keptAt < AGE_MS_MAX) break
       this.#entries.delete(oldest)
       this.#bytes -= entry.bytes
     }

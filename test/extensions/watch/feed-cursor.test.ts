@@ -59,7 +59,7 @@ test.each([
 })
 
 test('large cursors share a budget, in which each counts once, and do not lock out small ones', () => {
-  const cache = new CursorCache(Infinity, 1 << 20)
+  const cache = new CursorCache(Infinity, 1 << 20, () => 0)
   const large = cursorOf(1024, 40, 1)
   const other = cursorOf(1024, 40, 1)
   const holders = [cache.hold(large), cache.hold(large)]
