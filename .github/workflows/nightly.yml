@@ -54,6 +54,7 @@ jobs:
           - explore-long
           - explore-walks
           - explore-wide
+          - torture-ageing
           - torture-kill
           - torture-members
           - torture-partition

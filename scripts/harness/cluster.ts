@@ -177,9 +177,9 @@ export class Cluster {
   }
 
   /** Adds a member. When this resolves the node is ready, but it may still be receiving its partitions. */
-  async join(): Promise<NodeProcess> {
+  async join(...moreArgs: string[]): Promise<NodeProcess> {
     const node = await this.guest()
-    node.start()
+    node.start(...moreArgs)
     await node.ready()
     this.nodes = [...this.nodes, node]
     return node

@@ -1,4 +1,4 @@
-// Reads a process's CPU time and resident memory from /proc.
+// Reads a process's CPU time, resident memory and file descriptors from /proc.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 
@@ -37,7 +37,20 @@ export function threadCpuSeconds(pids: readonly number[]): number {
 }
 
 export function residentBytes(pid: number): number {
-  const found = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
+  return statusBytes(pid, 'VmRSS')
+}
+
+/** The most resident memory that the process has ever had. */
+export function peakResidentBytes(pid: number): number {
+  return statusBytes(pid, 'VmHWM')
+}
+
+export function openDescriptors(pid: number): number {
+  return readdirSync(`/proc/${pid}/fd`).length
+}
+
+function statusBytes(pid: number, field: string): number {
+  const found = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
   if (found === null) throw new Error(`/proc has no resident size for process ${pid}`)
   return Number(found[1]) * 1024
 }

@@ -15,7 +15,7 @@ const describeCounts = (): string =>
   [...SCENARIOS].flatMap(([name, { cycles }]) => (cycles > 0 ? [`${name} ${cycles}`] : [])).join(', ')
 
 const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--seed N] [--without-fsync] [--from VERSION]
-        [--share N] [--bundle] [--no-skips]
+        [--share N] [--bundle] [--no-skips] [--memory-bytes-max SIZE]
 
   scenario         ${[...SCENARIOS.keys()].join(', ')}, or all (the default)
   --cycles N       faults of each kind, for scenarios that count faults (defaults: ${describeCounts()})
@@ -27,6 +27,8 @@ const USAGE = `torture [scenario…] [--cycles N] [--seconds N] [--short] [--see
   --seed N         repeat the random choices of the run that printed this seed
   --bundle         start the nodes from a bundle of the sources, which takes a third of the CPU time
   --no-skips       fail a scenario that skips a part because this machine lacks something
+  --memory-bytes-max SIZE
+                   in the ageing scenario, the memory budget of each node, such as 300MB
 `
 
 const { values, positionals } = readArguments(
@@ -39,6 +41,7 @@ const { values, positionals } = readArguments(
       'without-fsync': { type: 'boolean', default: false },
       share: { type: 'string', default: '1' },
       from: { type: 'string' },
+      'memory-bytes-max': { type: 'string' },
       seed: { type: 'string' },
       bundle: { type: 'boolean', default: false },
       'no-skips': { type: 'boolean', default: false },
@@ -78,7 +81,8 @@ for (const name of names) {
     const cycles = entry.cycles === 0 ? 0 : (wantedCycles ?? usual)
     const random = new SeededRandom(seed).fork(name)
     const scenario = values['without-fsync'] && name === 'power' ? powerWithoutFsync : entry.scenario
-    await scenario({ seconds, cycles, share, short: values.short, from: values.from, random, verdict, printStatus })
+    const { short, from, 'memory-bytes-max': memoryBytesMax } = values
+    await scenario({ seconds, cycles, share, short, from, memoryBytesMax, random, verdict, printStatus })
     if (values['no-skips']) {
       for (const what of Object.keys(verdict.skipped)) verdict.violate(`this run may not skip ${what}`)
     }

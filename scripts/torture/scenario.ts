@@ -18,6 +18,8 @@ export interface ScenarioOptions {
   readonly share?: number
   /** For the upgrade scenarios: the version of the release to start from, if not the latest. */
   readonly from?: string | undefined
+  /** For `ageing`: the nodes' `--memory-bytes-max`, if not the default. */
+  readonly memoryBytesMax?: string | undefined
   /**
    * The source of all random choices; each user takes its own fork. A seed repeats the choices, but not the timing of
    * the processes.

@@ -1,6 +1,7 @@
 // The scenarios by name, with the size of their long and short forms.
 
 import type { Scenario } from './scenario.ts'
+import { ageing } from './scenarios/ageing.ts'
 import { atomic } from './scenarios/atomic.ts'
 import { checkpoints } from './scenarios/checkpoints.ts'
 import { disk } from './scenarios/disk.ts'
@@ -49,6 +50,7 @@ const ENTRIES = {
   overload: { scenario: overload, seconds: 60, cycles: 0 },
   upgrade: { scenario: upgrade, seconds: 60, cycles: 0 },
   'upgrade-no-secret': { scenario: upgradeNoSecret, seconds: 60, cycles: 0 },
+  ageing: { scenario: ageing, seconds: 0, cycles: 20, shortCycles: 2 },
   power: { scenario: power, seconds: 0, cycles: 50 },
 } satisfies Record<string, Entry>
 

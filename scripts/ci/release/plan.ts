@@ -56,6 +56,7 @@ const RELEASES = 'releases'
 /** Scenarios take their kinds of fault in turn, and each share has enough rounds for every kind. */
 const SCENARIO_COSTS: Readonly<Record<ScenarioName, Cost & Pick<Step, 'load' | 'exclusive'>>> = {
   steps: { minutes: 85, share: { oneIn: 8, minutes: 12 }, load: BUSY },
+  ageing: { minutes: 64, share: { oneIn: 3, minutes: 28 }, load: WAITING },
   transactions: { minutes: 50, share: { oneIn: 7, minutes: 9 }, load: BUSY },
   kill: { minutes: 37, share: { oneIn: 5, minutes: 8 }, load: BUSY },
   partition: { minutes: 32, share: { oneIn: 5, minutes: 14 }, load: BUSY, exclusive: MOUNTS },
