@@ -31,10 +31,8 @@ export function publishTable(name: string, table: string, results: readonly Resu
   }
 }
 
-/** The working tree's footprint must come first. */
 export function publishFootprints(footprints: readonly Footprint[]): void {
   publishBlock('footprint', footprintTable(footprints))
-  setCost('processBytes: ', /[\d.]+e6/, `${roundedMedian(footprints[0]?.busyMegabytes ?? [])}e6`)
 }
 
 function setCost(property: string, old: RegExp, value: string): void {

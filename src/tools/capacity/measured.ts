@@ -1,6 +1,6 @@
-// The measured cost of a record and of a request. `npm run bench -- requests all --write` measures the requests and the
-// process overhead, and rewrites their figures in this file. `npm run bench -- sizing` measures the rest. A test holds
-// these figures equal to those of `docs/reference/performance.md`.
+// The measured cost of a record and of a request. `npm run bench -- requests all --write` measures the requests, and
+// rewrites their figures in this file. `npm run torture -- ageing --bundle` measures the process overhead, and
+// `npm run bench -- sizing` the rest. A test holds these figures equal to those of `docs/reference/performance.md`.
 
 import { READ_ALL_RATE } from './traffic.ts'
 
@@ -33,7 +33,7 @@ export interface CostModel {
   readonly restart: Cost
   /** CPU seconds to receive one record during a rebuild. */
   readonly rebuild: Cost
-  /** Resident memory of a busy process, excluding the data. */
+  /** Resident memory of a process after long, mixed use, excluding the data. */
   readonly processBytes: number
 }
 
@@ -89,7 +89,7 @@ export const MEASURED: CostModel = {
   clientBytes: { write: write.clientBytes - BYTES.value, read: read.clientBytes - BYTES.value },
   restart: { each: 4e-6, perByte: 5e-9 },
   rebuild: { each: 12e-6, perByte: 20e-9 },
-  processBytes: 197e6,
+  processBytes: 280e6,
 }
 
 export function costFor(cost: Cost, bytes: number): number {

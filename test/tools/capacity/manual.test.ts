@@ -47,8 +47,11 @@ test('the page states the share by which the planner scales those rows', () => {
   expect(performance).toContain(`multiplies these CPU times by ${REFERENCE_CORE_SHARE}`)
 })
 
-test('the planner has the process overhead of a busy node', () => {
-  expect(row('Process overhead when busy, MB')[0]).toBe(MEASURED.processBytes / 1e6)
+test('the planner has the process overhead of a node after long use', () => {
+  const megabytes = MEASURED.processBytes / 1e6
+  expect(performance).toContain(`The planner assumes ${megabytes} MB`)
+  expect(page('operations/capacity')).toContain(`about ${megabytes} MB besides`)
+  expect(row('Process overhead when busy, MB')[0]).toBeLessThanOrEqual(megabytes)
 })
 
 const microsAndNanos = ({ each, perByte }: Cost): number[] => [each * 1e6, perByte * 1e9]
