@@ -76,7 +76,7 @@ test('a bucket keeps its keys after its last change of settings, and a deletion 
   expect(warningsOf(r1)).toEqual([expect.stringContaining('changes of settings')])
   const refusal = await put(3)
   expect(await scenario.shows(r1, { r: 3 })).toEqual(['kept'])
-  expect(refusal).toMatchObject({ detail: expect.stringContaining('--into') })
+  expect(refusal).toHaveProperty('detail', expect.stringContaining('--into'))
   expect(await put(1)).toMatchObject({ type: 'ok' })
   await cluster.time.runToCompletion(nodeOf(r0).deleteBucket('kitchen'))
   expect(await put(3)).toMatchObject({ type: 'ok' })

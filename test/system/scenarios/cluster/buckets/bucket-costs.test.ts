@@ -73,6 +73,16 @@ test('a change leaves the stored table intact, which may still be on its way to 
   expect(copy.equals(stored)).toBe(true)
 })
 
+test('a deleted bucket leaves no purge floor, also if its feed was turned off before', async () => {
+  const { cluster, r0, r1 } = await Scenario.begin({ nodes: 3 })
+  const floors = () => componentsOf(r1).storage.catalogNames('purge-floor/')
+  for (const changesSeconds of [60, 0])
+    await cluster.time.runToCompletion(nodeOf(r0).putBucket('feed', { changesSeconds }))
+  expect(floors()).toHaveLength(1)
+  await cluster.time.runToCompletion(nodeOf(r0).deleteBucket('feed'))
+  expect(floors()).toEqual([])
+})
+
 test('a member of an older release gets whole tables', async () => {
   const scenario = await Scenario.begin({ nodes: 3 })
   const { cluster, r0, r2 } = scenario
