@@ -60,7 +60,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/system/scenarios/cluster/damage/{lost-only-copies,reread}.test.ts',
   'test/system/scenarios/cluster/data-types/expired-removals.test.ts',
   'test/system/scenarios/cluster/keys/one-write.test.ts',
-  'test/system/scenarios/cluster/listings/event-ids.test.ts',
+  'test/system/scenarios/cluster/listings/{event-ids,lines.property}.test.ts',
   'test/system/scenarios/cluster/members/{failed-newcomers,formation,handover,pending-replacements,raised-w,reads-while-primaries-move}.test.ts',
   'test/system/scenarios/cluster/network/{reachability,silent-members,slow-members}.test.ts',
   'test/system/scenarios/cluster/repair/{actors,hints,steady-expiry,tombstones,watched-repairs}.test.ts',
@@ -78,6 +78,7 @@ export const LONG_SUITES: readonly string[] = [
   'test/clients/client/{dispatcher-retries,handles,slow-nodes,together.property,token-function,transaction-groups}.test.ts',
   'test/tools/cli/cluster.test.ts',
   'test/tools/transfer/differential{,.property}.test.ts',
+  'test/tools/transfer/export.property.test.ts',
   'test/tools/transfer/{earlier-file,files,input,redis-source,restore,restore.property,snapshot-contents,snapshots}.test.ts',
   'test/tooling/ci/{fresh-seed,release-check,shards}.test.ts',
   // This one needs a git clone.

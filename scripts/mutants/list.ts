@@ -81,6 +81,12 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'listing-ignores-digest',
+    guarantee: 'listing',
+    needs: ({ buckets }) => buckets.some(({ settings }) => settings.conflict === 'siblings' && settings.r !== 'one'),
+    edits: [edit('dynamo/coordinator/listing/candidates.ts', 'known.digest === digest && ', '')],
+  },
+  {
     name: 'batch-acknowledged-before-fsync',
     guarantee: 'G1, G7',
     edits: [

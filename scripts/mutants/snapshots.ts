@@ -24,6 +24,13 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     ],
     hasPartialHolders,
   ),
+  mutant('ballot-ignored', [
+    edit(
+      LISTING,
+      'const known = newest.get(record.key)\n',
+      'const known = newest.get(record.key)\n      if (isLeftOut(record)) continue\n',
+    ),
+  ]),
   mutant(
     'resumed-holder-counted',
     [edit(HOLDER, "allowedMs, () => this.end(nonce, 'released'))", 'allowedMs, () => this.#endHold(part))')],

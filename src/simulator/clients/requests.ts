@@ -21,7 +21,7 @@ import type {
 import { ask } from './ask.ts'
 import { checkIntact } from '../checkers/disks/intact.ts'
 import type { Grant } from '../checkers/caches/leases.ts'
-import { checkListing, expectListed } from '../checkers/buckets/listing.ts'
+import { checkLines, checkListing, expectListed } from '../checkers/buckets/listing.ts'
 import { rejectionOf } from './front-end.ts'
 import { type KeyHistory, WriteRecord } from '../evidence/history.ts'
 import type { Observation } from '../evidence/observation.ts'
@@ -165,15 +165,24 @@ export class Requests {
 
   async #pages(bucket: string, limit: number, host: Host): Promise<void> {
     const expected = expectListed(this.#world, bucket)
+    const startedAt = this.#world.cluster.time.now
     const listed: string[] = []
     let isResyncing = false
     let cursor: string | null = null
     for (let page = 0; page < PAGES_MAX; page++) {
-      const options = { bucket, prefix: '', limit, cursor, timeoutMs: LIST_TIMEOUT_MS }
+      const options = {
+        bucket,
+        prefix: '',
+        limit,
+        cursor,
+        timeoutMs: LIST_TIMEOUT_MS,
+        lines: { from: 0, to: Infinity },
+      }
       const start = (coordinator: Coordinator): Promise<ListOutcome> => coordinator.list(options)
       const outcome: ListOutcome | null = await this.#ask(host, LIST_TIMEOUT_MS, start, `list ${bucket}`)
       tally(this.#world.operations, `list ${outcome?.type ?? 'broken'}`)
       if (outcome?.type !== 'page') return
+      checkLines(this.#world, bucket, outcome, startedAt)
       listed.push(...outcome.keys)
       if (outcome.resyncing) isResyncing = true
       cursor = outcome.cursor

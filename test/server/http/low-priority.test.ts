@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import {
   GIVE_WAY_MS_MAX,
+  LISTED_KEYS_PER_OPERATION,
   LowPriorityBatches,
   SLICE_KEYS_MIN,
   TURN_MS_MAX,
@@ -45,6 +46,23 @@ test('two batches alternate, with a pause after each slice', async () => {
     [20, 60],
   ])
 })
+
+test.for([
+  [0, 1000, 0],
+  [0.1, SLICE_KEYS_MIN * LISTED_KEYS_PER_OPERATION, 20],
+  [100, 1000, 20],
+] as const)(
+  'beside %d operations a millisecond, a second page has %d keys and starts after %d ms',
+  async ([rate, limit, at]) => {
+    const from = performance.now()
+    const now = () => performance.now() - from
+    const queue = new LowPriorityBatches(NODE_EVENT_LOOP, () => Math.ceil(rate * (now() + 1)))
+    const list = (keys: number) => new Promise((resolve) => setTimeout(resolve, 10, [keys, now()]))
+    const pages = Promise.all([queue.page(1000, list), queue.page(1000, list)])
+    await vi.runAllTimersAsync()
+    expect((await pages)[1]).toEqual([limit, at])
+  },
+)
 
 test('a batch runs at full speed once the other callers have stopped', async () => {
   const [slices] = await slicesOf([{ keys: 1000, sliceMs: 30 }], 0)

@@ -1,11 +1,14 @@
 // Checks key listings. A key that was acknowledged before the first page and stays live is listed exactly once,
 // provided that the bucket's read and write quorums overlap, and that no page says `resyncing`. A key that was never
-// written is not listed.
+// written is not listed. A key's line has the values that a strict read would have to return.
 
 import { effectiveQuorum } from '../../../core/quorum/level.ts'
+import type { Page } from '../../../dynamo/coordinator/operations.ts'
+import { claimOf } from '../../clients/values.ts'
 import { primariesOf } from '../../evidence/holdings.ts'
-import type { KeyHistory } from '../../evidence/history.ts'
+import type { KeyHistory, WriteRecord } from '../../evidence/history.ts'
 import type { World } from '../../world.ts'
+import { isTrustedSince } from './following.ts'
 
 export interface ListExpectation {
   readonly key: KeyHistory
@@ -15,11 +18,7 @@ export interface ListExpectation {
 /** Call before the first page. Returns the keys that the listing must contain unless they are written meanwhile. */
 export function expectListed(world: World, bucket: string): ListExpectation[] {
   return world.history.ofBucket(bucket).flatMap((key) => {
-    const primaries = primariesOf(world.cluster, key)
-    const overlap =
-      effectiveQuorum(key.settings.r, primaries.length) + effectiveQuorum(key.settings.w, primaries.length) >
-      primaries.length
-    if (!overlap || key.settings.eviction || key.suspended || !world.disksTrusted) return []
+    if (!isListedStrictly(world, key)) return []
     const calm = key.writes.every((write) => write.fate === 'acknowledged' && write.open === 0 && write.ttlMs === null)
     const safe = key.conflict === 'siblings' || key.writes.every((write) => write.kind === 'put')
     if (!calm || !safe) return []
@@ -27,6 +26,47 @@ export function expectListed(world: World, bucket: string): ListExpectation[] {
       (write) => write.kind === 'put' && write.isIn(key.strict) && !key.writes.some((other) => other.covers(write)),
     )
     return live ? [{ key, writes: key.writes.length }] : []
+  })
+}
+
+function isListedStrictly(world: World, key: KeyHistory): boolean {
+  const { r, w, eviction } = key.settings
+  const n = primariesOf(world.cluster, key).length
+  return effectiveQuorum(r, n) + effectiveQuorum(w, n) > n && !eviction && !key.suspended && world.disksTrusted
+}
+
+/** `startedAt` is the time at which the listing began. */
+export function checkLines(world: World, bucket: string, page: Page, startedAt: number): void {
+  for (const [at, line] of page.exported?.lines.entries() ?? []) {
+    const key = world.history.keys.get(`${bucket}/${page.keys[at]}`)
+    if (line === null || key === undefined) continue
+    const shown = writesIn(line.text, key)
+    if (shown.includes(undefined))
+      world.violations.add('listing', `${key.name} is listed with a value that no client wrote`)
+    const isStrict =
+      !page.resyncing && isListedStrictly(world, key) && isTrustedSince(world, bucket, key.key, startedAt)
+    if (!isStrict || key.conflict !== 'siblings') continue
+    for (const write of key.writes)
+      if (!shown.includes(write) && staysSince(key, write, startedAt))
+        world.violations.add('listing', `${key.name} is listed without its value ${write.id}`)
+  }
+}
+
+/** Whether the write was strictly acknowledged before that time, and nothing can have removed its value. */
+function staysSince(key: KeyHistory, write: WriteRecord, time: number): boolean {
+  const isAcknowledged =
+    write.fate === 'acknowledged' && write.isIn(key.strict) && (write.strictAck?.at ?? Infinity) < time
+  return (
+    isAcknowledged && write.kind === 'put' && write.ttlMs === null && !key.writes.some((other) => other.covers(write))
+  )
+}
+
+function writesIn(line: string, key: KeyHistory): (WriteRecord | undefined)[] {
+  type Fields = { text?: string; base64?: string; siblings?: Fields[] }
+  const record = JSON.parse(line) as Fields
+  return (record.siblings ?? [record]).map(({ text, base64 = '' }) => {
+    const claim = claimOf(text === undefined ? Buffer.from(base64, 'base64') : Buffer.from(text))
+    return claim ? key.find(claim.writeId) : undefined
   })
 }
 

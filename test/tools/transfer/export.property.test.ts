@@ -1,0 +1,111 @@
+// Compares an export of the lines that nodes send with one that reads every key, as it does from an older node.
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import fc from 'fast-check'
+import { afterAll, expect, test } from 'vitest'
+import { createHttpServer } from '../../../src/server/http/connections/server.ts'
+import { LINE_VALUE_BYTES_MAX } from '../../../src/support/protocol/listing-messages.ts'
+import { startCluster } from '../../server/http/in-memory-node.ts'
+import { configure } from '../../system/integration/stored-values.ts'
+import { runCli } from '../cli/fake-node.ts'
+import { scratchDirectory } from '../cli/started-node.ts'
+
+const [node] = await startCluster({ partitions: 8 }, afterAll)
+const server = await createHttpServer({ node, host: '127.0.0.1', port: 0, logger: null })
+afterAll(() => server.close(0))
+const url = server.address
+
+let ignoredRequests = 0
+const olderNode = createServer((incoming, outgoing) => {
+  const target = new URL(incoming.url!, url)
+  if (target.searchParams.has('lines')) ignoredRequests++
+  target.searchParams.delete('lines')
+  const { method, headers } = incoming
+  const forwarded = request(target, { method, headers }, (answer) =>
+    answer.pipe(outgoing.writeHead(answer.statusCode!, answer.headers)),
+  )
+  incoming.pipe(forwarded.on('error', () => outgoing.destroy()))
+}).listen(0, '127.0.0.1')
+await once(olderNode, 'listening')
+afterAll(() => olderNode.close().closeAllConnections())
+const olderUrl = `http://127.0.0.1:${(olderNode.address() as AddressInfo).port}`
+
+const TOMORROW = new Date(Date.now() + 86_400_000).toISOString()
+const text = fc.string({ unit: 'binary' })
+const bytes = fc.oneof(
+  { weight: 20, arbitrary: text.map((some) => Buffer.from(some)) },
+  { weight: 20, arbitrary: fc.uint8Array() },
+  { weight: 1, arbitrary: fc.constantFrom(Buffer.alloc(70_000, 1), Buffer.alloc(LINE_VALUE_BYTES_MAX + 1, 'v')) },
+)
+const plain = fc.record(
+  {
+    base64: bytes.map((some) => Buffer.from(some).toString('base64')),
+    contentType: fc.constantFrom('text/plain', 'application/json', 'text/x; by="Zoë"'),
+    contentEncoding: fc.constant('gzip'),
+    meta: fc.dictionary(
+      fc.constantFrom('b', 'a', '2', '1'),
+      fc.constantFrom<unknown>('', 'Zoë', '日本', { base64: '6Q==' }),
+    ),
+    expiresAt: fc.constant(TOMORROW),
+  },
+  { requiredKeys: ['base64'] },
+)
+const typed = (type: string, values: fc.Arbitrary<unknown>) =>
+  values.map((value) => ({
+    text: `${JSON.stringify({ value })}\n`,
+    contentType: `application/json; quorate-type=${type}`,
+  }))
+const name = text.map((some) => `n${some}`)
+
+const MODES: [string, string[], fc.Arbitrary<object>][] = [
+  ['siblings', [], fc.record({ siblings: fc.array(plain, { minLength: 1, maxLength: 3 }) })],
+  ['lww', [], plain],
+  ['atomic', ['--require-snapshot'], plain],
+  ['atomic', ['--no-snapshot'], plain],
+  ['counter', [], typed('counter', fc.integer())],
+  ['set', [], typed('set', fc.uniqueArray(name))],
+  ['map', [], typed('map', fc.dictionary(name, fc.nat()))],
+]
+
+let buckets = 0
+
+test.for(MODES)(
+  'both exports of a %s bucket are the same bytes %j',
+  { timeout: 180_000 },
+  async ([conflict, flags, value]) => {
+    const file = join(scratchDirectory(), 'keys.jsonl')
+    const property = fc.asyncProperty(fc.array(value, { minLength: 130, maxLength: 200 }), async (values) => {
+      const bucket = `b${buckets++}`
+      await configure(url, bucket, { conflict })
+      writeFileSync(file, values.map((fields, i) => `${JSON.stringify({ key: `"é${i}`, ...fields })}\n`).join(''))
+      const imported = await runCli(['import', file, '--bucket', bucket, '--url', url])
+      expect(imported.status, imported.stderr).toBe(0)
+      const exportFrom = async (origin: string) => {
+        const ran = await runCli(['export', file, '--bucket', bucket, '--url', origin, '--json', ...flags])
+        expect(ran.status, ran.stderr).toBe(0)
+        const summary = JSON.parse(ran.stdout) as { keys: number; values: number }
+        return { keys: summary.keys, values: summary.values, lines: readFileSync(file, 'utf8').split('\n') }
+      }
+      const short = await exportFrom(url)
+      ignoredRequests = 0
+      expect(short).toEqual(await exportFrom(olderUrl))
+      expect(ignoredRequests).toBeGreaterThan(1)
+      expect(short.keys).toBe(values.length)
+    })
+    await fc.assert(property, { numRuns: 2, endOnFailure: true })
+  },
+)
+
+test.for([
+  ['order=asc', 'bad-request'],
+  ['salvage=true', 'bad-request'],
+  ['fromPartition=8', 'bad-cursor'],
+  ['fromPartition=2&toPartition=2', 'bad-cursor'],
+  ['toPartition=-1', 'bad-query'],
+])('lines with %s are refused', async ([query, code]) => {
+  expect(await (await fetch(`${url}/v1/kv/any?lines=true&${query}`)).json()).toMatchObject({ code })
+})
