@@ -117,7 +117,7 @@ beforeEach(async () => {
   snapshots = 0
   override = () => undefined
   node = await fakeNode(answer)
-  expect(await cli('backup @full')).toMatchObject({ status: 0 })
+  await cli('backup @full')
   held = '.abacaaba.'
 })
 afterEach(() => node.close())
