@@ -63,7 +63,7 @@ export interface StorageOptions extends Partial<ValueLimits> {
    * due.
    */
   readonly checkpointBytesMin: number
-  /** Bytes of overwritten records that may always stay in memory, capped by `DEAD_SHARE_MAX`. Defaults to 0. */
+  /** Bytes of overwritten records that may stay in memory, capped by `DEAD_SHARE_MAX`. Defaults to 0. */
   readonly deadBytesMin?: number
   readonly hintBytesMax: number
   /** The storage is full while more than this waits for the disk, so that a slow disk cannot exhaust memory. */

@@ -109,7 +109,7 @@ export const DEFAULT_LIMITS = {
   pendingBytesMax: PENDING_BYTES_MAX,
   segmentBytesMax: 64 << 20,
   checkpointBytesMin: 16 << 20,
-  /** Overwritten data up to this size may always stay in memory, because compacting less is not worth the cost. */
+  /** Overwritten data up to this size may stay in memory, because compacting less is not worth the cost. */
   deadBytesMin: 16 << 20,
   /** Larger peer messages are split into parts of this size. */
   partBytes: DEFAULT_LINK_SETTINGS.partBytes,

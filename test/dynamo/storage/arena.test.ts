@@ -134,3 +134,16 @@ it('releases segments that become empty', () => {
   expect(table.totalKeys).toBe(0)
   expect(table.memoryBytes).toBeLessThan(600 << 10)
 })
+
+it('does not fill a large allowance of dead bytes for little live data, and moves few items for that', () => {
+  const owner = new Owner(16 << 20)
+  for (let i = 0; i < 500; i++) owner.add(1000)
+  for (let i = 0; i < 20_000; i++) {
+    // An item that is never overwritten keeps its segment from emptying by itself.
+    if (i % 100 !== 0) owner.free(owner.refs.size - 1)
+    owner.add(1000)
+  }
+  expect(owner.arena.bytes).toBeLessThan(5 << 20)
+  expect(owner.moved).toBeLessThan(1000)
+  expect(owner.spoiled).toEqual([])
+})

@@ -23,6 +23,11 @@ const SEGMENTS_FOR_TOMBSTONES = 256
 const OWN_SEGMENT_BYTES = SEGMENT_BYTES_MAX / 4
 /** The fraction of used bytes that may be dead before compaction starts. */
 const DEAD_SHARE_MAX = 0.08
+/**
+ * An arena with little live data uses only this much of `deadBytesMin`. Its segments are then nearly empty when they are
+ * compacted, so more dead bytes would save no work.
+ */
+const SMALL_ARENA_DEAD = { bytes: 2 << 20, perLiveByte: 2 }
 /** The most bytes that compaction scans per byte freed, however little the segment reclaims. */
 const EFFORT_MAX = 24
 /** Compaction aims to reclaim space this much faster than items are freed. */
@@ -85,7 +90,7 @@ export class Arena {
   #live = 0
   #dead = 0
 
-  /** Up to `deadBytesMin` dead bytes never trigger compaction, whatever their fraction. */
+  /** Up to `deadBytesMin` bytes may stay dead although they exceed `DEAD_SHARE_MAX`. */
   constructor(owner: ArenaOwner, deadBytesMin = 0) {
     this.#owner = owner
     this.#deadBytesMin = deadBytesMin
@@ -268,7 +273,9 @@ export class Arena {
 
   /** Picks the segment with the most dead bytes, or null if compaction is not due. */
   #nextVictim(): Segment | null {
-    if (this.#dead <= Math.max(this.#deadBytesMin, DEAD_SHARE_MAX * (this.#live + this.#dead))) return null
+    const usefulBytes = Math.max(SMALL_ARENA_DEAD.bytes, SMALL_ARENA_DEAD.perLiveByte * this.#live)
+    const allowedBytes = Math.min(this.#deadBytesMin, usefulBytes)
+    if (this.#dead <= Math.max(allowedBytes, DEAD_SHARE_MAX * (this.#live + this.#dead))) return null
     let best: Segment | null = null
     for (const segment of this.#segments) {
       if (segment === null || segment === this.#head || segment === this.#survivors) continue

@@ -78,7 +78,7 @@ export class PackedMemtable implements Memtable {
   #page: IndexPage | null = null
   #slot = 0
 
-  /** Up to `deadBytesMin` dead bytes never trigger compaction. `visitLarge` finds records from `largeBytes` on. */
+  /** `deadBytesMin` is as for `Arena`. `visitLarge` finds records from `largeBytes` on. */
   constructor(deadBytesMin = 0, largeBytes: number = Infinity) {
     this.#largeBytes = largeBytes
     const compact = this.#compact.bind(this)
