@@ -28,6 +28,8 @@ interface Sample extends Omit<Total, 'total'> {
 
 /** Returns the rows of `TRANSFER_COSTS` as source text. There are a tenth as many large records as small ones. */
 export async function measureCosts(cluster: Cluster, records: number, rounds: number): Promise<string> {
+  // The first sync of a new cluster is no part of any cost.
+  await cluster.quiet(300_000)
   let rows = ''
   for (const conflict of ['siblings', 'atomic']) {
     const small = await sample(cluster, conflict, records, BYTES.value, rounds)
