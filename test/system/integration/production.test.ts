@@ -145,10 +145,10 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
   })
 
   test('makes a differential backup next, and deletes a base only with its week', async () => {
-    await on('db1').run(`cd /var/backups/quorate
-      for week in 2001-W01 2001-W02; do install -d -o quorate $week; touch -d 2001-01-14 $week/{full,7}.backup; done`)
+    await on('db1').run(`(cd /var/backups/quorate
+      for week in 2001-W01 2001-W02; do install -d -o quorate $week; touch -d 2001-01-14 $week/{full,7}.backup; done)`)
     expect(await follow('Back it up')).toMatch(/gone since [^]*good day\n?$/)
-    expect(await on('db1').run('cd /var/backups/quorate; echo 2001*/*')).toBe(
+    expect(await on('db1').run('(cd /var/backups/quorate; echo 2001*/*)')).toBe(
       '2001-W02/7.backup 2001-W02/full.backup\n',
     )
   })
