@@ -8,6 +8,9 @@ import { CommandError } from '../command/exit-status.ts'
 import { isHeaderText } from '../command/header-text.ts'
 import { escapeText, quote } from '../command/text.ts'
 
+/** Asks a node to serve other requests first. */
+export const LOW_PRIORITY = { priority: 'u=7' } as const
+
 /** What all attempts of a connection share. */
 export interface Cluster {
   readonly clusterId: string
@@ -42,7 +45,7 @@ export class Attempt {
     const { clusterId, timeoutMs, signal, hasLowPriority } = this.cluster
     signal.throwIfAborted()
     if (this.#noAnswer !== null) return { ...this.#noAnswer, outcome: 'not-applied' }
-    const headers = { ...request.headers, 'expect-cluster': clusterId, ...(hasLowPriority && { priority: 'u=7' }) }
+    const headers = { ...request.headers, 'expect-cluster': clusterId, ...(hasLowPriority && LOW_PRIORITY) }
     // Node refuses to send such a header, which would look like a failed connection and be retried.
     const invalid = Object.values(headers).find((value) => !isHeaderText(value))
     if (invalid !== undefined) throw new CommandError(`no HTTP header can carry ${quote(invalid)}`)

@@ -101,7 +101,7 @@ test(
 )
 
 test.for(['0.2.0', '0.7.0'])(
-  '%s writes a base, and refuses a differential backup',
+  '%s writes a base, refuses a differential backup, and restores a full one',
   WITHIN,
   async (version, { skip }) => {
     const older = releaseOf(version).commit
@@ -123,6 +123,12 @@ test.for(['0.2.0', '0.7.0'])(
     })
     expect(await linesAt(target)).toEqual([''])
     await runCli(['restore', file, '--base', base, '--url', target])
+    expect(await linesAt(target)).toEqual(await linesAt(url))
+
+    // This value spans several gzip members.
+    await fetch(`${url}/v1/kv/b/large`, { method: 'PUT', body: 'é'.repeat(300_000) })
+    expect(await runCli(['backup', `${base}.full`, '--url', url])).toMatchObject({ status: 0 })
+    expect(await runCommand(release.main, ['restore', `${base}.full`, '--url', target])).toMatchObject({ status: 0 })
     expect(await linesAt(target)).toEqual(await linesAt(url))
   },
 )

@@ -27,9 +27,10 @@ function bucketOf(partitions: number, perPartition: number, isOlder = (_request:
       reach: isOlder(number) ? null : { partition: Math.floor(end / perPartition), partitions },
       fraction: 0,
       isResyncing: false,
+      mayLackKeys: false,
     }
   }
-  return { pages: new BucketPages(fetchPage), counts, total }
+  return { pages: new BucketPages(fetchPage, 100), counts, total }
 }
 
 const linesBetween = (start: number, end: number) =>

@@ -19,6 +19,8 @@ export const SERVING_MS = 100
 export const GIVE_WAY_MS_MAX = 3000
 /** A slice that takes longer is waiting for a replica or a lock, so the next one may start. */
 export const TURN_MS_MAX = 250
+/** The same for a page, which takes only a few milliseconds of work. */
+const PAGE_TURN_MS_MAX = 25
 
 export class LowPriorityBatches {
   readonly #loop: EventLoop
@@ -39,7 +41,7 @@ export class LowPriorityBatches {
   async run<Key>(keys: readonly Key[], run: (slice: readonly Key[]) => Promise<void>): Promise<void> {
     const giveWayUntil = this.#loop.monotonic() + GIVE_WAY_MS_MAX
     for (let next = 0; next < keys.length;) {
-      await this.#inTurn(giveWayUntil, (keysMax) => {
+      await this.#inTurn(giveWayUntil, TURN_MS_MAX, (keysMax) => {
         const slice = keys.slice(next, next + keysMax)
         next += slice.length
         return run(slice)
@@ -50,11 +52,17 @@ export class LowPriorityBatches {
   /** Lists one page, with a lower limit if it must give way. */
   page<Page>(limit: number, list: (limit: number) => Promise<Page>): Promise<Page> {
     const giveWayUntil = this.#loop.monotonic() + GIVE_WAY_MS_MAX
-    return this.#inTurn(giveWayUntil, (keysMax) => list(Math.min(limit, keysMax * LISTED_KEYS_PER_OPERATION)))
+    return this.#inTurn(giveWayUntil, PAGE_TURN_MS_MAX, (keysMax) =>
+      list(Math.min(limit, keysMax * LISTED_KEYS_PER_OPERATION)),
+    )
   }
 
   /** `work` gets the size of its slice, which is `Infinity` if it need not give way. */
-  async #inTurn<Result>(giveWayUntil: number, work: (keysMax: number) => Promise<Result>): Promise<Result> {
+  async #inTurn<Result>(
+    giveWayUntil: number,
+    turnMsMax: number,
+    work: (keysMax: number) => Promise<Result>,
+  ): Promise<Result> {
     const loop = this.#loop
     const endTurn = await this.#takeTurn()
     const beganAt = loop.monotonic()
@@ -63,7 +71,7 @@ export class LowPriorityBatches {
       endTurn()
       return work(Infinity)
     }
-    loop.after(TURN_MS_MAX, endTurn)
+    loop.after(turnMsMax, endTurn)
     const result = await work(Math.max(SLICE_KEYS_MIN, others))
     loop.after(loop.monotonic() - beganAt, endTurn)
     return result

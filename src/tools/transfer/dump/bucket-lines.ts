@@ -8,6 +8,7 @@
 import { lineOf } from '../../../support/export-record.ts'
 import { expectJson, jsonBody } from '../../command/answers.ts'
 import { flagAt, jsonObject, type JsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
+import { LOW_PRIORITY } from '../attempt.ts'
 import { askForPage, fractionAt, PAGE_KEYS_MAX, type ReaderOptions, readResults } from '../bucket-reader.ts'
 import type { Connection } from '../connection.ts'
 import { valuesIn } from '../key-store.ts'
@@ -27,6 +28,8 @@ export type ReaderEvent =
   | { readonly type: 'gap' }
   /** Keys may be missing, because the listing had to count a replica that may have lost writes in a crash. */
   | { readonly type: 'resyncing' }
+  /** Keys may be missing, because the cluster has lost data. */
+  | { readonly type: 'loss' }
   /** All records before the cursor have been yielded. It is null after the last page. */
   | { readonly type: 'page-end'; readonly cursor: string | null; readonly fraction: number }
 
@@ -41,9 +44,11 @@ interface OpenPage {
 
 /** The number of pages whose unread keys are fetched before their turn. */
 const PAGES_AHEAD = 3
+/** The first page is short, because its unread keys may be large. */
+const PAGE_KEYS_FIRST = 100
 
 export async function* readBucket(connection: Connection, options: ReaderOptions): AsyncGenerator<ReaderEvent, void> {
-  const pages = new BucketPages((request, limit) => fetchPage(connection, options, request, limit))
+  const pages = new BucketPages((request, limit) => fetchPage(connection, options, request, limit), PAGE_KEYS_FIRST)
   async function* openPages(): AsyncGenerator<OpenPage, void> {
     for await (const page of pages.after(options.cursor)) {
       const records = recordsOf(connection, page, options)
@@ -52,6 +57,7 @@ export async function* readBucket(connection: Connection, options: ReaderOptions
   }
   for await (const { page, records, first } of readAhead(openPages(), PAGES_AHEAD)) {
     if (page.isResyncing) yield { type: 'resyncing' }
+    if (page.mayLackKeys) yield { type: 'loss' }
     let bytes = 0
     for (let next = await first; next.done !== true; next = await records.next()) {
       bytes += next.value.lines.length
@@ -68,7 +74,13 @@ async function fetchPage(
   request: PageRequest,
   limit: number,
 ): Promise<Page> {
-  const answer = await askForPage(connection, { ...options, cursor: request.cursor }, limit, queryOf(request))
+  const answer = await askForPage(
+    connection,
+    { ...options, cursor: request.cursor },
+    limit,
+    queryOf(request),
+    LOW_PRIORITY,
+  )
   const page = pageIn(answer)
   if (page !== null) return page
   const listed = expectJson(answer, 'keys')
@@ -126,6 +138,7 @@ export async function* salvageBucket(
     // A node before release 0.4.0 ignores `salvage`.
     if (!page.has('partial')) return yield* readBucket(connection, { ...options, cursor })
     if (flagAt(page, 'partial')) yield { type: 'gap' }
+    if (flagAt(page, 'mayLackKeys')) yield { type: 'loss' }
     const items = objectsAt(page, 'items')
     const reason = `${textAt(problem, 'code')}: ${textAt(problem, 'detail')}`
     if (unreadable !== null) yield { type: 'records', ...linesOf([]), lost: [[unreadable, reason]] }

@@ -12,7 +12,6 @@ export type FetchPage = (request: PageRequest, limit: number) => Promise<Page>
 
 const RANGES = 4
 const PAGES_PER_RANGE = 4
-const PAGE_KEYS_FIRST = 100
 /** A little below the size at which a node ends a page, because the replicas would scan the rest in vain. */
 const LINE_BYTES = 900_000
 /** The size of a page together with its unread keys. */
@@ -20,9 +19,10 @@ const PAGE_BYTES = 4 * 1024 * 1024
 
 export class BucketPages {
   readonly #fetchPage: FetchPage
-  #limit = PAGE_KEYS_FIRST
+  #limit: number
 
-  constructor(fetchPage: FetchPage) {
+  constructor(fetchPage: FetchPage, firstLimit: number) {
+    this.#limit = firstLimit
     this.#fetchPage = fetchPage
   }
 
@@ -44,6 +44,10 @@ export class BucketPages {
       yield page
       cursor = page.cursor
     }
+    yield* readAhead(this.#oneByOne(cursor), 1)
+  }
+
+  async *#oneByOne(cursor: string | null): AsyncGenerator<Page, void> {
     while (cursor !== null) {
       const page = await this.#fetch({ cursor })
       yield page
@@ -54,11 +58,12 @@ export class BucketPages {
   async *#rangesAfter(first: Page, isFromStart: boolean): AsyncGenerator<Page, void> {
     if (first.reach === null || first.cursor === null) return
     const { partition, partitions } = first.reach
-    const seen = { keys: keysIn(first), from: isFromStart ? 0 : partition, to: partition + 1 }
+    const seen = { keys: keysIn(first), from: isFromStart ? 0 : partition, to: partition }
     const ranges: AsyncIterable<Page>[] = []
     for (let from = partition; ;) {
       while (ranges.length < RANGES && from < partitions) {
-        const to = Math.min(partitions, from + this.#width(seen.keys / (seen.to - seen.from)))
+        const width = seen.to === seen.from ? 1 : this.#width(seen.keys / (seen.to - seen.from))
+        const to = Math.min(partitions, from + width)
         ranges.push(readAhead(this.#range(from === partition ? first.cursor : null, from, to), PAGES_PER_RANGE))
         from = to
       }

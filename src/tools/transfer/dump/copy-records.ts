@@ -50,6 +50,8 @@ async function copyBucket(run: Run, position: Position, bucket: string, progress
       const text = `${bucket}: ${counted(position.keys, 'key')}, ${stopwatch.rate(position.keys)}/s`
       fraction = event.cursor === null ? 1 : Math.max(fraction, event.fraction)
       progress.update((index + fraction) / position.buckets.length, text)
+    } else if (event.type === 'loss') {
+      position.mayLackKeys = true
     } else if (event.type === 'resyncing') {
       if (!isResyncing)
         env.warn(

@@ -30,6 +30,7 @@ export interface Page extends Lines {
   /** The share of the bucket that has been listed, or 0 if the page does not tell. */
   readonly fraction: number
   readonly isResyncing: boolean
+  readonly mayLackKeys: boolean
 }
 
 export interface PageRequest {
@@ -82,6 +83,10 @@ export function pageIn(answer: Answer): Page | null {
 }
 
 /** The fields that the pages of all releases have. */
-export function endOf(head: JsonObject): Pick<Page, 'cursor' | 'isResyncing'> {
-  return { cursor: flagAt(head, 'more') ? textAt(head, 'cursor') : null, isResyncing: flagAt(head, 'resyncing') }
+export function endOf(head: JsonObject): Pick<Page, 'cursor' | 'isResyncing' | 'mayLackKeys'> {
+  return {
+    cursor: flagAt(head, 'more') ? textAt(head, 'cursor') : null,
+    isResyncing: flagAt(head, 'resyncing'),
+    mayLackKeys: flagAt(head, 'mayLackKeys'),
+  }
 }

@@ -7,14 +7,13 @@ import { CommandError } from '../../command/exit-status.ts'
 import { flagAt, jsonObject, type JsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'
 import { escapeText, quote } from '../../command/text.ts'
 import type { ExportRecord } from '../../../support/export-record.ts'
-import { explain } from '../attempt.ts'
-import { fractionAt, type ReaderOptions } from '../bucket-reader.ts'
+import { explain, LOW_PRIORITY } from '../attempt.ts'
+import { fractionAt, PAGE_KEYS_MAX, type ReaderOptions } from '../bucket-reader.ts'
 import type { Connection } from '../connection.ts'
 import { valuesIn } from '../key-store.ts'
 import type { ReaderEvent } from './bucket-lines.ts'
 import { BucketPages } from './bucket-pages.ts'
 import { endOf, linesOf, type Page, pageIn, type PageRequest, queryOf } from './page.ts'
-import { readAhead } from './read-ahead.ts'
 
 /** How long an obstacle to taking or reading a snapshot may last, unless `--retry-for` is shorter. */
 export const OBSTACLE_MS_MAX = 5000
@@ -142,8 +141,12 @@ export async function* readSnapshot(
   id: string,
   options: PageOptions,
 ): AsyncGenerator<ReaderEvent, void> {
-  const pages = new BucketPages((request, limit) => pageOf(connection, id, { ...options, ...request }, limit))
-  for await (const { lines, keys, values, cursor, fraction } of readAhead(pages.after(options.cursor), 1)) {
+  const pages = new BucketPages(
+    (request, limit) => pageOf(connection, id, { ...options, ...request }, limit),
+    PAGE_KEYS_MAX,
+  )
+  for await (const { lines, keys, values, cursor, fraction, mayLackKeys } of pages.after(options.cursor)) {
+    if (mayLackKeys) yield { type: 'loss' }
     yield { type: 'records', lines, keys, values, lost: [] }
     yield { type: 'page-end', cursor, fraction }
   }
@@ -185,7 +188,7 @@ async function pageOf(
   let blocked: PageReply | undefined
   let giveUpAt: number | undefined
   const last = await connection.retry(async (attempt) => {
-    const response = await attempt.send({ method: 'GET', path })
+    const response = await attempt.send({ method: 'GET', path, headers: LOW_PRIORITY })
     // The holder that blocks the snapshot may be this very node, and waiting for it can use up `--retry-for`.
     reply = blocked
     if (!response.ok) return [response]
