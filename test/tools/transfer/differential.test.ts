@@ -51,6 +51,7 @@ function pageOf(query: URLSearchParams): Reply {
     keys: listed.map(({ key }) => key),
     more: to < KEYS.length,
     cursor: to < KEYS.length ? String(to) : null,
+    mayLackKeys: held.includes('#'),
     ...(query.has('snapshot') && { items, snapshot: true }),
     ...(query.has('salvage') && { items, partial: held.slice(from, to).includes('?') }),
   }
@@ -172,6 +173,15 @@ describe('a differential backup', { timeout: 60_000 }, () => {
     expect(await verified()).toMatchObject(caveats)
     const pruned = await cli('restore @diff --base @full --bucket b --overwrite --prune')
     expect(pruned).toMatchObject({ status: 1, stderr: saying('--prune could delete') })
+  })
+
+  test('keeps the base’s value of a key that is lost while it runs', async () => {
+    override = () => {
+      held = '.abacaa#a.'
+      return undefined
+    }
+    expect(await backUp()).toMatchObject({ status: 0 })
+    expect(await merged()).toBe('.abacaaaa.')
   })
 
   test.each([0, 3, 9])('survives the loss of its snapshot at key %i, in a file and in a pipe', async (lostAt) => {
