@@ -21,7 +21,7 @@ import type {
 import { ask } from './ask.ts'
 import { checkIntact } from '../checkers/disks/intact.ts'
 import type { Grant } from '../checkers/caches/leases.ts'
-import { checkLines, checkListing, expectListed } from '../checkers/buckets/listing.ts'
+import { checkLines, checkListing, expectListed, listingStart } from '../checkers/buckets/listing.ts'
 import { rejectionOf } from './front-end.ts'
 import { type KeyHistory, WriteRecord } from '../evidence/history.ts'
 import type { Observation } from '../evidence/observation.ts'
@@ -165,7 +165,7 @@ export class Requests {
 
   async #pages(bucket: string, limit: number, host: Host): Promise<void> {
     const expected = expectListed(this.#world, bucket)
-    const startedAt = this.#world.cluster.time.now
+    const begun = listingStart(this.#world, bucket)
     const listed: string[] = []
     let isResyncing = false
     let cursor: string | null = null
@@ -182,7 +182,7 @@ export class Requests {
       const outcome: ListOutcome | null = await this.#ask(host, LIST_TIMEOUT_MS, start, `list ${bucket}`)
       tally(this.#world.operations, `list ${outcome?.type ?? 'broken'}`)
       if (outcome?.type !== 'page') return
-      checkLines(this.#world, bucket, outcome, startedAt)
+      checkLines(this.#world, bucket, outcome, begun)
       listed.push(...outcome.keys)
       if (outcome.resyncing) isResyncing = true
       cursor = outcome.cursor

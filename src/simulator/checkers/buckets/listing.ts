@@ -35,8 +35,18 @@ function isListedStrictly(world: World, key: KeyHistory): boolean {
   return effectiveQuorum(r, n) + effectiveQuorum(w, n) > n && !eviction && !key.suspended && world.disksTrusted
 }
 
-/** `startedAt` is the time at which the listing began. */
-export function checkLines(world: World, bucket: string, page: Page, startedAt: number): void {
+export interface ListingStart {
+  readonly startedAt: number
+  /** The writes that a strict operation had acknowledged or shown by then. */
+  readonly strict: ReadonlySet<WriteRecord>
+}
+
+export function listingStart(world: World, bucket: string): ListingStart {
+  const strict = world.history.ofBucket(bucket).flatMap((key) => key.writes.filter((write) => write.isIn(key.reported)))
+  return { startedAt: world.cluster.time.now, strict: new Set(strict) }
+}
+
+export function checkLines(world: World, bucket: string, page: Page, { startedAt, strict }: ListingStart): void {
   for (const [at, line] of page.exported?.lines.entries() ?? []) {
     const key = world.history.keys.get(`${bucket}/${page.keys[at]}`)
     if (line === null || key === undefined) continue
@@ -47,18 +57,15 @@ export function checkLines(world: World, bucket: string, page: Page, startedAt: 
       !page.resyncing && isListedStrictly(world, key) && isTrustedSince(world, bucket, key.key, startedAt)
     if (!isStrict || key.conflict !== 'siblings') continue
     for (const write of key.writes)
-      if (!shown.includes(write) && staysSince(key, write, startedAt))
+      if (strict.has(write) && !shown.includes(write) && stays(key, write))
         world.violations.add('listing', `${key.name} is listed without its value ${write.id}`)
   }
 }
 
-/** Whether the write was strictly acknowledged before that time, and nothing can have removed its value. */
-function staysSince(key: KeyHistory, write: WriteRecord, time: number): boolean {
-  const isAcknowledged =
-    write.fate === 'acknowledged' && write.isIn(key.strict) && (write.strictAck?.at ?? Infinity) < time
-  return (
-    isAcknowledged && write.kind === 'put' && write.ttlMs === null && !key.writes.some((other) => other.covers(write))
-  )
+/** Whether nothing can have removed the write's value. */
+function stays(key: KeyHistory, write: WriteRecord): boolean {
+  const isKept = write.kind === 'put' && write.ttlMs === null && write.isIn(key.strict)
+  return isKept && !key.writes.some((other) => other.covers(write))
 }
 
 function writesIn(line: string, key: KeyHistory): (WriteRecord | undefined)[] {
