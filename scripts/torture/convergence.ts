@@ -2,8 +2,7 @@
 // the number of divergent keys. Replicas that have not converged after a multiple of that time abort the scenario.
 //
 // A long run only observes the nodes until they report that they agree, so that it tests background repair. It then
-// triggers a repair, which must find nothing more. That repair also purges tombstones, and a replica that learns of a
-// purge from a peer counts the key as repaired, so those keys are allowed for.
+// triggers a repair, which must find nothing more.
 
 import type { Cluster } from '../harness/cluster.ts'
 import { until } from '../harness/waiting.ts'
@@ -14,8 +13,6 @@ const KEYS = 100_000
 /** The timeout as a multiple of the bound. It is large so that slow repair can be told apart from no repair. */
 const TIMEOUT = 6
 const POLL_MS = 250
-/** With N=3, this many replicas can learn of one purge. */
-const OTHER_REPLICAS = 2
 
 export interface ConvergenceParams {
   /** Triggers repair at once, because the background rounds are ten seconds apart. The time is then not judged. */
@@ -46,8 +43,8 @@ export async function converge(cluster: Cluster, verdict: Verdict, params: Conve
   const timeoutMs = TIMEOUT * boundMs(first.hints)
   const unaided = params.short ? null : await repairsByItself(cluster, timeoutMs)
   await cluster.quiet(timeoutMs)
-  const { repaired, purged } = await sampleCluster(cluster)
-  const isDone = unaided !== null && repaired - unaided.repaired <= OTHER_REPLICAS * (purged - unaided.purged)
+  const { repaired } = await sampleCluster(cluster)
+  const isDone = unaided !== null && repaired === unaided.repaired
   const seconds = ((isDone ? unaided.repairedAt : performance.now()) - startedAt) / 1000
   const keys = first.hints + (params.hintsMin === undefined ? repaired - first.repaired : 0)
   verdict.convergences.push({ keys, seconds })

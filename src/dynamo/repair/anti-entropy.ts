@@ -34,6 +34,8 @@ const FULL_WAIT_RATIO = 4
 const CONCURRENT_SYNCS = 3
 
 export class AntiEntropy {
+  /** The sum of all rounds, including those that failed later. */
+  keysRepaired = 0
   /** For each partition, the latest walk that repaired it although it was complete. Dev mode shows these. */
   readonly treeWalks: Map<PartitionId, TreeWalk> = new Map()
   readonly #deps: AntiEntropyDeps
@@ -91,8 +93,13 @@ export class AntiEntropy {
     }
     const partitions = await this.#comparison.partitionsToSync(round.requests)
     const repairedBefore = replica.sync.repaired
-    await this.#syncAll(round, partitions)
-    const keysMerged = replica.sync.repaired - repairedBefore + round.invalidated
+    let keysMerged: number
+    try {
+      await this.#syncAll(round, partitions)
+    } finally {
+      keysMerged = replica.sync.repaired - repairedBefore + round.invalidated
+      this.keysRepaired += keysMerged
+    }
 
     const { shortage } = round.skips
     if (shortage !== null) {

@@ -9,7 +9,7 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../../core/bytes.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { timestampAfter } from '../../core/causality/hybrid-clock.ts'
 import { decodeRecord } from '../../core/causality/record-encoding.ts'
-import { greatestTimestamp } from '../../core/causality/version.ts'
+import { greatestTimestamp, isLive } from '../../core/causality/version.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
@@ -89,7 +89,7 @@ export class EvictedWrites {
     this.#sent.set(bucket, keys)
   }
 
-  /** Applies the marks of the last page, and returns the number of records dropped. Call before joining the clocks. */
+  /** Applies the marks of the last page, and returns the number of values dropped. Call before joining the clocks. */
   async invalidate(encodedMarks: Uint8Array): Promise<number> {
     const { replica, storage } = this.#deps
     let dropped = 0
@@ -119,8 +119,8 @@ export class EvictedWrites {
         const record = decodeRecord(entry.bytes)
         const mayBeOutdated = greatestTimestamp(record.versions) <= mark.timestamp
         if (mayBeOutdated) {
+          if (record.versions.some((version) => isLive(version, this.#deps.clock.now()))) dropped++
           bucket.drop(partition, entry, 'invalidated', record)
-          dropped++
         }
       }
       if (!turns.isOver(entry ? WORK.pruned : SIFTED * WORK.passedOver)) continue

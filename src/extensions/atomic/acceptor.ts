@@ -89,7 +89,8 @@ export class Acceptor {
     if (reason !== null) return { type: 'refused', reason }
     const { storage, ballots, replica } = this.#deps
     const { partition, bucket, key, purpose, ballot, known } = request
-    replica.noteServed()
+    // The sweeper gives way to clients, so its own requests must not count as theirs.
+    if (purpose !== 'sweep') replica.noteServed()
     const held = heldIn(storage.memtable.peek(partition, bucket, key))
     let { lsn } = held
     let isGranted = true
@@ -168,7 +169,7 @@ export class Acceptor {
     const reason = this.whyNot(request) ?? (service.isTooLate(request, keyState) ? 'too-late' : null)
     if (reason !== null) return { type: 'refused', reason }
     if (lacksSpace) return { type: 'refused', reason: 'storage-full' }
-    replica.noteServed()
+    if (request.register !== null) replica.noteServed()
     // Eviction moves records, so it comes before the lookup.
     replica.evictor.makeRoom(undefined, key, keyState)
     const id = idOf(request)

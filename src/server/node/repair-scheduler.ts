@@ -88,7 +88,6 @@ export class RepairScheduler {
   #isReclaiming = false
   #rounds = 0
   #comparisons = 0
-  #keysRepaired = 0
   #failures = 0
   /** When scheduling began. A member without a successful round counts as overdue from then. */
   #begunAt: number | null = null
@@ -251,7 +250,7 @@ export class RepairScheduler {
     for (const partition of storage.partitions()) indexes.forget(partition)
     storage.values?.repairSoon(true)
     await this.#deliverAll()
-    const failed = await this.#roundWithAll()
+    const failed = await this.freshRound()
     await tombstoneGc.pass(signal)
     return failed
   }
@@ -307,7 +306,6 @@ export class RepairScheduler {
         const outcome = await antiEntropy.round(peer)
         resync.noteRound(peer, outcome)
         this.#comparisons++
-        this.#keysRepaired += outcome.keysMerged
         this.#deps.reports.noteSync(peer, outcome.keysMerged)
         const lastAt = options.clock.monotonic()
         this.#peers.set(peer, {
@@ -435,7 +433,7 @@ export class RepairScheduler {
       filling: bootstrap.isActive ? Math.max(1, this.progress.open, rebuildTracker.openPartitions) : 0,
       resyncingWith: this.#deps.resync.awaited,
       comparisons: this.#comparisons,
-      keysRepaired: this.#keysRepaired,
+      keysRepaired: this.#deps.antiEntropy.keysRepaired,
       bytesSent: repairBytes(links.counters.sent),
       bytesReceived: repairBytes(links.counters.received),
       readRepairs: this.#deps.readRepairs(),
