@@ -33,7 +33,7 @@ import type { SortedKeys } from '../storage/memtable/sorted-keys.ts'
 import type { BootstrapState } from './bootstrap-state.ts'
 import { KeyCounter } from './key-counter.ts'
 import type { KeyIndexes } from './key-indexes.ts'
-import { listedKeyOf, livenessOf } from './listed-key.ts'
+import { listedKeyOfEntry, livenessOf } from './listed-key.ts'
 import type { ReplicaService } from './replica-service.ts'
 import type { Refused } from './replica.ts'
 import { ScanLines, type ScanLinesDeps } from './scan-lines.ts'
@@ -185,18 +185,11 @@ class HashOrderScan {
           this.#end = { hash: last.hash, key: last.key }
           break
         }
-        this.#addKey(partition, entry)
+        const key = this.lines ? this.lines.list(partition, entry) : listedKeyOfEntry(entry, this.#nowMs)
+        if (key !== null) this.#keys.push(key)
       }
       if (this.#recordsSincePause >= RECORDS_PER_TURN) yield
     }
-  }
-
-  #addKey(partition: PartitionId, entry: MemtableEntry): void {
-    const record = decodeRecord(entry.bytes)
-    const listed = listedKeyOf(entry, record, this.#nowMs)
-    if (listed === null) return
-    this.lines?.add(partition, listed, record.versions)
-    this.#keys.push(listed)
   }
 
   *#countPartition(partition: PartitionId, start: ScanPosition | null): Generator<void> {
@@ -326,7 +319,7 @@ function pageOfRange(deps: ListDeps, request: ScanRequest, range: KeyRange, inde
     const partition = ring.partitionIdOf(bucket, key, settings.n)
     if (!wanted.has(partition)) continue
     const entry = memtable.peek(partition, bucket, key)
-    const listed = entry && listedKeyOf(entry, decodeRecord(entry.bytes), nowMs)
+    const listed = entry && listedKeyOfEntry(entry, nowMs)
     if (listed) keys.push(listed)
   }
   return { type: 'scan', keys, end, bootstrapping, resyncing }

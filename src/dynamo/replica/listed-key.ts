@@ -1,11 +1,15 @@
 // What a replica lists of one record: the key, a digest of its versions, and whether it has a live value.
 
 import { isLockedVersion } from '../../core/atomic/register.ts'
-import { liveOf } from '../../core/causality/attempts.ts'
+import { Split } from '../../core/bytes.ts'
+import { liveOf, NO_TOKEN_TOMBSTONES } from '../../core/causality/attempts.ts'
 import type { KeyRecord } from '../../core/causality/record.ts'
+import { decodeRecord } from '../../core/causality/record-encoding.ts'
+import { peekDot, peekExpiry } from '../../core/causality/record-peeking.ts'
 import { hexOf } from '../../core/hash64.ts'
+import { keyDigest } from '../../core/merkle/key-digest.ts'
 import type { ListedKey } from '../../support/protocol/listing-messages.ts'
-import type { ScanPosition } from '../storage/memtable/memtable.ts'
+import type { MemtableEntry, ScanPosition } from '../storage/memtable/memtable.ts'
 import { digestOf } from './partition-index.ts'
 
 /** A listed key to which `scan-lines.ts` can still add. */
@@ -16,6 +20,15 @@ export function listedKeyOf({ hash, key }: ScanPosition, record: KeyRecord, nowM
   const digest = digestOf(hash, record)
   if (digest === null) return null
   return { hash: hexOf(hash), key, digest: hexOf(digest), live: livenessOf(record, nowMs) }
+}
+
+/** The same from the stored bytes. A record that is nothing but one live value is not decoded. */
+export function listedKeyOfEntry(entry: MemtableEntry, nowMs: number): ListedKey | null {
+  const { hash, key, bytes } = entry
+  const head = bytes instanceof Split ? bytes.head : bytes
+  const dot = peekExpiry(head, 0) > nowMs ? peekDot(head, 0) : null
+  if (dot === null) return listedKeyOf(entry, decodeRecord(bytes), nowMs)
+  return { hash: hexOf(hash), key, digest: hexOf(keyDigest(hash, [{ dot }], NO_TOKEN_TOMBSTONES)), live: true }
 }
 
 export function livenessOf({ versions }: KeyRecord, nowMs: number): ListedKey['live'] {

@@ -12,9 +12,9 @@ import type { PartitionId } from '../../core/ring/partition.ts'
 import { QuorateError } from '../../errors.ts'
 import { exportLineOf } from '../../support/export-record.ts'
 import { LINE_VALUE_BYTES_MAX, PAGE_LINE_CHARS, type ScanRequest } from '../../support/protocol/listing-messages.ts'
-import type { Memtable } from '../storage/memtable/memtable.ts'
+import type { Memtable, MemtableEntry } from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
-import { type ListedKeyDraft, listedKeyOf } from './listed-key.ts'
+import { type ListedKeyDraft, listedKeyOf, listedKeyOfEntry } from './listed-key.ts'
 
 export interface ScanLinesDeps {
   readonly memtable: Memtable
@@ -49,9 +49,17 @@ export class ScanLines {
     return Math.max(this.#bytes, this.#chars) >= PAGE_LINE_CHARS
   }
 
+  /** Null for a stub. */
+  list(partition: PartitionId, entry: MemtableEntry): ListedKeyDraft | null {
+    if (this.#mode !== 'atomic' && !this.#partitions.has(partition)) return listedKeyOfEntry(entry, this.#nowMs)
+    const record = decodeRecord(entry.bytes)
+    const listed = listedKeyOf(entry, record, this.#nowMs)
+    if (listed?.live === true) this.#addValues(partition, listed, record.versions)
+    return listed
+  }
+
   /** `versions` may be views on the memtable, because they are not kept. */
-  add(partition: PartitionId, listed: ListedKeyDraft, versions: readonly Version[]): void {
-    if (listed.live !== true) return
+  #addValues(partition: PartitionId, listed: ListedKeyDraft, versions: readonly Version[]): void {
     if (this.#mode === 'atomic' && !versions.every(isVote)) listed.needsRead = true
     if (listed.needsRead === true || !this.#partitions.has(partition)) return
     const bytes = bytesOf(versions)

@@ -6,6 +6,7 @@ import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import { EMPTY_RECORD } from '../../../src/core/causality/record.ts'
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
 import { peekDot, peekExpiry } from '../../../src/core/causality/record-peeking.ts'
+import { listedKeyOf, listedKeyOfEntry } from '../../../src/dynamo/replica/listed-key.ts'
 
 const TOKEN = { id: '7777777777777777', fingerprint: '11111111', contextTimestamp: 5, replaces: false }
 const anyVersion = fc.record({
@@ -39,6 +40,17 @@ test('a record shows its dot and expiry exactly if it is nothing but one version
         { span: DotSet.of(dot).tops() },
       ])
         expect(peek({ versions, ...more })).toEqual([null, -1])
+    }),
+  )
+})
+
+test('a record is listed alike whether it is decoded or not', () => {
+  fc.assert(
+    fc.property(anyVersion, fc.constantFrom(-1, 0, 1), (only, afterExpiryMs) => {
+      const record = { ...EMPTY_RECORD, versions: [only] }
+      const entry = { bucket: 'b', key: 'k', hash: { hi: 1, lo: 2 }, lsn: 0, bytes: encodeRecord(record) }
+      const nowMs = Math.max(0, (only.expiresAtMs ?? 0) + afterExpiryMs)
+      expect(listedKeyOfEntry(entry, nowMs)).toEqual(listedKeyOf(entry, record, nowMs))
     }),
   )
 })

@@ -1,7 +1,8 @@
 // The two orders of a listing, by hash and by key, and the check that a replica's reply keeps to its order.
 
 import { compareUtf8 } from '../../../core/bytes.ts'
-import { hash64FromHex, hexOf } from '../../../core/hash64.ts'
+import { hexOf } from '../../../core/hash64.ts'
+import { wordOfDigits } from '../../../core/hex.ts'
 import { compareText } from '../../../core/membership/identity.ts'
 import { firstHashOf, partitionOfHash } from '../../../core/ring/key-hash.ts'
 import { partitionOf } from '../../../core/ring/partition.ts'
@@ -13,7 +14,7 @@ export function startOf(partition: number, partitions: number): ListPosition {
 }
 
 export function partitionAt({ hash }: ListPosition, partitions: number): number {
-  return partitionOfHash({ hi: Number.parseInt(hash.slice(0, 8), 16), lo: 0 }, partitions)
+  return partitionOfHash({ hi: wordOfDigits(hash, 0) >>> 0, lo: 0 }, partitions)
 }
 
 export type Order = (a: ListPosition, b: ListPosition) => number
@@ -41,7 +42,7 @@ export function isValidReply(reply: ScanReply, request: ScanRequest, partitions:
   if (!request.salvage) for (const id of bootstrapping) listed.delete(partitionOf(id))
   let previous = request.after ?? startOf(first, partitions)
   for (const entry of keys) {
-    if (!hash64FromHex(entry.hash) || !listed.has(partitionAt(entry, partitions))) return false
+    if (!hasHash(entry) || !listed.has(partitionAt(entry, partitions))) return false
     if (compare(previous, entry) >= 0) return false
     previous = entry
   }
@@ -49,8 +50,13 @@ export function isValidReply(reply: ScanReply, request: ScanRequest, partitions:
   const hasKeys = keys.length > 0
   // In key order, the end may be the last key, but a reply without keys must have advanced.
   if (request.range) return hasKeys ? compare(previous, end) <= 0 : compare(previous, end) < 0
-  if (end.key === '') return partitionAt(end, partitions) > partitionAt(previous, partitions)
+  if (end.key === '') return hasHash(end) && partitionAt(end, partitions) > partitionAt(previous, partitions)
   return hasKeys && comparePositions(previous, end) === 0
+}
+
+/** The link has checked the digits of each hash that it has received. */
+function hasHash({ hash }: ListPosition): boolean {
+  return hash.length === 16
 }
 
 /** Checks that the reply has counts instead of keys, and at most one for each partition that it answers for. */
