@@ -36,7 +36,9 @@ export class BucketPages {
 
   async *after(start: string | null): AsyncGenerator<Page, void> {
     const first = await this.#fetch({ cursor: start })
+    const fromOlderNode = first.reach === null ? readAhead(this.#oneByOne(first.cursor), 1) : null
     yield first
+    if (fromOlderNode !== null) return yield* fromOlderNode
     let { cursor } = first
     for await (const page of this.#rangesAfter(first, start === null)) {
       // An older node has ignored the range, so the rest takes one cursor.
