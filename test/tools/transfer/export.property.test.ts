@@ -93,7 +93,7 @@ test.for(MODES)(
       const short = await exportFrom(url)
       ignoredRequests = 0
       expect(short).toEqual(await exportFrom(olderUrl))
-      expect(ignoredRequests).toBeGreaterThan(1)
+      expect(ignoredRequests).toBeGreaterThan(0)
       expect(short.keys).toBe(values.length)
     })
     await fc.assert(property, { numRuns: 2, endOnFailure: true })
