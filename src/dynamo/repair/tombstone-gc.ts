@@ -163,7 +163,8 @@ export class TombstoneGc {
       // Reset before the scan, so that due times noted during the scan are kept.
       due.reset(first, last, Infinity)
       for (const work of this.#scan(partition, first, last, pass)) {
-        if (!turns.isOver(work)) continue
+        // A purge is logged too, and must not take the room of the checkpoint that would free its record.
+        if (!turns.isOver(work) && storage.space.hasRoomForPurges) continue
         await turns.next(signal)
         await storage.space.reclaimed()
         pass.rules.clear()

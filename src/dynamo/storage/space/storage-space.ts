@@ -116,10 +116,14 @@ export class StorageSpace {
   /** Whether checkpoints need all that is left of the reserve. */
   get isReserveSpent(): boolean {
     const isCheckpointing = this.#writers.checkpoints()?.isBusy === true
-    if (!isCheckpointing || this.#disk === null) return false
+    return isCheckpointing && !this.hasRoomForPurges
+  }
+
+  /** Whether any of the reserve is left besides the part that is kept for checkpoints. */
+  get hasRoomForPurges(): boolean {
     // The removals of a sync may go deepest into the reserve.
     const isSynced = true
-    return !this.#disk.hasRoomForRemoval(0, isSynced)
+    return this.#disk?.hasRoomForRemoval(0, isSynced) ?? true
   }
 
   /** Null unless changes outrun the checkpoints of a nearly full disk. Writers should then wait for the promise. */

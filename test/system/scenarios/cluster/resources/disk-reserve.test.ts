@@ -84,7 +84,7 @@ describe('a replica with too small a disk', { timeout: 60_000 }, () => {
     expect(r0.disk.counters.full).toBe(0)
   })
 
-  test.each([500, 510, 515])('is not filled by %i tombstones that are larger than their values', async (length) => {
+  test.each([500, 510, 514, 515, 517, 520])('is not filled by %i tombstones that are larger than their values', async (length) => {
     const scenario = await begin({ conflict: 'lww' })
     const { r0, r1, r2, cluster } = scenario
     resize(r0, DISK_BYTES / 16)
