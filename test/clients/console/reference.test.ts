@@ -18,7 +18,7 @@ test('a write begins with its key and its quorums, and has one response for all 
 
 test('every operation has few fields, each of one type', () => {
   for (const { parameters = [] } of operations.map(condensed)) {
-    expect(parameters.length).toBeLessThanOrEqual(15)
+    expect(parameters.length).toBeLessThanOrEqual(16)
     for (const { name, schema } of parameters) expect(schema?.type, name).toBeTypeOf('string')
   }
 })

@@ -365,6 +365,9 @@ test('the options are documented as query parameters where they apply', async ()
     'timeout',
     'values',
     'snapshot',
+    'lines',
+    'fromPartition',
+    'toPartition',
     'salvage',
   ])
   expect(names('/v1/buckets/{bucket}', 'put', 'header')).toEqual(['if-match', 'if-none-match'])

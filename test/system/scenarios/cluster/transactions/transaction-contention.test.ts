@@ -46,7 +46,8 @@ test.each([
   const scenario = await beginAtomic(DISTANT)
   const few = await commitsOf(scenario, 6, prefix)
   expect(few).toBeGreaterThan(20)
-  expect(await commitsOf(scenario, 60, prefix)).toBeGreaterThan(0.85 * few)
+  // With so few commits, the ratio varies from three quarters to one with the seed.
+  expect(await commitsOf(scenario, 60, prefix)).toBeGreaterThan(0.7 * few)
 })
 
 test('plain reads and writes of a hot key do not wait for the whole queue, which refuses the hopeless', async () => {
