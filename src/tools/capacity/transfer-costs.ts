@@ -11,8 +11,8 @@ export interface TransferCost {
 export type TransferCosts = Readonly<Record<`${'backup' | 'restore'}-${'siblings' | 'atomic'}`, TransferCost>>
 
 export const TRANSFER_COSTS: TransferCosts = {
-  'backup-siblings': { command: { each: 2, perByte: 0.02 }, nodes: { each: 6, perByte: 0.02 } },
-  'backup-atomic': { command: { each: 2, perByte: 0.02 }, nodes: { each: 14, perByte: 0.02 } },
-  'restore-siblings': { command: { each: 30, perByte: 0.03 }, nodes: { each: 230, perByte: 0.14 } },
-  'restore-atomic': { command: { each: 30, perByte: 0.03 }, nodes: { each: 230, perByte: 0.14 } },
+  'backup-siblings': { command: { each: 6.4, perByte: 0.051 }, nodes: { each: 24, perByte: 0.072 } },
+  'restore-siblings': { command: { each: 66, perByte: 0.075 }, nodes: { each: 220, perByte: 0.17 } },
+  'backup-atomic': { command: { each: 6.6, perByte: 0.044 }, nodes: { each: 28, perByte: 0.05 } },
+  'restore-atomic': { command: { each: 68, perByte: 0.098 }, nodes: { each: 200, perByte: 0.14 } },
 }

@@ -84,18 +84,21 @@ describe('a replica with too small a disk', { timeout: 60_000 }, () => {
     expect(r0.disk.counters.full).toBe(0)
   })
 
-  test.each([500, 510, 514, 515, 517, 520])('is not filled by %i tombstones that are larger than their values', async (length) => {
-    const scenario = await begin({ conflict: 'lww' })
-    const { r0, r1, r2, cluster } = scenario
-    resize(r0, DISK_BYTES / 16)
-    await cluster.time.runFor(2000)
-    const keys = Array.from({ length }, (_, i) => `k${i}`.padEnd(100, '-'))
-    for (const key of keys) await scenario.write(r1, 'v', {}, key)
-    expect(storageOf(r0).space.isFull).toBe(true)
-    for (const key of keys) await scenario.delete(r2, key)
-    await scenario.until(() => !storageOf(r0).space.isFull && scenario.records(r0) === 0)
-    expect(r0.disk.counters.full).toBe(0)
-  })
+  test.each([500, 510, 514, 515, 517, 520])(
+    'is not filled by %i tombstones that are larger than their values',
+    async (length) => {
+      const scenario = await begin({ conflict: 'lww' })
+      const { r0, r1, r2, cluster } = scenario
+      resize(r0, DISK_BYTES / 16)
+      await cluster.time.runFor(2000)
+      const keys = Array.from({ length }, (_, i) => `k${i}`.padEnd(100, '-'))
+      for (const key of keys) await scenario.write(r1, 'v', {}, key)
+      expect(storageOf(r0).space.isFull).toBe(true)
+      for (const key of keys) await scenario.delete(r2, key)
+      await scenario.until(() => !storageOf(r0).space.isFull && scenario.records(r0) === 0)
+      expect(r0.disk.counters.full).toBe(0)
+    },
+  )
 
   test('refuses a value that is larger than its free space', async () => {
     const scenario = await begin({ conflict: 'lww' })
