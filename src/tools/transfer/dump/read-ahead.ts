@@ -1,7 +1,7 @@
 // Lets a generator work while its consumer is busy.
 
 /** Starts at once, and keeps up to `count` values ready. An error surfaces when the consumer reaches it. */
-export function readAhead<T>(source: AsyncGenerator<T, void>, count: number): AsyncIterable<T> {
+export function readAhead<T>(source: AsyncGenerator<T, void>, count: number): AsyncIterable<T, void> {
   // A generator queues its calls, and runs one at a time.
   const ready = Array.from({ length: count }, () => inBackground(source.next()))
   const next = (): Promise<IteratorResult<T, void>> => {
