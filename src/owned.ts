@@ -2,7 +2,7 @@
 //
 // A small value is usually a view of something large. `Buffer.from` and `ByteWriter` cut their results from shared
 // slabs, a decoded field points into its network frame, and V8 represents a substring as a pointer into the whole
-// string. Whoever keeps the view keeps all of that memory, and no budget counts it. These copies keep only themselves.
+// string. A retained view keeps all of that memory alive, and no budget counts it. These copies keep only themselves.
 
 /** Takes several times as long as `Buffer.from`, which remains right for a copy that ends with its request. */
 export function ownedBytes(bytes: Uint8Array): Buffer {
