@@ -7,8 +7,9 @@ import { withoutDuplicateAttempts } from '../../core/causality/attempts.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
 import { writtenExpiryOf } from '../../core/causality/expiry-marker.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { holds } from '../../core/causality/key-state.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
-import type { KeyRecord } from '../../core/causality/record.ts'
+import type { KeyRecord, Merged } from '../../core/causality/record.ts'
 import { purge, strip } from '../../core/causality/record-pruning.ts'
 import type { Version } from '../../core/causality/version.ts'
 import { hasRemovals, MARKER_RETENTION_MS, removedAtMsOf } from '../../core/data-types/data-type.ts'
@@ -148,6 +149,18 @@ export function isOnlyStripped(before: KeyRecord, after: KeyRecord): boolean {
 function belowFloor({ versions }: KeyRecord, stable: DotSet, floor: DotSet): DotSet {
   if (!versions.every(({ dot }) => floor.has(dot))) return DotSet.empty()
   return stable.intersect(floor.union(DotSet.retiredUpTo(stable.retired)))
+}
+
+/**
+ * The dots of the versions that a merge removes because its sender has purged them, or null if there are none. If the
+ * merge names no write that this replica lacks, nothing can have superseded them.
+ */
+export function purgedBySender(before: KeyRecord | undefined, { record, received }: Merged): DotSet | null {
+  const namesNewWrite = received.length > 0 || (record !== null && !record.past.open().isEmpty)
+  if (before === undefined || namesNewWrite) return null
+  const kept = record?.versions ?? []
+  const purged = before.versions.filter((version) => !neverExpires(version) && !holds(kept, version.dot))
+  return purged.length === 0 ? null : DotSet.of(...purged.map(({ dot }) => dot))
 }
 
 export function neverExpires(version: Version): boolean {

@@ -6,7 +6,7 @@
 // bucket keeps its floors after its feed is turned off, because an old cursor may be presented when it is on again.
 // A floor rises only when tombstone GC meets a record to prune, so a partition without such records costs nothing.
 //
-// Invariant: a floor is in the WAL before any removal that it covers, including removals caused by anti-entropy.
+// Invariant: a floor is in the WAL before any removal that it covers, including those of anti-entropy and read repair.
 
 import { ByteReader, ByteWriter } from '../../core/bytes.ts'
 import { DotSet } from '../../core/causality/dot-set.ts'
@@ -124,11 +124,15 @@ export class PurgeFloors {
   /** Adopts what a peer's `encode` returned. Throws `MalformedBytes`. */
   merge(partition: PartitionId, bytes: Uint8Array): void {
     const reader = new ByteReader(bytes)
-    for (const { bucket, floor } of reader.list(2, () => ({ bucket: reader.text(), floor: DotSet.decode(reader) }))) {
-      const own = this.#buckets.get(bucket)?.get(partition) ?? NONE
-      if (floor.isSubsetOf(own.floor) || this.#settingsOf(bucket).isDeleted) continue
-      this.#store(bucket, partition, { ...own, floor: own.floor.union(floor) })
-    }
+    for (const { bucket, floor } of reader.list(2, () => ({ bucket: reader.text(), floor: DotSet.decode(reader) })))
+      this.raise(bucket, partition, floor)
+  }
+
+  /** Adds dots that another replica's floor covers. */
+  raise(bucket: string, partition: PartitionId, dots: DotSet): void {
+    const own = this.#buckets.get(bucket)?.get(partition) ?? NONE
+    if (dots.isSubsetOf(own.floor) || this.#settingsOf(bucket).isDeleted) return
+    this.#store(bucket, partition, { ...own, floor: own.floor.union(dots) })
   }
 
   #floorsOf(bucket: string): Map<PartitionId, Floor> {

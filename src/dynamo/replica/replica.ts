@@ -28,6 +28,7 @@ import { Evictor } from './eviction/evictor.ts'
 import { Maintenance } from './maintenance.ts'
 import { mergeFitsInMemory } from './memory-room.ts'
 import type { PartitionIndexes } from './partition-index.ts'
+import { purgedBySender } from './pruning.ts'
 import { PurgeHorizon } from './purge-horizon.ts'
 import { Records } from './records.ts'
 import { ReplicaSync } from './replica-sync.ts'
@@ -119,6 +120,8 @@ export class Replica {
   /** They wait here too if they report on an atomic bucket. */
   readonly holds: ReplyHolds = new ReplyHolds()
   readonly evictor: Evictor
+  /** Called before a write, such as a read repair, removes versions that another replica has purged. */
+  onAdoptedPurge: ((name: KeyName, dots: DotSet) => void) | null = null
   readonly #storage: Storage
   readonly #records: Records
   readonly #bootstrap: BootstrapState
@@ -190,6 +193,9 @@ export class Replica {
       invariant(options.intent !== 'client' || merged.stored, "a client's write that is already known is never refused")
       return { type: 'refused', reason }
     }
+
+    const purged = purgedBySender(before, merged)
+    if (purged !== null) this.onAdoptedPurge?.(name, purged)
 
     // A write that changes nothing still waits for the earlier change that it repeats.
     let lsn = entry?.lsn ?? this.#storage.lastLsn

@@ -90,6 +90,9 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
     if (change !== 'removed') recent.add(partition, bucket, key, received)
     interests.changed(bucket, key)
   }
+  replica.onAdoptedPurge = ({ bucket, partition }, dots) => {
+    if (purgeFloors.has(bucket)) purgeFloors.raise(bucket, partition, dots)
+  }
   let followedDigest = ''
   const follow = (): void => {
     followedDigest = buckets.digest

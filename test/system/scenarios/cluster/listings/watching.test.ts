@@ -216,6 +216,28 @@ describe('the tombstones of a bucket with a feed', () => {
     expect(floors()).toBe(2)
   })
 
+  test('expire an old cursor also on a replica that learns of their purge by read repair', async () => {
+    const { scenario, time, run, put, remove } = await begin(
+      { changesSeconds: 5 },
+      { ...SMALL, timings: { purgeIntervalMs: 3_600_000 }, limits: { endedActorsMax: -1000 } },
+    )
+    const { r0, r1 } = scenario
+    const ask = (cursor: string | null): Promise<ChangesOutcome> =>
+      run(nodeOf(r1).changes({ bucket, cursor, prefix: '', shard: null, limit: 5, waitMs: 0, timeoutMs: 5000 }))
+    // The idempotency key leaves a record without versions, whose context covers all retired actors.
+    await put('gone', 'value', { idempotencyKey: 'once' })
+    const first = await ask(null)
+    await remove('gone')
+    // Only r0 runs tombstone GC.
+    for (let pass = 0; (await run(nodeOf(r0).repairNow())).collected === 0; pass++) {
+      expect(pass).toBeLessThan(20)
+      await time.runFor(5100)
+    }
+    await scenario.get(r0, { r: 3 }, 'gone')
+    await time.runFor(10)
+    expect((await ask('cursor' in first ? first.cursor : null)).type).toBe('cursor-expired')
+  })
+
   test('expire an old cursor also on a replica that was rebuilt after their purge', async () => {
     const { scenario, time, run, put, remove } = await begin({ changesSeconds: 5 }, SMALL)
     const { r0 } = scenario
