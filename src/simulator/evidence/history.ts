@@ -266,6 +266,11 @@ export class KeyHistory {
     for (const dot of write.dots) for (const set of sets) set.remove(dot)
   }
 
+  /** Call when the only copy of an unacknowledged dot is lost. A read that was not strict may have shown it. */
+  forget(dot: Dot): void {
+    if (!this.strict.has(dot)) this.#named.remove(dot)
+  }
+
   /** Records the dots that a request or a response names explicitly. */
   noteNamed(seen: DotSet): void {
     this.#named.addAll(seen.open())

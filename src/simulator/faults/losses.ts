@@ -4,7 +4,7 @@
 import { formatDot } from '../../core/causality/dot.ts'
 import { effectiveQuorum } from '../../core/quorum/level.ts'
 import type { Storage } from '../../dynamo/storage/storage.ts'
-import { primaryKnows, primariesOf, recordAt } from '../evidence/holdings.ts'
+import { primaryKnows, primariesOf, recordAt, storageOf } from '../evidence/holdings.ts'
 import type { KeyHistory } from '../evidence/history.ts'
 import type { Host } from '../simulated-cluster.ts'
 import type { World } from '../world.ts'
@@ -101,7 +101,15 @@ export class Losses {
         if (write.open > 0) write.copiesLost = copiesLost
         if (write.required <= copiesLost) key.release(write)
       }
+      this.#forgetOnlyCopies(key, host)
     }
+  }
+
+  /** An unacknowledged write may have had its only copy on this host, and G1 does not promise that it survives. */
+  #forgetOnlyCopies(key: KeyHistory, host: Host): void {
+    const others = this.#world.cluster.hosts.filter((one) => one !== host).flatMap((one) => storageOf(one) ?? [])
+    const dots = key.writes.filter(({ fate }) => fate !== 'acknowledged').flatMap((write) => write.dots)
+    for (const dot of dots) if (!others.some((storage) => primaryKnows(storage, key, dot))) key.forget(dot)
   }
 
   /** Detects completed repairs. */
