@@ -31,6 +31,9 @@ export interface ExportLine {
 /** The content type of a listing with `lines=true`. */
 export const PAGE_OF_LINES_TYPE = 'application/x-ndjson'
 
+/** Such a page has at most this many keys if the request has no `limit`. */
+export const PAGE_OF_LINES_KEYS_MAX = 3500
+
 /** The first line of such a page. */
 export interface PageHead {
   readonly cursor: string | null

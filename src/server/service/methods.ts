@@ -1,6 +1,7 @@
 // The rules of each operation that do not depend on the protocol: the permission that it needs, the checks that turn
 // its request into the coordinator's options, and the opening and sealing of context tokens.
 
+import { PAGE_OF_LINES_KEYS_MAX } from '../../support/export-record.ts'
 import type { Method, OptionsOf, OutcomeOf } from '../../dynamo/coordinator/calls.ts'
 import type { Item } from '../../core/receiver.ts'
 import type {
@@ -373,7 +374,7 @@ function listOptions(request: ListRequest, { node }: MethodDeps): ListOptions | 
     checkPrefix(prefix) ??
     checkBound('start', start) ??
     checkBound('end', end) ??
-    checkRange('the limit', limit, LIST_LIMIT_MAX) ??
+    checkRange('the limit', limit, request.lines ? PAGE_OF_LINES_KEYS_MAX : LIST_LIMIT_MAX) ??
     checkTimeout(timeoutMs)
   if (rejection !== null) return rejection
   const { fromOffset = 0 } = request

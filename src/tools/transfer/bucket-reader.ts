@@ -41,6 +41,7 @@ export function fractionAt(bucket: string, key: string): number {
   return keyHash(bucket, key).hi / 2 ** 32
 }
 
+/** A `limit` above `PAGE_KEYS_MAX` is not sent, and a page of lines is then as long as the node allows. */
 export function askForPage(
   connection: Connection,
   { bucket, prefix, levels, cursor }: ReaderOptions,
@@ -48,7 +49,8 @@ export function askForPage(
   flags = '',
   headers: Readonly<Record<string, string>> = {},
 ): Promise<Answer> {
-  const query = new URLSearchParams({ limit: String(limit), ...(prefix && { prefix }), ...(cursor && { cursor }) })
+  const query = new URLSearchParams({ ...(prefix && { prefix }), ...(cursor && { cursor }) })
+  if (limit <= PAGE_KEYS_MAX) query.set('limit', String(limit))
   const path = `/v1/kv/${encodeURIComponent(bucket)}?${query}${flags}`
   return connection.ask(({ index }) => ({ method: 'GET', path, headers: { ...headers, ...headersOf(levels, index) } }))
 }

@@ -109,3 +109,11 @@ test.for([
 ])('lines with %s are refused', async ([query, code]) => {
   expect(await (await fetch(`${url}/v1/kv/any?lines=true&${query}`)).json()).toMatchObject({ code })
 })
+
+test('without a limit, a page of lines has up to 3,500 keys', async () => {
+  const input = join(scratchDirectory(), 'many.jsonl')
+  writeFileSync(input, Array.from({ length: 4000 }, (_, at) => `{"key":"k${at}","text":"v"}\n`).join(''))
+  await runCli(['import', input, '--bucket', 'many', '--url', url])
+  const [head] = (await (await fetch(`${url}/v1/kv/many?lines=true`)).text()).split('\n')
+  expect(JSON.parse(head!)).toMatchObject({ lines: 3500, more: true })
+})

@@ -250,7 +250,7 @@ export const ListQuery = Type.Object({
       minimum: 1,
       maximum: LIST_LIMIT_MAX,
       default: LIST_LIMIT_DEFAULT,
-      description: 'The maximum number of keys in a page.',
+      description: 'The maximum number of keys in a page. With `lines`, the default is as many as a page can hold.',
     }),
   ),
   cursor: optional(

@@ -3,7 +3,7 @@
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
 import type { Shape } from '../../../support/schemas/parts.ts'
-import { PAGE_OF_LINES_TYPE } from '../../../support/export-record.ts'
+import { PAGE_OF_LINES_KEYS_MAX, PAGE_OF_LINES_TYPE } from '../../../support/export-record.ts'
 import { LIST_LIMIT_DEFAULT } from '../../service/limits.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
@@ -68,8 +68,9 @@ export function listingRoute(
       // A listing never uses fallbacks, but a malformed option is refused as it is on a key.
       readOption(OPTIONS.sloppy, headers, query)
       const timeoutMs = readOption(OPTIONS.timeout, headers, query)
-      const { prefix, order, start, end, limit, cursor, snapshot, fromPartition = 0, toPartition = Infinity } = query
+      const { prefix, order, start, end, cursor, snapshot, fromPartition = 0, toPartition = Infinity } = query
       const withLines = readFlag('lines', query.lines, 'bad-query')
+      const limit = query.limit ?? (withLines ? PAGE_OF_LINES_KEYS_MAX : LIST_LIMIT_DEFAULT)
       const hasValuesByDefault = snapshot !== undefined && query.values === undefined
       const withValues = hasValuesByDefault || readFlag('values', query.values, 'bad-query')
       const trace = readTrace(headers)
@@ -93,7 +94,7 @@ export function listingRoute(
         salvage: readFlag('salvage', query.salvage, 'bad-query'),
       }
       const outcome = await (withLines && listing.caller?.hasLowPriority
-        ? lowPriority.page(limit ?? LIST_LIMIT_DEFAULT, (keys) => service.call('list', { ...listing, limit: keys }))
+        ? lowPriority.page(limit, (keys) => service.call('list', { ...listing, limit: keys }))
         : service.call('list', listing))
       if (outcome.type === 'rejected') throw refusalOfRejected(outcome)
       if (outcome.type !== 'page') return sendProblem(reply, problemOfListing(outcome, bucket))

@@ -4,6 +4,7 @@
 // Invariants: the cursor of each page continues with the page after it, so a run can resume from any of them. At most
 // `RANGES` × (`PAGES_PER_RANGE` + 1) pages are held, and a larger partition waits after those until it is the first.
 
+import { PAGE_OF_LINES_KEYS_MAX } from '../../../support/export-record.ts'
 import { PAGE_KEYS_MAX } from '../bucket-reader.ts'
 import type { Page, PageRequest } from './page.ts'
 import { readAhead } from './read-ahead.ts'
@@ -20,6 +21,8 @@ const PAGE_BYTES = 4 * 1024 * 1024
 export class BucketPages {
   readonly #fetchPage: FetchPage
   #limit: number
+  /** The keys in a recent full page. A node that gives way to clients sends fewer than the limit. */
+  #keysPerPage: number = PAGE_KEYS_MAX
 
   constructor(fetchPage: FetchPage, firstLimit: number) {
     this.#limit = firstLimit
@@ -31,7 +34,9 @@ export class BucketPages {
     if (keysIn(page) === 0) return
     const { length } = page.lines
     const factor = Math.min(LINE_BYTES / length, PAGE_BYTES / (length + unreadBytes))
-    this.#limit = Math.min(PAGE_KEYS_MAX, Math.ceil(factor * keysIn(page)))
+    const fitting = Math.ceil(factor * keysIn(page))
+    const mayBeLong = fitting >= PAGE_OF_LINES_KEYS_MAX && page.reach !== null && page.keys > page.unread.length
+    this.#limit = mayBeLong ? PAGE_OF_LINES_KEYS_MAX : Math.min(PAGE_KEYS_MAX, fitting)
   }
 
   async *after(start: string | null): AsyncGenerator<Page, void> {
@@ -81,15 +86,19 @@ export class BucketPages {
 
   /** The number of partitions in a range. Its last page has some room left, so that it rarely needs one more. */
   #width(keysPerPartition: number): number {
-    return Math.max(1, Math.floor(((PAGES_PER_RANGE - 0.25) * this.#limit) / keysPerPartition))
+    const keys = (PAGES_PER_RANGE - 0.25) * Math.min(this.#limit, this.#keysPerPage)
+    return Math.max(1, Math.floor(keys / keysPerPartition))
   }
 
   async *#range(start: string | null, from: number, to: number): AsyncGenerator<Page, void> {
     for (let cursor = start; ;) {
       const page = await this.#fetch({ cursor, partitions: { from, to } })
-      yield page
       cursor = page.cursor
-      if (cursor === null || page.reach === null || page.reach.partition >= to) return
+      const isLast = cursor === null || page.reach === null || page.reach.partition >= to
+      const isFull = !isLast && keysIn(page) > 0
+      if (isFull || keysIn(page) > this.#keysPerPage) this.#keysPerPage = keysIn(page)
+      yield page
+      if (isLast) return
     }
   }
 

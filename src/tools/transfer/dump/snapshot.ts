@@ -142,7 +142,7 @@ export async function* readSnapshot(
   options: PageOptions,
 ): AsyncGenerator<ReaderEvent, void> {
   const pages = new BucketPages(
-    (request, limit) => pageOf(connection, id, { ...options, ...request }, limit),
+    (request, limit) => pageOf(connection, id, { ...options, ...request }, Math.min(limit, PAGE_KEYS_MAX)),
     PAGE_KEYS_MAX,
   )
   for await (const { lines, keys, values, cursor, fraction, mayLackKeys } of pages.after(options.cursor)) {
