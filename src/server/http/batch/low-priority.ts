@@ -19,8 +19,8 @@ export const SERVING_MS = 100
 export const GIVE_WAY_MS_MAX = 3000
 /** A slice that takes longer is waiting for a replica or a lock, so the next one may start. */
 export const TURN_MS_MAX = 250
-/** The same for a page, which takes only a few milliseconds of work. */
-const PAGE_TURN_MS_MAX = 25
+/** The same for a page, which waits for no disk sync. */
+const PAGE_TURN_MS_MAX = 100
 
 export class LowPriorityBatches {
   readonly #loop: EventLoop
