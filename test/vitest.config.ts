@@ -5,28 +5,26 @@ import { globSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
 import { testSeed } from '../scripts/ci/seed.ts'
-import { ISOLATED_SUITES, LONG_SUITES, QUICK_SHARING_SUITES, SHARING_SUITES, WORKERS } from './suites.ts'
+import { ISOLATED_SUITES, QUICK_SUITES, SHARING_SUITES, SLOW_SUITES, WORKERS } from './suites.ts'
 
 // A fresh seed is drawn here, so that all workers inherit the same one.
 testSeed()
 
 const root = resolve(import.meta.dirname, '..')
-const long = globSync(LONG_SUITES, { cwd: root })
-const sharing = [
-  ...globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES }),
-  ...globSync(QUICK_SHARING_SUITES, { cwd: root, exclude: [...ISOLATED_SUITES, ...LONG_SUITES] }),
-]
-const longSharing = long.filter((file) => sharing.includes(file))
+const quick = globSync(QUICK_SUITES, { cwd: root, exclude: SLOW_SUITES })
+const long = globSync('test/**/*.test.ts', { cwd: root }).filter((file) => !quick.includes(file))
+const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES })
+const isSharing = (file: string): boolean => sharing.includes(file)
 const globalSetup = ['test/bundled-command.ts']
 
 const config: ViteUserConfig = defineConfig({
   root,
   test: {
     projects: [
-      { extends: true, test: { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...long, ...sharing] } },
-      { extends: true, test: { name: 'quick-shared', include: sharing, exclude: long, isolate: false } },
+      { extends: true, test: { name: 'quick', include: quick, exclude: sharing } },
+      { extends: true, test: { name: 'quick-shared', include: quick.filter(isSharing), isolate: false } },
       { extends: true, test: { name: 'long', include: long, exclude: sharing, globalSetup } },
-      { extends: true, test: { name: 'long-shared', include: longSharing, isolate: false } },
+      { extends: true, test: { name: 'long-shared', include: long.filter(isSharing), isolate: false } },
     ],
     globals: false,
     setupFiles: ['test/setup.ts'],

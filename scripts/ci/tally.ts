@@ -1,6 +1,7 @@
 // Counts the results of a vitest run from its JSON report. A report that is missing, unreadable or better than the exit
 // status counts as a failure.
 
+import { relative } from 'node:path'
 import type { JsonTestResult, JsonTestResults } from 'vitest/node'
 
 export interface Tally {
@@ -27,6 +28,15 @@ export function tally(report: string | null, status: number | null): Tally {
     else if (passed === 0) remarks.push('no test passed')
   }
   return { passed, failed: failed + remarks.length, remarks }
+}
+
+/** One line for each of the files whose tests took longest, the slowest first. */
+export function slowestFiles(report: string | null, limit: number): string[] {
+  return (testFiles(report) ?? [])
+    .map(({ name, startTime, endTime }) => ({ name, seconds: (endTime - startTime) / 1000 }))
+    .sort((a, b) => b.seconds - a.seconds)
+    .slice(0, limit)
+    .map(({ name, seconds }) => `${seconds.toFixed(0).padStart(5)} s  ${relative('.', name)}`)
 }
 
 function count(files: readonly JsonTestResult[], status: 'passed' | 'failed'): number {

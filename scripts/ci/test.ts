@@ -1,6 +1,7 @@
 // Runs `npm test` (`quick`), `npm run test:long` (`long`), or the test files of a step of the release check (`files`).
-// Further arguments go to vitest. The suites run even if a check fails. The last line is `N passed, N failed`, and the
-// exit status is 0 only if nothing failed.
+// `npm test -- --all` adds the checks and the long suites, and names the slowest files. Further arguments go to vitest.
+// The suites run even if a check fails. The last line is `N passed, N failed`, and the exit status is 0 only if nothing
+// failed.
 
 import { existsSync, mkdtempDisposableSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,19 +9,23 @@ import { join } from 'node:path'
 import { runTool } from '../check/process.ts'
 import { check } from '../check/run.ts'
 import { replayAdvice } from './seed.ts'
-import { tally, type Tally } from './tally.ts'
+import { slowestFiles, tally, type Tally } from './tally.ts'
 
 /** vitest's `minimal` reporter prints the failed tests with their output, and a summary. */
 const REPORTERS = ['./scripts/ci/progress-reporter.ts', 'minimal', 'json', './scripts/ci/skip-reporter.ts']
 
-const [mode = 'quick', ...filters] = process.argv.slice(2)
+const SLOWEST_FILES = 15
+
+const [mode = 'quick', ...given] = process.argv.slice(2)
+const runsAll = given.includes('--all')
+const filters = given.filter((argument) => argument !== '--all')
 // A run may be interrupted, so the advice comes both first and last.
 process.stdout.write(replayAdvice())
 
 // The checks belong to the first shard.
 const [, shard = '1'] = /--shard[= ](\d+)/.exec(filters.join(' ')) ?? []
-const failedChecks = mode === 'quick' && shard === '1' ? (await check()).map((name) => `check ${name}`) : []
-const suites = await runSuites(mode === 'files' ? filters : ['--project', `${mode}*`, ...filters])
+const failedChecks = runsAll && shard === '1' ? (await check()).map((name) => `check ${name}`) : []
+const suites = await runSuites(runsAll || mode === 'files' ? filters : ['--project', `${mode}*`, ...filters])
 
 for (const failure of [...suites.remarks, ...failedChecks]) process.stdout.write(`failed: ${failure}\n`)
 process.stdout.write(replayAdvice())
@@ -38,5 +43,7 @@ async function runSuites(args: readonly string[]): Promise<Tally> {
     'stream',
   )
   process.stdout.write(output)
-  return tally(existsSync(file) ? readFileSync(file, 'utf8') : null, status)
+  const report = existsSync(file) ? readFileSync(file, 'utf8') : null
+  if (runsAll) process.stdout.write(`The slowest files:\n${slowestFiles(report, SLOWEST_FILES).join('\n')}\n`)
+  return tally(report, status)
 }

@@ -16,12 +16,12 @@ const { matrix } = jobs.test.strategy
 test('each job passes its shard and the number of shards to npm test', () => {
   expect(Object.keys(matrix)).toEqual(['shard'])
   expect(jobs.test.steps).toContainEqual({ run: '.ci/run --shard=${{ matrix.shard }}/${{ strategy.job-total }}' })
-  expect(read('.ci/run')).toContain(`\nnpm test --silent -- --project 'long*' "$@"\n`)
+  expect(read('.ci/run')).toContain(`\nnpm test --silent -- --all "$@"\n`)
 })
 
 test('each test file is in exactly one shard', async () => {
   const config = join(PROJECT, 'test/vitest.config.ts')
-  const vitest = await createVitest({ config, project: ['quick*', 'long*'], watch: false })
+  const vitest = await createVitest({ config, watch: false })
   onTestFinished(() => vitest.close())
   const all = await vitest.globTestSpecifications()
   const files: string[] = []

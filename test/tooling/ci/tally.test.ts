@@ -1,7 +1,7 @@
 // Shows that the count behind the last line of `npm test` never turns a broken run into a green one.
 
 import { describe, expect, test } from 'vitest'
-import { tally } from '../../../scripts/ci/tally.ts'
+import { slowestFiles, tally } from '../../../scripts/ci/tally.ts'
 
 const passed = { status: 'passed', fullName: 'ring moves little' }
 const failed = { status: 'failed', fullName: 'ring is fair' }
@@ -12,6 +12,12 @@ const file = (status: string, ...assertionResults: object[]): object => ({
   assertionResults,
 })
 const reportOf = (...testResults: object[]): string => JSON.stringify({ testResults })
+
+test('the slowest files come first', () => {
+  const files = [3, 120, 40].map((seconds) => ({ name: `${seconds}.test.ts`, startTime: 0, endTime: 1000 * seconds }))
+  expect(slowestFiles(reportOf(...files), 2)).toEqual(['  120 s  120.test.ts', '   40 s  40.test.ts'])
+  expect(slowestFiles(null, 2)).toEqual([])
+})
 
 describe('tally', () => {
   test('counts passed and failed tests', () => {
