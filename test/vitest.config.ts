@@ -15,7 +15,7 @@ const quick = globSync(QUICK_SUITES, { cwd: root, exclude: SLOW_SUITES })
 const long = globSync('test/**/*.test.ts', { cwd: root }).filter((file) => !quick.includes(file))
 const sharing = globSync(SHARING_SUITES, { cwd: root, exclude: ISOLATED_SUITES })
 const isSharing = (file: string): boolean => sharing.includes(file)
-const globalSetup = ['test/bundled-command.ts']
+const globalSetup = ['scripts/harness/bundled-command.ts']
 
 const config: ViteUserConfig = defineConfig({
   root,

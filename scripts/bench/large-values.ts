@@ -2,7 +2,7 @@
 // replicas. The stores take turns, so that a disturbance of the machine affects both.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { RawClient, type Word } from '../../test/server/resp/raw-client.ts'
+import { RawClient, type Word } from '../harness/raw-redis-client.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { BUCKET } from '../harness/load/dialects.ts'
 import { runLoad } from '../harness/load/loop.ts'

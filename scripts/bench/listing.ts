@@ -2,7 +2,7 @@
 // one is loaded beside them, and that of `SCAN` and `DBSIZE` on the large one.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { RawClient, scanAll } from '../../test/server/resp/raw-client.ts'
+import { RawClient, scanAll } from '../harness/raw-redis-client.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import type { Cluster } from '../harness/cluster.ts'
 import { BUCKET, RedisDialect } from '../harness/load/dialects.ts'

@@ -5,7 +5,7 @@
 
 import { mkdtempDisposableSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { RawClient } from '../../test/server/resp/raw-client.ts'
+import { RawClient } from '../harness/raw-redis-client.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import type { Cluster } from '../harness/cluster.ts'
 import { runCommand, writeRecords } from '../harness/command.ts'

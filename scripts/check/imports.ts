@@ -1,8 +1,16 @@
 // Checks every import in `src` against the table in `modules.ts`, type imports included, and rejects cycles between
-// modules, between the files of one module, and between scripts.
+// modules, between the files of one module, between the subfolders of a layered folder, and between scripts.
 
 import { posix } from 'node:path'
-import { OPEN_TO_ALL, LOADS_USER_CODE, MODULES, PARTS, type AllowedImports } from './modules.ts'
+import {
+  LAYERED_FOLDERS,
+  LOADS_USER_CODE,
+  MODULES,
+  OPEN_TO_ALL,
+  PARTS,
+  SCRIPTS_THAT_RUN_TESTS,
+  type AllowedImports,
+} from './modules.ts'
 import { checkSources, references, violation, type Source, type Violation } from './source.ts'
 
 /**
@@ -18,12 +26,19 @@ export function moduleOf(path: string): string | null {
   return modules.includes(name) ? name : `${part}/${name}`
 }
 
+/** The subfolder of a layered folder that contains the file. Any other file is a layer by itself. */
+function layerOf(path: string): string {
+  const folder = LAYERED_FOLDERS.find((one) => path.startsWith(one))
+  const end = folder === undefined ? -1 : path.indexOf('/', folder.length)
+  return end < 0 ? path : path.slice(0, end + 1)
+}
+
 export function importViolations(
   sources: readonly Source[],
   modules: Readonly<Record<string, AllowedImports>> = MODULES,
 ): Violation[] {
   const found: Violation[] = []
-  // For cycle detection: the first import from each module to each other one, and from each file to another of its module.
+  // For cycle detection: the first import between each two modules, and between each two layers or files of a module.
   const edges = new Map<string, Map<string, Violation>>()
   const addEdge = (from: string, to: string, source: Source, start: number): void => {
     const targets = edges.get(from) ?? new Map<string, Violation>()
@@ -32,8 +47,15 @@ export function importViolations(
   }
   for (const source of sources) {
     if (source.path.startsWith('scripts/')) {
-      for (const { specifier, start } of references(source))
-        if (specifier?.startsWith('.')) addEdge(source.path, posix.join(source.path, '..', specifier), source, start)
+      for (const { specifier, start } of references(source)) {
+        if (!specifier?.startsWith('.')) continue
+        const target = posix.join(source.path, '..', specifier)
+        if (target.startsWith('test/') && !SCRIPTS_THAT_RUN_TESTS.some((prefix) => source.path.startsWith(prefix)))
+          found.push(
+            violation(source, start, `a script must not import ${target}; move shared code to scripts/harness`),
+          )
+        addEdge(source.path, target, source, start)
+      }
       continue
     }
     const from = moduleOf(source.path)
@@ -57,8 +79,10 @@ export function importViolations(
       const target = posix.join(posix.dirname(source.path), specifier)
       const to = moduleOf(target)
       if (to === null) fail(`${from} reaches outside src: ${target}`)
-      else if (to === from) addEdge(source.path, target, source, start)
-      else if (!OPEN_TO_ALL.includes(to)) {
+      else if (to === from) {
+        if (layerOf(source.path) === layerOf(target)) addEdge(source.path, target, source, start)
+        else addEdge(layerOf(source.path), layerOf(target), source, start)
+      } else if (!OPEN_TO_ALL.includes(to)) {
         const refusal = refuseImport(from, allowed, to, typeOnly)
         if (refusal !== null) fail(refusal)
         addEdge(from, to, source, start)

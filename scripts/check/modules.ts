@@ -47,6 +47,16 @@ export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned']
 /** The one file that may compute the name of an import, because the user names the module. */
 export const LOADS_USER_CODE = 'src/tools/cli/merge-simulation.ts'
 
+/** Folders whose subfolders import each other in one direction only, also by way of the files beside them. */
+export const LAYERED_FOLDERS: readonly string[] = ['src/dynamo/storage/', 'src/server/http/']
+
+/** Tests import scripts. Only these scripts import from `test`, because they run its suites, properties or fixtures. */
+export const SCRIPTS_THAT_RUN_TESTS: readonly string[] = [
+  'scripts/ci/',
+  'scripts/mutants/',
+  'scripts/fuzz/harnesses/directory-harness.ts',
+]
+
 const LOWER = ['protocol', 'ports', 'core']
 const ENGINE = [
   'storage',

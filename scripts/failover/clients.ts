@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { NodeAddress, TestCluster } from '../../src/tools/testing/index.ts'
-import { findPython, NO_REDIS_PY, TOOLS_ENV } from '../../test/server/resp/tools.ts'
+import { findPython, NO_REDIS_PY, TOOLS_ENV } from '../harness/redis-tools.ts'
 import { until } from '../harness/waiting.ts'
 
 export const LIBRARIES: readonly string[] = ['ioredis', 'node-redis', 'redis-py']

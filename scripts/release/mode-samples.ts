@@ -6,7 +6,7 @@
 
 import { gzipSync } from 'node:zlib'
 import { numberedKeyOf } from '../../src/dynamo/coordinator/write/idempotency.ts'
-import { RawClient } from '../../test/server/resp/raw-client.ts'
+import { RawClient } from '../harness/raw-redis-client.ts'
 import { type Answer, type CallOptions, kvPath } from '../harness/http-client.ts'
 import type { NodeProcess } from '../harness/node-process.ts'
 

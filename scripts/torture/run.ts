@@ -4,7 +4,7 @@
 import { randomInt } from 'node:crypto'
 import { counted } from '../../src/tools/command/text.ts'
 import { SeededRandom } from '../../src/simulator/machines/seeded-random.ts'
-import { startNodesFromBundle } from '../../test/bundled-command.ts'
+import { startNodesFromBundle } from '../harness/bundled-command.ts'
 import { readArguments, wholeNumber } from '../command-line.ts'
 import { latencySectionOf, type Row, sloppyRate, tableOf } from './report.ts'
 import { powerWithoutFsync } from './scenarios/power.ts'

@@ -4,7 +4,7 @@ import { createServer, type IncomingHttpHeaders, type IncomingMessage, request, 
 import { createServer as createSecureServer } from 'node:https'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
-import type { KeyPair } from './certificates.ts'
+import type { KeyPair } from '../../scripts/harness/certificates.ts'
 import { listen } from './servers.ts'
 
 export interface ProxyOptions {

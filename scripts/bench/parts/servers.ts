@@ -3,7 +3,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { TOOLS_ENV } from '../../../test/server/resp/tools.ts'
+import { TOOLS_ENV } from '../../harness/redis-tools.ts'
 import { freePorts, type PortPair } from '../../harness/ports.ts'
 import { until } from '../../harness/waiting.ts'
 import type { Session } from './session.ts'

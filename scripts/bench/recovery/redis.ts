@@ -1,6 +1,6 @@
 // The restart of a Redis primary from its append-only file, and the full synchronization of a new replica.
 
-import { RawClient } from '../../../test/server/resp/raw-client.ts'
+import { RawClient } from '../../harness/raw-redis-client.ts'
 import { until } from '../../harness/waiting.ts'
 import { DURABLE_REDIS, startRedisServer } from '../parts/servers.ts'
 import type { Session } from '../parts/session.ts'

@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { startCluster } from '../../../src/tools/testing/index.ts'
-import { issue, newAuthority } from '../../../test/helpers/certificates.ts'
+import { issue, newAuthority } from '../../harness/certificates.ts'
 import { freeBasePort } from '../../harness/ports.ts'
 
 export interface Servers {

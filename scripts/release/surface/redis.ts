@@ -1,6 +1,6 @@
 // Observes the Redis port: the command table, and the reply to each command in an atomic and in a cache bucket.
 
-import { RawClient, type Wire } from '../../../test/server/resp/raw-client.ts'
+import { RawClient, type Wire } from '../../harness/raw-redis-client.ts'
 import type { Facts } from './facts.ts'
 
 /** The replies to these are the same in every run. */

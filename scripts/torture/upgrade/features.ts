@@ -1,7 +1,7 @@
 // What an upgraded node offers at each stage of an upgrade: the features that need every member, and those that do not.
 
 import { gzipSync } from 'node:zlib'
-import { RawClient } from '../../../test/server/resp/raw-client.ts'
+import { RawClient } from '../../harness/raw-redis-client.ts'
 import type { Cluster } from '../../harness/cluster.ts'
 import {
   type Answer,

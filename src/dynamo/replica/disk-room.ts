@@ -4,7 +4,7 @@
 
 import { isLockedVersion } from '../../core/atomic/register.ts'
 import type { KeyRecord, Merged } from '../../core/causality/record.ts'
-import { REMOVAL_BYTES_MAX, type StorageSpace } from '../storage/space/storage-space.ts'
+import { REMOVAL_BYTES_MAX, type StorageSpace } from '../storage/storage-space.ts'
 import { loggedBytesOf, storedBytesOf } from './write-limits.ts'
 
 /**

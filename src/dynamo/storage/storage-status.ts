@@ -2,7 +2,7 @@
 // about files.
 
 import type { Capacity, CapacityMetrics } from './space/capacity.ts'
-import type { FileWriters } from './space/storage-space.ts'
+import type { FileWriters } from './storage-space.ts'
 import type { StorageState } from './storage-state.ts'
 import { NO_VALUE_STATS, type ValueStats } from './values/value-store.ts'
 import { EMPTY_STATS, type WalStats } from './wal/wal.ts'

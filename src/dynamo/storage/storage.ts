@@ -42,7 +42,7 @@ import { recover, type Recovered } from './recovery/recovery.ts'
 import { cleanUp } from './recovery/recovery-cleanup.ts'
 import { rereadListsIn } from './recovery/reread-lists.ts'
 import { Capacity } from './space/capacity.ts'
-import { type FileWriters, PENDING_BYTES_MAX, StorageSpace } from './space/storage-space.ts'
+import { type FileWriters, PENDING_BYTES_MAX, StorageSpace } from './storage-space.ts'
 import { StorageState } from './storage-state.ts'
 import { StorageStatus } from './storage-status.ts'
 import type { Recourse } from './values/value-reader.ts'
@@ -383,7 +383,7 @@ export class Storage {
 
   /**
    * The clock that supplies the causal context of a record last written at `lsn`. It is `clock`, the current one,
-   * except after corruption (see `recovery/clocks-at-loss.ts`).
+   * except after corruption (see `clocks-at-loss.ts`).
    */
   clockFor(partition: PartitionId, lsn: Lsn, clock: DotSet): DotSet {
     return this.#state.clockFor(partition, lsn, clock)

@@ -3,7 +3,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { refusalAfterBody } from './guards/authorization.ts'
 import { OPERATIONS } from './batch/operations.ts'
-import { BodyBudget } from './guards/body-budget.ts'
+import { BodyBudget } from './requests/body-budget.ts'
 import { takeJsonBody } from './requests/json-body.ts'
 import { KEY_ROUTE } from './requests/key-target.ts'
 import { CHANGES_BODY_BYTES_MAX, SNAPSHOT_BODY_BYTES_MAX } from './limits.ts'

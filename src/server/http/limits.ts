@@ -82,3 +82,6 @@ export const SIBLING_LISTING_BYTES_MAX: number = 1024 * 1024
 export const PAGE_BYTES_MAX: number = 4 * 1024 * 1024
 /** The combined size of the siblings in one item, in bytes. It holds a value of the largest configurable size. */
 export const ITEM_VALUE_BYTES_MAX: number = 16 * 1024 * 1024
+
+/** Limits the entity tags of a batch, which are parsed again for each operation even if they come from a header. */
+export const BATCH_TAGS_CHARS_MAX = 1024

@@ -13,7 +13,7 @@ import {
   SERVICE_LIMITS,
   TTL_SECONDS_MAX,
 } from '../service/limits.ts'
-import { BATCH_TAGS_CHARS_MAX } from './batch/limits.ts'
+import { BATCH_TAGS_CHARS_MAX } from './limits.ts'
 import {
   BOOLEAN,
   COUNT,
@@ -27,7 +27,7 @@ import {
   token,
   word,
 } from './option-values.ts'
-import { parameterOf } from './openapi/parameters.ts'
+import { parameterOf } from './parameters.ts'
 
 /** `batch` and `transaction` stand for the headers and query of those requests, which their operations inherit. */
 const EXPIRING = ['put', 'touch', 'increment', 'update', 'batch', 'transaction'] as const

@@ -11,7 +11,7 @@ import { Agent, type Dispatcher, interceptors, MockAgent, Pool, ProxyAgent, Retr
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Client, type ClientOptions, connect, createClient } from '../../../src/clients/client/index.ts'
 import { clock } from '../../../src/clients/client/time.ts'
-import { issue, newAuthority } from '../../helpers/certificates.ts'
+import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { forwardProxy } from '../../helpers/forward-proxy.ts'
 import { closedPort, listen } from '../../helpers/servers.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'

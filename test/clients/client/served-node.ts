@@ -3,7 +3,7 @@
 import { onTestFinished } from 'vitest'
 import { hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { type Client, type ClientOptions, createClient } from '../../../src/clients/client/index.ts'
-import { createHttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer } from '../../../src/server/http/server.ts'
 import { SystemClock } from '../../../src/server/io/system-clock.ts'
 import { AccessControl } from '../../../src/server/service/access-control.ts'
 import { AuditLog } from '../../../src/server/service/audit-log.ts'

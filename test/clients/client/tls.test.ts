@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { type ClientOptions, createClient } from '../../../src/clients/client/index.ts'
-import { issue, type KeyPair, newAuthority } from '../../helpers/certificates.ts'
+import { issue, type KeyPair, newAuthority } from '../../../scripts/harness/certificates.ts'
 
 const patiently = { timeout: 20_000 }
 let authority: KeyPair

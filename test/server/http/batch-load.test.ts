@@ -6,7 +6,7 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { BATCH_VALUE_BYTES_MAX } from '../../../src/server/http/batch/limits.ts'
 import { SLICE_KEYS_MIN } from '../../../src/server/http/batch/low-priority.ts'
 import type { HttpLimits } from '../../../src/server/http/limits.ts'
-import { createHttpServer, type HttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 

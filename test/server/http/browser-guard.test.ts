@@ -3,7 +3,7 @@
 import { afterEach, describe, expect, type MockInstance, test, vi } from 'vitest'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { resolveListenAddresses } from '../../../src/server/http/connections/listeners.ts'
-import { createHttpServer, type HttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { SURPLUS_CONNECTIONS_MAX } from '../../../src/server/http/limits.ts'
-import { createHttpServer, type HttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'

@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { createHttpServer, type HttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { slowDown, startNode, type TestNode } from './in-memory-node.ts'
 import { type RawClient, rawClient } from './raw-client.ts'
 

@@ -5,7 +5,7 @@ import { connect } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import fc from 'fast-check'
 import type { HttpLimits } from '../../../src/server/http/limits.ts'
-import { createHttpServer, type HttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { bodyOf, exchange, halfClosed, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 

@@ -1,7 +1,7 @@
 // Headers that are designed to cause regex backtracking must be parsed in linear time.
 
 import { describe, expect, it } from 'vitest'
-import { parseEntityTags } from '../../../src/server/http/requests/conditions.ts'
+import { parseEntityTags } from '../../../src/server/http/entity-tags.ts'
 import { prefersRepresentation } from '../../../src/server/http/requests/request-headers.ts'
 
 /** Far more than a header may have. A linear parser needs milliseconds for it, and a quadratic one runs into the timeout. */

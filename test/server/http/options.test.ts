@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { parseDuration } from '../../../src/support/config/units.ts'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
 import { parseDurationMs } from '../../../src/server/http/option-values.ts'
-import { createHttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer } from '../../../src/server/http/server.ts'
 import { bodyOf, exchange, isWhole } from './exchange.ts'
 import { startNode } from './in-memory-node.ts'
 

@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { createHttpServer, type HttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { Admission, MODEST_CALLERS } from '../../../src/server/service/admission.ts'
 import { READ_WAIT_MS_MAX } from '../../../src/server/service/read-queue.ts'
 import { STARTS_INITIAL, STARTS_MAX } from '../../../src/server/service/turn-budget.ts'

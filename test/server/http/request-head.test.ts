@@ -1,7 +1,7 @@
 // Requests that are refused by their head alone, over a real socket: the client gets a problem, and nothing is stored.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { createHttpServer, type HttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer, type HttpServer } from '../../../src/server/http/server.ts'
 import { bodyOf, exchange, isWhole, statusOf } from './exchange.ts'
 import { startNode, type TestNode } from './in-memory-node.ts'
 

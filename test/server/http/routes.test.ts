@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { FastifyInstance, InjectOptions } from 'fastify'
 import { buildHttpApp } from '../../../src/server/http/app.ts'
-import { createHttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer } from '../../../src/server/http/server.ts'
 import { DEFAULT_TIMINGS, type NodeOptions } from '../../../src/server/node/options.ts'
 import { startCluster, startNode, type TestNode } from './in-memory-node.ts'
 

@@ -7,7 +7,7 @@ import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { startRespCluster } from './cluster.ts'
-import { findPython, NO_REDIS_PY, probe, run } from './tools.ts'
+import { findPython, NO_REDIS_PY, probe, run } from '../../../scripts/harness/redis-tools.ts'
 
 let cluster: TestCluster
 let port: string

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { CLOSED, encode, RawClient, scanAll, type Wire } from './raw-client.ts'
+import { CLOSED, encode, RawClient, scanAll, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
 
 const PATIENCE = { timeout: 60_000 }
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern)

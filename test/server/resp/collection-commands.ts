@@ -1,7 +1,7 @@
 // Commands on sets and sorted sets whose replies must equal those of redis-server. None leaves a choice to chance, and
 // lexical ranges are read only where all scores are equal, because Redis does not specify the other case.
 
-import type { Word } from './raw-client.ts'
+import type { Word } from '../../../scripts/harness/raw-redis-client.ts'
 
 type Pick = <T>(items: readonly T[]) => T
 

@@ -11,7 +11,7 @@ import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient, scanAll, type Wire } from './raw-client.ts'
+import { RawClient, scanAll, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
 
 vi.setConfig({ testTimeout: 180_000, hookTimeout: 180_000 })
 

@@ -14,8 +14,8 @@ import { type PortBlock, reservePorts } from '../../../src/tools/testing/port-bl
 import { configure, startRespCluster } from './cluster.ts'
 import { collectionCommand, COLLECTION_CASES } from './collection-commands.ts'
 import { SCRIPTS, SCRIPTS_ON_KEYS, SHEBANGS } from './lua-scripts.ts'
-import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
-import { probe, TOOLS_ENV } from './tools.ts'
+import { RawClient, scanAll, type Wire, type Word } from '../../../scripts/harness/raw-redis-client.ts'
+import { probe, TOOLS_ENV } from '../../../scripts/harness/redis-tools.ts'
 
 const SEEDS = Number(process.env['QUORATE_RESP_SEEDS'] ?? 1)
 const ROUNDS = 60

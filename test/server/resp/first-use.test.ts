@@ -6,7 +6,7 @@ import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient } from './raw-client.ts'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 
 const WITHIN = { timeout: 180_000 }
 const READS = ['GET k', 'EXISTS k', 'DBSIZE', 'SCAN 0', 'KEYS *', 'FLUSHDB']

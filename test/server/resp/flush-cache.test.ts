@@ -5,7 +5,7 @@ import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { storedKey } from '../../../src/clients/adapters/stored-keys.ts'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient } from './raw-client.ts'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 })
 

@@ -6,7 +6,7 @@ import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { servedNode } from '../../tools/transfer/served-node.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient } from './raw-client.ts'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 })
 

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { seededBytes } from '../../helpers/seeded-bytes.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient, type Wire } from './raw-client.ts'
+import { RawClient, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 180_000 })
 

@@ -22,8 +22,8 @@ import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { startRespCluster } from './cluster.ts'
-import { CLOSED, RawClient } from './raw-client.ts'
-import { findPython, NO_REDIS_PY, run } from './tools.ts'
+import { CLOSED, RawClient } from '../../../scripts/harness/raw-redis-client.ts'
+import { findPython, NO_REDIS_PY, run } from '../../../scripts/harness/redis-tools.ts'
 
 const WITHIN = { timeout: 120_000 }
 const NODES = [0, 1, 2] as const

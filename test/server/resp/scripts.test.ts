@@ -7,7 +7,7 @@ import { ScriptCache } from '../../../src/server/resp/script-cache.ts'
 import type { LatencyHistogram } from '../../../src/support/telemetry/latency.ts'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient, scanAll, type Wire, type Word } from './raw-client.ts'
+import { RawClient, scanAll, type Wire, type Word } from '../../../scripts/harness/raw-redis-client.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 

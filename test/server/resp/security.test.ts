@@ -8,10 +8,10 @@ import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { COMMANDS } from '../../../src/server/resp/commands/table.ts'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
-import { issue, newAuthority } from '../../helpers/certificates.ts'
+import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { startRespCluster } from './cluster.ts'
-import { CLOSED, RawClient } from './raw-client.ts'
+import { CLOSED, RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-resp-'))
 const path = (name: string): string => join(directory, name)

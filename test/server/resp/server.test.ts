@@ -26,7 +26,7 @@ import { STARTS_MAX } from '../../../src/server/service/turn-budget.ts'
 import { RedisCounters } from '../../../src/support/telemetry/traffic.ts'
 import { startNode } from '../http/in-memory-node.ts'
 import { recordingLogger } from '../../helpers/recording-logger.ts'
-import { CLOSED, encode, RawClient } from './raw-client.ts'
+import { CLOSED, encode, RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 
 async function serve(limits: Partial<RespLimits> = {}, loop = NODE_EVENT_LOOP) {
   const node = await startNode()

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import type { TestCluster } from '../../../src/tools/testing/index.ts'
 import { configure, startRespCluster } from './cluster.ts'
-import { RawClient, type Word } from './raw-client.ts'
+import { RawClient, type Word } from '../../../scripts/harness/raw-redis-client.ts'
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 180_000 })
 

@@ -15,7 +15,7 @@ import { Admission } from '../../../src/server/service/admission.ts'
 import { SILENT_LOGGER } from '../../../src/support/telemetry/log.ts'
 import { RedisCounters } from '../../../src/support/telemetry/traffic.ts'
 import { startCluster, StoppedClock, type TestNode } from '../http/in-memory-node.ts'
-import { RawClient, type Wire } from './raw-client.ts'
+import { RawClient, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
 
 const CONNECTIONS = 15
 const RUNS = { numRuns: 12, endOnFailure: true }

@@ -6,7 +6,7 @@ import { QuorateError } from '../../../src/errors.ts'
 import { assertBounded, DEPTH_MAX } from '../../../src/support/protocol/bounds.ts'
 import { decodeFrame, encodeFrame, frameTypeOf } from '../../../src/support/protocol/codec.ts'
 import type { Frame } from '../../../src/support/protocol/messages.ts'
-import { frame } from './arbitrary-frames.ts'
+import { frame } from '../../../scripts/fuzz/arbitrary-frames.ts'
 
 const packr = new Packr({ useRecords: false })
 

@@ -9,7 +9,7 @@ import { QuorateError } from '../../../src/errors.ts'
 import { decodeFrame, encodeFrame, packFrame } from '../../../src/support/protocol/codec.ts'
 import type { ListRequest } from '../../../src/support/protocol/listing-messages.ts'
 import type { Frame } from '../../../src/support/protocol/messages.ts'
-import { frame } from './arbitrary-frames.ts'
+import { frame } from '../../../scripts/fuzz/arbitrary-frames.ts'
 
 /**
  * Strings at and just beyond every byte limit, made of characters of one to four bytes, and strings with lone

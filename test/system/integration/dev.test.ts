@@ -9,7 +9,7 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { listenIfFree } from '../../../src/tools/cli/processes/free-ports.ts'
-import { RawClient } from '../../server/resp/raw-client.ts'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
-import { RawClient } from '../../server/resp/raw-client.ts'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { configure, keyUrl, send } from './stored-values.ts'
 

@@ -7,7 +7,7 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { connect } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
-import { RawClient } from '../../server/resp/raw-client.ts'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { configure, keyUrl, send, storedTexts } from './stored-values.ts'
 
 const WITHIN = { timeout: 120_000 }

@@ -16,7 +16,7 @@ import {
   UnavailableError,
 } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
-import { issue, newAuthority } from '../../helpers/certificates.ts'
+import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { type Ran, runCli, saying } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory } from '../../tools/cli/started-node.ts'
 import { RECEIPT } from '../../server/http/in-memory-node.ts'

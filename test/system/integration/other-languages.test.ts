@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { connect } from '../../../src/clients/client/index.ts'
 import { startCluster } from '../../../src/tools/testing/index.ts'
-import { probe } from '../../server/resp/tools.ts'
+import { probe } from '../../../scripts/harness/redis-tools.ts'
 
 const PAGE = readFileSync(`${import.meta.dirname}/../../../docs/guides/other-languages.md`, 'utf8')
 const CODE = [...PAGE.matchAll(/^```python\n(.*?)^```/gms)].map(([, code]) => code).join('\n')

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { MAIN } from '../../../scripts/harness/node-process.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
-import { RawClient } from '../../server/resp/raw-client.ts'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { configure } from './stored-values.ts'
 

@@ -9,7 +9,7 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { put, scratchDirectory, StartedNode, WITHIN_MS } from '../../tools/cli/started-node.ts'
-import { RawClient } from '../../server/resp/raw-client.ts'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 
 const WITHIN = { timeout: 300_000 }
 /** Short heartbeats speed up membership changes, but make a member unreachable when it stalls for half a second. */

@@ -11,7 +11,7 @@ import { parse } from 'yaml'
 import { Namespaces } from '../../../scripts/torture/namespaces.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { connect } from '../../../src/clients/client/index.ts'
-import { bundleCommand } from '../../bundled-command.ts'
+import { bundleCommand } from '../../../scripts/harness/bundled-command.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import { Machine, PROMETHEUS, whyNoMachines } from './machine.ts'
 

@@ -13,7 +13,7 @@ import { MAIN, NodeProcess, WITHOUT_SETTINGS } from '../../../scripts/harness/no
 import { freeBasePort, freePorts, type PortPair } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { connect } from '../../../src/clients/client/index.ts'
-import { issue, newAuthority } from '../../helpers/certificates.ts'
+import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
 import { scratchDirectory, WITHIN_MS } from '../../tools/cli/started-node.ts'
 import { recordingProxy } from '../../helpers/recording-proxy.ts'

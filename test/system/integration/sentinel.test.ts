@@ -9,10 +9,10 @@ import { GuideClient, LIBRARIES, redisFlags, sentinelPortOf } from '../../../scr
 import { SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { createClient } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
-import { issue, newAuthority } from '../../helpers/certificates.ts'
+import { issue, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { runCli } from '../../tools/cli/fake-node.ts'
-import { RawClient, type Wire } from '../../server/resp/raw-client.ts'
-import { findPython, NO_REDIS_PY } from '../../server/resp/tools.ts'
+import { RawClient, type Wire } from '../../../scripts/harness/raw-redis-client.ts'
+import { findPython, NO_REDIS_PY } from '../../../scripts/harness/redis-tools.ts'
 
 const SOON = { timeout: 60_000, interval: 200 }
 const FAULTS = ['SIGKILL', 'SIGTERM', 'a partition'] as const

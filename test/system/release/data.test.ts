@@ -23,7 +23,7 @@ import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluste
 import { type Answer, type CallOptions, jsonBody } from '../../../scripts/harness/http-client.ts'
 import { MAIN } from '../../../scripts/harness/node-process.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
-import { RawClient } from '../../server/resp/raw-client.ts'
+import { RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS

@@ -112,7 +112,7 @@ describe('the import check', () => {
     ])
   })
 
-  test('scripts may import anything, but not in a cycle', () => {
+  test('scripts may import any module, but not in a cycle', () => {
     const files = {
       'scripts/a/one.ts': "import { two } from '../two.ts'\nimport { put } from '../../src/dynamo/coordinator/put.ts'",
       'scripts/two.ts': "import type { One } from './a/one.ts'",
@@ -120,6 +120,25 @@ describe('the import check', () => {
     expect(check(files)).toEqual([
       'scripts/two.ts:1 import cycle: scripts/a/one.ts → scripts/two.ts → scripts/a/one.ts',
     ])
+  })
+
+  test('only the scripts that run tests may import from test', () => {
+    const text = "import { WORKERS } from '../../test/suites.ts'"
+    expect(check({ 'scripts/bench/run.ts': text, 'scripts/ci/test.ts': text })).toEqual([
+      'scripts/bench/run.ts:1 a script must not import test/suites.ts; move shared code to scripts/harness',
+    ])
+  })
+
+  test.each([
+    ['directly', '../routes/two.ts', 'routes/ → errors/ → routes/'],
+    ['by way of a file beside them', '../app.ts', 'app.ts → routes/ → errors/ → app.ts'],
+  ])('subfolders of a layered folder must not import each other %s', (_, specifier, cycle) => {
+    const found = check({
+      'src/server/http/routes/one.ts': "import '../errors/one.ts'",
+      'src/server/http/errors/two.ts': `import '${specifier}'`,
+      'src/server/http/app.ts': "import './routes/two.ts'",
+    })
+    expect(found.map((line) => line.replaceAll('src/server/http/', ''))).toEqual([expect.stringContaining(cycle)])
   })
 
   test('two paths to the same file are no cycle', () => {

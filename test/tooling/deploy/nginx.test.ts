@@ -17,7 +17,7 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { formatAuthFile, hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { connect } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
-import { issue, type KeyPair, newAuthority } from '../../helpers/certificates.ts'
+import { issue, type KeyPair, newAuthority } from '../../../scripts/harness/certificates.ts'
 import { IS_RELEASE } from '../../suites.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')

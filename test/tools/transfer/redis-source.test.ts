@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { encodeReply, OK, type Reply, ReplyError } from '../../../src/server/resp/reply.ts'
 import { causeOf } from '../../../src/tools/transfer/redis/connection-failure.ts'
 import { fakeNode, problem, type Ran, runCli, saying } from '../cli/fake-node.ts'
-import { CLOSED, RawClient } from '../../server/resp/raw-client.ts'
+import { CLOSED, RawClient } from '../../../scripts/harness/raw-redis-client.ts'
 
 type Commands = Readonly<Record<string, (...args: string[]) => Reply>>
 /** The time to live of each field of each hash, as HPTTL gives it. */

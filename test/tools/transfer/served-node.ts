@@ -1,7 +1,7 @@
 // A cluster of one node in the test's own process, for commands that need an address and no faults.
 
 import { onTestFinished } from 'vitest'
-import { createHttpServer } from '../../../src/server/http/connections/server.ts'
+import { createHttpServer } from '../../../src/server/http/server.ts'
 import { SystemClock } from '../../../src/server/io/system-clock.ts'
 import { DEFAULT_LIMITS } from '../../../src/server/node/options.ts'
 import { startNode, type TestNode } from '../../server/http/in-memory-node.ts'

@@ -5,8 +5,8 @@
 import { invariant } from '../../../errors.ts'
 import type { Disk } from '../../../support/ports/disk.ts'
 import { checkpointName, segmentName } from '../format/file-header.ts'
-import { highestOf, type StoredFile } from '../recovery/inventory.ts'
-import { removeOrQuarantine } from '../recovery/quarantine.ts'
+import { highestOf, type StoredFile } from '../directory/inventory.ts'
+import { removeOrQuarantine } from '../directory/quarantine.ts'
 import type { WriteAheadLog } from '../wal/wal.ts'
 import { type Coverage, firstBatchOf, firstNeeded, type Layer, layered, layersOf, NOTHING } from './units.ts'
 

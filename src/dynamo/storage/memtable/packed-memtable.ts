@@ -39,7 +39,7 @@ import {
   type Usage,
 } from './memtable.ts'
 import { PartitionTable } from './partition-table.ts'
-import { NO_REFS, References, refsOf } from '../values/references.ts'
+import { NO_REFS, References, refsOf } from './references.ts'
 import { keptTail, Tails } from './value-tails.ts'
 
 const NOTHING: Usage = { keys: 0, bytes: 0, diskBytes: 0 }

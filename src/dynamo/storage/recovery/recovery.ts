@@ -33,7 +33,7 @@ import {
   type StoredFile,
   takeInventory,
   type CorruptionListener,
-} from './inventory.ts'
+} from '../directory/inventory.ts'
 import type { Lsn } from '../format/entries.ts'
 import { isUnusedSegment, WalReader } from '../wal/wal-reader.ts'
 import { type CatalogReplay, type CatalogStatus, readCatalogCopy, repairCatalog } from './catalog-repair.ts'

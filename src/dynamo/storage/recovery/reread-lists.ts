@@ -6,8 +6,8 @@
 import { messageOf, QuorateError, reportIfBug } from '../../../errors.ts'
 import type { Disk, ReadableDisk } from '../../../support/ports/disk.ts'
 import { MANIFEST, numberOf, plainNameOf, rereadName, TEMPORARY } from '../format/file-header.ts'
-import type { StoredFile } from './inventory.ts'
-import { quarantineNameOf } from './quarantine.ts'
+import type { StoredFile } from '../directory/inventory.ts'
+import { quarantineNameOf } from '../directory/quarantine.ts'
 import { recover, type Recovered, type RecoveryWork } from './recovery.ts'
 import type { StorageState } from '../storage-state.ts'
 

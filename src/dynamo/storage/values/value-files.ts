@@ -12,8 +12,8 @@ import type { DiskFile } from '../../../support/ports/disk.ts'
 import type { Lsn } from '../format/entries.ts'
 import { MARKER, numberOf, plainNameOf, QUARANTINE, valuesName } from '../format/file-header.ts'
 import type { MeteredDisk } from '../space/metered-disk.ts'
-import { quarantine, unquarantine } from '../recovery/quarantine.ts'
-import type { References } from './references.ts'
+import { quarantine, unquarantine } from '../directory/quarantine.ts'
+import type { References } from '../memtable/references.ts'
 
 /** Reads share the thread pool with the WAL's syncs, so only this many are in progress. The others wait. */
 const READS = { countMax: 32, bytesMax: 16 << 20, waitingMax: 16_384 }

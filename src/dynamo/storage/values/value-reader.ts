@@ -11,7 +11,7 @@ import type { KeyName } from '../../../core/ring/partition.ts'
 import { QuorateError } from '../../../errors.ts'
 import type { Logger } from '../../../support/telemetry/log.ts'
 import { valuesName } from '../format/file-header.ts'
-import type { References } from './references.ts'
+import type { References } from '../memtable/references.ts'
 import type { ValueFiles } from './value-files.ts'
 
 export interface Located {

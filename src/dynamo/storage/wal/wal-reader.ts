@@ -15,7 +15,7 @@ import type { Entry, Lsn } from '../format/entries.ts'
 import { EntryReader, type EntryTarget } from '../format/entry-reader.ts'
 import { type FileHeader, HEADER_BYTES, UNREADABLE } from '../format/file-header.ts'
 import { type DiskFrame, DiskFrameReader, type Gap } from '../format/frame-reader.ts'
-import type { CorruptionListener } from '../recovery/inventory.ts'
+import type { CorruptionListener } from '../directory/inventory.ts'
 
 /**
  * Whether a segment is unused: it holds only its header and perhaps a repeated batch. False if part of it is

@@ -8,18 +8,16 @@ import { COMBINED_WRITES_MAX } from '../../../core/combined-writes.ts'
 import { checkNames } from '../../service/checks.ts'
 import { KEY_BYTES_MAX } from '../../service/limits.ts'
 import type { DeleteRequest, KeyRequest, PutRequest, TouchRequest } from '../../service/requests.ts'
-import { ENTITY_TAGS_WANTED, parseEntityTags } from '../requests/conditions.ts'
+import { ENTITY_TAGS_WANTED, parseEntityTags } from '../entity-tags.ts'
 import { refusalOfRejected } from '../errors/failures.ts'
 import { keyPath } from '../requests/key-target.ts'
-import type { HttpLimits } from '../limits.ts'
+import { BATCH_TAGS_CHARS_MAX, type HttpLimits } from '../limits.ts'
 import { type Option, OPTIONS } from '../options.ts'
 import { Refusal } from '../errors/problems.ts'
 import { readPrecondition } from '../requests/request-headers.ts'
 import { OPERATION_FIELDS } from '../openapi/schemas.ts'
 import { quoted } from '../errors/wording.ts'
-import { BATCH_TAGS_CHARS_MAX } from './limits.ts'
-
-export type Fields = Readonly<Record<string, unknown>>
+import { badField, type Fields, isFields } from '../requests/body-fields.ts'
 
 /** The defaults for each operation, from the batch's headers and query parameters. */
 export interface Defaults {
@@ -36,18 +34,6 @@ export interface Defaults {
 }
 
 export const FIELD_NAMES: ReadonlySet<string> = new Set(['op', ...Object.keys(OPERATION_FIELDS)])
-
-export function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
-}
-
-export function badField(name: string, wanted: string, given: unknown): Refusal {
-  const detail =
-    given === undefined
-      ? `${name} is missing; it must be ${wanted}`
-      : `${name} must be ${wanted} (got ${quoted(given)})`
-  return new Refusal('bad-body', detail, { fields: { property: name } })
-}
 
 function text(name: string, value: unknown): string {
   if (typeof value === 'string') return value

@@ -9,7 +9,7 @@ import { decodeJson, JSON_TYPE, UNDECLARED_TYPE } from '../requests/json-body.ts
 import { Refusal } from '../errors/problems.ts'
 import { textOrBase64 } from '../responses/version-reply.ts'
 import { quoted } from '../errors/wording.ts'
-import { type Fields, isFields } from './fields.ts'
+import { type Fields, isFields } from '../requests/body-fields.ts'
 import { prescanJson, prescanMessagePack } from './prescan.ts'
 
 export interface Format {

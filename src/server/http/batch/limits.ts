@@ -8,9 +8,6 @@ export function transactionBytesMax(valueBytesMax: number): number {
   return Math.max(BATCH_BYTES_MAX, 2 * valueBytesMax)
 }
 
-/** Limits the entity tags, which are parsed again for each operation even if they come from a header. */
-export const BATCH_TAGS_CHARS_MAX = 1024
-
 /** Levels of arrays and objects. An operation's metadata is at the fourth. */
 export const BATCH_DEPTH_MAX = 32
 /** Array elements and object members in a whole batch. Each costs far more memory decoded than its bytes. */

@@ -5,18 +5,15 @@ import type { KvService } from '../../service/kv-service.ts'
 import type { RequestOf, ResultOf } from '../../service/methods.ts'
 import type { KeyRequest, GetResult } from '../../service/requests.ts'
 import { readAmount } from '../requests/increment.ts'
-import { adviceOnQuorums, isNearMiss } from '../guards/misspellings.ts'
+import { adviceOnQuorums, isNearMiss } from '../errors/misspellings.ts'
 import { OPTIONS } from '../options.ts'
 import { Refusal } from '../errors/problems.ts'
 import { readChanges, runUpdate, tooLong, UPDATE_BYTES_MAX } from '../requests/update.ts'
 import { quoted } from '../errors/wording.ts'
 import {
-  badField,
   type Defaults,
   FIELD_NAMES,
-  type Fields,
   hasValue,
-  isFields,
   type ParsedRequest,
   readConditions,
   readField,
@@ -27,6 +24,7 @@ import {
   readWrite,
   readWriteWithTtl,
 } from './fields.ts'
+import { badField, type Fields, isFields } from '../requests/body-fields.ts'
 import { BATCH_OPERATIONS_MAX } from './limits.ts'
 import {
   type Asked,

@@ -19,7 +19,8 @@ import type {
   TouchResult,
 } from '../../service/requests.ts'
 import { jsonInteger } from '../../../core/data-types/counter.ts'
-import { judgeConditions, whyMalformed, whyPreconditionFailed } from '../requests/conditions.ts'
+import { judgeConditions } from '../requests/conditions.ts'
+import { whyMalformed, whyPreconditionFailed } from '../errors/preconditions.ts'
 import type { Decoder } from '../requests/decoder.ts'
 import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../errors/failures.ts'
 import { type Problem, PROBLEMS } from '../errors/problems.ts'

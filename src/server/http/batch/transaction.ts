@@ -8,17 +8,8 @@ import type { OperationResult, TransactionOperation, TransactResult } from '../.
 import { problemOfFailure, problemOfMiss, refusalOfRejected } from '../errors/failures.ts'
 import { type Problem, Refusal, refusalOf } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
-import {
-  badField,
-  type Defaults,
-  FIELD_NAMES,
-  type Fields,
-  isFields,
-  readConditions,
-  readPut,
-  readTouch,
-  readWrite,
-} from './fields.ts'
+import { type Defaults, FIELD_NAMES, readConditions, readPut, readTouch, readWrite } from './fields.ts'
+import { badField, type Fields, isFields } from '../requests/body-fields.ts'
 import { operationsOf, readIncrement, refuseUnknown } from './operations.ts'
 import {
   type Asked,

@@ -2,7 +2,7 @@
 // own errors describe one branch of a union at a time ("must be equal to constant"), so this walks the schema instead.
 
 import { Value } from 'typebox/value'
-import { isNearMiss } from '../guards/misspellings.ts'
+import { isNearMiss } from './misspellings.ts'
 import { quoted } from './wording.ts'
 
 /** The JSON Schema keywords that request schemas use. */

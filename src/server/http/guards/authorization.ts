@@ -69,15 +69,6 @@ function bearerToken(header: string | undefined): string | null {
   return header !== undefined && /^bearer /i.test(header) ? header.slice('bearer '.length).trimStart() : null
 }
 
-export const SECURITY_SCHEMES: Readonly<Record<string, { type: 'http'; scheme: string; description: string }>> = {
-  token: {
-    type: 'http',
-    scheme: 'bearer',
-    description:
-      'A token from `quorate token create`. Only a node that runs with `--auth-file` requires one. Each operation names the scope that it needs in `x-permission`: `read` or `write` on its bucket, `monitor`, `admin`, `authenticated` for any valid token, or `open` for none. `write` includes `read`, and `admin` includes every scope.',
-  },
-}
-
 /** Adds the route's permission, and the responses that follow from it, to its OpenAPI entry. */
 export function documentPermission(route: RouteOptions): void {
   const permission = route.config?.permission

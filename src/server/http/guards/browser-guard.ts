@@ -9,7 +9,7 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
-import type { AllowedOrigins } from './allowed-origins.ts'
+import type { AllowedOrigins } from '../requests/allowed-origins.ts'
 import { Refusal } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
 

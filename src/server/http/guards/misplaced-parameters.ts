@@ -3,7 +3,7 @@
 // Ignoring `?ifMatch=` would then report success for an unconditional write.
 
 import type { onRequestHookHandler, RouteOptions } from 'fastify'
-import { letters } from './misspellings.ts'
+import { letters } from '../errors/misspellings.ts'
 import { Refusal } from '../errors/problems.ts'
 import type { RequestSchema } from '../errors/schema-mismatch.ts'
 import { headerTitle, quoted } from '../errors/wording.ts'

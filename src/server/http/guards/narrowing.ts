@@ -6,7 +6,7 @@ import { BOOLEAN } from '../option-values.ts'
 import { Refusal } from '../errors/problems.ts'
 import type { RequestSchema } from '../errors/schema-mismatch.ts'
 import { quoted } from '../errors/wording.ts'
-import { refusalOfNearMiss } from './misspellings.ts'
+import { refusalOfNearMiss } from '../errors/misspellings.ts'
 
 const NARROWING = /^(?:prefix|start|end|keys?|match|pattern|filter|limit|dryrun)$/
 const TRIAL = /^dryrun$/

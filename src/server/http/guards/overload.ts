@@ -6,7 +6,7 @@ import type { NodeApi } from '../../node/api.ts'
 import { type EventLoop, OVERLOADED } from '../../service/admission.ts'
 import { refusalOfRejected } from '../errors/failures.ts'
 import { PROBLEM_TYPE, problemBody, PROBLEMS } from '../errors/problems.ts'
-import { emptyReceipt } from '../errors/refused-requests.ts'
+import { emptyReceipt } from '../responses/refused-requests.ts'
 
 export const NODE_EVENT_LOOP: EventLoop = {
   monotonic: () => performance.now(),

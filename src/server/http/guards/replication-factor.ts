@@ -4,7 +4,7 @@
 import type { FastifyRequest } from 'fastify'
 import type { NodeApi } from '../../node/api.ts'
 import { checkNames } from '../../service/checks.ts'
-import { adviceOnN, letters } from './misspellings.ts'
+import { adviceOnN, letters } from '../errors/misspellings.ts'
 import { Refusal } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
 

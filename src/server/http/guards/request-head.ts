@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import { CONTENT_CODINGS, CONTENT_CODINGS_WANTED, normalContentEncoding } from '../../service/content-codings.ts'
 import { notReady } from '../errors/failures.ts'
 import { decodePart, isKeyTarget, normalTarget } from '../requests/key-target.ts'
-import { refusalOfUnknownHeader, unknownHeader } from './misspellings.ts'
+import { refusalOfUnknownHeader, unknownHeader } from '../errors/misspellings.ts'
 import { Refusal, refusalOf } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
 

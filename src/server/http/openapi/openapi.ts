@@ -3,11 +3,19 @@
 // first request declares them again on an application that never listens.
 
 import type { FastifyInstance, RouteOptions } from 'fastify'
-import { SECURITY_SCHEMES } from '../guards/authorization.ts'
 import { addBodyExamples } from './body-examples.ts'
-import { withParameterTypes } from './parameters.ts'
+import { withParameterTypes } from '../parameters.ts'
 import { ProblemJson } from './schemas.ts'
 import { validatingFastify } from '../requests/validation.ts'
+
+const SECURITY_SCHEMES: Readonly<Record<string, { type: 'http'; scheme: string; description: string }>> = {
+  token: {
+    type: 'http',
+    scheme: 'bearer',
+    description:
+      'A token from `quorate token create`. Only a node that runs with `--auth-file` requires one. Each operation names the scope that it needs in `x-permission`: `read` or `write` on its bucket, `monitor`, `admin`, `authenticated` for any valid token, or `open` for none. `write` includes `read`, and `admin` includes every scope.',
+  },
+}
 
 /** Call before the first route is added. The returned function resolves with the document as one line of JSON. */
 export function openApiDocument(app: FastifyInstance, version: string): () => Promise<Buffer> {

@@ -39,7 +39,7 @@ import {
 } from '../../service/limits.ts'
 import { PAGE_BYTES_MAX, WAIT_MS_MAX, WATCH_WAIT_MS } from '../limits.ts'
 import { FIELD_SCHEMAS, schemasOf } from '../options.ts'
-import { flagParameter, parameterOf } from './parameters.ts'
+import { flagParameter, parameterOf } from '../parameters.ts'
 import { PROBLEMS } from '../errors/problems.ts'
 
 const LevelJson = Type.Union([

@@ -1,63 +1,9 @@
-// Conditional requests (RFC 9110, section 13): parses entity tags and dates, and evaluates preconditions. A malformed
-// tag list is an error, while a malformed date is ignored (section 13.1.3).
+// Conditional requests (RFC 9110, section 13): parses dates and evaluates preconditions. A malformed tag list is an
+// error, while a malformed date is ignored (section 13.1.3).
 
 import type { IncomingHttpHeaders } from 'node:http'
 import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
-import { quoted } from '../errors/wording.ts'
-
-export interface EntityTag {
-  readonly weak: boolean
-  readonly tag: string
-}
-
-// Whitespace can match in only one way. Otherwise a long run of it before an invalid tag would cause quadratic
-// backtracking.
-const TAG = /[\t ]*(?:(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[\t ]*)?(?:,|$)/y
-
-/** `*`, the tags in order, or null when malformed. Empty list members are skipped (section 5.6.1.2). */
-export function parseEntityTags(text: string): readonly EntityTag[] | '*' | null {
-  if (text.trim() === '*') return '*'
-  const tags: EntityTag[] = []
-  TAG.lastIndex = 0
-  while (TAG.lastIndex < text.length) {
-    const match = TAG.exec(text)
-    if (match === null) return null
-    if (match[2] !== undefined) tags.push({ weak: match[1] !== undefined, tag: match[2] })
-  }
-  return tags.length > 0 ? tags : null
-}
-
-export const ENTITY_TAGS_WANTED = '* or entity tags in double quotes, as in the ETag header'
-
-/** Builds the error detail for a request whose If-Match or If-None-Match is known to be malformed. */
-export function whyMalformed(headers: IncomingHttpHeaders): string {
-  const name = parseEntityTags(headers['if-match'] ?? '*') === null ? 'if-match' : 'if-none-match'
-  return `${name} must be ${ENTITY_TAGS_WANTED} (got ${quoted(headers[name])})`
-}
-
-const ABSENT = { key: 'the key has no live value', bucket: 'the bucket is not configured' }
-const PRESENT = { key: 'the key already has a value', bucket: 'the bucket is already configured' }
-
-/** Why a request's preconditions failed. `etag` is the current one; null if the key or bucket does not exist. */
-export function whyPreconditionFailed(
-  headers: IncomingHttpHeaders,
-  subject: 'key' | 'bucket',
-  etag: string | null,
-  isWrite: boolean,
-): string {
-  const tags = parseEntityTags(headers['if-match'] ?? '')
-  if (tags === null) {
-    return isWrite
-      ? `If-None-Match: * failed: ${PRESENT[subject]}`
-      : `the ${subject} may have changed after the date in If-Unmodified-Since; If-Match is exact`
-  }
-  if (isWrite && headers['if-none-match'] !== undefined)
-    return 'If-Match and If-None-Match: * cannot both hold; send only one of them'
-  if (etag === null || tags === '*') return `If-Match failed: ${ABSENT[subject]}`
-  if (tags.every(({ weak }) => weak) || tags.some(({ weak, tag }) => weak && tag === etag))
-    return 'If-Match has a weak entity tag (W/"…"), which never matches. A compressing proxy may have added the W/; send the tag without it'
-  return `If-Match does not name the current ETag of the ${subject}; read it again and retry`
-}
+import { parseEntityTags } from '../entity-tags.ts'
 
 const IMF = /^[A-Z][a-z]{2}, \d{2} [A-Z][a-z]{2} \d{4} \d{2}:\d{2}:\d{2} GMT$/
 const RFC_850 = /^[A-Z][a-z]{5,8}, \d{2}-[A-Z][a-z]{2}-\d{2} \d{2}:\d{2}:\d{2} GMT$/

@@ -3,7 +3,7 @@
 // other bodies wait as bytes, outside the heap. What is decoded counts against a budget until its operation ends.
 
 import type { Caller } from '../../service/requests.ts'
-import { BodyBudget } from '../guards/body-budget.ts'
+import { BodyBudget } from './body-budget.ts'
 import { bodyBudgetExhausted, overloaded } from '../errors/failures.ts'
 import { DECODING_SLICE_MS } from '../limits.ts'
 

@@ -2,7 +2,7 @@
 // to 2^53, so larger ones are strings of digits.
 
 import { isInt64, parseInt64 } from '../../../core/atomic/steps.ts'
-import { badField, isFields } from '../batch/fields.ts'
+import { badField, isFields } from './body-fields.ts'
 import { Refusal } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'
 

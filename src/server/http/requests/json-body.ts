@@ -4,7 +4,7 @@
 import type { FastifyBodyParser, FastifyInstance } from 'fastify'
 import { exceededLimit } from '../../../core/json-shape.ts'
 import { messageOf } from '../../../errors.ts'
-import type { BodyBudget } from '../guards/body-budget.ts'
+import type { BodyBudget } from './body-budget.ts'
 import { readBody } from './body.ts'
 import type { Decoder } from './decoder.ts'
 import { callerOf } from '../connections/incoming-request.ts'

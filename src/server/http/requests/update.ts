@@ -4,7 +4,7 @@ import { COLLECTION_BYTES_MAX, ELEMENTS_MAX } from '../../../core/data-types/col
 import { exceededLimit } from '../../../core/json-shape.ts'
 import type { KvService } from '../../service/kv-service.ts'
 import type { UpdateRequest, UpdateResult } from '../../service/requests.ts'
-import { badField, type Fields, isFields } from '../batch/fields.ts'
+import { badField, type Fields, isFields } from './body-fields.ts'
 import { type Decoder, heapBytesOf } from './decoder.ts'
 import { Refusal } from '../errors/problems.ts'
 import { quoted } from '../errors/wording.ts'

@@ -5,7 +5,7 @@
 import type { Server } from 'node:http'
 import { fastify, type FastifyHttpOptions, type FastifyInstance, type FastifySchemaCompiler } from 'fastify'
 import { Compile } from 'typebox/compile'
-import { refusalOfNearMiss } from '../guards/misspellings.ts'
+import { refusalOfNearMiss } from '../errors/misspellings.ts'
 import { Refusal } from '../errors/problems.ts'
 import { explainMismatch, type RequestSchema } from '../errors/schema-mismatch.ts'
 

@@ -17,15 +17,10 @@ import type {
   UpdatedResult,
   WatchResult,
 } from '../../service/requests.ts'
-import { isEmbeddedByAllowedPage, varyingBy } from '../guards/allowed-origins.ts'
+import { isEmbeddedByAllowedPage, varyingBy } from '../requests/allowed-origins.ts'
 import { selectRange } from '../requests/byte-range.ts'
-import {
-  formatHttpDate,
-  isUnchangedSince,
-  judgeConditions,
-  whyMalformed,
-  whyPreconditionFailed,
-} from '../requests/conditions.ts'
+import { formatHttpDate, isUnchangedSince, judgeConditions } from '../requests/conditions.ts'
+import { whyMalformed, whyPreconditionFailed } from '../errors/preconditions.ts'
 import { problemOfFailure, problemOfMiss } from '../errors/failures.ts'
 import { type HttpKeyRequest, keyPath } from '../requests/key-target.ts'
 import { multipartSiblings, prefersMultipart } from './multipart-siblings.ts'

@@ -7,7 +7,7 @@ import { Check } from 'typebox/value'
 import type { NodeApi } from '../../node/api.ts'
 import type { MemberStatus } from '../../../support/schemas/status.ts'
 import type { MemberAnswer, MemberPorts } from './member-ports.ts'
-import { flagParameter } from '../openapi/parameters.ts'
+import { flagParameter } from '../parameters.ts'
 import { readFlag } from '../requests/request-headers.ts'
 
 /** A request with this header set to `?1` applies only to the node that receives it. */

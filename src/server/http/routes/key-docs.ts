@@ -16,7 +16,7 @@ import {
 import { EVENT_STREAM_TYPE } from '../responses/event-stream.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { type OperationName, requestSchemas, schemasOf } from '../options.ts'
-import { parameterOf } from '../openapi/parameters.ts'
+import { parameterOf } from '../parameters.ts'
 import type { ProblemCode } from '../errors/problems.ts'
 import { KeyPath, SiblingsJson, UPDATE_FIELDS, WatchQuery } from '../openapi/schemas.ts'
 

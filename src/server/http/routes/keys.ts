@@ -15,7 +15,7 @@ import type {
   RenewRequest,
   TouchRequest,
 } from '../../service/requests.ts'
-import type { BodyBudget } from '../guards/body-budget.ts'
+import type { BodyBudget } from '../requests/body-budget.ts'
 import { EMPTY_BODY, readBody } from '../requests/body.ts'
 import type { Decoder } from '../requests/decoder.ts'
 import { refusalOfRejected, throwIfRejected } from '../errors/failures.ts'

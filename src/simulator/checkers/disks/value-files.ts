@@ -11,7 +11,7 @@ import { NO_FILE, refOf, type ValueRef, valueLengthOf } from '../../../core/caus
 import { invariant } from '../../../errors.ts'
 import { numberOf, valuesName } from '../../../dynamo/storage/format/file-header.ts'
 import { PackedMemtable } from '../../../dynamo/storage/memtable/packed-memtable.ts'
-import type { References } from '../../../dynamo/storage/values/references.ts'
+import type { References } from '../../../dynamo/storage/memtable/references.ts'
 import type { Storage } from '../../../dynamo/storage/storage.ts'
 import type { Host } from '../../simulated-cluster.ts'
 import { bytesAt, mayBeDamaged, versionsIn } from '../../evidence/stored-values.ts'

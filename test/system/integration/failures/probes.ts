@@ -21,7 +21,7 @@ import {
   UnavailableError,
 } from '../../../../src/clients/client/index.ts'
 import { runCli } from '../../../tools/cli/fake-node.ts'
-import { CLOSED, RawClient } from '../../../server/resp/raw-client.ts'
+import { CLOSED, RawClient } from '../../../../scripts/harness/raw-redis-client.ts'
 import { POLL } from './states.ts'
 
 export interface Site {

@@ -3,8 +3,8 @@
 
 import type { NodeApi } from '../../node/api.ts'
 import { areNames, type KeyParams } from '../requests/key-target.ts'
-import type { Problem, ProblemCode } from './problems.ts'
-import { formatReceipt } from '../responses/receipt.ts'
+import type { Problem, ProblemCode } from '../errors/problems.ts'
+import { formatReceipt } from './receipt.ts'
 
 /** Null if the error is not one of fastify's client errors. */
 export function problemOfFastifyError(error: unknown): Problem | null {

@@ -2,15 +2,15 @@
 // wait so that the WAL, the checkpoints or the value files can catch up. `Storage` applies every change that it is
 // given, so a writer asks here first. `disk-budget.ts` and `memory-budget.ts` do the accounting.
 
-import type { Clock } from '../../../support/ports/clock.ts'
-import type { Capacity } from './capacity.ts'
-import type { CheckpointScheduler } from '../checkpoints/checkpoint-scheduler.ts'
-import type { DiskBudget } from './disk-budget.ts'
-import { INDEX_BYTES_PER_KEY } from '../memtable/index-page.ts'
-import type { MemoryBudget } from './memory-budget.ts'
-import type { StorageState } from '../storage-state.ts'
-import type { ValueStore } from '../values/value-store.ts'
-import type { WriteAheadLog } from '../wal/wal.ts'
+import type { Clock } from '../../support/ports/clock.ts'
+import type { Capacity } from './space/capacity.ts'
+import type { CheckpointScheduler } from './checkpoints/checkpoint-scheduler.ts'
+import type { DiskBudget } from './space/disk-budget.ts'
+import { INDEX_BYTES_PER_KEY } from './memtable/index-page.ts'
+import type { MemoryBudget } from './space/memory-budget.ts'
+import type { StorageState } from './storage-state.ts'
+import type { ValueStore } from './values/value-store.ts'
+import type { WriteAheadLog } from './wal/wal.ts'
 
 /** What a removal may add to a record or hint, for its causal context and its idempotency token. */
 export const REMOVAL_BYTES_MAX = 1024

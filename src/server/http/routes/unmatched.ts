@@ -1,8 +1,8 @@
 // The answer to a request that no route takes: 405 if its path has routes for other methods, and otherwise 404.
 
 import { isKeyTarget, pathOf } from '../requests/key-target.ts'
-import type { Problem } from './problems.ts'
-import { quoted } from './wording.ts'
+import type { Problem } from '../errors/problems.ts'
+import { quoted } from '../errors/wording.ts'
 
 const KEYS = 'keys are at /v1/kv/{bucket}/{key}'
 const SLASH = '(a / in a key is %2F)'

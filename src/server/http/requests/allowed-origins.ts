@@ -8,7 +8,7 @@ import type { IncomingMessage } from 'node:http'
 import type { FastifyCorsOptions, FastifyCorsOptionsDelegateCallback } from '@fastify/cors'
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify'
 import { refusalOnArrival } from '../connections/incoming-request.ts'
-import { decodePart, normalTarget, pathOf } from '../requests/key-target.ts'
+import { decodePart, normalTarget, pathOf } from './key-target.ts'
 
 /** The route that the plugin adds for OPTIONS. */
 export const PREFLIGHT_ROUTE = '*'

@@ -4,8 +4,8 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { editDistance } from '../../../support/config/nearest.ts'
 import { HEADER_NAMES } from '../options.ts'
-import { Refusal } from '../errors/problems.ts'
-import { bucketCommand, headerTitle, quoted } from '../errors/wording.ts'
+import { Refusal } from './problems.ts'
+import { bucketCommand, headerTitle, quoted } from './wording.ts'
 
 const REQUEST_HEADERS = HEADER_NAMES.filter((name) => /^quorate-(?!meta-)/.test(name)).map(headerTitle)
 /** Accepted and ignored, so that a client may send a response's headers back with a changed value. */

@@ -5,7 +5,7 @@ import { globSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 
-const ROOT = join(import.meta.dirname, '../../../node_modules/.cache/redis')
+const ROOT = join(import.meta.dirname, '../../node_modules/.cache/redis')
 
 function prepended(name: string, directories: readonly string[]): string {
   return [...directories, process.env[name]].filter(Boolean).join(delimiter)

@@ -6,9 +6,9 @@
 // was at the gap.
 // Invariant: the context derived for a record may understate its causal history, but never overstates it.
 
-import { DotSet } from '../../../core/causality/dot-set.ts'
-import type { PartitionId } from '../../../core/ring/partition.ts'
-import type { Lsn } from '../format/entries.ts'
+import { DotSet } from '../../core/causality/dot-set.ts'
+import type { PartitionId } from '../../core/ring/partition.ts'
+import type { Lsn } from './format/entries.ts'
 
 interface Loss {
   /** The last missing LSN. */

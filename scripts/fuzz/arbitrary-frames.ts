@@ -2,9 +2,9 @@
 
 import fc from 'fast-check'
 import type { Arbitrary } from 'fast-check'
-import { CONDITIONS, OPS, STATUSES } from '../../../src/core/atomic/steps.ts'
-import { type AtomicReply, type AtomicRequest, USUAL_WRITES } from '../../../src/support/protocol/batch-messages.ts'
-import type { Frame, Reply, Request } from '../../../src/support/protocol/messages.ts'
+import { CONDITIONS, OPS, STATUSES } from '../../src/core/atomic/steps.ts'
+import { type AtomicReply, type AtomicRequest, USUAL_WRITES } from '../../src/support/protocol/batch-messages.ts'
+import type { Frame, Reply, Request } from '../../src/support/protocol/messages.ts'
 
 const binary = fc.uint8Array({ maxLength: 40 })
 const uint = fc.nat(0xffffffff)

@@ -11,7 +11,7 @@ import type { GetResult, ItemState, ListRequest, PageResult } from '../../servic
 import { endingInList } from '../batch/formats.ts'
 import type { BatchScheduler } from '../batch/scheduler.ts'
 import { NO_ROOM, problemOfFailure, refusalOfRejected } from '../errors/failures.ts'
-import { itemJson } from './items.ts'
+import { itemJson } from '../responses/items.ts'
 import { PAGE_BYTES_MAX } from '../limits.ts'
 import type { Problem } from '../errors/problems.ts'
 

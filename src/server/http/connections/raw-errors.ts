@@ -6,11 +6,11 @@
 import { type ServerResponse, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import { codeOf } from '../../../errors.ts'
-import { connectionOf } from '../connections/connection.ts'
-import { closeAfter, currentResponse, endUnread } from '../connections/connections.ts'
+import { connectionOf } from './connection.ts'
+import { closeAfter, currentResponse, endUnread } from './connections.ts'
 import type { HttpLimits } from '../limits.ts'
-import { lingerOnClose } from '../connections/node-internals.ts'
-import { problemBody, PROBLEM_TYPE, PROBLEMS, type Problem } from './problems.ts'
+import { lingerOnClose } from './node-internals.ts'
+import { problemBody, PROBLEM_TYPE, PROBLEMS, type Problem } from '../errors/problems.ts'
 
 function problemOfParserError(error: Error, limits: HttpLimits): Problem {
   const code = codeOf(error)
