@@ -3,7 +3,7 @@
 import type { SeedPlan } from '../../src/simulator/plans/seed-plan.ts'
 import { type Edit, edit, type Mutant } from './mutant.ts'
 
-const TAKING = 'extensions/snapshots/taking.ts'
+const COORDINATOR = 'extensions/snapshots/snapshot-coordinator.ts'
 const HOLDER = 'extensions/snapshots/holder.ts'
 const LISTING = 'extensions/snapshots/listing.ts'
 const MARKED_STATE = 'extensions/snapshots/marked-state.ts'
@@ -14,7 +14,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     'late-holder-counted',
     [
       edit(
-        TAKING,
+        COORDINATOR,
         '    deps.background(release(deps, late, nonce))\n    const counted = await resumed\n',
         `    const lateHolds = await Promise.all(late.map(async (member) => [member, await deps.ask(member, this.#request, HOLD_MS_MAX)]))
     const lateMarks = marksIn(new Map(lateHolds))

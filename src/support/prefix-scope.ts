@@ -29,3 +29,8 @@ export function scopeOfPrefix(
     },
   }
 }
+
+/** Whether the key is under the prefix of transaction records. Such a key is a record only in an atomic bucket. */
+export function isRecordKey(key: string): boolean {
+  return key.startsWith(RECORD_PREFIX)
+}

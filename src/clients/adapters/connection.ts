@@ -7,7 +7,7 @@
 
 import { checkOptions, CLIENT_OPTIONS, invalid } from '../client/arguments.ts'
 import { isConflict, QuorateError } from '../client/errors/errors.ts'
-import { bucketPath } from '../client/requests/http.ts'
+import { bucketPath } from '../client/transport/http.ts'
 import {
   AuthError,
   type Bucket,

@@ -4,7 +4,7 @@ import { inspect } from 'node:util'
 import { durationMsOf } from '../../support/duration.ts'
 import type { KnownErrorCode } from './errors/error-codes.ts'
 import { InvalidRequestError } from './errors/errors.ts'
-import { prefixOf } from './requests/http.ts'
+import { prefixOf } from './transport/http.ts'
 import type { CallOptions, ClientOptions, Duration } from './api/types.ts'
 
 export const CLIENT_OPTIONS: readonly string[] = [

@@ -16,7 +16,7 @@ import {
 import { bucketSettings, createBucket, deleteBucket, listBuckets } from './buckets/bucket-admin.ts'
 import type { Bucket } from './api/bucket-api.ts'
 import { BucketHandle } from './buckets/bucket.ts'
-import type { Call } from './call.ts'
+import type { Call } from './routing/call.ts'
 import { Computations } from './leases/computations.ts'
 import type { Endpoint } from './routing/endpoint.ts'
 import {
@@ -27,12 +27,12 @@ import {
   type HttpResponse,
   prefixOf,
   queryText,
-} from './requests/http.ts'
+} from './transport/http.ts'
 import { Locks } from './leases/locks.ts'
-import { noClusterAdvice } from './errors/no-cluster.ts'
+import { noClusterAdvice } from './routing/no-cluster.ts'
 import { type AnyOpenOptions, BucketOpening, type Opener } from './buckets/opening.ts'
 import { withRetries } from './routing/retry.ts'
-import { Session } from './session.ts'
+import { Session } from './session/session.ts'
 import { clearTimeout, clock, setTimeout } from './time.ts'
 import { lacksToken, TOKEN_RULE, trimmedToken } from './requests/token-source.ts'
 import type {

@@ -165,3 +165,8 @@ function retryAfterMsOf(header: string | undefined): number {
   const ms = /^\d+$/.test(header) ? Number(header) * 1000 : Date.parse(header) - Date.now()
   return ms > 0 ? Math.min(ms, RETRY_AFTER_MS_MAX) : 0
 }
+
+/** Names a key within the client. The length keeps ('ab', 'c') apart from ('a', 'bc'). */
+export function keyId(bucket: string, key: string): string {
+  return `${bucket.length}:${bucket}${key}`
+}

@@ -2,7 +2,7 @@
 
 import { shown } from './arguments.ts'
 import type { Operation } from './operations.ts'
-import { isRecordKey, RECORD_PREFIX } from './transactions/transaction-record.ts'
+import { isRecordKey, RECORD_PREFIX } from '../../support/prefix-scope.ts'
 
 /** A program may use any number of buckets. After this many warnings there are no more. */
 const WARNINGS_MAX = 1000

@@ -22,7 +22,7 @@ import type {
 } from '../../support/protocol/snapshot-messages.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import { HoldAllowance } from './hold-allowance.ts'
-import { partsToDisplace, partToShed } from './giving-way.ts'
+import { partsToDisplace, partToShed } from './snapshot-eviction.ts'
 import { UNUSED_MS_MAX } from './limits.ts'
 import { MarkedState } from './marked-state.ts'
 

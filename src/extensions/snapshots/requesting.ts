@@ -9,7 +9,7 @@ import type { SnapshotObstacle, TakeReply, TakeRequest } from '../../support/pro
 import { membersInOrder } from './holders.ts'
 import { HOLD_MS_MAX } from './limits.ts'
 import type { Rounds } from './rounds.ts'
-import { noSnapshot, SnapshotTry, type TakeOutcome, type TakingDeps } from './taking.ts'
+import { noSnapshot, SnapshotTry, type TakeOutcome, type TakingDeps } from './snapshot-coordinator.ts'
 
 export interface RequestingDeps extends TakingDeps {
   readonly rounds: Rounds

@@ -31,7 +31,7 @@ import type {
   TransfersStatus,
 } from '../../support/schemas/status.ts'
 import type { CompactionStatus } from '../../support/schemas/compaction.ts'
-import type { NoSnapshot, TakeOutcome } from '../../extensions/snapshots/taking.ts'
+import type { NoSnapshot, TakeOutcome } from '../../extensions/snapshots/snapshot-coordinator.ts'
 import type { ChangesOptions, ChangesOutcome } from '../../extensions/watch/feed.ts'
 import type { WatchListener } from '../../extensions/watch/watches.ts'
 

@@ -6,7 +6,7 @@ import {
   headerOf,
   type HttpResponse,
   PROBLEM_TYPE_PREFIX,
-} from '../../clients/client/requests/http.ts'
+} from '../../clients/client/transport/http.ts'
 import type { NodeResponse } from '../../clients/client/api/types.ts'
 import { CLIENT_PORT_HINTS, PORT_DESCRIPTIONS, wrongPortOf } from '../../clients/client/errors/wrong-port.ts'
 import { CommandError, EXIT } from './exit-status.ts'

@@ -1,7 +1,7 @@
 // The requests that one attempt of a transfer sends to the node that the client has chosen for it.
 
 import type { Endpoint } from '../../clients/client/routing/endpoint.ts'
-import { failureOfResponse, type HttpRequest, type HttpResponse } from '../../clients/client/requests/http.ts'
+import { failureOfResponse, type HttpRequest, type HttpResponse } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
 import { type Answer, answerOf, foreignAnswer, hasOutageStatus, isFromNode } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'

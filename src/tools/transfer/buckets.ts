@@ -1,6 +1,6 @@
 // Looks up buckets and their settings, and chooses the level at which they are read.
 
-import { bucketPath } from '../../clients/client/requests/http.ts'
+import { bucketPath } from '../../clients/client/transport/http.ts'
 import { expectJson, failure, jsonBody } from '../command/answers.ts'
 import { CommandError, EXIT, UsageError } from '../command/exit-status.ts'
 import {

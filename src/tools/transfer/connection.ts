@@ -7,10 +7,10 @@
 
 import { setMaxListeners } from 'node:events'
 import { onAbort } from '../../clients/client/abort.ts'
-import { Call } from '../../clients/client/call.ts'
+import { Call } from '../../clients/client/routing/call.ts'
 import type { Endpoint } from '../../clients/client/routing/endpoint.ts'
 import { QuorateError, UnavailableError } from '../../clients/client/errors/errors.ts'
-import { failureOfResponse, type HttpRequest } from '../../clients/client/requests/http.ts'
+import { failureOfResponse, type HttpRequest } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
 import { OTHER_CLUSTER, PROBE_TIMEOUT_MS } from '../../clients/client/routing/probes.ts'
 import { backOff, withRetries } from '../../clients/client/routing/retry.ts'

@@ -1,6 +1,6 @@
 // Finds out whether writes of a bucket wait as hints, which listings and feeds can miss.
 
-import { bucketPath } from '../../clients/client/requests/http.ts'
+import { bucketPath } from '../../clients/client/transport/http.ts'
 import { jsonBody } from '../command/answers.ts'
 import { flagAt, jsonObject, numberAt } from '../command/json-object.ts'
 import type { Bucket } from './buckets.ts'

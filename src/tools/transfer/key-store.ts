@@ -2,10 +2,10 @@
 // its `sendSingle` those that a batch cannot carry or whose node has no batches.
 
 import { sendBatch } from '../../clients/client/requests/batch-request.ts'
-import type { Channel } from '../../clients/client/routing/endpoint.ts'
-import { encodeHeader } from '../../clients/client/requests/http.ts'
+import type { Channel } from '../../clients/client/requests/channel.ts'
+import { encodeHeader } from '../../clients/client/transport/http.ts'
 import type { Failure, Operation, Result, StoredSibling, Success } from '../../clients/client/operations.ts'
-import { BATCH_BYTES_MAX, estimatedBytes } from '../../clients/client/requests/sender.ts'
+import { BATCH_BYTES_MAX, estimatedBytes } from '../../clients/client/routing/sender.ts'
 import { sendSingle, siblingsIn } from '../../clients/client/requests/single-request.ts'
 import type { Answer } from '../command/answers.ts'
 import { textOfHeader } from '../command/header-text.ts'

@@ -11,7 +11,7 @@
 // Invariant: every step reads the source after the previous step has ended, so no key goes backwards.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { feedRequest } from '../../clients/client/requests/http.ts'
+import { feedRequest } from '../../clients/client/transport/http.ts'
 import { expectJson, jsonBody } from '../command/answers.ts'
 import { CommandError } from '../command/exit-status.ts'
 import { flagAt, type JsonObject, jsonObject, numberAt, objectsAt, textAt, textsAt } from '../command/json-object.ts'

@@ -4,7 +4,7 @@
 // the current slot. The head is written last, so a mirror that dies in between leaves the earlier position intact.
 
 import { createHash } from 'node:crypto'
-import { bucketPath, kvPath } from '../../clients/client/requests/http.ts'
+import { bucketPath, kvPath } from '../../clients/client/transport/http.ts'
 import { type Answer, expectSuccess } from '../command/answers.ts'
 import { flagAt, jsonObject, type JsonObject, numberAt, parseJson, textAt, textsAt } from '../command/json-object.ts'
 import { listPage, readKeys } from './bucket-reader.ts'

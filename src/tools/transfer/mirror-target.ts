@@ -4,7 +4,7 @@
 // mirror has written. A write with an unknown outcome adds its key to `doubts`. Writes have no idempotency keys, which the
 // target would store for a day, long after the source has dropped the values.
 
-import { bucketPath } from '../../clients/client/requests/http.ts'
+import { bucketPath } from '../../clients/client/transport/http.ts'
 import type { Failure } from '../../clients/client/operations.ts'
 import { expectJson } from '../command/answers.ts'
 import { CommandError, EXIT } from '../command/exit-status.ts'

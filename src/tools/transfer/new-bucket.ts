@@ -1,6 +1,6 @@
 // Finds out what a first write makes of a bucket in a cluster that runs with `--new-buckets`.
 
-import { bucketPath } from '../../clients/client/requests/http.ts'
+import { bucketPath } from '../../clients/client/transport/http.ts'
 import { jsonObject } from '../command/json-object.ts'
 import { holdsKeys } from './bucket-reader.ts'
 import { type Bucket, bucketOf, lookUpBucket } from './buckets.ts'

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import type { Call } from '../../../src/clients/client/call.ts'
+import type { Call } from '../../../src/clients/client/routing/call.ts'
 import { afterConflict, LONG_BACKOFF, SHORT_BACKOFF } from '../../../src/clients/client/keys/conflict-backoff.ts'
 import { clock } from '../../../src/clients/client/time.ts'
 

@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { inClientTerms } from '../../../src/clients/client/errors/advice.ts'
+import { inClientTerms } from '../../../src/clients/client/session/advice.ts'
 import { CLIENT_ERROR_CODES, NODE_ERROR_CODES } from '../../../src/clients/client/errors/error-codes.ts'
 import { QuorateError } from '../../../src/clients/client/index.ts'
 import { failureOf } from '../../../src/clients/client/operations.ts'

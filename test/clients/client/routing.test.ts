@@ -13,7 +13,7 @@ import { releases } from '../../../scripts/release/releases.ts'
 import { Cluster, SLOW_FAILURE_DETECTION } from '../../../scripts/harness/cluster.ts'
 import { ChildNode, loopbackFlags } from '../../../src/tools/cli/processes/child-node.ts'
 import { type Bucket, type Client, type ClientOptions, connect } from '../../../src/clients/client/index.ts'
-import { Sender } from '../../../src/clients/client/requests/sender.ts'
+import { Sender } from '../../../src/clients/client/routing/sender.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 
 vi.setConfig({ testTimeout: 180_000 })

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { Endpoint } from '../../../src/clients/client/routing/endpoint.ts'
 import { Hedges } from '../../../src/clients/client/routing/hedges.ts'
 import { type Client, type ClientOptions, connect } from '../../../src/clients/client/index.ts'
-import { Pace } from '../../../src/clients/client/routing/pace.ts'
+import { LatencyTracker } from '../../../src/clients/client/routing/latency-tracker.ts'
 import { Silence } from '../../../src/clients/client/routing/silence.ts'
 import { type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
@@ -174,24 +174,24 @@ test('after a burst, one read in twenty is hedged at most', async () => {
 })
 
 test('occasional late calls start no trial, however many of them overlap', () => {
-  const pace = new Pace()
+  const latency = new LatencyTracker()
   for (let now = 1000; now < 10_000; now += 10)
-    for (let call = 0; call < 5; call++) expect(pace.note(now - (now % 1000 === 0 ? 100 : 2), now)).toBe(false)
-  expect(pace.note(10_000, 10_800)).toBe(true)
+    for (let call = 0; call < 5; call++) expect(latency.note(now - (now % 1000 === 0 ? 100 : 2), now)).toBe(false)
+  expect(latency.note(10_000, 10_800)).toBe(true)
 })
 
 test('a node is slow before its stalled probe returns', async () => {
-  const pace = new Pace()
-  pace.note(0, performance.now())
-  void pace.runTrial(() => [new Promise(() => {}), Promise.resolve(1)])
-  await expect.poll(() => pace.isSlow, patiently).toBe(true)
+  const latency = new LatencyTracker()
+  latency.note(0, performance.now())
+  void latency.runProbes(() => [new Promise(() => {}), Promise.resolve(1)])
+  await expect.poll(() => latency.isSlow, patiently).toBe(true)
 })
 
 test('a node that is as late as the others is not slow, and its usual time starts no further trial', async () => {
-  const pace = new Pace()
+  const latency = new LatencyTracker()
   const now = performance.now()
-  for (let call = 0; call < 8; call++) pace.note(now - 300, now)
-  await pace.runTrial(() => [Promise.resolve(300), Promise.resolve(200)])
-  expect(pace.isSlow).toBe(false)
-  for (let at = now; at < now + 9000; at += 300) expect(pace.note(at, at + 300)).toBe(false)
+  for (let call = 0; call < 8; call++) latency.note(now - 300, now)
+  await latency.runProbes(() => [Promise.resolve(300), Promise.resolve(200)])
+  expect(latency.isSlow).toBe(false)
+  for (let at = now; at < now + 9000; at += 300) expect(latency.note(at, at + 300)).toBe(false)
 })

@@ -1,7 +1,7 @@
 // The client's numbered idempotency keys, as the nodes read them.
 
 import { expect, test } from 'vitest'
-import { usersKeyOf, WriteNumbers } from '../../../src/clients/client/keys/write-numbers.ts'
+import { usersKeyOf, WriteNumbers } from '../../../src/clients/client/session/write-numbers.ts'
 import { numberedKeyOf, writeNumberIn } from '../../../src/dynamo/coordinator/write/idempotency.ts'
 import { checkIdempotencyKey } from '../../../src/server/service/checks.ts'
 

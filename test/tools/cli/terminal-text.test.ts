@@ -4,7 +4,7 @@ import { PassThrough } from 'node:stream'
 import fc from 'fast-check'
 import { afterEach, expect, test } from 'vitest'
 import { startProgress } from '../../../src/tools/cli/terminal/progress.ts'
-import { encodeHeader } from '../../../src/clients/client/requests/http.ts'
+import { encodeHeader } from '../../../src/clients/client/transport/http.ts'
 import { escapeText, quoteIfNeeded } from '../../../src/tools/command/text.ts'
 import { fakeNode, httpServer, problem, runCli, saying, type FakeNode, type Reply, type Seen } from './fake-node.ts'
 

@@ -1,11 +1,11 @@
 // The calls on whole buckets: creating, showing, listing, clearing and deleting them.
 
 import { beforeWrite, checkFlag, checkName, checkOptions, invalid, shown } from '../arguments.ts'
-import type { Call } from '../call.ts'
+import type { Call } from '../routing/call.ts'
 import { ConflictError, isConflict, QuorateError } from '../errors/errors.ts'
-import { bucketPath, type HttpRequest } from '../requests/http.ts'
+import { bucketPath, type HttpRequest } from '../transport/http.ts'
 import type { Fields } from '../operations.ts'
-import type { Session } from '../session.ts'
+import type { Session } from '../session/session.ts'
 import { canonicalSettings, checkAgainstExisting, unappliedSettings } from './settings.ts'
 import type {
   BucketChanges,

@@ -2,76 +2,20 @@
 // on its own. A poll has its own connection and bypasses the sender, so it takes no room from other calls.
 
 import { onAbort } from '../abort.ts'
-import { checkName, invalid, millisecondsOf, shown, shownKey, timeoutMsOf } from '../arguments.ts'
-import type { Endpoint } from '../routing/endpoint.ts'
+import { checkName, invalid, millisecondsOf, shown, shownKey } from '../arguments.ts'
 import { HiddenRecords } from './hidden-records.ts'
-import { feedRequest, jsonReplyOf } from '../requests/http.ts'
+import { feedRequest, jsonReplyOf } from '../transport/http.ts'
 import { itemsOf, type ListedPage } from './listing.ts'
-import { type Failure, isRecord, malformed, type Success } from '../operations.ts'
-import { type Attempts, withRetries } from '../routing/retry.ts'
-import type { Session } from '../session.ts'
-import { nodeTimeoutMs, sendSingle, UNCHANGED } from '../requests/single-request.ts'
-import { clearTimeout, clock, setTimeout } from '../time.ts'
-import type { ChangesOptions, FollowOptions, WaitOptions } from '../api/types.ts'
+import { poll, type Poll, pollKey, type PollOptions } from '../keys/long-poll.ts'
+import { isRecord, malformed, type Success } from '../operations.ts'
+import type { Session } from '../session/session.ts'
+import { nodeTimeoutMs, sendSingle } from '../requests/single-request.ts'
+import { clearTimeout, setTimeout } from '../time.ts'
+import type { ChangesOptions, FollowOptions } from '../api/types.ts'
 
 /** The default is below the idle timeout of common proxies. */
 const WAIT_MS = { usual: 20_000, max: 60_000 }
 const RETRY_MS = 1000
-
-interface PollOptions extends WaitOptions {
-  readonly waitMs: number
-  /** The first failure ends the poll. */
-  readonly isSingle?: boolean
-}
-
-interface Poll<T> extends Pick<Attempts<T>, 'route'> {
-  readonly describe: () => string
-  /** The node may wait for `waitMs`, and then has `timeoutMs` to answer. */
-  send(endpoint: Endpoint, waitMs: number, timeoutMs: number, signal: AbortSignal): Promise<T | Failure>
-}
-
-function poll<T extends { readonly ok: true }>(session: Session, request: Poll<T>, options: PollOptions): Promise<T> {
-  const { waitMs, timeout, signal, isSingle } = options
-  const timeoutMs = timeout === undefined ? session.timeoutMs : timeoutMsOf(timeout)
-  return session.call(request.describe, false, { timeout: waitMs + timeoutMs, signal }, (call) => {
-    const stopListening = onAbort(session.closing.signal, () => call.abort())
-    return withRetries<T>(session.topology, call, {
-      route: request.route,
-      isWrite: false,
-      async send(endpoint, shareMs) {
-        const cancel = new AbortController()
-        call.onStop = () => cancel.abort()
-        const leftMs = Math.max(0, Math.floor(call.deadline - clock.now() - timeoutMs))
-        // Half of the time limit remains for other nodes if this one is silent.
-        const result = await request.send(endpoint, leftMs, Math.min(shareMs, Math.ceil(timeoutMs / 2)), cancel.signal)
-        call.throwIfStopped()
-        // A node that has no room for another watcher still serves other calls, so its breaker stays closed.
-        return 'fault' in result && result.fault === 'busy' ? { ...result, fault: 'cluster' } : result
-      },
-      onFailure: () => (isSingle ? 'fail' : undefined),
-    }).finally(stopListening)
-  })
-}
-
-/** Returns the key's state once its ETag differs from `after`, and at once without `after`. */
-export async function pollKey(
-  session: Session,
-  bucket: string,
-  key: string,
-  after: string | undefined,
-  options: PollOptions,
-): Promise<Success | 'unchanged'> {
-  const request: Poll<{ ok: true; found: Success | 'unchanged' }> = {
-    describe: () => `watch of ${shownKey(bucket, key)}`,
-    route: { bucket, key, n: session.settings.known(bucket)?.n },
-    async send(endpoint, waitMs, timeoutMs, signal) {
-      const found = await sendSingle(endpoint, { op: 'get', bucket, key, watch: { after, waitMs } }, timeoutMs, signal)
-      if (!found.ok) return found === UNCHANGED ? { ok: true, found: 'unchanged' } : found
-      return found.etag === null && found.values.length > 0 ? malformed('it has no ETag') : { ok: true, found }
-    },
-  }
-  return (await poll(session, request, options)).found
-}
 
 /**
  * A generator queues `return` and `throw` behind a pending `next`, which an idle watch never resolves. Here they first

@@ -2,9 +2,9 @@
 // atomic bucket has records, and in any other the same keys are the application's own.
 
 import { shown } from '../arguments.ts'
-import { bucketPath } from '../requests/http.ts'
-import type { Session } from '../session.ts'
-import { isRecordKey } from '../transactions/transaction-record.ts'
+import { bucketPath } from '../transport/http.ts'
+import type { Session } from '../session/session.ts'
+import { isRecordKey } from '../../../support/prefix-scope.ts'
 import type { WaitOptions } from '../api/types.ts'
 
 /** It serves one listing or feed. */

@@ -7,11 +7,12 @@
 import { checkFlag, checkName, invalid, shown } from '../arguments.ts'
 import { AbortError, ConflictError, UnavailableError } from '../errors/errors.ts'
 import { HiddenRecords } from './hidden-records.ts'
-import { type HttpRequest, queryText } from '../requests/http.ts'
+import { type HttpRequest, queryText } from '../transport/http.ts'
 import { isRecord, type StoredSibling } from '../operations.ts'
-import type { Session } from '../session.ts'
+import type { Session } from '../session/session.ts'
 import { nodeTimeoutMs, siblingsIn } from '../requests/single-request.ts'
-import { AFTER_RECORDS, RECORD_PREFIX } from '../transactions/transaction-record.ts'
+import { AFTER_RECORDS } from '../transactions/transaction-record.ts'
+import { RECORD_PREFIX } from '../../../support/prefix-scope.ts'
 import type { KeysOptions, ListOptions, PageOptions } from '../api/types.ts'
 
 const PAGE_SIZE_MAX = 1000

@@ -5,13 +5,13 @@
 // has fixed that mode, and for a name that is still free. The listings of buckets tell these three apart.
 
 import { beforeWrite, checkOptions, invalid, shown } from '../arguments.ts'
-import type { Call } from '../call.ts'
+import type { Call } from '../routing/call.ts'
 import { AuthError, ConflictError, isConflict, type QuorateError } from '../errors/errors.ts'
-import { bucketPath } from '../requests/http.ts'
+import { bucketPath } from '../transport/http.ts'
 import { SETTINGS_SPREAD_MS } from '../keys/key-operations.ts'
 import { type Fields, isRecord, type Mode } from '../operations.ts'
 import { backOff } from '../routing/retry.ts'
-import type { Session } from '../session.ts'
+import type { Session } from '../session/session.ts'
 import { canonicalSettings, checkSettingNames, SETTINGS_BY_PRESET, unappliedSettings } from './settings.ts'
 import type { BucketChanges, BucketOptions, WaitOptions } from '../api/types.ts'
 

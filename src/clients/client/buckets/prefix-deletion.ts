@@ -5,13 +5,13 @@
 
 import { scopeOfPrefix } from '../../../support/prefix-scope.ts'
 import { shown } from '../arguments.ts'
-import { type Call, NOTHING_WRITTEN } from '../call.ts'
+import { type Call, NOTHING_WRITTEN } from '../routing/call.ts'
 import type { Endpoint } from '../routing/endpoint.ts'
 import { QuorateError, UnavailableError } from '../errors/errors.ts'
-import { bucketPath, type HttpRequest, type JsonReply, jsonReplyOf, queryText } from '../requests/http.ts'
+import { bucketPath, type HttpRequest, type JsonReply, jsonReplyOf, queryText } from '../transport/http.ts'
 import { type Failure, type Fields, isRecord, malformed, type Mode } from '../operations.ts'
 import { NOT_SENT, withRetries } from '../routing/retry.ts'
-import type { Session } from '../session.ts'
+import type { Session } from '../session/session.ts'
 import { nodeTimeoutMs } from '../requests/single-request.ts'
 import type { CallOptions, DeletePrefixOptions } from '../api/types.ts'
 

@@ -5,18 +5,18 @@
 // outcome of that run only if the group commits, because only then has the key had the value that it saw.
 
 import { shownKey } from '../arguments.ts'
-import { isLinearizable } from './atomic.ts'
+import { isLinearizable } from '../session/write-attempts.ts'
 import { atRevision, combined, optionsOf, type Part, partsOf, sendFor } from './combined-writes.ts'
 import { afterConflict } from './conflict-backoff.ts'
 import { deferred } from '../deferred.ts'
 import { isConflict } from '../errors/errors.ts'
 import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
-import type { Lead, UpdateRun, Waiting } from './key-queues.ts'
+import type { Lead, UpdateRun, Waiting } from '../session/key-queues.ts'
 import type { Success } from '../operations.ts'
-import type { Session } from '../session.ts'
+import type { Session } from '../session/session.ts'
 import { clock, nextTurn } from '../time.ts'
-import { unwritten } from '../transactions/transaction-run.ts'
+import { unwritten } from '../values/stored-forms.ts'
 import { conditionOn } from './update.ts'
 
 /** A group starts no function later than this after its first. */

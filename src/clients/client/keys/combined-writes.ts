@@ -12,10 +12,10 @@ import { type ElementChange, joinedChange, namesIn, updateContent } from '../val
 import { isConflict, QuorateError } from '../errors/errors.ts'
 import { refusesExpiry } from './kept-expiry.ts'
 import { change, write } from './key-operations.ts'
-import type { Lead, Waiting } from './key-queues.ts'
-import type { Call } from '../call.ts'
+import type { Lead, Waiting } from '../session/key-queues.ts'
+import type { Call } from '../routing/call.ts'
 import { isRecord, type Operation, type Success } from '../operations.ts'
-import type { Session } from '../session.ts'
+import type { Session } from '../session/session.ts'
 
 export const COMBINED_WRITES_MAX = 256
 export const COMBINED_UPDATE_BYTES_MAX: number = 32 << 10

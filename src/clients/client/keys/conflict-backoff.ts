@@ -1,7 +1,7 @@
 // How long a call waits after another write has come first. The wait is random, and its bound is a multiple of the time that
 // the failed try took, so that it suits fast and slow clusters alike.
 
-import type { Call } from '../call.ts'
+import type { Call } from '../routing/call.ts'
 import { TimeoutError } from '../errors/errors.ts'
 import { clock } from '../time.ts'
 

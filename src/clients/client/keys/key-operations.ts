@@ -6,16 +6,15 @@
 // another call may have added a value to it that the update has not merged.
 
 import { shown } from '../arguments.ts'
-import { isLinearizable } from './atomic.ts'
-import type { Call } from '../call.ts'
-import { keyId } from './context-memory.ts'
+import { isLinearizable } from '../session/write-attempts.ts'
+import type { Call } from '../routing/call.ts'
 import { ConflictError, isConflict, type Outcome, type QuorateError } from '../errors/errors.ts'
-import { bucketPath, jsonReplyOf } from '../requests/http.ts'
+import { bucketPath, jsonReplyOf } from '../transport/http.ts'
 import { refusesExpiry } from './kept-expiry.ts'
-import type { Failure, Operation, Success } from '../operations.ts'
+import { type Failure, keyId, type Operation, type Success } from '../operations.ts'
 import { PROBE_TIMEOUT_MS } from '../routing/probes.ts'
-import type { Session } from '../session.ts'
-import { isMajority } from '../buckets/settings-cache.ts'
+import type { Session } from '../session/session.ts'
+import { isMajority } from '../session/settings-cache.ts'
 import { clock } from '../time.ts'
 
 /** How many nodes are asked before the client does without a context or a read quorum that is out of reach. */

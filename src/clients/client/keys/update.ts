@@ -5,16 +5,16 @@
 // of a new key expects the mode under which it was computed.
 
 import { shownKey } from '../arguments.ts'
-import { isLinearizable } from './atomic.ts'
-import type { Call } from '../call.ts'
+import { isLinearizable } from '../session/write-attempts.ts'
+import type { Call } from '../routing/call.ts'
 import { afterConflict } from './conflict-backoff.ts'
 import { isConflict } from '../errors/errors.ts'
 import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
-import type { Compute, UpdateRun } from './key-queues.ts'
+import type { Compute, UpdateRun } from '../session/key-queues.ts'
 import type { Mode, Operation, Success } from '../operations.ts'
 import { backOff } from '../routing/retry.ts'
-import type { Session } from '../session.ts'
+import type { Session } from '../session/session.ts'
 import { clock } from '../time.ts'
 
 export async function update(

@@ -6,14 +6,21 @@
 
 import { shownKey } from '../arguments.ts'
 import { onAbort } from '../abort.ts'
-import type { Call } from '../call.ts'
-import { keyId } from '../keys/context-memory.ts'
+import type { Call } from '../routing/call.ts'
 import { deferred } from '../deferred.ts'
 import { AbortError, ClosedError, InvalidRequestError } from '../errors/errors.ts'
 import { leased } from '../keys/key-operations.ts'
 import { LeaseHolder } from './lease-holder.ts'
-import { type Content, NO_META, NO_VALUES, type Operation, type StoredSibling, type Success } from '../operations.ts'
-import type { Session } from '../session.ts'
+import {
+  type Content,
+  keyId,
+  NO_META,
+  NO_VALUES,
+  type Operation,
+  type StoredSibling,
+  type Success,
+} from '../operations.ts'
+import type { Session } from '../session/session.ts'
 import { clearTimeout, setTimeout, sleep } from '../time.ts'
 
 export interface Computation {

@@ -9,7 +9,7 @@ import type { Lock } from '../api/bucket-api.ts'
 import { shownKey } from '../arguments.ts'
 import { isConflict, LockLostError, messageOf, QuorateError } from '../errors/errors.ts'
 import type { Operation } from '../operations.ts'
-import type { Session } from '../session.ts'
+import type { Session } from '../session/session.ts'
 import { clearTimeout, clock, setTimeout } from '../time.ts'
 
 const RENEWALS_PER_TTL = 3

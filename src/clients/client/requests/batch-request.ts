@@ -3,8 +3,8 @@
 import { Packr } from 'msgpackr'
 import { unpack } from '../../../support/message-pack.ts'
 import { integerOf } from '../values/data-types.ts'
-import type { Channel } from '../routing/endpoint.ts'
-import { decodeHeader, failureOfResponse, type HttpRequest, type HttpResponse } from './http.ts'
+import type { Channel } from './channel.ts'
+import { decodeHeader, failureOfResponse, type HttpRequest, type HttpResponse } from '../transport/http.ts'
 import {
   type Failure,
   failureOf,

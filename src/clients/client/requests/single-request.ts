@@ -2,7 +2,7 @@
 
 import { isUint8Array } from 'node:util/types'
 import { integerOf } from '../values/data-types.ts'
-import type { Channel } from '../routing/endpoint.ts'
+import type { Channel } from './channel.ts'
 import {
   decodeHeader,
   encodeHeader,
@@ -13,7 +13,7 @@ import {
   jsonOf,
   kvPath,
   queryText,
-} from './http.ts'
+} from '../transport/http.ts'
 import {
   type Failure,
   type Fields,

@@ -9,7 +9,7 @@
 // Invariant: no message shows what the function returned or threw, because either may contain a token.
 
 import { onAbort } from '../abort.ts'
-import type { HttpRequest, HttpResponse } from './http.ts'
+import type { HttpRequest, HttpResponse } from '../transport/http.ts'
 import type { Failure } from '../operations.ts'
 import { clearTimeout, clock, setTimeout } from '../time.ts'
 

@@ -8,10 +8,10 @@ import type { PeerCertificate } from 'node:tls'
 import { checkNames } from '../transport/certificate-names.ts'
 import { ConnectionPool } from '../transport/connection-pool.ts'
 import { DispatcherTransport } from '../transport/dispatcher-transport.ts'
-import type { HttpRequest, HttpResponse } from '../requests/http.ts'
+import type { HttpRequest, HttpResponse } from '../transport/http.ts'
 import { NodeClock } from '../requests/node-clock.ts'
 import type { Failure } from '../operations.ts'
-import { Pace } from './pace.ts'
+import { LatencyTracker } from './latency-tracker.ts'
 import { Silence } from './silence.ts'
 import { clock } from '../time.ts'
 import type { TokenSource } from '../requests/token-source.ts'
@@ -24,9 +24,6 @@ const OPEN_MS_MAX = 1000
 const OPEN_MS_MAX_UNREACHED = 30_000
 /** How long a probe's result outlives the last connection. Some proxies close the connection after every response. */
 const PROBE_GRACE_MS = 100
-
-/** The part of an endpoint that carries an operation to a node. */
-export type Channel = Pick<Endpoint, 'send' | 'clock'>
 
 export interface EndpointOptions extends Omit<ClientOptions, 'token'> {
   readonly token?: string | TokenSource | undefined
@@ -49,10 +46,10 @@ export class Endpoint {
   unbatchedUntil = 0
   /** Until then, operations are sent without their expected mode, because release 0.2.0 refuses it as unknown. */
   modelessUntil = 0
-  /** The operations that wait to be sent here, or for their result (`requests/sender.ts`). */
+  /** The operations that wait to be sent here, or for their result (`routing/sender.ts`). */
   unanswered = 0
   readonly clock: NodeClock = new NodeClock()
-  readonly pace: Pace = new Pace()
+  readonly latency: LatencyTracker = new LatencyTracker()
   readonly silence: Silence
   readonly #transport: Transport
   readonly #authorization: string | TokenSource | null

@@ -3,7 +3,7 @@
 //
 // The measure is a share and not a rate, because many slow clients overload a node as one fast client does.
 
-import { keyId } from '../keys/context-memory.ts'
+import { keyId } from '../operations.ts'
 
 const WINDOW_READS = 512
 /** A key is hot from this many reads in one window until the end of the next. */

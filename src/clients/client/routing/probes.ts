@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import type { Endpoint } from './endpoint.ts'
-import { jsonReplyOf } from '../requests/http.ts'
+import { jsonReplyOf } from '../transport/http.ts'
 import { type Failure, type Fields, isRecord, malformed } from '../operations.ts'
 import { clock } from '../time.ts'
 

@@ -1,7 +1,7 @@
 // Runs the attempts of one request: each usable address once, then a backoff, then all of them again, until the call's
 // deadline leaves no room for more.
 
-import { type Call, NO_RESPONSE } from '../call.ts'
+import { type Call, NO_RESPONSE } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import type { Failure } from '../operations.ts'
 import { clock } from '../time.ts'

@@ -1,5 +1,5 @@
 // Notices within a few round trips that an address has fallen silent, as a frozen process or a host without power does.
-// Calls then pass it over as a slow one, and its trial (`pace.ts`) keeps probing it.
+// Calls then pass it over as a slow one, and its trial (`latency-tracker.ts`) keeps probing it.
 //
 // A late response proves nothing, because it may wait for a disk or a lock. So an address that owes a response and has
 // sent none for a while gets a probe, which waits for neither. If that stays unanswered too, the address is silent until

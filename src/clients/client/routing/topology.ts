@@ -5,7 +5,7 @@
 // found the client's cluster there. Probes and refreshes run in the background and are started by calls, never by
 // timers, so an idle client does nothing.
 //
-// A slow address is used only when no other is left. The client's own measurements (`pace.ts`) find a stalled node or a
+// A slow address is used only when no other is left. The client's own measurements (`latency-tracker.ts`) find a stalled node or a
 // bad route to it, and the cluster's report finds a node that answers probes promptly but is slow to reach its peers.
 // A silent address (`silence.ts`) comes after the slow ones. A member may have several addresses, such as a host name and
 // an IP address. When one falls silent, each of the others counts as silent until it answers a probe.
@@ -15,7 +15,7 @@ import { timeoutMsOf } from '../arguments.ts'
 import { Endpoint, type EndpointOptions } from './endpoint.ts'
 import { HedgedWrites } from './hedged-writes.ts'
 import { Hedges } from './hedges.ts'
-import { jsonReplyOf } from '../requests/http.ts'
+import { jsonReplyOf } from '../transport/http.ts'
 import {
   type ClusterReport,
   identify,
@@ -93,7 +93,7 @@ export class Topology {
     endpoint.silence.listeners.add(() => {
       for (const alias of this.aliasesOf(endpoint)) {
         alias.silence.begin()
-        alias.pace.wantedAt = clock.now()
+        alias.latency.wantedAt = clock.now()
         this.suspect(alias)
       }
     })
@@ -176,21 +176,21 @@ export class Topology {
   /** Whether the address is slow or silent. Asking keeps its trial going. */
   #passesOver(endpoint: Endpoint, now: number, ignoresSilence = false): boolean {
     const isSilent = endpoint.silence.isSilent && !ignoresSilence
-    if (!endpoint.pace.isSlow && !isSilent) return this.#reportedSlow.has(endpoint.name)
-    endpoint.pace.wantedAt = now
+    if (!endpoint.latency.isSlow && !isSilent) return this.#reportedSlow.has(endpoint.name)
+    endpoint.latency.wantedAt = now
     this.suspect(endpoint)
     return true
   }
 
   /** Finds out whether the address is slow. */
   suspect(endpoint: Endpoint): void {
-    if (endpoint.pace.isOnTrial || this.#endpoints.length === 1) return
+    if (endpoint.latency.isProbing || this.#endpoints.length === 1) return
     this.#refreshAt = Math.min(this.#refreshAt, clock.now() + REFRESH_MS_WHILE_SLOW)
-    void endpoint.pace.runTrial(() => {
+    void endpoint.latency.runProbes(() => {
       const isElsewhere = (one: Endpoint): boolean =>
         one !== endpoint && (one.name === null || one.name !== endpoint.name)
       const others = this.#endpoints.filter((one) => isElsewhere(one) && this.#offers(one, [], clock.now()))
-      const quick = others.filter(({ pace, silence }) => !pace.isSlow && !silence.isSilent)
+      const quick = others.filter(({ latency, silence }) => !latency.isSlow && !silence.isSilent)
       const other = quick[Math.floor(Math.random() * quick.length)] ?? others[0]
       return this.#isClosed || other === undefined ? null : [probeMs(endpoint), probeMs(other)]
     })

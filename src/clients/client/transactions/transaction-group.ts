@@ -10,11 +10,11 @@
 // alone, where only its own keys and its own function decide its outcome.
 
 import { shown } from '../arguments.ts'
-import type { Call } from '../call.ts'
+import type { Call } from '../routing/call.ts'
 import { QuorateError } from '../errors/errors.ts'
 import type { Operation, Success } from '../operations.ts'
-import { estimatedBytes } from '../requests/sender.ts'
-import type { Session } from '../session.ts'
+import { estimatedBytes } from '../routing/sender.ts'
+import type { Session } from '../session/session.ts'
 import { clearTimeout, clock, setTimeout } from '../time.ts'
 import { type Lane, Lanes } from './transaction-lanes.ts'
 import { anchorOf, commit, type CommitVerdict } from './transaction-request.ts'

@@ -6,7 +6,7 @@
 // The client sees some conflicts before a node does: a transaction has read a key that another is committing. Hundreds of
 // callers that start at once would otherwise all send a commit that can only fail.
 
-import { keyId } from '../keys/context-memory.ts'
+import { keyId } from '../operations.ts'
 import { clock } from '../time.ts'
 
 const BUSY_MS = 2000

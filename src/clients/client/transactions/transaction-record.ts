@@ -10,7 +10,6 @@ import { invalid, shown, shownKey, tokenOf } from '../arguments.ts'
 import { DecodeError, messageOf } from '../errors/errors.ts'
 import { isRecord, type Operation, type StoredSibling } from '../operations.ts'
 
-export { RECORD_PREFIX }
 /** The least key that sorts after all records. */
 export const AFTER_RECORDS = '~quorate/transactions0'
 const RECORD_TTL_MS = 24 * 3_600_000
@@ -22,11 +21,6 @@ export function recordKeyOf(idempotencyKey: unknown): string {
   const token = tokenOf('idempotencyKey', idempotencyKey)
   if (token.length <= IDEMPOTENCY_KEY_CHARS_MAX) return RECORD_PREFIX + token
   throw invalid(`idempotencyKey has at most ${IDEMPOTENCY_KEY_CHARS_MAX} characters (got ${token.length})`)
-}
-
-/** Only in an atomic bucket is such a key a record. */
-export function isRecordKey(key: string): boolean {
-  return key.startsWith(RECORD_PREFIX)
 }
 
 /** The record is JSON, so that other readers of the bucket can decode it. */

@@ -2,11 +2,11 @@
 
 import type { Transaction } from '../api/bucket-api.ts'
 import { beforeWrite, checkFlag, checkName, invalid, shownKey } from '../arguments.ts'
-import type { Call } from '../call.ts'
+import type { Call } from '../routing/call.ts'
 import { ConflictError } from '../errors/errors.ts'
 import { type Expiry, keptExpiry } from '../keys/kept-expiry.ts'
-import { type Content, NO_META, type Operation, type StoredSibling, type Success } from '../operations.ts'
-import { digitsOf, INCREMENT_TYPE } from '../values/stored-forms.ts'
+import type { Operation, StoredSibling, Success } from '../operations.ts'
+import { digitsOf, INCREMENT_TYPE, unwritten } from '../values/stored-forms.ts'
 import { clock } from '../time.ts'
 import { recordedResult, recordPut } from './transaction-record.ts'
 import type { Reads } from './transaction-request.ts'
@@ -257,15 +257,4 @@ function applied(
   if (BigInt.asIntN(64, sum) !== sum) throw refusal('integer-overflow', 'the sum does not fit in 64 bits')
   const value = Buffer.from(String(sum))
   return [before === undefined ? unwritten({ bytes: value, contentType: INCREMENT_TYPE }) : { ...before, value }]
-}
-
-export function unwritten({ bytes, contentType, contentEncoding, meta = NO_META }: Content): StoredSibling {
-  const notYet = { version: '', timestamp: new Date(), expiresAt: null }
-  return { value: bytes, contentType, contentEncoding: storedEncodingOf(contentEncoding), meta: { ...meta }, ...notYet }
-}
-
-/** As a node normalizes it. */
-function storedEncodingOf(given: string = ''): string | null {
-  const codings = given.split(',').map((coding) => coding.trim().toLowerCase())
-  return codings.filter((coding) => coding !== '' && coding !== 'identity').join(', ') || null
 }

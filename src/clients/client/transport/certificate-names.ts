@@ -2,7 +2,7 @@
 // not list, so other names than the connection's host may be accepted.
 
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
-import { hostOf } from '../requests/http.ts'
+import { hostOf } from './http.ts'
 
 /** Returns the error for `host`, unless the certificate is valid for it or for one of `otherNames`. */
 export function checkNames(

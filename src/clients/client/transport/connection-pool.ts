@@ -11,7 +11,7 @@ import http from 'node:http'
 import https from 'node:https'
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
-import { hostOf, type HttpRequest, prefixOf } from '../requests/http.ts'
+import { hostOf, type HttpRequest, prefixOf } from './http.ts'
 import { clearTimeout, setTimeout } from '../time.ts'
 import {
   closedError,

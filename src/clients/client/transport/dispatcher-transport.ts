@@ -11,7 +11,7 @@
 import { type ConnectionWatcher, watchConnections } from './dispatcher-connections.ts'
 import { explainDispatchError } from './dispatcher-failures.ts'
 import { expectStream } from './dispatcher-streams.ts'
-import { type HttpRequest, type HttpResponse, prefixOf } from '../requests/http.ts'
+import { type HttpRequest, type HttpResponse, prefixOf } from './http.ts'
 import { clock } from '../time.ts'
 import { errorOf, type Exchange, type Sending, Transport } from './transport.ts'
 import type { Dispatcher } from '../api/types.ts'

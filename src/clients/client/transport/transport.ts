@@ -4,7 +4,7 @@
 // Invariant: a failure is `not-applied` only if no byte of the request has left, and none will.
 
 import { messageOf } from '../errors/errors.ts'
-import type { HttpRequest, HttpResponse } from '../requests/http.ts'
+import type { HttpRequest, HttpResponse } from './http.ts'
 import type { Failure } from '../operations.ts'
 import { clearTimeout, setTimeout } from '../time.ts'
 import { explainTls } from '../errors/tls-failures.ts'

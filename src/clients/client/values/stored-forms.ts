@@ -7,6 +7,7 @@
 import { isUtf8 } from 'node:buffer'
 import { brotliDecompressSync, inflateRawSync, inflateSync } from 'node:zlib'
 import type { Sibling } from '../api/types.ts'
+import { type Content, NO_META, type StoredSibling } from '../operations.ts'
 
 /** What a codec is told about a value besides its bytes. */
 export type Labels = Pick<Sibling<unknown>, 'contentType' | 'contentEncoding'>
@@ -63,4 +64,16 @@ export function isCompressed(bytes: Uint8Array, { contentEncoding }: Labels): bo
       return error instanceof Error && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE'
     }
   })
+}
+
+/** Predicts the sibling that a write of this content will store. The fields that a node assigns are placeholders. */
+export function unwritten({ bytes, contentType, contentEncoding, meta = NO_META }: Content): StoredSibling {
+  const notYet = { version: '', timestamp: new Date(), expiresAt: null }
+  return { value: bytes, contentType, contentEncoding: storedEncodingOf(contentEncoding), meta: { ...meta }, ...notYet }
+}
+
+/** As a node normalizes it. */
+function storedEncodingOf(given: string = ''): string | null {
+  const codings = given.split(',').map((coding) => coding.trim().toLowerCase())
+  return codings.filter((coding) => coding !== '' && coding !== 'identity').join(', ') || null
 }

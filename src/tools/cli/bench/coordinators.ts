@@ -1,7 +1,7 @@
 // Finds an address for each member that can take a command's requests: the one that the member advertises, or else one
 // from `--url`. The advertised one comes first, because a given address may be a load balancer's.
 
-import { bucketPath } from '../../../clients/client/requests/http.ts'
+import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { fingerprintOf } from '../../../clients/client/routing/probes.ts'
 import type { Credentials } from '../../command/credentials.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'

@@ -1,7 +1,7 @@
 // What the loads of `quorate bench` have in common: their phases, and how they name, expire and delete their keys.
 
 import { randomBytes } from 'node:crypto'
-import { kvPath } from '../../../clients/client/requests/http.ts'
+import { kvPath } from '../../../clients/client/transport/http.ts'
 import type { NodeClient } from '../connection/node-client.ts'
 
 export interface LoadShape {

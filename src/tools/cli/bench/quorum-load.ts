@@ -8,7 +8,7 @@
 
 import { randomBytes, randomInt } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { kvPath } from '../../../clients/client/requests/http.ts'
+import { kvPath } from '../../../clients/client/transport/http.ts'
 import { type Answer, failure, isFromNode, jsonBody } from '../../command/answers.ts'
 import { type CommandError, NoAnswerError } from '../../command/exit-status.ts'
 import { jsonObject, objectsAt, textAt } from '../../command/json-object.ts'

@@ -2,7 +2,7 @@
 // conflict=lww`).
 
 import type { Command } from 'commander'
-import { bucketPath } from '../../../clients/client/requests/http.ts'
+import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson, failure } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { type JsonObject, numberAt, objectsAt, textAt } from '../../command/json-object.ts'

@@ -2,7 +2,7 @@
 // covers or, by default, those that a read finds now.
 
 import { type Command, InvalidArgumentError } from 'commander'
-import { kvPath } from '../../../clients/client/requests/http.ts'
+import { kvPath } from '../../../clients/client/transport/http.ts'
 import { checkNames } from '../../../server/service/checks.ts'
 import { expectSuccess, receiptOf } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'

@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { Command } from 'commander'
-import { decodeHeader } from '../../../clients/client/requests/http.ts'
+import { decodeHeader } from '../../../clients/client/transport/http.ts'
 import { type Answer, jsonBody } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { listAt, textAt, jsonObject, objectsAt, type JsonObject } from '../../command/json-object.ts'

@@ -2,7 +2,7 @@
 // client that is closed when the command ends.
 
 import type { Command } from 'commander'
-import { bucketPath } from '../../../clients/client/requests/http.ts'
+import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { UsageError } from '../../command/exit-status.ts'
 import type { JsonObject } from '../../command/json-object.ts'
 import { printJson, warn, type CommandIo } from '../terminal/command-io.ts'

@@ -1,7 +1,7 @@
 // Shared by the commands on one key: their arguments and options, and the request that is built from them.
 
 import type { Command } from 'commander'
-import { kvPath } from '../../../clients/client/requests/http.ts'
+import { kvPath } from '../../../clients/client/transport/http.ts'
 import { type Answer, expectSuccess } from '../../command/answers.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
 import { level, R_HELP, timeout, W_HELP } from '../arguments/flag-values.ts'

@@ -1,7 +1,7 @@
 // The snapshot from which an export or a backup reads its atomic buckets: how it is taken, kept alive, read and released.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { failureOfResponse } from '../../../clients/client/requests/http.ts'
+import { failureOfResponse } from '../../../clients/client/transport/http.ts'
 import { type Answer, failure, isFromNode, jsonBody } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
 import { flagAt, jsonObject, type JsonObject, objectsAt, textAt, textsAt } from '../../command/json-object.ts'

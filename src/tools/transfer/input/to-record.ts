@@ -1,6 +1,6 @@
 // Turns one item of an import or a backup into a key and its values.
 
-import { encodeHeader } from '../../../clients/client/requests/http.ts'
+import { encodeHeader } from '../../../clients/client/transport/http.ts'
 import { isRecord } from '../../../clients/client/operations.ts'
 import { isHeaderText } from '../../command/header-text.ts'
 import { jsonObject, type JsonObject } from '../../command/json-object.ts'

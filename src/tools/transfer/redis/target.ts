@@ -1,7 +1,7 @@
 // Finds the bucket that a Redis database is imported into, and creates it as the first write of a Redis client would.
 
 import { LEVEL_OF } from '../../../core/feature-levels.ts'
-import { bucketPath } from '../../../clients/client/requests/http.ts'
+import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson } from '../../command/answers.ts'
 import { CommandError, UsageError } from '../../command/exit-status.ts'
 import { flagAt, numberAt, objectsAt, textAt } from '../../command/json-object.ts'

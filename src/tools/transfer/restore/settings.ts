@@ -1,7 +1,7 @@
 // Gives the buckets of a backup their settings in the target cluster. All buckets are checked before any is changed.
 
 import { isDeepStrictEqual } from 'node:util'
-import { bucketPath } from '../../../clients/client/requests/http.ts'
+import { bucketPath } from '../../../clients/client/transport/http.ts'
 import { expectJson } from '../../command/answers.ts'
 import { CommandError } from '../../command/exit-status.ts'
 import { jsonObject, textsAt } from '../../command/json-object.ts'

@@ -4,8 +4,8 @@
 // its next step; a write that is in flight is awaited, so that later calls for the key do not overtake it.
 
 import { AsyncResource } from 'node:async_hooks'
-import { onAbort } from './abort.ts'
-import type { Endpoint } from './routing/endpoint.ts'
+import { onAbort } from '../abort.ts'
+import type { Endpoint } from './endpoint.ts'
 import {
   AbortError,
   type Attempt,
@@ -15,12 +15,12 @@ import {
   type QuorateError,
   TimeoutError,
   UnavailableError,
-} from './errors/errors.ts'
-import { noClusterAdvice } from './errors/no-cluster.ts'
-import type { Failure } from './operations.ts'
-import { clearTimeout, clock, setTimeout } from './time.ts'
-import { lacksToken, TOKEN_IS_LATE } from './requests/token-source.ts'
-import type { Topology } from './routing/topology.ts'
+} from '../errors/errors.ts'
+import { noClusterAdvice } from './no-cluster.ts'
+import type { Failure } from '../operations.ts'
+import { clearTimeout, clock, setTimeout } from '../time.ts'
+import { lacksToken, TOKEN_IS_LATE } from '../requests/token-source.ts'
+import type { Topology } from './topology.ts'
 
 /** Ends the message of a write that had no effect. The nodes of all releases use the same words. */
 export const NOTHING_WRITTEN = '; nothing was written'

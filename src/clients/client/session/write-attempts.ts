@@ -1,11 +1,11 @@
 // What the client adds in atomic buckets, where a write must take effect at most once: a second attempt of a plain write
 // could undo what another client wrote after the first.
 
-import type { Call } from '../call.ts'
+import type { Call } from '../routing/call.ts'
 import type { Endpoint } from '../routing/endpoint.ts'
 import type { HedgedWrites } from '../routing/hedged-writes.ts'
 import type { Failure, Operation, Success } from '../operations.ts'
-import type { SettingsCache } from '../buckets/settings-cache.ts'
+import type { SettingsCache } from './settings-cache.ts'
 import { clock } from '../time.ts'
 import type { NumberedWrite, WriteNumbers } from './write-numbers.ts'
 

@@ -1,13 +1,13 @@
 // Caches the bucket settings that decide how the client routes and writes. Without them a call goes to any node and
 // writes with `latest`, which is right in every bucket; only the retry of a write must wait for them (see
-// `keys/atomic.ts`).
+// `session/write-attempts.ts`).
 //
 // A deleted bucket shows the default settings, and its first write would make them permanent. So the cache keeps the last mode other
 // than the default, and writes expect that mode until a node reports that the bucket was created with another.
 
-import type { Call } from '../call.ts'
+import type { Call } from '../routing/call.ts'
 import type { Endpoint } from '../routing/endpoint.ts'
-import { bucketPath, type JsonReply, jsonReplyOf } from '../requests/http.ts'
+import { bucketPath, type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import type { Failure, Fields, Mode } from '../operations.ts'
 import { clock } from '../time.ts'
 import type { Topology } from '../routing/topology.ts'

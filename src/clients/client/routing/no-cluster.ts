@@ -1,6 +1,6 @@
 // Recognises a client that looks for its cluster on this machine, where none has been started.
 
-import type { Endpoint } from '../routing/endpoint.ts'
+import type { Endpoint } from './endpoint.ts'
 
 const LOOPBACK_HOST = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/
 

@@ -13,7 +13,7 @@ const MARGIN_MS = 20
 /** Calls that are late by this much in total start a trial, and probes that are mark the address as slow. */
 const LATE_MS_MAX = 200
 /** While calls are prompt, their lateness is forgiven at this fraction of the time that passes. */
-const FORGIVEN = 0.2
+const DECAY = 0.2
 const SMOOTHING = 1 / 8
 /** A trial ends after this many prompt probes in a row. */
 const PROMPT_PROBES = 8
@@ -24,10 +24,10 @@ const PAUSE_MS_WHILE_SLOW = 500
 const IDLE_MS = 10_000
 
 /** The response times of one address. */
-export class Pace {
+export class LatencyTracker {
   /** Whether a trial has found the address slow. */
   isSlow = false
-  isOnTrial = false
+  isProbing = false
   /** When a call last used the address, or passed it over. */
   wantedAt = 0
   #meanMs = 0
@@ -43,13 +43,13 @@ export class Pace {
     this.#notedAt = this.wantedAt = now
     this.#meanMs += SMOOTHING * (now - sentAt - this.#meanMs)
     this.#usualMs = Math.min(this.#usualMs, this.#meanMs)
-    this.#lateMs = Math.max(0, this.#lateMs + Math.min(sinceMs, Math.max(overMs, -FORGIVEN * sinceMs)))
+    this.#lateMs = Math.max(0, this.#lateMs + Math.min(sinceMs, Math.max(overMs, -DECAY * sinceMs)))
     return this.#lateMs >= LATE_MS_MAX
   }
 
   /** `probeBoth` returns the response times of this address and of another, or null to suspend the trial. */
-  async runTrial(probeBoth: () => readonly [Promise<number>, Promise<number>] | null): Promise<void> {
-    this.isOnTrial = true
+  async runProbes(probeBoth: () => readonly [Promise<number>, Promise<number>] | null): Promise<void> {
+    this.isProbing = true
     let prompt = 0
     let lateMs = 0
     while (prompt < PROMPT_PROBES && clock.now() - this.wantedAt < IDLE_MS) {
@@ -68,7 +68,7 @@ export class Pace {
       if (isLate) lateMs += ownMs - otherMs
       this.isSlow ||= lateMs >= LATE_MS_MAX
     }
-    this.isOnTrial = false
+    this.isProbing = false
     this.#lateMs = 0
     if (this.isSlow) this.#meanMs = this.#usualMs
     else this.#usualMs = this.#meanMs

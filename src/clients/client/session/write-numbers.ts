@@ -10,7 +10,7 @@
 import { randomBytes } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { tokenOf } from '../arguments.ts'
-import { keyId } from './context-memory.ts'
+import { keyId } from '../operations.ts'
 
 const PREFIX = '~quorate.'
 

@@ -2,6 +2,7 @@
 // list: when the young one reaches half the budget, the old one is dropped.
 
 import { ownedText } from '../../../owned.ts'
+import { keyId } from '../operations.ts'
 
 /** The approximate size of a map entry, its object and two string headers. */
 const ENTRY_BYTES = 120
@@ -63,9 +64,4 @@ export class ContextMemory {
 
 function bytesOf(id: string, { context }: Remembered): number {
   return ENTRY_BYTES + 2 * id.length + context.length
-}
-
-/** Names a key within the client. The length keeps ('ab', 'c') apart from ('a', 'bc'). */
-export function keyId(bucket: string, key: string): string {
-  return `${bucket.length}:${bucket}${key}`
 }

@@ -5,14 +5,14 @@
 // they can still go to another node if this one fails. A request costs a node as much as several operations, so under load
 // they also wait briefly for one of the batches in flight to return, as in Nagle's algorithm.
 //
-// No batch has two operations on one key: see `keys/key-queues.ts`.
+// No batch has two operations on one key: see `session/key-queues.ts`.
 
-import { sendBatch } from './batch-request.ts'
-import type { Call } from '../call.ts'
-import type { Endpoint } from '../routing/endpoint.ts'
+import { sendBatch } from '../requests/batch-request.ts'
+import type { Call } from './call.ts'
+import type { Endpoint } from './endpoint.ts'
 import { NO_META, type Operation, type Result } from '../operations.ts'
-import { NOT_SENT } from '../routing/retry.ts'
-import { sendSingle } from './single-request.ts'
+import { NOT_SENT } from './retry.ts'
+import { sendSingle } from '../requests/single-request.ts'
 import { clearTimeout, clock, setImmediate, setTimeout } from '../time.ts'
 
 const BATCH_OPERATIONS_MAX = 1000
@@ -169,7 +169,7 @@ class NodeQueue {
     if (isBusy) this.#busyBatches++
     const results = await this.#resultsOf(members, canBatch, sendsModes)
     const now = clock.now()
-    if (members[0]?.operation.waits !== true && this.#endpoint.pace.note(sentAt, now)) this.#onLate(this.#endpoint)
+    if (members[0]?.operation.waits !== true && this.#endpoint.latency.note(sentAt, now)) this.#onLate(this.#endpoint)
     if (isBusy) {
       this.#busyBatches--
       this.#roundTripMs = now - sentAt

@@ -7,7 +7,7 @@
 // all of them were made and ends before any of them returns, so the history stays linearizable if it was. Writes
 // that each have an effect of their own are combined instead: see `combined-writes.ts` and `combined-updates.ts`.
 
-import type { Call } from '../call.ts'
+import type { Call } from '../routing/call.ts'
 import { isRecord, type Operation, type Success } from '../operations.ts'
 import { nextTurn } from '../time.ts'
 import type { ElementChange } from '../values/data-types.ts'
