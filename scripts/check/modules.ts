@@ -48,7 +48,12 @@ export const OPEN_TO_ALL: readonly string[] = ['errors', 'owned']
 export const LOADS_USER_CODE = 'src/tools/cli/merge-simulation.ts'
 
 /** Folders whose subfolders import each other in one direction only, also by way of the files beside them. */
-export const LAYERED_FOLDERS: readonly string[] = ['src/dynamo/storage/', 'src/server/http/']
+export const LAYERED_FOLDERS: readonly string[] = [
+  'src/dynamo/cluster/',
+  'src/dynamo/coordinator/',
+  'src/dynamo/storage/',
+  'src/server/http/',
+]
 
 /** Tests import scripts. Only these scripts import from `test`, because they run its suites, properties or fixtures. */
 export const SCRIPTS_THAT_RUN_TESTS: readonly string[] = [

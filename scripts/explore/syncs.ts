@@ -1,6 +1,6 @@
 // The work that copies data: the steps of a transition, rebuilds and anti-entropy.
 
-import { handoverWaitsFor, successorsOf } from '../../src/core/membership/handover.ts'
+import { cutoverWaitsFor, successorsOf } from '../../src/core/membership/cutover-rules.ts'
 import { awaitedRemoved } from '../../src/core/removal/check.ts'
 import type { PartitionId } from '../../src/core/ring/partition.ts'
 import { haveAllSynced } from '../../src/server/node/membership/survivor-sync.ts'
@@ -44,7 +44,7 @@ function handOver(state: State, self: string): boolean {
   for (const partition of held)
     for (const successor of successorsOf(cutover, partition).filter(isIntact))
       if (!hasCopy(successor, partition)) syncFrom(state, successor, [self])
-  return handoverWaitsFor({ ...cutover, held, hasCopy, isIntact }).length === 0
+  return cutoverWaitsFor({ ...cutover, held, hasCopy, isIntact }).length === 0
 }
 
 /** Returns whether any rebuild has ended. */

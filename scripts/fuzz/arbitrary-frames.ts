@@ -279,7 +279,7 @@ const request: Arbitrary<Request> = fc.oneof(
     type: fc.constant('read-batch' as const),
     ...batch,
     expectDigests: fc.array(orNull(label)),
-    extension: fc.record({ ...traced, expectDots: binary, ofVotes: fc.boolean() }),
+    extension: fc.record({ ...traced, expectDots: binary, isPaxosRead: fc.boolean() }),
   }),
   fc.record({
     type: fc.constant('write-batch' as const),

@@ -538,7 +538,7 @@ export const MUTANTS: readonly Mutant[] = [
     needs: fault('all-clocks-step'),
     edits: [
       edit(
-        'dynamo/coordinator/read/expiry-recorder.ts',
+        'dynamo/coordinator/write/expiry-recorder.ts',
         'if (expired.length === 0) return read',
         'if (expired.length >= 0) return read',
       ),

@@ -114,8 +114,8 @@ export const MEMBERSHIP_MUTANTS: readonly MembershipMutant[] = [
       ...first('leave a, through a'),
     ],
     edits: [
-      edit('core/membership/handover.ts', '[...lacking, ...notIntact]', '[]'),
-      edit('core/membership/handover.ts', '!former?.includes(self) || next.includes(self)', 'true'),
+      edit('core/membership/cutover-rules.ts', '[...lacking, ...notIntact]', '[]'),
+      edit('core/membership/cutover-rules.ts', '!former?.includes(self) || next.includes(self)', 'true'),
     ],
   },
   {

@@ -78,7 +78,13 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'fast-read-not-withheld',
-    [edit('dynamo/replica/replica-service.ts', 'if (ofVotes && this.#replica.holds.isHeld(bucket)) return null', '')],
+    [
+      edit(
+        'dynamo/replica/replica-service.ts',
+        'if (isPaxosRead && this.#replica.holds.isHeld(bucket)) return null',
+        '',
+      ),
+    ],
     hasPartialHolders,
   ),
   unbounded('hold-never-runs-out', [edit(HOLDER, 'clock.after(allowedMs, ', 'clock.after(UNUSED_MS_MAX, ')]),

@@ -6,7 +6,7 @@
 //              it, which means that the new replicas have synced with the old ones.
 //   cutover    All members have acknowledged the same set, so it is agreed. Reads go to the new
 //              replicas. Writes still go to both, since some members may not know of the cutover.
-//              Each member acknowledges once the new replicas hold what it gives up (`handover.ts`).
+//              Each member acknowledges once the new replicas hold what it gives up (`cutover-rules.ts`).
 //   committed  The old replicas get no more requests and may drop their copies.
 //
 // A member that has acknowledged proposes further changes only for the next transition, so an agreed set cannot grow.

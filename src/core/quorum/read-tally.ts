@@ -66,7 +66,7 @@ export type ReadVerdict<Reason extends string = string> =
   | { readonly state: 'pending'; readonly counts: ReadCounts }
   | { readonly state: 'met'; readonly counts: ReadCounts }
   /** `reason` is set if all replicas that were asked refused for the same reason. */
-  | { readonly state: 'lost'; readonly counts: ReadCounts; readonly reason: Reason | null }
+  | { readonly state: 'failed'; readonly counts: ReadCounts; readonly reason: Reason | null }
 
 export function beginRead<Reason extends string = string>(params: ReadParams): ReadTally<Reason> {
   invariant(params.required >= 1 && params.required <= params.primaries.length, 'R is from 1 to N')
@@ -119,7 +119,7 @@ export function readVerdict<Reason extends string>(tally: ReadTally<Reason>, liv
   const asked = tally.replicas.filter(({ state }) => state !== 'unreachable')
   const [first] = asked
   const unanimous = asked.every(({ state, reason }) => state === 'refused' && reason === first?.reason)
-  return { state: 'lost', counts, reason: unanimous ? (first?.reason ?? null) : null }
+  return { state: 'failed', counts, reason: unanimous ? (first?.reason ?? null) : null }
 }
 
 export function readCounts(tally: ReadTally, live: boolean): ReadCounts {

@@ -88,8 +88,8 @@ export type WriteVerdict<Reason extends string = string> =
   | { readonly state: 'pending'; readonly counts: WriteCounts }
   | { readonly state: 'met'; readonly counts: WriteCounts }
   | {
-      /** The quorum is lost: W cannot be met any more. The write itself may still be stored. */
-      readonly state: 'lost'
+      /** W cannot be met any more. The write itself may still be stored. */
+      readonly state: 'failed'
       readonly counts: WriteCounts
       /** `not-applied`: nothing was sent, or every attempted replica refused. */
       readonly outcome: 'unknown' | 'not-applied'
@@ -130,7 +130,7 @@ export function writeVerdict<Reason extends string>(tally: WriteTally<Reason>): 
   if (moving === undefined) return verdictAmongAll(tally)
   const own = verdictAmongAll(among(tally, moving.readers, required))
   const theirs = verdictAmongAll(among(tally, moving.others, moving.othersRequired))
-  if (own.state === 'lost' || theirs.state === 'lost') return lost(tally, own.counts)
+  if (own.state === 'failed' || theirs.state === 'failed') return failedVerdict(tally, own.counts)
   return theirs.state === 'met' ? own : { state: 'pending', counts: own.counts }
 }
 
@@ -196,10 +196,10 @@ function verdictAmongAll<Reason extends string>(tally: WriteTally<Reason>): Writ
   if (!tally.closed && counts.acknowledged + stillPossible(tally) >= tally.params.required) {
     return { state: 'pending', counts }
   }
-  return lost(tally, counts)
+  return failedVerdict(tally, counts)
 }
 
-function lost<Reason extends string>(tally: WriteTally<Reason>, counts: WriteCounts): WriteVerdict<Reason> {
+function failedVerdict<Reason extends string>(tally: WriteTally<Reason>, counts: WriteCounts): WriteVerdict<Reason> {
   const attempted = tally.replicas.filter(({ state, mayHold }) => mayHold || state !== 'unreachable')
   const refusals = attempted.filter((entry) => entry.state === 'refused')
   const mayBeApplied = attempted.length > refusals.length
@@ -209,7 +209,7 @@ function lost<Reason extends string>(tally: WriteTally<Reason>, counts: WriteCou
   )
   const reasons = [...new Set(refusals.map(({ reason }) => reason))]
   return {
-    state: 'lost',
+    state: 'failed',
     counts,
     outcome: mayBeApplied ? 'unknown' : 'not-applied',
     reason: !mayBeApplied && reasons.length === 1 ? (reasons[0] ?? null) : null,

@@ -17,7 +17,7 @@ import type { PushPullSync } from './gossip/push-pull-sync.ts'
 import type { RaisedQuorums } from './buckets/raised-quorums.ts'
 import type { Reachability } from './gossip/reachability.ts'
 import type { RefusedJoin } from './members/refused-join.ts'
-import type { RemovedMembers } from './members/removed-members.ts'
+import type { RemovedMembers } from './removed-members.ts'
 import type { ReturningMembers } from './members/returning-members.ts'
 import type { DiskVerdictGossip } from './disks/disk-verdict-gossip.ts'
 

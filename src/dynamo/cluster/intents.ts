@@ -8,11 +8,15 @@ import { reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { IntentRequest } from '../../support/protocol/cluster-messages.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
-import type { BucketPeersDeps } from './buckets/bucket-peers.ts'
+import type { Peers } from '../link/peers.ts'
 
 const KEPT_MS = 30_000
 
-export interface IntentsDeps extends Pick<BucketPeersDeps, 'peers' | 'members' | 'self' | 'budgetMs'> {
+export interface IntentsDeps {
+  readonly self: string
+  readonly peers: Peers
+  readonly members: () => readonly string[]
+  readonly budgetMs: number
   readonly clock: Clock
   readonly featureLevels: FeatureSupport
 }

@@ -36,7 +36,7 @@ export function attachToLinks(deps: LinkHookDeps): void {
     }),
     admit: (hello) => refusalOfOlderNode(hello, buckets, membership.table) ?? membership.admit(hello),
     onHello: (hello) => {
-      diskWatermarks.meet(claimIn(hello))
+      diskWatermarks.noteAdmitted(claimIn(hello))
       featureLevels.observe(hello)
       membership.onHello(hello)
     },
@@ -63,11 +63,11 @@ export function attachToLinks(deps: LinkHookDeps): void {
     },
     gossipFor: (member, isAnswer) => gossip.bytesFor(member, isAnswer),
     onGossip: (member, bytes) => gossip.receiveGossip(member, bytes),
-    onSuspect: (member) => reachability.doubt(member),
+    onSuspect: (member) => reachability.onLateHeartbeat(member),
     members: () => membership.peers,
   })
   links.onChange((member, reachable) => {
-    if (!reachable) return reachability.miss(member)
+    if (!reachable) return reachability.startIndirectProbe(member)
     membership.onLinked(member)
     diskHistory.recordRunIfDue()
     deps.diskVerdictGossip.tell([member])

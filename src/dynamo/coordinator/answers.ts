@@ -35,7 +35,7 @@ import type { RefusalReason } from '../../support/protocol/messages.ts'
 import type { Failure, Found, NotFound, Precondition, Receipt } from './operations.ts'
 import { type OtherPrimaries, type KeyPlan, receiptOf } from './plan.ts'
 import type { ReadResult } from './read/quorum-read.ts'
-import type { Acknowledgement, WriteRoundResult } from './write/round-result.ts'
+import type { Acknowledgement, WriteRoundResult } from './write-result.ts'
 
 /** The versions of a read that a client is shown: the live ones, without duplicate attempts. */
 export function shown(result: ReadResult): readonly Version[] {
@@ -260,12 +260,16 @@ function isOutOfSpaceFailure({ replicas, closed }: WriteTally, reasons: readonly
 }
 
 /** The failure to report for a write that missed W. */
-export function lost(plan: KeyPlan, result: WriteRoundResult, diagnostics: { readonly receipt: Receipt }): Failure {
+export function writeFailure(
+  plan: KeyPlan,
+  result: WriteRoundResult,
+  diagnostics: { readonly receipt: Receipt },
+): Failure {
   const { verdict, notAsked } = result
   const tally = result.tally()
-  if (verdict.state === 'lost' && isOutOfSpaceFailure(tally, verdict.reasons))
+  if (verdict.state === 'failed' && isOutOfSpaceFailure(tally, verdict.reasons))
     return { type: 'storage-full', outcome: verdict.outcome, ...diagnostics }
-  if (verdict.state === 'lost' && verdict.outcome === 'not-applied') {
+  if (verdict.state === 'failed' && verdict.outcome === 'not-applied') {
     switch (verdict.reason) {
       case 'too-many-siblings':
       case 'idempotency-mismatch':
@@ -284,7 +288,7 @@ export function lost(plan: KeyPlan, result: WriteRoundResult, diagnostics: { rea
       const answer = entry.state === 'refused' ? `refused:${entry.reason}` : entry.state
       return { node: entry.replica, answer: notAsked.includes(entry.replica) ? 'not-asked' : answer }
     }),
-    outcome: verdict.state === 'lost' ? verdict.outcome : 'unknown',
+    outcome: verdict.state === 'failed' ? verdict.outcome : 'unknown',
     ...diagnostics,
   }
 }

@@ -33,10 +33,10 @@ export class Explanation {
   }
 
   /** For a write that is about to be sent: returns the same request, which also notes its answer. */
-  noting(request: PendingWrite, fallbackFor: string | null): PendingWrite {
+  withRecording(request: PendingWrite, fallbackFor: string | null): PendingWrite {
     const startedAt = this.#clock.monotonic()
     const done = (answer: WriteAnswer, node: string): void => {
-      this.note(node, fallbackFor, describe(answer), startedAt, isAccepted(answer) ? request.question.keyState : null)
+      this.note(node, fallbackFor, describe(answer), startedAt, isAccepted(answer) ? request.payload.keyState : null)
       request.done(answer, node)
     }
     return { ...request, done }

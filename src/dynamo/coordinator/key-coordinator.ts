@@ -13,7 +13,7 @@ import { entityTag } from '../../core/causality/key-state-digest.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import {
   contextOf,
-  lost,
+  writeFailure,
   emptyResult,
   isValueLost,
   preconditionFails,
@@ -33,7 +33,7 @@ import {
   mayCoverUnread,
   tombstoneToReplicate,
 } from './write/delete-decisions.ts'
-import { ExpiryRecorder, type ExpiryRecorderDeps } from './read/expiry-recorder.ts'
+import { ExpiryRecorder, type ExpiryRecorderDeps } from './write/expiry-recorder.ts'
 import { diagnosticsOf, Explanation } from './explanation.ts'
 import { writeWithLease, writePlaceholder } from './write/lease-write.ts'
 import { lifetimeOf, writeAgain, writeNewVersion } from './write/new-version.ts'
@@ -55,13 +55,13 @@ import { baseReadPlan, byPrimaries, type KeyPlan, startPlan } from './plan.ts'
 import { givenBase, type PutBase, readBase } from './write/put-base.ts'
 import { QuorumReachability } from './replicas/quorum-reachability.ts'
 import { ReadFastPath } from './read/fast-read.ts'
-import { handedOver } from './read/read-handover.ts'
+import { roundAfterFastRead } from './read/round-after-fast-read.ts'
 import { agreedResult, readUnderCurrentSettings, type SetUpRound } from './read/quorum-read.ts'
-import { salvage } from './listing/salvage.ts'
+import { salvage } from './salvage.ts'
 import type { TimestampDeps } from './write/timestamps.ts'
 import { type TouchDeps, Touching } from './write/touching.ts'
 import { deletedOutcome, storedOutcome } from './write/client-outcome.ts'
-import { withUnknownOutcome } from './write/round-result.ts'
+import { withUnknownOutcome } from './write-result.ts'
 import { type StartedRequest, write } from './write/quorum-write.ts'
 
 export interface KeyCoordinatorDeps extends TimestampDeps, TouchDeps, ExpiryRecorderDeps {
@@ -94,14 +94,15 @@ export class KeyCoordinator {
     if ('type' in plan) return null
     return new ReadFastPath(deps, batch, plan, call, {
       quorum: plan.r,
-      ofVotes: false,
+      isPaxosRead: false,
       conclude: (at, keyState, nowMs, latestMs) => {
         const found = agreedResult(deps, plan, batch.startedAt, keyState, nowMs, latestMs)
         if (found === null || isValueLost(found)) return false
         call.resolve(options.ignoresContext ? valuesOf(plan, found) : answerOf(plan, found), at)
         return true
       },
-      inFull: (at, sent) => answer(call, this.get(optionsAt(call, at), batch, handedOver(sent, batch)), at),
+      continueInRound: (at, sent) =>
+        answer(call, this.get(optionsAt(call, at), batch, roundAfterFastRead(sent, batch)), at),
     })
   }
 
@@ -236,9 +237,9 @@ export class KeyCoordinator {
     const tombstone = tombstoneToReplicate(plan, recorded, nowMs)
     if (tombstone) {
       const { result, effectivePlan } = await write(deps, reach, { plan, explanation }, tombstone)
-      if (result.verdict.state === 'lost') {
+      if (result.verdict.state === 'failed') {
         const diagnostics = diagnosticsOf(writeReceipt(effectivePlan, result), explanation)
-        return lost(effectivePlan, withUnknownOutcome(result), diagnostics)
+        return writeFailure(effectivePlan, withUnknownOutcome(result), diagnostics)
       }
     }
     return alreadyDeleted(plan, recorded, context, explanation)

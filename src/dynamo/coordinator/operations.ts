@@ -11,7 +11,6 @@ import type { Content, Version } from '../../core/causality/version.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 import type { ExportLine, PageHead } from '../../support/export-record.ts'
 import type { EndCause } from '../../support/protocol/snapshot-messages.ts'
-import type { DeletionQuorums } from './write/deletion-quorums.ts'
 
 /** Front ends pass these operations to the coordinator as calls (`calls.ts`). */
 export interface Operations {
@@ -548,3 +547,11 @@ export type ListOutcome =
       readonly cursor: string
     }
   | { readonly type: 'not-serving'; readonly detail: string }
+
+/** The R and W with which to delete the keys of a page (`listing/deletion-quorums.ts`). */
+export interface DeletionQuorums {
+  readonly r: number
+  readonly w: number
+  /** Whether a delete with these quorums gets a strict receipt, unless one of its replicas may have lost writes. */
+  readonly expectsStrict: boolean
+}

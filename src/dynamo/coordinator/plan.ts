@@ -9,7 +9,7 @@ import type { Ring } from '../../core/ring/ring.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { Failure, KeyOptions, Receipt } from './operations.ts'
-import { OverdueMembers } from './replicas/overdue-members.ts'
+import { OverdueMembers } from './overdue-members.ts'
 
 export interface KeyPlan {
   readonly name: KeyName

@@ -72,12 +72,12 @@ export class Dialing {
   /**
    * The pause between passes over the seeds while some are not linked, so that DNS is not queried at full rate forever.
    */
-  readonly #walks: Backoff
+  readonly #seedBackoff: Backoff
 
   constructor(options: DialingOptions) {
     this.#options = options
     const { random, settings } = options
-    this.#walks = new Backoff(random, settings.backoffMinMs * 2, settings.backoffMaxMs)
+    this.#seedBackoff = new Backoff(random, settings.backoffMinMs * 2, settings.backoffMaxMs)
   }
 
   start(): void {
@@ -194,8 +194,8 @@ export class Dialing {
     this.#hasResolved = true
     if (!this.#running) return
     const isComplete = done.every(Boolean)
-    if (isComplete) this.#walks.reset()
-    const pauseMs = isComplete ? settings.seedIntervalMs * (0.5 + random.next() / 2) : this.#walks.nextMs()
+    if (isComplete) this.#seedBackoff.reset()
+    const pauseMs = isComplete ? settings.seedIntervalMs * (0.5 + random.next() / 2) : this.#seedBackoff.nextMs()
     this.#timer = clock.after(pauseMs, () => void this.#walkSeeds())
   }
 

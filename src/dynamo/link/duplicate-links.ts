@@ -8,7 +8,7 @@ import type { PeerLink } from './peer-link.ts'
 export function isPreferred(link: PeerLink, duplicate: PeerLink, here: string): boolean {
   const { peer } = link
   const before = duplicate.peer
-  if (peer === null || before === null || !duplicate.fresh) return true
+  if (peer === null || before === null || !duplicate.isResponsive) return true
   // The peer has restarted, so the old link is only a stale socket.
   if (incarnationOf(peer) !== incarnationOf(before)) return true
   // The same side dialed twice, because it lost the first link or tried two addresses: the later connection wins.

@@ -38,7 +38,7 @@ export class Heartbeats {
   /** Null before the link is open. */
   #adaptiveTimeout: AdaptiveTimeout | null = null
   /** When the oldest unanswered probe was sent; null if there is none. */
-  #askedAt: number | null = null
+  #probedAt: number | null = null
   #timer: Timer | null = null
   /** When the timer should run. */
   #dueAt = 0
@@ -50,7 +50,7 @@ export class Heartbeats {
     this.#events = events
     this.heardAt = environment.clock.monotonic()
     this.silence = new Silence(environment.clock, {
-      isOwed: () => (this.#askedAt !== null || events.waiting()) && !events.paused(),
+      awaitsReply: () => (this.#probedAt !== null || events.waiting()) && !events.paused(),
       probe: () => {
         this.#silenceProbedAt = environment.clock.monotonic()
         this.beat(null, this.#silenceProbedAt)
@@ -73,16 +73,16 @@ export class Heartbeats {
   /** Any received data shows that the peer is alive. */
   noteActivity(): void {
     this.heardAt = this.#environment.clock.monotonic()
-    this.#askedAt = null
-    this.silence.hear(this.heardAt)
+    this.#probedAt = null
+    this.silence.noteActivity(this.heardAt)
   }
 
   /** Probes the peer, and repeats that until it sends something or times out. */
-  ask(): void {
+  probe(): void {
     if (this.#adaptiveTimeout === null) return
     const now = this.#environment.clock.monotonic()
     this.silence.expect(now)
-    this.#askedAt ??= now
+    this.#probedAt ??= now
     this.beat(null)
     this.watch()
   }
@@ -92,15 +92,17 @@ export class Heartbeats {
     if (this.#timer !== null || this.#adaptiveTimeout === null) return
     const { clock, settings } = this.#environment
     const now = clock.monotonic()
-    const leftMs = this.#askedAt === null ? Infinity : this.#askedAt + this.#adaptiveTimeout.maxMs - now
+    const leftMs = this.#probedAt === null ? Infinity : this.#probedAt + this.#adaptiveTimeout.maxMs - now
     const delayMs = Math.min(settings.heartbeatMs, Math.max(1, leftMs))
     this.#dueAt = now + delayMs
     this.#timer = clock.after(delayMs, () => this.#check())
   }
 
   /** Whether a probe has gone unanswered for longer than the timeout. */
-  isOverdue(now: number): boolean {
-    return this.#askedAt !== null && this.#adaptiveTimeout !== null && now - this.#askedAt > this.#adaptiveTimeout.maxMs
+  hasTimedOut(now: number): boolean {
+    return (
+      this.#probedAt !== null && this.#adaptiveTimeout !== null && now - this.#probedAt > this.#adaptiveTimeout.maxMs
+    )
   }
 
   /** Sends a heartbeat. `echo` is the `sentAt` of the heartbeat that it answers, or null for a probe. */
@@ -130,7 +132,7 @@ export class Heartbeats {
     hooks.onHeartbeatDigests(this.#peer, frame.membersDigest, frame.settingsDigest)
     // The hooks may have closed the link.
     if (this.#adaptiveTimeout === null) return
-    slowMembers.hear(this.#peer, frame.slowness ?? 0)
+    slowMembers.noteSlowness(this.#peer, frame.slowness ?? 0)
     if (frame.echo === null) return this.beat(frame.sentAt)
     const rttMs = clock.monotonic() - frame.echo
     // An echo of something never sent would be a negative or absurd round trip.
@@ -153,18 +155,18 @@ export class Heartbeats {
     const now = clock.monotonic()
     // While this side is not reading, silence says nothing about the peer.
     if (this.#events.paused()) this.noteActivity()
-    if (this.#askedAt === null) {
+    if (this.#probedAt === null) {
       if (!this.#events.waiting()) return
-      if (now - this.heardAt >= settings.heartbeatMs) this.ask()
+      if (now - this.heardAt >= settings.heartbeatMs) this.probe()
       else this.watch()
       return
     }
     const { usualMs, maxMs } = this.#adaptiveTimeout as AdaptiveTimeout
     // This process was paused and the peer's reply may still be unread, so allow one more heartbeat interval.
     if (now - this.#dueAt > settings.heartbeatMs)
-      this.#askedAt = Math.max(this.#askedAt, now - maxMs + settings.heartbeatMs)
-    if (now - this.#askedAt >= maxMs) return this.#events.timedOut()
-    this.ask()
-    if (now - this.#askedAt >= usualMs) this.#events.suspect()
+      this.#probedAt = Math.max(this.#probedAt, now - maxMs + settings.heartbeatMs)
+    if (now - this.#probedAt >= maxMs) return this.#events.timedOut()
+    this.probe()
+    if (now - this.#probedAt >= usualMs) this.#events.suspect()
   }
 }

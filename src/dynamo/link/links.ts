@@ -96,7 +96,7 @@ export class PeerLinks implements Peers {
   readonly #heardAt = new Map<string, number>()
   readonly #adaptiveTimeouts = new Map<string, AdaptiveTimeout>()
   /** Members whose link timed out, with the incarnation at the other end. */
-  readonly #givenUp = new Map<string, string>()
+  readonly #timedOut = new Map<string, string>()
   readonly #probeOrder: ProbeOrder
   readonly #watchOrder: ProbeOrder
   #timer: Timer | null = null
@@ -241,7 +241,7 @@ export class PeerLinks implements Peers {
   }
 
   reachable(member: string): boolean {
-    return this.#links.get(member)?.fresh ?? false
+    return this.#links.get(member)?.isResponsive ?? false
   }
 
   get slow(): ReadonlySet<string> {
@@ -349,7 +349,7 @@ export class PeerLinks implements Peers {
     const { clock, random, settings, pauseDetector, slowMembers } = this.#environment
     const now = clock.monotonic()
     const present = new Set(this.#links.keys())
-    slowMembers.judge(self, present, lastTurn, Math.max(0, now - dueAt))
+    slowMembers.evaluate(self, present, lastTurn, Math.max(0, now - dueAt))
     const wasPaused = pauseDetector.noticePause(now)
     const turn = wasPaused ? [...present] : this.#probeOrder.next(present, settings.probesPerInterval)
     const watched = this.#watchOrder.next(slowMembers.watched, settings.probesPerInterval)
@@ -465,7 +465,7 @@ export class PeerLinks implements Peers {
       onClosed: (closed, reason) => {
         this.#all.delete(closed)
         complete(closed, reason)
-        this.#lost(closed, reason)
+        this.#onClosed(closed, reason)
       },
     })
     this.#all.add(link)
@@ -478,7 +478,7 @@ export class PeerLinks implements Peers {
   #refusalOfDuplicate(hello: HelloFrame): PeerAdmission | null {
     const link = this.#links.get(hello.name)
     const before = link?.peer
-    if (!link?.fresh || !before) return null
+    if (!link?.isResponsive || !before) return null
     const isSecondProcess = before.storage === hello.storage && incarnationOf(hello) !== incarnationOf(before)
     if (!isSecondProcess) return null
     // A long-standing link wins regardless of the start times, because the clone's clock may be behind.
@@ -520,16 +520,16 @@ export class PeerLinks implements Peers {
     this.#dialing.learn(peer.name, peer.peerAddress)
     const software = peer.software ?? this.softwareOf(peer.name)
     this.#reported.set(peer.name, { software, clientTls: peer.clientTls === true })
-    slowMembers.meet(peer.name, incarnationOf(peer))
+    slowMembers.addPeer(peer.name, incarnationOf(peer))
     // If the process that timed out is back, it was only slow.
-    const wasFalseTimeout = this.#givenUp.get(peer.name) === incarnationOf(peer)
+    const wasFalseTimeout = this.#timedOut.get(peer.name) === incarnationOf(peer)
     if (wasFalseTimeout) {
       const silentMs = heardAt - (this.#heardAt.get(peer.name) ?? heardAt)
       this.#adaptiveTimeoutFor(peer.name).noteFalseTimeout(silentMs)
       const delayMs = Math.min(silentMs, settings.failureTimeoutMs / 2)
       slowMembers.sample(peer.name, heardAt - delayMs, heardAt)
     }
-    this.#givenUp.delete(peer.name)
+    this.#timedOut.delete(peer.name)
   }
 
   #refused(link: PeerLink, reason: GoodbyeFrame['reason'], detail: string): void {
@@ -564,13 +564,13 @@ export class PeerLinks implements Peers {
     })
   }
 
-  #lost(link: PeerLink, reason: CloseReason): void {
+  #onClosed(link: PeerLink, reason: CloseReason): void {
     const peer = link.peer
     if (peer === null || this.#links.get(peer.name) !== link) return
     this.#links.delete(peer.name)
     this.#noteSilence(link)
     this.#heardAt.set(peer.name, link.heardAt)
-    if (reason === 'silent') this.#givenUp.set(peer.name, incarnationOf(peer))
+    if (reason === 'silent') this.#timedOut.set(peer.name, incarnationOf(peer))
     const { logger } = this.#environment
     if (EXPECTED_ENDS.has(reason)) logger.info({ peer: peer.name, reason }, 'peer link lost')
     else logger.warn({ peer: peer.name, reason }, 'peer link lost')

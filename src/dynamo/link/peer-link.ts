@@ -177,7 +177,7 @@ export class PeerLink {
   }
 
   probe(): void {
-    if (this.#stage === 'open') this.#heartbeats.ask()
+    if (this.#stage === 'open') this.#heartbeats.probe()
   }
 
   /** Closes the link as if it had timed out. */
@@ -189,8 +189,8 @@ export class PeerLink {
    * Whether the link is open and responsive: no probe is overdue, and something was received since this process last
    * paused.
    */
-  get fresh(): boolean {
-    return this.#freshAt(this.#environment.clock.monotonic())
+  get isResponsive(): boolean {
+    return this.#isResponsiveAt(this.#environment.clock.monotonic())
   }
 
   /** See `silence.ts`. */
@@ -253,7 +253,8 @@ export class PeerLink {
   /** The reason why no request can be sent now, or null. */
   #refusal(now: number): QuorateError | null {
     const { settings } = this.#environment
-    if (!this.#freshAt(now)) return new QuorateError('unreachable', `no link to ${this.#peer?.name ?? this.remote}`)
+    if (!this.#isResponsiveAt(now))
+      return new QuorateError('unreachable', `no link to ${this.#peer?.name ?? this.remote}`)
     if (this.requests.count < settings.inFlightMax) return null
     return this.#overloaded(`${settings.inFlightMax} requests are in flight`)
   }
@@ -263,10 +264,10 @@ export class PeerLink {
     return new QuorateError('overloaded', `${why}: ${this.#peer?.name ?? this.remote}`)
   }
 
-  #freshAt(now: number): boolean {
+  #isResponsiveAt(now: number): boolean {
     const { pauseDetector } = this.#environment
     const heartbeats = this.#heartbeats
-    return this.#stage === 'open' && !heartbeats.isOverdue(now) && pauseDetector.hasRunSince(heartbeats.heardAt, now)
+    return this.#stage === 'open' && !heartbeats.hasTimedOut(now) && pauseDetector.hasRunSince(heartbeats.heardAt, now)
   }
 
   /** Sends a goodbye with the reason, best effort, and closes the link. */

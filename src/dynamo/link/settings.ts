@@ -96,7 +96,7 @@ export function frameBounds(siblingBytesMax: number): FrameBounds {
 const LARGE_BYTES_MIN = 64 * 1024
 
 /** The allowance for requests that are dropped by fault injection. */
-const LOST_MAX = 1024
+const DROPPED_MAX = 1024
 
 /**
  * How many of a peer's requests can be missing while later ones have arrived. Only large frames are overtaken, and all
@@ -106,7 +106,7 @@ export function reorderWindow(settings: LinkSettings): number {
   const { frameBytesMax, oversizeFrameBytesMax, pendingBytesMax, partBytes } = settings
   const oversizeBytes = oversizeFrameBytesMax > frameBytesMax ? oversizeFrameBytesMax : 0
   const bytesMax = Math.max(frameBytesMax, pendingBytesMax) + oversizeBytes
-  return LOST_MAX + Math.ceil(bytesMax / Math.min(partBytes, LARGE_BYTES_MIN))
+  return DROPPED_MAX + Math.ceil(bytesMax / Math.min(partBytes, LARGE_BYTES_MIN))
 }
 
 /** This node's hello, without the fields that the link fills in. */

@@ -17,7 +17,7 @@ const HALF_LIFE_MS = 2000
 
 export interface SilenceEvents {
   /** Whether the peer owes an answer, and this side would read it. */
-  readonly isOwed: () => boolean
+  readonly awaitsReply: () => boolean
   readonly probe: () => void
   readonly onChange: () => void
 }
@@ -56,12 +56,12 @@ export class Silence {
 
   /** Call it for whatever the peer must answer, before that counts as owed. */
   expect(now: number): void {
-    if (!this.#events.isOwed()) this.#quietSince = now
+    if (!this.#events.awaitsReply()) this.#quietSince = now
     this.#hasAskedSinceProbe = true
     if (this.#timer === null && !this.isSilent && this.#roundTripMs < Infinity) this.#checkAfter(this.#quietMs)
   }
 
-  hear(now: number): void {
+  noteActivity(now: number): void {
     this.#quietSince = now
     this.#stepsLeft = null
     if (!this.isSilent) return
@@ -80,7 +80,7 @@ export class Silence {
   #check(): void {
     this.#timer = null
     if (this.#stepsLeft !== null) return this.#awaitProbe(this.#stepsLeft)
-    if (!this.#hasAskedSinceProbe || !this.#events.isOwed()) return
+    if (!this.#hasAskedSinceProbe || !this.#events.awaitsReply()) return
     const leftMs = this.#quietSince + this.#quietMs - this.#clock.monotonic()
     if (leftMs >= 1) return this.#checkAfter(leftMs)
     this.#hasAskedSinceProbe = false

@@ -48,7 +48,7 @@ interface Peer {
   sampledAt: number
   isFoundSlow: boolean
   /** The `slowness` of its last heartbeat. */
-  says: number
+  slowness: number
 }
 
 export class SlowMembers {
@@ -72,11 +72,11 @@ export class SlowMembers {
   }
 
   /** Samples outlive a link, because a long stall closes it. They do not outlive the peer's process. */
-  meet(member: string, incarnation: string): void {
+  addPeer(member: string, incarnation: string): void {
     if (this.#known.get(member)?.incarnation === incarnation) return
     const distanceMs = DISTANCE_MAX * this.#heartbeatMs
     const delays = new Delays()
-    this.#known.set(member, { incarnation, delays, distanceMs, sampledAt: -Infinity, isFoundSlow: false, says: 0 })
+    this.#known.set(member, { incarnation, delays, distanceMs, sampledAt: -Infinity, isFoundSlow: false, slowness: 0 })
   }
 
   /** Records a round trip. Those that overlap have met the same stall, so only the first counts. */
@@ -88,9 +88,9 @@ export class SlowMembers {
     peer.delays.add(now - sentAt - peer.distanceMs)
   }
 
-  hear(member: string, slowness: number): void {
+  noteSlowness(member: string, slowness: number): void {
     const peer = this.#known.get(member)
-    if (peer !== undefined) peer.says = slowness
+    if (peer !== undefined) peer.slowness = slowness
   }
 
   noteSilence(member: string, isSilent: boolean): void {
@@ -104,12 +104,12 @@ export class SlowMembers {
   }
 
   /** Runs once per heartbeat interval, `lateMs` later than it should. `probed` had their turn in that interval. */
-  judge(self: string, linked: ReadonlySet<string>, probed: readonly string[], lateMs: number): void {
+  evaluate(self: string, linked: ReadonlySet<string>, probed: readonly string[], lateMs: number): void {
     this.#ownDelays.add(lateMs)
     const peers = new Set<string>()
     const declared = new Set<string>()
     const watched = new Set<string>()
-    let accusers = 0
+    let slowVotes = 0
     for (const [member, peer] of this.#known) {
       if (!linked.has(member)) continue
       // No limit is below the margin, so a peer within half of it needs no comparison.
@@ -121,15 +121,15 @@ export class SlowMembers {
         peer.isFoundSlow = peer.isFoundSlow ? standsOut : this.#exceedsLimit(peer.delays, others)
         if (standsOut) watched.add(member)
       }
-      if (peer.says & RECEIVER_IS_SLOW) accusers++
-      const declaresItself = (peer.says & SENDER_IS_SLOW) !== 0
+      if (peer.slowness & RECEIVER_IS_SLOW) slowVotes++
+      const declaresItself = (peer.slowness & SENDER_IS_SLOW) !== 0
       if (declaresItself) {
         declared.add(member)
         watched.add(member)
       }
       if (declaresItself || peer.isFoundSlow) peers.add(member)
     }
-    this.#isSelfSlow = 2 * accusers > linked.size
+    this.#isSelfSlow = 2 * slowVotes > linked.size
     if (this.#isSelfSlow) declared.add(self)
     this.peers = peers
     this.avoided = peers.union(this.silent)

@@ -1,5 +1,5 @@
 // Cleans up after a membership change: drops partitions for which this node is no longer a primary replica, and
-// redirects hints whose target is no longer one. `handover.ts` has proved before the commit that the new replicas hold
+// redirects hints whose target is no longer one. `cutover-proof.ts` has proved before the commit that the new replicas hold
 // those partitions.
 //
 // Invariant: once the drop of a partition has begun, the partition serves no request until the drop ends, even if the

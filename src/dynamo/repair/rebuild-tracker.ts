@@ -27,7 +27,7 @@ export interface RebuildTrackerDeps {
   /** Whether this node's clock agrees with its peers'. A joining node must not take over data until it does. */
   readonly isClockRight: () => boolean
   /**
-   * The members that are being removed, but may hold the only copies of writes (cluster/members/removed-members.ts).
+   * The members that are being removed, but may hold the only copies of writes (cluster/removed-members.ts).
    */
   readonly awaitedRemoved: () => readonly string[]
   /** Called during a membership change, once this node has all the data that the new ring layout assigns to it. */

@@ -49,8 +49,8 @@ export function registerBatchHandlers(
 
 function readBatch(service: ReplicaService, request: ReadBatchRequest): ReadBatchReply | Promise<ReadBatchReply> {
   const expectedDots = request.extension ? new ByteReader(request.extension.expectDots) : null
-  const ofVotes = request.extension?.ofVotes === true
-  const how = { ofVotes, withSeen: true, copies: false, loadBytesLeft: BATCH_REPLY_BYTES_MAX }
+  const isPaxosRead = request.extension?.isPaxosRead === true
+  const how = { isPaxosRead, withSeen: true, copies: false, loadBytesLeft: BATCH_REPLY_BYTES_MAX }
   const reader = service.reader(request.bucket, request, how)
 
   let replyBytes = 0

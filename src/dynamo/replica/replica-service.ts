@@ -244,14 +244,20 @@ export class ReplicaService {
   reader(
     bucket: string,
     configVersion: ConfigVersion,
-    { ofVotes, withSeen, copies, loadBytesLeft }: ReaderOptions,
+    { isPaxosRead, withSeen, copies, loadBytesLeft }: ReaderOptions,
   ): Reader | null {
-    const admitted = this.#admitBucket(bucket, configVersion, ofVotes)
+    const admitted = this.#admitBucket(bucket, configVersion, isPaxosRead)
     if (admitted.type === 'refused') return null
     // The caller then asks the acceptor, which can make its reply wait.
-    if (ofVotes && this.#replica.holds.isHeld(bucket)) return null
+    if (isPaxosRead && this.#replica.holds.isHeld(bucket)) return null
     const { clusterView, settings } = admitted
-    const how = { ofVotes, withSeen, copies, loadBytesLeft, durable: ofVotes || settings.durability === 'durable' }
+    const how = {
+      isPaxosRead,
+      withSeen,
+      copies,
+      loadBytesLeft,
+      durable: isPaxosRead || settings.durability === 'durable',
+    }
     return (name, expected) => {
       if (this.#whyNotKey(admitted, name) !== null) return 'needs-full-read'
       if (!clusterView.ring.isPrimary(name.partition, clusterView.self)) return 'needs-full-read'

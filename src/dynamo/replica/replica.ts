@@ -85,7 +85,7 @@ export interface PeekOptions {
   /** Whether the key state includes `seen`. If not, it must not be merged or sent. */
   readonly withSeen: boolean
   /** Set for an atomic bucket, where only an acceptor's vote is an answer, and a mere copy of a register is not. */
-  readonly ofVotes: boolean
+  readonly isPaxosRead: boolean
   /** How many more bytes of values may be loaded from disk. `peek` subtracts from it. */
   loadBytesLeft: number
 }
@@ -342,7 +342,7 @@ export class Replica {
     if (record === undefined) return this.#readOf(name, entry, record)
     const { versions, tokenTombstones } = record
     const isOnDisk = entry !== undefined && hasRefs(entry.bytes)
-    if (how.ofVotes && (isOnDisk || !isOwnVote(versions))) return 'needs-full-read'
+    if (how.isPaxosRead && (isOnDisk || !isOwnVote(versions))) return 'needs-full-read'
 
     const hasOnlyOneVersion = versions.length === 1 && tokenTombstones.length === 0
     const expectsDot = expected !== null && typeof expected === 'object'

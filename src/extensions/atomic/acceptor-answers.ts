@@ -1,13 +1,13 @@
 // What a proposer concludes from an acceptor's answer in one phase of a round.
 
-import type { Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import type { RequestFailure } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import type { Held } from '../../core/atomic/paxos.ts'
 import type { AcceptReply, PrepareReply } from '../../support/protocol/atomic-messages.ts'
 
-export type Answer = PrepareReply | AcceptReply | Loss
+export type Answer = PrepareReply | AcceptReply | RequestFailure
 
 /** Stands for the answer of an acceptor that was not asked, because none of the full acceptors voted. */
-export const NOT_ASKED: Loss = { type: 'unreachable' }
+export const NOT_ASKED: RequestFailure = { type: 'unreachable' }
 
 /** Whether the acceptor has promised or voted. */
 export function isGranted(answer: Answer | undefined): boolean {

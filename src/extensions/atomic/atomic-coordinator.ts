@@ -7,7 +7,7 @@ import { type Call, optionsAt } from '../../dynamo/coordinator/calls.ts'
 import { answer, type Item, type Receiver } from '../../core/receiver.ts'
 import { ReadFastPath } from '../../dynamo/coordinator/read/fast-read.ts'
 import type { ReadingDeps } from '../../dynamo/coordinator/read/quorum-read.ts'
-import { noReplica } from '../../dynamo/coordinator/listing/salvage.ts'
+import { noReplica } from '../../dynamo/coordinator/salvage.ts'
 import { decodeRegister } from '../../core/atomic/register.ts'
 import type {
   DeleteOptions,
@@ -86,7 +86,7 @@ export class AtomicCoordinator {
     const receipt = receiptOf(plan, quorum, { replied: quorum, hinted: 0, durable: 0, guarantee: 'linearizable' })
     return new ReadFastPath(this.#deps, batch, plan, call, {
       quorum,
-      ofVotes: true,
+      isPaxosRead: true,
       conclude: (at, { versions }, nowMs) => {
         const bytes = versions[0]?.content?.bytes
         const { value = null, revision = 0, lock = null, removedAtMs } = bytes ? decodeRegister(bytes) : {}
@@ -102,7 +102,7 @@ export class AtomicCoordinator {
         call.resolve({ type: 'found', versions: [shown], context: EMPTY_CONTEXT, etag, revision, receipt }, at)
         return true
       },
-      inFull: (at) => {
+      continueInRound: (at) => {
         const timeoutMs = plan.deadlineAt - this.#deps.clock.monotonic()
         answer(call, this.get({ ...optionsAt(call, at), asksAll: true, timeoutMs }), at)
       },

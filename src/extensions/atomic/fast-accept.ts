@@ -5,7 +5,7 @@
 
 import { AdoptableRequests } from '../../dynamo/coordinator/read/adoptable-requests.ts'
 import type { Queued } from '../../dynamo/coordinator/replicas/replica-batches.ts'
-import type { AtomicQuestion } from '../../dynamo/coordinator/replicas/replicas.ts'
+import type { AtomicPayload } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { AcceptReply, AcceptRequest } from '../../support/protocol/atomic-messages.ts'
 import { withoutBase } from './accept-order.ts'
 import { type Answer, isGranted } from './acceptor-answers.ts'
@@ -16,7 +16,7 @@ export interface AcceptingRound {
   readonly acceptors: readonly string[]
   readonly deadlineAt: number
   readonly trace: string | null
-  send(member: string, queued: Queued<AtomicQuestion & { readonly request: AcceptRequest }, AcceptReply>): void
+  send(member: string, queued: Queued<AtomicPayload & { readonly request: AcceptRequest }, AcceptReply>): void
   askSelf(request: AcceptRequest, done: (answer: Answer) => void): void
   /** Gets every answer of a peer, also a late one. */
   observe(member: string, request: AcceptRequest, answer: Answer): void
@@ -36,7 +36,7 @@ export class FastAccept extends AdoptableRequests<Answer> {
     this.#end = end
   }
 
-  get question(): this {
+  get payload(): this {
     return this
   }
 
@@ -65,7 +65,7 @@ export class FastAccept extends AdoptableRequests<Answer> {
     super.done(answer, member)
   }
 
-  protected take(answer: Answer): void {
+  protected onReply(answer: Answer): void {
     const end = this.#end
     if (end === null) return
     const isVote = isGranted(answer)

@@ -5,10 +5,15 @@
 
 import type { DotAllocator } from '../../dynamo/coordinator/write/dot-allocator.ts'
 import { type QuorumCall, quorumCall } from '../../dynamo/coordinator/replicas/quorum-call.ts'
-import { failWith, type Loss, lossOf, orLoss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import {
+  failWith,
+  type RequestFailure,
+  requestFailureOf,
+  orFailure,
+} from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import { slowLast } from '../../dynamo/coordinator/read/read-targets.ts'
 import type { Queued } from '../../dynamo/coordinator/replicas/replica-batches.ts'
-import type { AtomicQuestion, Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
+import type { AtomicPayload, Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import {
   type Ballot,
   chosenOf,
@@ -68,9 +73,9 @@ export type Offer = Pick<AcceptRequest, 'ballot' | 'after' | 'addsData' | 'regis
 /** `refused`: no acceptor has the proposal. `unknown`: a later round may adopt it. */
 export type Fate = 'chosen' | 'refused' | 'unknown'
 
-type Phase = Omit<QuorumCall<Answer>, 'clock' | 'hedgeMs'> & Required<Pick<QuorumCall<Answer>, 'judge'>>
+type Phase = Omit<QuorumCall<Answer>, 'clock' | 'hedgeMs'> & Required<Pick<QuorumCall<Answer>, 'evaluate'>>
 
-const UNREACHABLE: Loss = { type: 'unreachable' }
+const UNREACHABLE: RequestFailure = { type: 'unreachable' }
 const NO_REPORTS: ReadonlyMap<string, Held> = new Map()
 const NO_ANSWERS: ReadonlyMap<string, Answer> = new Map()
 
@@ -137,7 +142,7 @@ export class PaxosRound implements AcceptingRound {
         asked.push(member)
         this.#ask(member, isStamping?.(member) ? { ...request, purpose: 'stamped-read' } : request, done)
       },
-      judge: (answers) => {
+      evaluate: (answers) => {
         if (mayMajoritySuffice && answers.size < needed) return 'open'
         const reports = reportsIn(answers, own)
         this.#reports = reports
@@ -187,7 +192,7 @@ export class PaxosRound implements AcceptingRound {
       hedgeMs,
       first: this.acceptors.filter((member) => member !== this.self && canAsk(member)),
       ask: (member, done) => this.#ask(member, request, done),
-      judge: (answers) => (heldIn(answers).some(({ register }) => register !== null) ? 'doubtful' : 'open'),
+      evaluate: (answers) => (heldIn(answers).some(({ register }) => register !== null) ? 'doubtful' : 'open'),
     }).then(heldIn)
   }
 
@@ -199,16 +204,16 @@ export class PaxosRound implements AcceptingRound {
     const { acceptor } = this.#deps
     const { bucket } = this.address
     const promised =
-      budgetMs > 0 ? orLoss(() => acceptor.promiseToSelf(bucket, id, own, ballot, budgetMs)) : UNREACHABLE
+      budgetMs > 0 ? orFailure(() => acceptor.promiseToSelf(bucket, id, own, ballot, budgetMs)) : UNREACHABLE
     this.#prepared = ballot
     if (promised === true) return true
-    const fail = (loss: Loss): false => {
+    const fail = (failure: RequestFailure): false => {
       this.#prepared = null
       this.#asked = [this.self]
-      this.#answers = new Map([[this.self, loss]])
+      this.#answers = new Map([[this.self, failure]])
       return false
     }
-    if (promised instanceof Promise) return promised.catch((error: unknown) => fail(lossOf(error)))
+    if (promised instanceof Promise) return promised.catch((error: unknown) => fail(requestFailureOf(error)))
     return fail(promised)
   }
 
@@ -224,7 +229,7 @@ export class PaxosRound implements AcceptingRound {
     const answers = await this.#phase(null, {
       first,
       ask: (member, done) => this.#ask(member, request, done),
-      judge: (answers) => (isEnough(answers) ? 'enough' : doubtOf(answers)),
+      evaluate: (answers) => (isEnough(answers) ? 'enough' : doubtOf(answers)),
       isSlow: (member) => replicas.slow.has(member),
       asksAgain: isAway,
     })
@@ -282,7 +287,7 @@ export class PaxosRound implements AcceptingRound {
     const answers = await this.#phase(null, {
       first: [self, ...peers],
       ask: (member, done) => (ownVote === null ? ask(member, request, done) : ownVote.ask(member, request, done)),
-      judge: (answers) => (isChosen(answers) ? 'enough' : doubtOf(answers)),
+      evaluate: (answers) => (isChosen(answers) ? 'enough' : doubtOf(answers)),
       isSlow: (member) => (member === self ? ownVote?.isWaiting === true : replicas.slow.has(member)),
       asksAgain: (answer, member) => {
         // An acceptor whose reply was lost may have voted, whatever it answers next.
@@ -312,11 +317,11 @@ export class PaxosRound implements AcceptingRound {
     const { clock, hedgeMs, replicas } = this.#deps
     this.#asked = asked
     this.#answers = NO_ANSWERS
-    const judge: Phase['judge'] = (answers) => {
+    const evaluate: Phase['evaluate'] = (answers) => {
       this.#answers = answers
-      return phase.judge(answers)
+      return phase.evaluate(answers)
     }
-    return quorumCall<Answer>({ ...phase, clock, hedgeMs, hedges: replicas.hedges, judge })
+    return quorumCall<Answer>({ ...phase, clock, hedgeMs, hedges: replicas.hedges, evaluate })
   }
 
   /** Whether the last proposal cannot reach a quorum because too many acceptors are full. */
@@ -400,11 +405,11 @@ export class PaxosRound implements AcceptingRound {
       this.observe(member, request, answer)
       done(answer)
     }
-    this.send(member, { question: { request, trace }, deadlineAt, done: take })
+    this.send(member, { payload: { request, trace }, deadlineAt, done: take })
   }
 
-  send(member: string, queued: Queued<AtomicQuestion & { request: PrepareRequest | AcceptRequest }, Answer>): void {
-    const { request } = queued.question
+  send(member: string, queued: Queued<AtomicPayload & { request: PrepareRequest | AcceptRequest }, Answer>): void {
+    const { request } = queued.payload
     const register = request.type === 'accept' ? request.register : null
     const bytes = request.key.length + (register?.length ?? 0)
     this.#deps.replicas.queueAtomic(member, batchGroupOf(request, member, this.#deps), bytes, queued)
@@ -424,7 +429,7 @@ export class PaxosRound implements AcceptingRound {
     )
     const budgetMs = this.deadlineAt - clock.monotonic()
     if (budgetMs <= 0) return done(UNREACHABLE)
-    const answer = orLoss(() =>
+    const answer = orFailure(() =>
       request.type === 'prepare' ? acceptor.prepare(request, budgetMs) : acceptor.accept(request, budgetMs),
     )
     if (answer instanceof Promise) void answer.then(done, failWith(done))

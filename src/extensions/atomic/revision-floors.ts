@@ -12,7 +12,7 @@
 //
 // Invariant: the catalog records a floor as known only after the ballot ceiling has been raised above it.
 
-import type { Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import type { RequestFailure } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { Ballot } from '../../core/atomic/paxos.ts'
 import { parseStoredName, storedNameOf } from '../../core/bucket-generation.ts'
@@ -147,9 +147,9 @@ export class RevisionFloors {
     if (this.#factorsBefore(stored)) storage.setCatalog(FACTORS_PREFIX + bucket, null)
   }
 
-  #askAll(bucket: string | null, floor: Ballot | null): Promise<(FloorReply | Loss)[]> {
+  #askAll(bucket: string | null, floor: Ballot | null): Promise<(FloorReply | RequestFailure)[]> {
     const { replicas, others, featureLevels, budgetMs } = this.#deps
-    const ask = (member: string): Promise<FloorReply | Loss> =>
+    const ask = (member: string): Promise<FloorReply | RequestFailure> =>
       featureLevels.supports(member, 'floor')
         ? replicas.request(member, { type: 'floor', bucket, floor }, { budgetMs })
         : Promise.resolve({ type: 'unreachable' })

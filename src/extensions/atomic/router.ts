@@ -11,7 +11,7 @@
 
 import { type Forwardable, Forwarder, labelOf, primaryBudgetMs } from '../../dynamo/coordinator/replicas/forwarding.ts'
 import { heldSince } from '../../dynamo/coordinator/write/paused-writes.ts'
-import { FAILED, type Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import { FAILED, type RequestFailure } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import { slowLast } from '../../dynamo/coordinator/read/read-targets.ts'
 import { contentBytesOf } from '../../dynamo/coordinator/replicas/batch-requests.ts'
 import { type Locking, takesLock } from '../../core/atomic/lock.ts'
@@ -197,10 +197,10 @@ export class Router {
       },
     })
     forwarded.then(
-      async ({ reply, losses, mayApply, pending }) => {
+      async ({ reply, failures, mayApply, pending }) => {
         // The silence may have been a false alarm, and the client must not go on while the command can still start.
         if (pending.length > 0 && reply?.verdict !== 'done') reply = (await firstDone(pending)) ?? reply
-        if (reply === null) receiver.resolve(failureOf(round, losses, mayApply))
+        if (reply === null) receiver.resolve(failureOf(round, failures, mayApply))
         else receiver.resolve(mayApply || reply.verdict === 'no-quorum' ? { ...reply, mayApply } : reply)
       },
       (error: unknown) => receiver.reject(error),
@@ -287,7 +287,12 @@ export class Router {
     return { type: 'command', verdict: 'done', mayApply: false, results: result, ...round.tally }
   }
 
-  #send(member: string, request: CommandRequest, budgetMs: number, trace: string | null): Promise<CommandReply | Loss> {
+  #send(
+    member: string,
+    request: CommandRequest,
+    budgetMs: number,
+    trace: string | null,
+  ): Promise<CommandReply | RequestFailure> {
     const { clock, replicas, clusterView } = this.#deps
     const { steps, partition, key, locking } = request
     let bytes = key.length
@@ -302,13 +307,13 @@ export class Router {
       const sentAt = clock.monotonic()
       const deadlineAt = sentAt + budgetMs
       let mayBeBatched = group !== null
-      const done = (answer: CommandReply | Loss): void => {
+      const done = (answer: CommandReply | RequestFailure): void => {
         // Only a command that travels alone waits for a lock.
         const isLocked = answer.type === 'command' && answer.verdict === 'locked'
         if (isLocked && mayBeBatched && clock.monotonic() < deadlineAt) {
           mayBeBatched = false
-          const question = { request: asRetry(request, clock.monotonic() - sentAt), trace }
-          return replicas.queueAtomic(member, null, bytes, { question, deadlineAt, done })
+          const payload = { request: asRetry(request, clock.monotonic() - sentAt), trace }
+          return replicas.queueAtomic(member, null, bytes, { payload, deadlineAt, done })
         }
         if (answer.type === 'refused' && answer.reason === 'not-serving')
           this.#avoided.set(member, clock.monotonic() + AVOID_MS)
@@ -316,12 +321,12 @@ export class Router {
           answer.type === 'command' && answer.verdict === 'done' && answer.results.length !== steps.length
         resolve(isMalformed ? FAILED : answer)
       }
-      replicas.queueAtomic(member, group, bytes, { question: { request, trace }, deadlineAt, done })
+      replicas.queueAtomic(member, group, bytes, { payload: { request, trace }, deadlineAt, done })
     })
   }
 }
 
-async function firstDone(answers: readonly Promise<CommandReply | Loss>[]): Promise<CommandReply | null> {
+async function firstDone(answers: readonly Promise<CommandReply | RequestFailure>[]): Promise<CommandReply | null> {
   for (const pending of answers) {
     const answer = await pending
     if (answer.type === 'command' && answer.verdict === 'done') return answer
@@ -373,9 +378,9 @@ function groupOf(primaries: readonly string[]): string {
 }
 
 /** The reply for a command that no proposer answered. It reports why the first one that was asked did not. */
-function failureOf(round: PaxosRound, losses: ReadonlyMap<string, Loss>, mayApply: boolean): CommandReply {
+function failureOf(round: PaxosRound, failures: ReadonlyMap<string, RequestFailure>, mayApply: boolean): CommandReply {
   const { answers, granted, durable } = round.tally
-  const [first] = losses
+  const [first] = failures
   const noted = answers.map((entry) => (entry.node === first?.[0] ? { ...entry, answer: labelOf(first[1]) } : entry))
   return { type: 'command', verdict: 'no-quorum', mayApply, results: [], answers: noted, granted, durable }
 }

@@ -9,7 +9,7 @@ import { heldSince } from '../../dynamo/coordinator/write/paused-writes.ts'
 import { PAUSE_MS_MIN } from '../../dynamo/coordinator/write/pauses.ts'
 import type { IncrementOptions, IncrementOutcome } from '../../dynamo/coordinator/operations.ts'
 import { type KeyPlan, planAgain, startPlan } from '../../dynamo/coordinator/plan.ts'
-import type { Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import type { RequestFailure } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import { slowLast } from '../../dynamo/coordinator/read/read-targets.ts'
 import { type Counter, valueOf } from '../../core/data-types/counter.ts'
 import { isMarker } from '../../core/data-types/data-type.ts'
@@ -43,7 +43,7 @@ export class Increments {
     const { self, deadlineAt } = first
     let plan = first
     let attempt = options
-    const { reply, losses, mayApply } = await this.#forwarder.run<IncrementOutcome>({
+    const { reply, failures, mayApply } = await this.#forwarder.run<IncrementOutcome>({
       self,
       deadlineAt,
       effect: 'not-idempotent',
@@ -66,7 +66,10 @@ export class Increments {
       retriesUntil: (failure) => (failure?.type === 'storage-full' ? -Infinity : startedAt + reachGraceMs),
     })
     if (reply !== null) return mayApply && 'outcome' in reply ? { ...reply, outcome: 'unknown' } : reply
-    const asked = plan.primaries.map((node) => ({ node, answer: labelOf(losses.get(node) ?? { type: 'unreachable' }) }))
+    const asked = plan.primaries.map((node) => ({
+      node,
+      answer: labelOf(failures.get(node) ?? { type: 'unreachable' }),
+    }))
     return unanswered(plan, asked, mayApply)
   }
 
@@ -110,7 +113,7 @@ export class Increments {
     plan: KeyPlan,
     options: IncrementOptions,
     budgetMs: number,
-  ): Promise<IncrementOutcome | Loss> {
+  ): Promise<IncrementOutcome | RequestFailure> {
     const { clock, clusterView, replicas, pauses, featureLevels } = this.#deps
     const since = heldSince(pauses, options)
     if (since !== null && featureLevels.membersWithout('heldUpIncrements').includes(member))

@@ -7,7 +7,7 @@
 import {
   contextOf,
   emptyResult,
-  lost,
+  writeFailure,
   notStrict,
   preconditionFails,
   readReceipt,
@@ -229,7 +229,8 @@ export class KeyWriter<State> {
     const written = writeReceipt(effectivePlan, result)
     const mayMissWrites = doubtsExpiry || (found.type === 'read' && found.mayMissWrites)
     const reported = { ...diagnostics, receipt: mayMissWrites ? notStrict(written) : written }
-    if (result.verdict.state === 'lost') answerLost(draft, lost(effectivePlan, result, reported), exposedBefore)
+    if (result.verdict.state === 'failed')
+      answerLost(draft, writeFailure(effectivePlan, result, reported), exposedBefore)
     else answerWritten(draft, version, keyState, reported)
   }
 
@@ -368,11 +369,11 @@ export class KeyWriter<State> {
   async #write(job: Job<State>, started: StartedRequest, attempt: WriteAttempt): Promise<QuorumWriteResult> {
     const first = await write(this.#deps, this.#reach, started, attempt)
     const { verdict } = first.result
-    if (verdict.state !== 'lost' || verdict.outcome !== 'unknown') return first
+    if (verdict.state !== 'failed' || verdict.outcome !== 'unknown') return first
     const plan = this.#planOf(job)
     if (plan.w >= started.plan.w || this.#deps.clock.monotonic() >= plan.deadlineAt) return first
     const second = await write(this.#deps, this.#reach, { ...started, plan }, attempt)
-    return second.result.verdict.state === 'lost' ? first : second
+    return second.result.verdict.state === 'failed' ? first : second
   }
 
   /**

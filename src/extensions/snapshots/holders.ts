@@ -2,7 +2,7 @@
 
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
-import type { Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import type { RequestFailure } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import type { ReplyOf, Request } from '../../support/protocol/messages.ts'
 
 type SnapshotRequest = Extract<Request, { readonly type: `snapshot-${string}` }>
@@ -14,7 +14,7 @@ export interface HoldersDeps {
     member: string,
     request: R,
     budgetMs: number,
-  ) => Promise<ReplyOf[R['type']] | Loss>
+  ) => Promise<ReplyOf[R['type']] | RequestFailure>
 }
 
 /** A member that misses a release drops its part by itself, so nobody needs to wait long for one. */

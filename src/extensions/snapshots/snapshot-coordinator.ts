@@ -8,7 +8,7 @@ import { NONCE_BYTES, type SnapshotId } from '../../core/atomic/snapshot.ts'
 import { type ClusterView, NOT_FINALIZED } from '../../core/membership/cluster-view.ts'
 import { hasMajorities } from '../../core/quorum/cover.ts'
 import { quorumCall } from '../../dynamo/coordinator/replicas/quorum-call.ts'
-import type { Loss } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import type { RequestFailure } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Random } from '../../support/ports/random.ts'
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
@@ -118,15 +118,15 @@ export class SnapshotTry {
   }
 
   /** Returns the answers that had come when the holders sufficed, or when it was clear that they would not. */
-  #hold(asked: readonly string[]): Promise<ReadonlyMap<string, HoldReply | Loss>> {
+  #hold(asked: readonly string[]): Promise<ReadonlyMap<string, HoldReply | RequestFailure>> {
     const { clock, ask } = this.#deps
-    return quorumCall<HoldReply | Loss>({
+    return quorumCall<HoldReply | RequestFailure>({
       clock,
       hedgeMs: Infinity,
       deadlineAt: clock.monotonic() + CONFIRM_MS,
       first: asked,
       ask: (member, done) => void ask(member, this.#request, HOLD_MS_MAX).then(done),
-      judge: (answers) => {
+      evaluate: (answers) => {
         const isDecided = this.#suffice([...marksIn(answers).keys()]) || !this.#maySuffice(asked, answers)
         return isDecided ? 'enough' : 'open'
       },
@@ -134,7 +134,7 @@ export class SnapshotTry {
   }
 
   /** Whether the holders would suffice if all that have not answered yet were to hold. */
-  #maySuffice(asked: readonly string[], answers: ReadonlyMap<string, HoldReply | Loss>): boolean {
+  #maySuffice(asked: readonly string[], answers: ReadonlyMap<string, HoldReply | RequestFailure>): boolean {
     const marks = marksIn(answers)
     return this.#suffice(asked.filter((member) => marks.has(member) || !answers.has(member)))
   }
@@ -143,7 +143,7 @@ export class SnapshotTry {
   async #resume(marks: ReadonlyMap<string, number>): Promise<readonly string[]> {
     const { clock, ask } = this.#deps
     const { nonce } = this.#request
-    const answers = await quorumCall<ResumeReply | Loss>({
+    const answers = await quorumCall<ResumeReply | RequestFailure>({
       clock,
       hedgeMs: Infinity,
       first: [...marks.keys()],
@@ -151,7 +151,7 @@ export class SnapshotTry {
         const mark = marks.get(member) as number
         void ask(member, { type: 'snapshot-resume', nonce, mark }, RESUME_BUDGET_MS).then(done)
       },
-      judge: (answers) => (this.#suffice(stillHolding(answers)) ? 'enough' : 'open'),
+      evaluate: (answers) => (this.#suffice(stillHolding(answers)) ? 'enough' : 'open'),
     })
     return stillHolding(answers)
   }
@@ -168,14 +168,14 @@ export class SnapshotTry {
 }
 
 /** The marks of the members that hold. */
-function marksIn(answers: ReadonlyMap<string, HoldReply | Loss>): ReadonlyMap<string, number> {
+function marksIn(answers: ReadonlyMap<string, HoldReply | RequestFailure>): ReadonlyMap<string, number> {
   const marks = new Map<string, number>()
   for (const [member, answer] of answers)
     if (answer.type === 'snapshot-hold' && answer.refusal === null) marks.set(member, answer.mark)
   return marks
 }
 
-function stillHolding(answers: ReadonlyMap<string, ResumeReply | Loss>): readonly string[] {
+function stillHolding(answers: ReadonlyMap<string, ResumeReply | RequestFailure>): readonly string[] {
   const holding = [...answers].filter(([, answer]) => answer.type === 'snapshot-resume' && answer.wasHolding)
   return holding.map(([member]) => member)
 }
@@ -194,7 +194,7 @@ const OBSTACLES_BY_RANK: readonly SnapshotObstacle[] = [
 function obstacleIn(
   members: readonly string[],
   asked: readonly string[],
-  answers: ReadonlyMap<string, HoldReply | Loss>,
+  answers: ReadonlyMap<string, HoldReply | RequestFailure>,
 ): NoSnapshot {
   const byObstacle = Map.groupBy(members, (member) =>
     asked.includes(member) ? obstacleOf(answers.get(member)) : 'members-unreachable',
@@ -204,7 +204,7 @@ function obstacleIn(
 }
 
 /** Null if the member holds. */
-function obstacleOf(answer: HoldReply | Loss | undefined): SnapshotObstacle | null {
+function obstacleOf(answer: HoldReply | RequestFailure | undefined): SnapshotObstacle | null {
   if (answer === undefined || answer.type === 'failed') return 'too-slow'
   if (answer.type === 'snapshot-hold') return answer.refusal
   if (answer.type === 'refused' && answer.reason === 'stale-members') return 'membership-change'

@@ -7,7 +7,7 @@
 // (`replica-clocks.ts`), and a page compares only the clocks that have changed since the page before it.
 
 import type { Failure, Found, GetOptions, GetOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
-import { type Loss, lossOf } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import { type RequestFailure, requestFailureOf } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { parseStoredName } from '../../core/bucket-generation.ts'
 import { EMPTY_CONTEXT } from '../../core/causality/context-token.ts'
@@ -32,7 +32,7 @@ export interface FeedPageDeps {
   readonly replicas: Pick<Replicas, 'request' | 'reachable'>
   readonly featureLevels: FeatureSupport
   readonly replicaClocks: Pick<ReplicaClocks, 'current'>
-  readonly changesHere: (request: ChangesRequest, budgetMs: number) => Promise<ChangesReply | Loss>
+  readonly changesHere: (request: ChangesRequest, budgetMs: number) => Promise<ChangesReply | RequestFailure>
   readonly get: (options: GetOptions) => Promise<GetOutcome>
   /** A power of two that no value on this node exceeds. */
   readonly largestValueBytes: () => number
@@ -276,7 +276,7 @@ export class FeedPage {
     return member
   }
 
-  #ask(member: string, places: readonly Place[]): Promise<ChangesReply | Loss> {
+  #ask(member: string, places: readonly Place[]): Promise<ChangesReply | RequestFailure> {
     const { view, stored, prefix, limit, timeoutMs } = this.#question
     const positions = places.map(({ partition, progress: { seen, pass } }) => ({
       partition,
@@ -292,7 +292,7 @@ export class FeedPage {
       limit: limit - this.#outcomes.size,
       ...configVersion,
     } as const
-    if (member === view.self) return this.#deps.changesHere(request, timeoutMs / 2).catch(lossOf)
+    if (member === view.self) return this.#deps.changesHere(request, timeoutMs / 2).catch(requestFailureOf)
     return this.#deps.replicas.request(member, request, { budgetMs: timeoutMs / 2 })
   }
 

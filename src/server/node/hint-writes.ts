@@ -43,9 +43,9 @@ export function readForHint(
   { digest, budgetMs }: { readonly digest: string; readonly budgetMs: number },
 ): Promise<KeyState | null> {
   const name = { partition, bucket, key }
-  const question = { name, fallback: false, expect: { keyState: null, digest }, mustInclude: null }
+  const payload = { name, fallback: false, expect: { keyState: null, digest }, mustInclude: null }
   return new Promise((resolve) => {
-    replicas.read(member, question, clock.monotonic() + budgetMs, (answer) =>
+    replicas.read(member, payload, clock.monotonic() + budgetMs, (answer) =>
       resolve(answer.type === 'answered' && !answer.bootstrapping ? answer.keyState : null),
     )
   })
@@ -67,7 +67,7 @@ export function sendHint(deps: HintWriteDeps, hint: Hint, budgetMs: number): Pro
   return deliverToPrimaries(deps, hint, (primary) => {
     const { promise, resolve } = Promise.withResolvers<boolean>()
     replicas.write(primary, null, {
-      question: write,
+      payload: write,
       deadlineAt: clock.monotonic() + budgetMs,
       done: ({ type }) => resolve(type === 'written'),
     })

@@ -189,7 +189,7 @@ export class NodeLifecycle implements LifecycleState {
     this.background.every('members', timings.heartbeatMs, () => {
       membership.keepPlacements(components.buckets.replicationFactors)
       membership.tick()
-      this.background.own(components.handover.check())
+      this.background.own(components.cutoverProof.check())
       components.refusedJoin.stopIfEmpty()
       components.returns.check()
       this.background.own(components.removedMembers.check())

@@ -7,7 +7,7 @@ import { BucketSweeper } from '../../dynamo/repair/bucket-sweeper.ts'
 import { TombstoneGc } from '../../dynamo/repair/tombstone-gc.ts'
 import { UseSharing } from '../../dynamo/repair/use-sharing.ts'
 import { SyncService } from '../../dynamo/repair/sync-service.ts'
-import { Handover } from '../../dynamo/repair/handover.ts'
+import { CutoverProof } from '../../dynamo/repair/cutover-proof.ts'
 import { HintDelivery } from '../../dynamo/repair/hint-delivery.ts'
 import { HintHorizon } from '../../dynamo/repair/hint-horizon.ts'
 import { HintTrimming } from '../../dynamo/repair/hint-trimming.ts'
@@ -37,7 +37,7 @@ export interface RepairLayer {
   readonly repairScheduler: RepairScheduler
   readonly repairSwitches: RepairSwitches
   readonly repairReports: RepairReports
-  readonly handover: Handover
+  readonly cutoverProof: CutoverProof
   readonly absences: Absences
   readonly removalNotices: RemovalNotices
 }
@@ -83,7 +83,7 @@ export function buildRepairLayer(
     preparePlacements: below.placements.prepareFor,
     onBallotFloor: (ballot) => below.atomic.ballots.adoptBallotFloor(ballot),
   })
-  const handover = new Handover({
+  const cutoverProof = new CutoverProof({
     ...below,
     peers: links,
     table: () => clusterViewCache.table,
@@ -152,7 +152,7 @@ export function buildRepairLayer(
     antiEntropy,
     rebuildTracker,
     handoff,
-    handover,
+    cutoverProof,
     hintTrimming,
     tombstoneGc,
     partitionHandoff: new PartitionHandoff({ ...repair, bootstrap, peers: links }),
@@ -189,5 +189,5 @@ export function buildRepairLayer(
   })
   const absences = new Absences({ ...below, options, antiEntropy, syncSoon: () => repairScheduler.syncSoon() })
   const removalNotices = new RemovalNotices(options, links)
-  return { antiEntropy, repairScheduler, repairSwitches, repairReports, handover, absences, removalNotices }
+  return { antiEntropy, repairScheduler, repairSwitches, repairReports, cutoverProof, absences, removalNotices }
 }

@@ -13,7 +13,7 @@ import type { AntiEntropy } from '../../dynamo/repair/anti-entropy.ts'
 import type { ActorRetirement } from '../../dynamo/repair/actor-retirement.ts'
 import type { BucketSweeper } from '../../dynamo/repair/bucket-sweeper.ts'
 import type { TombstoneGc } from '../../dynamo/repair/tombstone-gc.ts'
-import type { Handover } from '../../dynamo/repair/handover.ts'
+import type { CutoverProof } from '../../dynamo/repair/cutover-proof.ts'
 import type { HintDelivery } from '../../dynamo/repair/hint-delivery.ts'
 import type { HintTrimming } from '../../dynamo/repair/hint-trimming.ts'
 import type { PartitionHandoff } from '../../dynamo/repair/partition-handoff.ts'
@@ -38,7 +38,7 @@ export interface RepairSchedulerDeps extends StorageLayer, ControlPlane, DataPla
   readonly antiEntropy: AntiEntropy
   readonly rebuildTracker: RebuildTracker
   readonly handoff: HintDelivery
-  readonly handover: Handover
+  readonly cutoverProof: CutoverProof
   readonly hintTrimming: HintTrimming
   readonly tombstoneGc: TombstoneGc
   readonly partitionHandoff: PartitionHandoff
@@ -201,9 +201,9 @@ export class RepairScheduler {
    * whole key states.
    */
   onMembersChanged(): void {
-    const { background, handover } = this.#deps
+    const { background, cutoverProof } = this.#deps
     background.wake('actor retirement')
-    if (this.#begunAt !== null && !background.signal.aborted) background.own(handover.check())
+    if (this.#begunAt !== null && !background.signal.aborted) background.own(cutoverProof.check())
   }
 
   /** Starts the next regular round now, for a member that waits for it. */

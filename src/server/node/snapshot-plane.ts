@@ -4,7 +4,7 @@ import { storedNameOf } from '../../core/bucket-generation.ts'
 import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
 import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { ListOptions, ListOutcome } from '../../dynamo/coordinator/operations.ts'
-import { type Loss, lossOf } from '../../dynamo/coordinator/replicas/replica-answers.ts'
+import { type RequestFailure, requestFailureOf } from '../../dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import { Holder } from '../../extensions/snapshots/holder.ts'
 import { bucketsOfSnapshot, endSnapshot, type HoldersDeps } from '../../extensions/snapshots/holders.ts'
@@ -43,8 +43,8 @@ export function buildSnapshotPlane(
   const self = { name, storage: below.identity }
   const ask: HoldersDeps['ask'] = async (member, request, budgetMs) => {
     if (member !== name) return replicas.request(member, request, { budgetMs })
-    const reply = await Promise.try(requests.handle, self, request, { budgetMs, time: 0 }).catch(lossOf)
-    return reply as ReplyOf[(typeof request)['type']] | Loss
+    const reply = await Promise.try(requests.handle, self, request, { budgetMs, time: 0 }).catch(requestFailureOf)
+    return reply as ReplyOf[(typeof request)['type']] | RequestFailure
   }
   const rounds = new Rounds({
     clock,

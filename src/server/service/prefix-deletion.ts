@@ -1,4 +1,4 @@
-// Deletes one page of the keys with a prefix. It lists them (`coordinator/write/deletion-quorums.ts`) and sends
+// Deletes one page of the keys with a prefix. It lists them (`coordinator/listing/deletion-quorums.ts`) and sends
 // ordinary deletes, so scopes, admission control, locks, watchers and older members need to know nothing of it.
 //
 // Invariants: a cursor never passes a key whose delete has not succeeded. A page that has deleted a key is never an
@@ -9,8 +9,7 @@
 // remembers that hints were pending.
 
 import { hashOfFields, hexOf } from '../../core/hash64.ts'
-import type { DeletionQuorums } from '../../dynamo/coordinator/write/deletion-quorums.ts'
-import type { Failure } from '../../dynamo/coordinator/operations.ts'
+import type { DeletionQuorums, Failure } from '../../dynamo/coordinator/operations.ts'
 import { invariant } from '../../errors.ts'
 import { type PrefixScope, scopeOfPrefix } from '../../support/prefix-scope.ts'
 import type { NodeApi, RemainingHints } from '../node/api.ts'

@@ -132,7 +132,7 @@ export class Observation {
     }
     const write = replicas.write.bind(replicas)
     replicas.write = (member, hintFor, request) => {
-      note(member, request.question, hintFor)
+      note(member, request.payload, hintFor)
       write(member, hintFor, request)
     }
   }

@@ -31,7 +31,7 @@ export interface ReadExtension extends Traced {
    */
   readonly expectDots: Uint8Array
   /** Set for an atomic bucket. A key's result is then null unless the replica holds a vote or nothing at all. */
-  readonly ofVotes: boolean
+  readonly isPaxosRead: boolean
 }
 
 interface BatchAddress {

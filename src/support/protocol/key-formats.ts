@@ -201,7 +201,7 @@ export const READ_BATCH: Formats<ReadBatchRequest, ReadBatchReply> = {
       packBatchAddress(batch, to)
       to.push(batch.expectDigests)
       const { extension } = batch
-      if (extension) to.push([checked(extension.traces, trace), extension.expectDots, extension.ofVotes])
+      if (extension) to.push([checked(extension.traces, trace), extension.expectDots, extension.isPaxosRead])
     },
     parse(fields, at) {
       const extension = fields.length === at + 6 ? undefined : tupleAt(fields, at + 6, 3)
@@ -217,7 +217,7 @@ export const READ_BATCH: Formats<ReadBatchRequest, ReadBatchReply> = {
         extension: extension && {
           traces: listAt(extension, 0, trace),
           expectDots: binary(extension, 1),
-          ofVotes: boolean(extension, 2),
+          isPaxosRead: boolean(extension, 2),
         },
       }
     },

@@ -132,7 +132,7 @@ export function weightOf(message: Request | Reply): number {
 
 /** The type under which a message appears in metrics and spans. For a batch, that is the type of its contents. */
 export function carriedTypeOf(message: Request | Reply): Exclude<Reply['type'], BatchType> {
-  if (message.type === 'read-batch') return 'keys' in message && message.extension?.ofVotes ? 'prepare' : 'read'
+  if (message.type === 'read-batch') return 'keys' in message && message.extension?.isPaxosRead ? 'prepare' : 'read'
   if (message.type === 'write-batch') return 'write'
   if (message.type !== 'atomic-batch') return message.type
   return ('requests' in message ? message.requests[0] : message.results.find(Boolean))?.type ?? 'prepare'

@@ -69,7 +69,7 @@ export const CANCEL = {
   reply: {},
 }
 
-/** Asks for the receiver's notes on the removals in progress (cluster/members/removed-members.ts). */
+/** Asks for the receiver's notes on the removals in progress (cluster/removed-members.ts). */
 export const REMOVAL_NOTES = {
   request: {},
   reply: { notes: listOf(textOf(LABEL_BYTES_MAX, 1)) },

@@ -46,15 +46,15 @@ describe('a read', () => {
     ['a+ a+', 'pending', 'pending'], // a duplicate reply counts once
     ['a+ x+ d+', 'pending', 'pending'], // x is unknown, and d is not a primary replica
     ['a+ b~ c.', 'pending', 'pending'], // a bootstrapping replica does not count toward R
-    ['a+ b~ c~', 'lost', 'lost'], // and no fallback counts for it
+    ['a+ b~ c~', 'failed', 'failed'], // and no fallback counts for it
     ['a+ b~ b+', 'met', 'met'], // b has finished bootstrapping
     ['a+ b/ c/ d>', 'met', 'pending'], // a fallback counts for a value, never for "not found"; e is still open
-    ['a+ b/ c/ d> e>', 'met', 'lost'],
-    ['a+ b/ c/ d> e?', 'met', 'lost'],
-    ['a/ b/ c/ d> e>', 'met', 'lost'],
-    ['a~ b~ c/ d> e>', 'lost', 'lost'], // one absent replica allows only one fallback
-    ['a? b? c? d? e?', 'lost', 'lost'],
-    ['a+ |', 'lost', 'lost'],
+    ['a+ b/ c/ d> e>', 'met', 'failed'],
+    ['a+ b/ c/ d> e?', 'met', 'failed'],
+    ['a/ b/ c/ d> e>', 'met', 'failed'],
+    ['a~ b~ c/ d> e>', 'failed', 'failed'], // one absent replica allows only one fallback
+    ['a? b? c? d? e?', 'failed', 'failed'],
+    ['a+ |', 'failed', 'failed'],
     ['a? a+ b+', 'met', 'met'], // late answers
     ['a+ a? b+', 'met', 'met'], // a later failure does not undo an answer
   ])('sloppy %j is %s with a live value, %s without', (transcript, live, dead) => {
@@ -64,9 +64,9 @@ describe('a read', () => {
 
   test.each([
     ['a+ b/ d> e>', 'pending'],
-    ['a+ b/ c/ d> e>', 'lost'],
+    ['a+ b/ c/ d> e>', 'failed'],
     ['a+ b? c+', 'met'],
-    ['a! b!', 'lost'],
+    ['a! b!', 'failed'],
   ])('strict %j is %s', (transcript, expected) => {
     expect(verdict(transcript, true, STRICT)).toBe(expected)
     expect(verdict(transcript, false, STRICT)).toBe(expected)
@@ -84,11 +84,11 @@ describe('a read', () => {
 
   test('reports the reason if all replicas refuse for the same one', () => {
     expect(readVerdict(played('a. b. c. a! b! c!', STRICT), false)).toMatchObject({
-      state: 'lost',
+      state: 'failed',
       reason: 'not-serving',
     })
-    expect(readVerdict(played('a. b. c. a! b! c?', STRICT), false)).toMatchObject({ state: 'lost', reason: null })
-    expect(readVerdict(played('a/ b/ c/', STRICT), false)).toMatchObject({ state: 'lost', reason: null })
+    expect(readVerdict(played('a. b. c. a! b! c?', STRICT), false)).toMatchObject({ state: 'failed', reason: null })
+    expect(readVerdict(played('a/ b/ c/', STRICT), false)).toMatchObject({ state: 'failed', reason: null })
   })
 })
 
@@ -120,14 +120,14 @@ describe('for any sequence of events', () => {
     )
   })
 
-  test('met is final, and lost means that no outstanding reply could help', () => {
+  test('met is final, and failed means that no outstanding reply could help', () => {
     fc.assert(
       fc.property(anyAnswers, anyParams, (answers, params) => {
         let [tally, met] = [beginRead(params), false]
         for (const behaviour of answers) {
           tally = tallyRead(tally, event(behaviour))
           const { state } = readVerdict(tally, false)
-          if (state === 'lost') {
+          if (state === 'failed') {
             const best = [...params.primaries, ...params.fallbacks].reduce((best, name) => {
               const known = best.replicas.find(({ replica }) => replica === name)
               if (known !== undefined && known.state !== 'in-flight') return best
@@ -135,7 +135,7 @@ describe('for any sequence of events', () => {
             }, tally)
             const open =
               best.replicas.length > tally.replicas.length || tally.replicas.some((e) => e.state === 'in-flight')
-            expect(readVerdict(best, open).state).toBe('lost')
+            expect(readVerdict(best, open).state).toBe('failed')
           }
           if (met) expect(state).toBe('met')
           met = state === 'met'

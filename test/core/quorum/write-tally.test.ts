@@ -50,7 +50,7 @@ function played(transcript: string, params: WriteParams = PARAMS): WriteTally {
 
 function verdict(transcript: string, params: WriteParams = PARAMS): string {
   const result = writeVerdict(played(transcript, params))
-  if (result.state !== 'lost') return result.state
+  if (result.state !== 'failed') return result.state
   return `${result.state} ${result.outcome}${result.reason === null ? '' : ` ${result.reason}`}`
 }
 
@@ -76,29 +76,29 @@ describe('a write', () => {
 
   test.each([
     ['a. b. c. a+ d>b e>c', 'pending'], // hints never count
-    ['a. b. c. a+ b? c?', 'lost unknown'],
+    ['a. b. c. a+ b? c?', 'failed unknown'],
     ['a. b. c. a+ b/', 'pending'],
-    ['a. b. c. a+ b/ c!', 'lost unknown'], // a holds it
-    ['a/ b/', 'lost not-applied'], // nothing was sent
-    ['a/ b/ c.', 'lost unknown'],
-    ['a. b. c. a! b!', 'lost unknown'], // c was sent and may still act
-    ['a. b. c. a! b! c!', 'lost not-applied storage-full'],
-    ['a. b. c. a#siblings b#siblings c#siblings', 'lost not-applied siblings'],
-    ['a. b. c. a#siblings b! c!', 'lost not-applied'],
-    ['a. b. c. a#siblings b#siblings c/', 'lost not-applied siblings'],
-    ['a. b. c. a? a. a! b! c!', 'lost unknown'], // the first attempt may have arrived
-    ['a. a! a. b! c! |', 'lost unknown'], // the second attempt is in flight
+    ['a. b. c. a+ b/ c!', 'failed unknown'], // a holds it
+    ['a/ b/', 'failed not-applied'], // nothing was sent
+    ['a/ b/ c.', 'failed unknown'],
+    ['a. b. c. a! b!', 'failed unknown'], // c was sent and may still act
+    ['a. b. c. a! b! c!', 'failed not-applied storage-full'],
+    ['a. b. c. a#siblings b#siblings c#siblings', 'failed not-applied siblings'],
+    ['a. b. c. a#siblings b! c!', 'failed not-applied'],
+    ['a. b. c. a#siblings b#siblings c/', 'failed not-applied siblings'],
+    ['a. b. c. a? a. a! b! c!', 'failed unknown'], // the first attempt may have arrived
+    ['a. a! a. b! c! |', 'failed unknown'], // the second attempt is in flight
     ['a. a! a. a+ b. b+', 'met'], // refused first, then accepted
-    ['a. a+ |', 'lost unknown'],
-    ['|', 'lost not-applied'],
-    ['a. |', 'lost unknown'],
+    ['a. a+ |', 'failed unknown'],
+    ['|', 'failed not-applied'],
+    ['a. |', 'failed unknown'],
   ])('strict %j is %s', (transcript, expected) => expect(verdict(transcript, STRICT)).toBe(expected))
 
   test('fails at once if its primary replicas refuse permanently, even with fallbacks available', () => {
-    expect(verdict('a. b. c. a#siblings b#siblings')).toBe('lost unknown')
-    expect(verdict('a. b. c. a#siblings b#siblings c#siblings')).toBe('lost not-applied siblings')
+    expect(verdict('a. b. c. a#siblings b#siblings')).toBe('failed unknown')
+    expect(verdict('a. b. c. a#siblings b#siblings c#siblings')).toBe('failed not-applied siblings')
     expect(verdict('a. b. c. a! b! c!')).toBe('pending')
-    expect(verdict('a. b. c. a! b! c! d! e!')).toBe('lost not-applied storage-full')
+    expect(verdict('a. b. c. a! b! c! d! e!')).toBe('failed not-applied storage-full')
   })
 
   test('lists every reason it was refused for', () => {
@@ -192,7 +192,7 @@ describe('for any sequence of events', () => {
           if (behaviour[1] === '>' || behaviour[1] === '?') return true
           return behaviour[1] === '.' && !script.slice(i + 1).some((later) => later[0] === behaviour[0])
         })
-        if (result.state === 'lost' && mayHold) expect(result.outcome).toBe('unknown')
+        if (result.state === 'failed' && mayHold) expect(result.outcome).toBe('unknown')
       }),
     )
   })

@@ -28,7 +28,7 @@ function member(): () => DiskWatermarks {
 
 function see(watermarks: DiskWatermarks, claim: DiskClaim, lsn: number): DiskWatermarks {
   expect(watermarks.refuses(claim)).toBe(false)
-  watermarks.meet(claim)
+  watermarks.noteAdmitted(claim)
   watermarks.note(claim, lsn)
   return watermarks
 }

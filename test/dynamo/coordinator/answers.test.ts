@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { beginWrite, tallyWrite, type WriteEvent, writeVerdict } from '../../../src/core/quorum/write-tally.ts'
-import { lost } from '../../../src/dynamo/coordinator/answers.ts'
+import { writeFailure } from '../../../src/dynamo/coordinator/answers.ts'
 import type { Receipt } from '../../../src/dynamo/coordinator/operations.ts'
 import type { KeyPlan } from '../../../src/dynamo/coordinator/plan.ts'
 import type { RefusalReason } from '../../../src/support/protocol/messages.ts'
@@ -13,8 +13,8 @@ function named(...events: WriteEvent<RefusalReason>[]): unknown {
   const tally = [...events, { type: 'deadline' } as const].reduce(tallyWrite<RefusalReason>, beginWrite(PARAMS))
   const verdict = writeVerdict(tally)
   if (verdict.state === 'pending') throw new Error('the verdict is still pending')
-  // `lost` reads only W from the plan, and passes the receipt through.
-  const failure = lost(
+  // `writeFailure` reads only W from the plan, and passes the receipt through.
+  const failure = writeFailure(
     { w: 2 } as KeyPlan,
     { verdict, written: [], hinted: [], tally: () => tally, doubted: [], notAsked: [] },
     { receipt: {} as Receipt },

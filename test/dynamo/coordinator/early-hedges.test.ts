@@ -11,7 +11,10 @@ test('the waiters that are woken are those that a Set would hold', () => {
     fc.property(fc.array(fc.nat(5), { size: 'medium' }), (toggles) => {
       const hedges = new EarlyHedges({ silent: new Set(), reachable: () => true })
       const woken: number[] = []
-      const waiters = Array.from({ length: 6 }, (_, at) => ({ place: NOT_WAITING, onSilence: () => woken.push(at) }))
+      const waiters = Array.from({ length: 6 }, (_, at) => ({
+        waiterIndex: NOT_WAITING,
+        onSilence: () => woken.push(at),
+      }))
       const model = new Set<number>()
       for (const at of toggles) {
         hedges.remove(waiters[at]!)

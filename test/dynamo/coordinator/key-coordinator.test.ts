@@ -213,7 +213,7 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
       onChange: () => () => {},
       write: (member, _hintFor, request) =>
         request.done(
-          request.question.keyState.versions.length > 0 && member !== 'x'
+          request.payload.keyState.versions.length > 0 && member !== 'x'
             ? { type: 'refused', reason: 'too-late' }
             : WRITTEN,
           member,
@@ -236,7 +236,7 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
     return writeAgain(deps, reach, { plan, explanation: null }, { version: first, keyState, intent: 'repair' })
   }
   expect((await retry(versionOf(5))).result.verdict.state).toBe('met')
-  expect((await retry(versionOf(7))).result.verdict.state).toBe('lost')
+  expect((await retry(versionOf(7))).result.verdict.state).toBe('failed')
 })
 
 test('an idempotent write sent through two coordinators matches the ETag from either', async () => {

@@ -6,7 +6,7 @@ import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 import { SharedFanOuts } from '../../../src/dynamo/coordinator/replicas/fan-out.ts'
 import { list, type ListingDeps } from '../../../src/dynamo/coordinator/listing/listing.ts'
 import type { ListOptions, ListOutcome } from '../../../src/dynamo/coordinator/operations.ts'
-import type { Loss } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
+import type { RequestFailure } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'
 import { hexOf } from '../../../src/core/hash64.ts'
 import { keyHash, partitionOfHash } from '../../../src/core/ring/key-hash.ts'
@@ -42,14 +42,14 @@ function honest({ partitions, after, limit }: ScanRequest, stored: readonly stri
   return { type: 'scan', keys, end, bootstrapping: [], resyncing: [] }
 }
 
-type Answer = (member: string, ask: ScanRequest, budgetMs: number) => ScanReply | Loss
+type Answer = (member: string, ask: ScanRequest, budgetMs: number) => ScanReply | RequestFailure
 
 function depsOf(answer: Answer, older: readonly string[] = [], keysHere = 0): ListingDeps {
   const call = (
     member: string,
     request: ScanRequest | ListRequest,
     { budgetMs }: { budgetMs: number },
-    done: (reply: ScanReply | ListReply | Loss) => void,
+    done: (reply: ScanReply | ListReply | RequestFailure) => void,
   ): void => {
     expect(request.type).toBe(older.includes(member) ? 'list' : 'scan')
     if (request.type === 'scan') return done(answer(member, request, budgetMs))

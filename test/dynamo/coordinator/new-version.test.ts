@@ -16,13 +16,13 @@ const REJECTS = { refused: [{ actor: A, counter: 1 }] }
 
 test.each([
   ['keeps siblings', 'unordered', 'siblings', 'met', REJECTS, null, null],
-  ['missed W', 'failed', 'lww', 'lost', REJECTS, null, null],
+  ['missed W', 'failed', 'lww', 'failed', REJECTS, null, null],
   ['W replicas accepted', 'proven-latest', 'lww', 'met', {}, null, null],
-  ['a replica rejected', 'may-have-lost', 'lww', 'met', REJECTS, null, null],
-  ['relies on a resyncing replica', 'may-have-lost', 'lww', 'met', { resyncing: true }, null, null],
+  ['a replica rejected', 'may-be-superseded', 'lww', 'met', REJECTS, null, null],
+  ['relies on a resyncing replica', 'may-be-superseded', 'lww', 'met', { resyncing: true }, null, null],
   ['follows a strict read', 'follows-strict-read', 'lww', 'met', REJECTS, STRICT, null],
-  ['follows a sloppy read', 'may-have-lost', 'lww', 'met', REJECTS, SLOPPY, null],
-  ['follows a timestamp in the future', 'may-have-lost', 'lww', 'met', REJECTS, STRICT, SKEW],
+  ['follows a sloppy read', 'may-be-superseded', 'lww', 'met', REJECTS, SLOPPY, null],
+  ['follows a timestamp in the future', 'may-be-superseded', 'lww', 'met', REJECTS, STRICT, SKEW],
 ] as const)('the order of a write that %s: %s', (_, order, conflict, state, secondAnswer, read, skew) => {
   const written = [
     { member: 'a', refused: [] },

@@ -72,7 +72,7 @@ test.each([
 test.each([
   ['R is met', 'finish', 'asking', 'met', true, false],
   ['R may still be met', 'wait', 'hedged', 'pending', true, false],
-  ['R cannot be met', 'finish', 'asking', 'lost', false, true],
+  ['R cannot be met', 'finish', 'asking', 'failed', false, true],
   ['the context is not covered', 'wait', 'asking', 'met', false, false],
   ['the context is not covered after the hedge delay', 'wait', 'hedged', 'met', false, false],
   ['a replica is resyncing', 'wait', 'asking', 'met', true, true],

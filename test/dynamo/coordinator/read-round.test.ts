@@ -61,4 +61,4 @@ test('other replicas are asked when the local disk hangs', async () =>
   expect(await verdictWhere((member) => member === 'x')).toEqual(['met', 100]))
 
 test('the read fails at the deadline when too few replicas answer', async () =>
-  expect(await verdictWhere((member) => member !== 'y')).toEqual(['lost', 1000]))
+  expect(await verdictWhere((member) => member !== 'y')).toEqual(['failed', 1000]))

@@ -85,7 +85,7 @@ async function written(reply: WriteReply | Refusal, settingsVersion?: number): P
   const [primary] = await memoryPrimaries(['x', 'y', 'z'])
   const { replicas } = await replicasWith(reply, settingsVersion)
   const outgoing = { name: keyIn(primary!.clusterView, 1), keyState, intent: 'client', durable: true } as const
-  return new Promise((resolve) => replicas.write('y', null, { question: outgoing, deadlineAt: 1000, done: resolve }))
+  return new Promise((resolve) => replicas.write('y', null, { payload: outgoing, deadlineAt: 1000, done: resolve }))
 }
 
 test('an acknowledgement becomes a written answer', async () =>
@@ -114,7 +114,7 @@ test('nothing is sent while the bucket is being finalized', async () => {
   const outgoing = { name: keyIn(primary!.clusterView, 1), keyState, intent: 'client', durable: true } as const
   for (const member of ['x', 'y']) {
     const answer = await new Promise((resolve) =>
-      replicas.write(member, null, { question: outgoing, deadlineAt: 1000, done: resolve }),
+      replicas.write(member, null, { payload: outgoing, deadlineAt: 1000, done: resolve }),
     )
     expect(answer).toEqual({ type: 'refused', reason: 'stale-settings' })
   }
@@ -151,7 +151,7 @@ test('local reads and repairs wait for the disk until their deadline, and client
   for (const intent of ['repair', 'client'] as const)
     await new Promise((resolve) =>
       replicas.write('x', null, {
-        question: { name, keyState, intent, durable: true },
+        payload: { name, keyState, intent, durable: true },
         deadlineAt: 1000,
         done: resolve,
       }),

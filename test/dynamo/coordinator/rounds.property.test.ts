@@ -13,8 +13,8 @@ import type { ReadRoundResult } from '../../../src/dynamo/coordinator/read/read-
 import { ReadRound } from '../../../src/dynamo/coordinator/read/read-round.ts'
 import type { ReadAnswer, WriteAnswer } from '../../../src/dynamo/coordinator/replicas/replica-answers.ts'
 import type { Replicas } from '../../../src/dynamo/coordinator/replicas/replicas.ts'
-import { OverdueMembers } from '../../../src/dynamo/coordinator/replicas/overdue-members.ts'
-import type { WriteRoundResult } from '../../../src/dynamo/coordinator/write/round-result.ts'
+import { OverdueMembers } from '../../../src/dynamo/coordinator/overdue-members.ts'
+import type { WriteRoundResult } from '../../../src/dynamo/coordinator/write-result.ts'
 import { WriteRound } from '../../../src/dynamo/coordinator/write/write-round.ts'
 import { SimulatedProcess } from '../../../src/simulator/machines/simulated-process.ts'
 import { VirtualTime } from '../../../src/simulator/machines/virtual-clock.ts'
@@ -282,7 +282,7 @@ function readAnswer({ behaviour, holds }: Script): ReadAnswer {
 }
 
 test('a read succeeds with the R-th complete primary, and returns exactly the union of their versions', async () => {
-  const seen = { met: 0, lost: 0, late: 0 }
+  const seen = { met: 0, failed: 0, late: 0 }
   await fc.assert(
     fc.asyncProperty(params, fc.boolean(), async ({ primaries, required }, askAll) => {
       const members = new Members(primaries, [])

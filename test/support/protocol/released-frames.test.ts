@@ -70,7 +70,7 @@ const REQUESTS: readonly (readonly [Request, string])[] = [
       type: 'read-batch',
       ...batch,
       expectDigests: ['d', null],
-      extension: { traces: [], expectDots: one, ofVotes: true },
+      extension: { traces: [], expectDots: one, isPaxosRead: true },
     },
     '9d03010203c043a162a16d0492a16ba16c92030592a164c09390c401a1c3',
   ],

@@ -1,5 +1,5 @@
 // Preloaded into a node to keep it from acknowledging a cutover, which would otherwise end within milliseconds.
 
-import { Handover } from '../../../src/dynamo/repair/handover.ts'
+import { CutoverProof } from '../../../src/dynamo/repair/cutover-proof.ts'
 
-Handover.prototype.check = () => Promise.resolve()
+CutoverProof.prototype.check = () => Promise.resolve()

@@ -198,7 +198,7 @@ function isFromOlderNode({ code, problem = {} }: Failure): boolean {
   return code === 'method-not-allowed' || (code === 'bad-header' && 'nearest' in problem)
 }
 
-/** As in `coordinator/write/deletion-quorums.ts`. An atomic bucket always uses majorities. */
+/** As in `coordinator/listing/deletion-quorums.ts`. An atomic bucket always uses majorities. */
 function quorumsOf(
   settings: Fields,
   { preferenceList, lowestW = settings['w'] }: Fields,

@@ -200,7 +200,7 @@ export class BucketRegistry extends BucketCatalog {
 
   change(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketChange> {
     const attempt = async (isRetry: boolean): Promise<BucketChange> => {
-      if (this.unknownModes.has(bucket)) return this.#supply(bucket, changes, precondition)
+      if (this.unknownModes.has(bucket)) return this.#supplyUnknownMode(bucket, changes, precondition)
       // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
       const current = this.stateOf(bucket)
       if (precondition?.(current) === false) return { type: 'precondition-failed', current }
@@ -231,7 +231,7 @@ export class BucketRegistry extends BucketCatalog {
   }
 
   /** Gives settings to a bucket whose mode is unknown. Its keys stay. */
-  async #supply(
+  async #supplyUnknownMode(
     bucket: string,
     changes: Partial<BucketSettings>,
     precondition?: BucketPrecondition,
@@ -317,8 +317,8 @@ export class BucketRegistry extends BucketCatalog {
     if (lowersW) await this.#peers.exchangeTables(others.filter((member) => !silent.includes(member)))
     const { settings: after } = this.entryOf(bucket)
     // Of two concurrent changes of a setting one wins, and a deletion wins over any. The loser is retried on top of it.
-    const isLost = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
-    return isLost || isDeleted() ? { type: 'contended', members: others } : { type: 'ok', settings: after }
+    const isOverridden = FREE_SETTINGS.some((property) => property in changes && after[property] !== settings[property])
+    return isOverridden || isDeleted() ? { type: 'contended', members: others } : { type: 'ok', settings: after }
   }
 
   #edited(entry: BucketEntry, changes: Partial<BucketSettings>): BucketEntry {

@@ -95,7 +95,7 @@ export class DiskWatermarks {
   }
 
   /** Records an admitted peer. A process with a history counts only once it reports, because it may be a clone. */
-  meet({ name, storage, run, recovered, endedRuns }: DiskClaim): void {
+  noteAdmitted({ name, storage, run, recovered, endedRuns }: DiskClaim): void {
     const known = this.#watermarks.get(name)
     if (known?.storage === storage && known.run === run) return
     const last = endedRuns?.at(-1)

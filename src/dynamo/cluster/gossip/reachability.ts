@@ -91,13 +91,13 @@ export class Reachability {
    * Handles an overdue heartbeat reply. If the member is already declared unreachable, its link is closed without
    * further waiting.
    */
-  doubt(member: string): void {
+  onLateHeartbeat(member: string): void {
     if (this.#deps.detector.livenessOf(member) === 'unreachable') this.#deps.giveUp(member)
-    else this.miss(member)
+    else this.startIndirectProbe(member)
   }
 
   /** Probes the member indirectly, unless that is already in progress. */
-  miss(member: string): void {
+  startIndirectProbe(member: string): void {
     if (!this.#probing.has(member)) this.#deps.background(this.#probeIndirectly(member))
   }
 
@@ -110,7 +110,8 @@ export class Reachability {
     for (const listener of this.#listeners) listener()
     for (const name of this.#indirectAcks.keys()) if (!names.includes(name)) this.#indirectAcks.delete(name)
     const away = names.filter((name) => this.from(name) !== 'here' && detector.livenessOf(name) !== 'unreachable')
-    for (const member of this.#probeOrder.next(new Set(away), INDIRECT_PROBES_PER_INTERVAL)) this.miss(member)
+    for (const member of this.#probeOrder.next(new Set(away), INDIRECT_PROBES_PER_INTERVAL))
+      this.startIndirectProbe(member)
   }
 
   /** Answers a `probe` request: an indirect probe of another member, or a direct one of this node. */

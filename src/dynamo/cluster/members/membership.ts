@@ -569,7 +569,7 @@ export class Membership {
   }
 
   /**
-   * Acknowledges the cutover, provided that the table still has the digest for which `repair/handover.ts` has its proof.
+   * Acknowledges the cutover, provided that the table still has the digest for which `repair/cutover-proof.ts` has its proof.
    * A leaving node acknowledges only once `isFree`.
    */
   acknowledgeCutover(digest: string): Promise<void> {

@@ -18,14 +18,14 @@ import { partitionOf, REPLICAS_MAX } from '../../../core/ring/partition.ts'
 import { sleep } from '../../../support/ports/clock.ts'
 import { type ListPosition, PAGE_LINE_CHARS } from '../../../support/protocol/listing-messages.ts'
 import { shown } from '../answers.ts'
-import { deletionQuorums, repliesForDeletion } from '../write/deletion-quorums.ts'
+import { deletionQuorums, repliesForDeletion } from './deletion-quorums.ts'
 import { FanOut } from '../replicas/fan-out.ts'
 import type { KeyCoordinatorDeps } from '../key-coordinator.ts'
 import { ListingCursors, offsetOf } from './listing-cursor.ts'
 import type { GetOptions, GetOutcome, ListOptions, ListOutcome, Page } from '../operations.ts'
 import { planFor } from '../plan.ts'
 import { read } from '../read/quorum-read.ts'
-import { heldInCache, salvage } from './salvage.ts'
+import { heldInCache, salvage } from '../salvage.ts'
 import { partitionAt } from './scan-order.ts'
 import type { Candidate } from './candidates.ts'
 import { exportedOf, startingPosition } from './page-bounds.ts'
@@ -92,7 +92,7 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
 
   const plan: ScanPlan = {
     view,
-    question: questionOf(options, view.membersDigest, version),
+    query: queryOf(options, view.membersDigest, version),
     required,
     isSalvage: options.salvage === true,
     isForDeletion: forDeletion !== undefined,
@@ -135,12 +135,12 @@ function repliesRequired(options: ListOptions, inForce: SettingsInForce, n: numb
   return settings.conflict === 'atomic' ? effectiveQuorum('quorum', n) : asked
 }
 
-function questionOf(options: ListOptions, membersDigest: string, settingsVersion: number): ScanPlan['question'] {
+function queryOf(options: ListOptions, membersDigest: string, settingsVersion: number): ScanPlan['query'] {
   const { bucket, prefix, order } = options
-  const question = { bucket, prefix, membersDigest, settingsVersion }
-  if (order === undefined) return question
+  const query = { bucket, prefix, membersDigest, settingsVersion }
+  if (order === undefined) return query
   const range = { start: options.start ?? '', end: options.end ?? null, isDescending: order === 'desc' }
-  return { ...question, range }
+  return { ...query, range }
 }
 
 function pageOf(listing: Listing, stop: ListingStop, options: ListOptions, cursors: ListingCursors): Page {
@@ -213,8 +213,8 @@ class Listing {
     this.#plan = plan
     this.#limit = limit
     this.#endPartition = lines?.to ?? Infinity
-    this.#mayCount = mayCount === true && !plan.isSalvage && plan.question.range === undefined
-    const { eviction, staleWhileRevalidateSeconds } = plan.view.settingsOf(plan.question.bucket).settings
+    this.#mayCount = mayCount === true && !plan.isSalvage && plan.query.range === undefined
+    const { eviction, staleWhileRevalidateSeconds } = plan.view.settingsOf(plan.query.bucket).settings
     this.#isSalvageOfCache = plan.isSalvage && eviction
     this.#listsStale = this.#isSalvageOfCache && staleWhileRevalidateSeconds > 0
     this.#readsMisses = this.#listsStale || (this.#isSalvageOfCache && plan.isForDeletion)
@@ -224,16 +224,16 @@ class Listing {
 
   run(): Promise<ListingStop> {
     const { recordsHere, featureLevels, replicas } = this.#deps
-    const { view, question } = this.#plan
-    const perPartition = recordsPerPartition(recordsHere(question.bucket), this.#plan)
+    const { view, query } = this.#plan
+    const perPartition = recordsPerPartition(recordsHere(query.bucket), this.#plan)
     if (this.#mayCount) {
       const span = spanToCount(perPartition)
       const asksOlderMember = featureLevels.membersWithout('scanCounts').some((member) => replicas.reachable(member))
       if (span > 0 && !asksOlderMember) return this.#count(span)
     }
     // An index finds the keys of a rare prefix in all partitions at once, so a second round would double the cost.
-    const usesIndex = question.prefix !== '' && view.settingsOf(question.bucket).settings.ordered
-    return this.#list(usesIndex || question.range ? 0 : perPartition)
+    const usesIndex = query.prefix !== '' && view.settingsOf(query.bucket).settings.ordered
+    return this.#list(usesIndex || query.range ? 0 : perPartition)
   }
 
   /** The first round expects `guess` entries in each partition. Later ones go by what the earlier ones have found. */
@@ -347,8 +347,8 @@ class Listing {
   /** Reads the key at R. A salvage listing includes a key that it cannot read. */
   async #readLiveness(key: string): Promise<Liveness> {
     const { clock, getAtomic } = this.#deps
-    const { view, question, required, isSalvage } = this.#plan
-    const { bucket } = question
+    const { view, query, required, isSalvage } = this.#plan
+    const { bucket } = query
     const timeoutMs = Math.max(1, this.#deadlineAt - clock.monotonic())
     if (view.settingsOf(bucket).settings.conflict === 'atomic') {
       const { type } = await getAtomic({ bucket, key, timeoutMs, salvage: isSalvage })

@@ -21,9 +21,9 @@ import {
   type ScanReply,
   type ScanRequest,
 } from '../../../support/protocol/listing-messages.ts'
-import { overlapOfWrites } from '../write/deletion-quorums.ts'
+import { overlapOfWrites } from './deletion-quorums.ts'
 import { QuorumRound } from '../replicas/fan-out.ts'
-import { failWith, isStale, type Loss } from '../replicas/replica-answers.ts'
+import { failWith, isStale, type RequestFailure } from '../replicas/replica-answers.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import { type Candidate, Candidates } from './candidates.ts'
 import { comparePositions, isValidReply, keyOrder, type Order, partitionAt, startOf } from './scan-order.ts'
@@ -31,13 +31,13 @@ import { comparePositions, isValidReply, keyOrder, type Order, partitionAt, star
 export interface ScanDeps {
   readonly replicas: Pick<Replicas, 'slow' | 'reachable' | 'call'>
   readonly featureLevels: FeatureSupport
-  readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanReply | Loss>
+  readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanReply | RequestFailure>
 }
 
 /** State shared by the rounds of one page. */
 export interface ScanPlan {
   readonly view: ClusterView
-  readonly question: Pick<ScanRequest, 'bucket' | 'prefix' | 'membersDigest' | 'settingsVersion' | 'range'>
+  readonly query: Pick<ScanRequest, 'bucket' | 'prefix' | 'membersDigest' | 'settingsVersion' | 'range'>
   readonly required: number
   /** All reachable replicas are asked, including bootstrapping ones, and a partition without any is skipped. */
   readonly isSalvage: boolean
@@ -109,7 +109,7 @@ interface OpenScan {
   readonly request: ScanRequest
   isOverdue: boolean
   /** It repeats a request that was refused as stale. */
-  readonly isAgain: boolean
+  readonly isRetry: boolean
 }
 
 /** The order in which the replicas of a partition are asked. An `unusable` one is never asked. */
@@ -120,7 +120,7 @@ const PARTITIONS_MAX = 4096
 /** The most partitions per round while a reachable member is so old that it needs a request for each. */
 const SINGLE_PARTITIONS_MAX = 16
 
-export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
+export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan> {
   readonly #deps: ScanDeps
   readonly #plan: ScanPlan
   readonly #after: ListPosition
@@ -158,13 +158,13 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     this.#done = done
     this.#olderMembers = deps.featureLevels.membersWithout('scan')
     const { ring, settingsOf } = plan.view
-    const inForce = settingsOf(plan.question.bucket)
+    const inForce = settingsOf(plan.query.bucket)
     const { n, w } = inForce.settings
     const effectiveN = ring.effectiveN(n)
     this.#overlap = plan.isForDeletion
       ? overlapOfWrites(inForce, effectiveN)
       : readOverlapNeeded(effectiveN, plan.required, effectiveQuorum(w, effectiveN))
-    const { range } = plan.question
+    const { range } = plan.query
     this.#isInKeyOrder = range !== undefined
     this.#compare = range ? keyOrder(range.isDescending) : comparePositions
     this.#found = new Candidates(this.#compare)
@@ -173,9 +173,9 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     for (let partition = this.#firstPartition; partition < endPartition; partition++) {
       const id = partitionId(partition, n)
       const { readers } = ring.quorumsOf(id)
-      const isPassedOver = counted?.has(id) === true
-      if (!isPassedOver) this.#partitionsToRead++
-      const answered = isPassedOver ? REPLICAS_MAX : 0
+      const isSkipped = counted?.has(id) === true
+      if (!isSkipped) this.#partitionsToRead++
+      const answered = isSkipped ? REPLICAS_MAX : 0
       this.#tallies.push({
         id,
         readers,
@@ -205,7 +205,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   }
 
   protected send(member: string, ask: OpenScan): void {
-    const done = (answer: ScanReply | Loss): void => this.receive(member, ask, answer)
+    const done = (answer: ScanReply | RequestFailure): void => this.receive(member, ask, answer)
     const { replicas, listHere } = this.#deps
     const { request } = ask
     const budgetMs = this.fanOut.leftMs
@@ -218,11 +218,11 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
       })
   }
 
-  protected take(member: string, ask: OpenScan, answer: ScanReply | Loss): void {
+  protected onReply(member: string, ask: OpenScan, answer: ScanReply | RequestFailure): void {
     this.#openAsks.delete(ask)
     if (this.isOver) return
     // A stale refusal has triggered a table sync with the member, so ask it once more.
-    if (answer.type === 'refused' && isStale(answer) && !ask.isAgain) return this.ask(member, { ...ask, isAgain: true })
+    if (answer.type === 'refused' && isStale(answer) && !ask.isRetry) return this.ask(member, { ...ask, isRetry: true })
     const { partitions } = this.#plan.view.ring
     const isUsable = answer.type === 'scan' && isValidReply(answer, ask.request, partitions, this.#compare)
     const reply = isUsable ? answer : null
@@ -276,20 +276,20 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     this.#isExpired = true
   }
 
-  protected judge(): void {
+  protected evaluate(): void {
     const { required, isSalvage } = this.#plan
-    this.#passOverSilent()
+    this.#hedgeSilentMembers()
     // A request may fail synchronously, and another replica is then needed at once.
     let mayNeedMore = true
     while (mayNeedMore && !this.#isExpired) mayNeedMore = this.#askMore()
     const at = this.#tallies.findIndex(({ answered, open }) => answered < required && (!isSalvage || open > 0))
     const withoutQuorum = this.#tallies[at]
-    if (withoutQuorum === undefined) this.#judgeWithAllQuorums()
-    else this.#judgeUpTo(withoutQuorum, at)
+    if (withoutQuorum === undefined) this.#evaluateWithAllQuorums()
+    else this.#evaluateUpTo(withoutQuorum, at)
   }
 
   /** A request to a silent member is overdue before the hedge delay. */
-  #passOverSilent(): void {
+  #hedgeSilentMembers(): void {
     const { hedges } = this.fanOut
     if (hedges === undefined || hedges.silent.size === 0) return
     for (const [ask, member] of this.#openAsks) {
@@ -302,7 +302,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     }
   }
 
-  #judgeWithAllQuorums(): void {
+  #evaluateWithAllQuorums(): void {
     const awaitsMore = this.#tallies.some((tally) => tally.open > 0 && this.#missing(tally) > 0)
     if (this.#isExpired || !awaitsMore) return this.#finish(null)
     if (this.#hasQuorums) return
@@ -314,14 +314,14 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   }
 
   /** Ends the round before the first partition without a quorum, if that cannot be met or is not worth waiting for. */
-  #judgeUpTo(tally: PartitionTally, at: number): void {
-    const isLost = this.#isExpired || tally.open === 0
-    const mayEnd = isLost || (!this.#isInKeyOrder && this.#hasEnoughBefore(tally))
+  #evaluateUpTo(tally: PartitionTally, at: number): void {
+    const hasFailed = this.#isExpired || tally.open === 0
+    const mayEnd = hasFailed || (!this.#isInKeyOrder && this.#hasEnoughBefore(tally))
     if (!mayEnd) return
     this.#tallies.length = at
     // In key order no key can be listed, so the end keeps its key, and its hash only names the partition.
     this.#end = this.#isInKeyOrder ? { ...startOf(at, this.#plan.view.ring.partitions), key: this.#after.key } : null
-    this.#finish(isLost ? tally.answered : null)
+    this.#finish(hasFailed ? tally.answered : null)
   }
 
   /** How many more answers the partition should get. */
@@ -340,7 +340,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
       for (const partitions of groups) {
         const options = { ...(salvage && { salvage }), ...(this.#plan.wantsLines && { linesOf }) }
         const request = { ...this.#requestFor(partitions, partitionCount), ...options }
-        this.ask(member, { request, isOverdue: false, isAgain: false })
+        this.ask(member, { request, isOverdue: false, isRetry: false })
       }
     }
     return assigned.size > 0
@@ -402,7 +402,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
     const share = shareOfFirst + partitions.length / partitionCount
     const limit = Math.min(this.#limit, Math.ceil(2 * share * this.#limit) + 16)
     const after = skipped === 0 ? this.#after : null
-    const request: ScanRequest = { type: 'scan', ...this.#plan.question, partitions, after, limit }
+    const request: ScanRequest = { type: 'scan', ...this.#plan.query, partitions, after, limit }
     return this.#wantsCounts ? { ...request, wantsCounts: true } : request
   }
 
@@ -448,7 +448,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   }
 
   /** Ends the result before the first partition whose answers may miss a write, and returns how many of them count. */
-  #stopAtDoubt(): number | null {
+  #stopAtUnprovenPartition(): number | null {
     const { required } = this.#plan
     const at = this.#tallies.findIndex(({ answered, complete }) => answered < required || complete < this.#overlap)
     const doubtful = this.#tallies[at]
@@ -459,7 +459,7 @@ export class ScanRound extends QuorumRound<ScanReply | Loss, OpenScan> {
   }
 
   #finish(acknowledged: number | null): void {
-    if (this.#plan.isForDeletion) acknowledged = this.#stopAtDoubt() ?? acknowledged
+    if (this.#plan.isForDeletion) acknowledged = this.#stopAtUnprovenPartition() ?? acknowledged
     const end = this.#endOfResult()
     const candidates = this.#found.finish(end)
     const mayMissWrites = this.#tallies.some(({ complete }) => complete < this.#overlap)

@@ -8,8 +8,8 @@ import type { ScanPlan } from './scan-round.ts'
 const COUNTED_RECORDS_MAX = 131_072
 
 /** The bucket's mean number of records in a partition. It is 0 if this node has none to go by. */
-export function recordsPerPartition(recordsHere: number, { view, question }: ScanPlan): number {
-  const { n } = view.settingsOf(question.bucket).settings
+export function recordsPerPartition(recordsHere: number, { view, query }: ScanPlan): number {
+  const { n } = view.settingsOf(query.bucket).settings
   const owned = view.ring.ownedPartitions(view.self, n).length
   return owned === 0 ? 0 : recordsHere / owned
 }

@@ -14,7 +14,7 @@ export abstract class AdoptableRequests<Answer extends object> {
   }
 
   /** Receives each answer, unless a full round has adopted its request. */
-  protected abstract take(answer: Answer, member: string): void
+  protected abstract onReply(answer: Answer, member: string): void
 
   protected noteAsked(member: string): void {
     this.#asked[this.primaries.indexOf(member)] = null
@@ -31,7 +31,7 @@ export abstract class AdoptableRequests<Answer extends object> {
     const asked = this.#asked[position]
     this.#asked[position] = answer
     if (typeof asked === 'function') asked(answer)
-    else this.take(answer, member)
+    else this.onReply(answer, member)
   }
 
   hasAsked(member: string): boolean {

@@ -24,7 +24,7 @@ export abstract class FastReadRequest extends AdoptableRequests<ReadAnswer> {
     this.expect = this
   }
 
-  get question(): ReplicaRead {
+  get payload(): ReplicaRead {
     return this
   }
 

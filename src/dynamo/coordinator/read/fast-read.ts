@@ -1,7 +1,7 @@
 // The fast path of a read, which costs one small object for each key. It reads the local copy and asks as many other
 // primaries as the quorum needs. It succeeds if they all hold the same versions, none has expired, and the cluster has
 // not changed. `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
-// Otherwise it hands over to the full round, which adopts the requests that have been sent (`read-handover.ts`).
+// Otherwise it hands over to the full round, which adopts the requests that have been sent (`round-after-fast-read.ts`).
 //
 // Invariant: the fast path reaches only the result that the full round would reach from the same answers.
 
@@ -24,18 +24,18 @@ import { afterFastAnswer, type FastReadState } from './read-decisions.ts'
 import { asksAll, slowLast } from './read-targets.ts'
 import type { ReadingDeps } from './quorum-read.ts'
 import { repairIfBehind } from './write-back.ts'
-import type { SentReads } from './read-handover.ts'
+import type { SentReads } from './round-after-fast-read.ts'
 import type { Answered, Expectation, ReadAnswer } from '../replicas/replica-answers.ts'
 
 export interface ReadRules {
   /** The number of replicas that must agree. */
   readonly quorum: number
   /** Whether the replicas are read as the acceptors of an atomic bucket, so that only their votes count. */
-  readonly ofVotes: boolean
+  readonly isPaxosRead: boolean
   /** Finishes from the agreed state, or returns false if a full round is needed. `latestMs` is the latest clock. */
   conclude(at: number, keyState: KeyState, nowMs: number, latestMs: number): boolean
   /** Continues the read in a full round, which adopts its requests. */
-  inFull(at: number, sent: SentReads): void
+  continueInRound(at: number, sent: SentReads): void
 }
 
 /**
@@ -54,18 +54,18 @@ export class ReadFastPath {
   readonly #local: Reader | null
 
   constructor(deps: ReadingDeps, batch: RequestBatch, plan: KeyPlan, call: Call<'get'>, rules: ReadRules) {
-    const { ofVotes, quorum } = rules
+    const { isPaxosRead, quorum } = rules
     this.deps = deps
     this.batch = batch
     this.plan = plan
     this.rules = rules
-    this.width = !ofVotes && asksAll(deps, plan) ? plan.n : quorum
+    this.width = !isPaxosRead && asksAll(deps, plan) ? plan.n : quorum
     const mayRepair = this.width > quorum
     const isSingleKeyCall = sizeOf(call) === 1
     const needsContext = call.options.ignoresContext !== true
-    this.withSeen = !ofVotes && (mayRepair || isSingleKeyCall || needsContext)
+    this.withSeen = !isPaxosRead && (mayRepair || isSingleKeyCall || needsContext)
     this.#local = deps.replicas.localReader(plan.name.bucket, {
-      ofVotes,
+      isPaxosRead,
       withSeen: this.withSeen,
       copies: true,
       loadBytesLeft: Infinity,
@@ -96,7 +96,7 @@ class FastRead extends FastReadRequest implements Timed {
   keyState: KeyState | null = null
   /**
    * These two tell a peer which versions this node has, so that it need not send equal ones. The base class sets and
-   * sends them, and calls `take` with each reply.
+   * sends them, and calls `onReply` with each reply.
    */
   digest: string | null = null
   expect: Expectation | null = null
@@ -125,7 +125,7 @@ class FastRead extends FastReadRequest implements Timed {
     this.#at = at
     this.#fastPath = fastPath
     if (own instanceof Promise) this.#loading = own
-    else if (own !== null) this.#takeOwn(own)
+    else if (own !== null) this.#useLocalCopy(own)
   }
 
   protected get plan(): KeyPlan {
@@ -138,7 +138,7 @@ class FastRead extends FastReadRequest implements Timed {
     else this.#askOthersAfter(this.#loading)
   }
 
-  #takeOwn({ keyState }: LocalRead): void {
+  #useLocalCopy({ keyState }: LocalRead): void {
     this.expectState(keyState)
     this.#agreeing = 1
   }
@@ -147,7 +147,7 @@ class FastRead extends FastReadRequest implements Timed {
     void loading.then((own) => {
       if (this.#state !== 'open') return
       if (own === 'needs-full-read') return this.#handOver()
-      this.#takeOwn(own)
+      this.#useLocalCopy(own)
       this.#askOthers()
     })
   }
@@ -171,12 +171,12 @@ class FastRead extends FastReadRequest implements Timed {
 
   #tryAsk(member: string): boolean {
     const { deps, rules } = this.#fastPath
-    if (!deps.replicas.queueRead(member, this, rules.ofVotes)) return false
+    if (!deps.replicas.queueRead(member, this, rules.isPaxosRead)) return false
     this.noteAsked(member)
     return true
   }
 
-  protected take(reply: ReadAnswer, member: string): void {
+  protected onReply(reply: ReadAnswer, member: string): void {
     if (reply.type !== 'answered') return this.#handOver()
     const { deps, plan } = this.#fastPath
     const held = this.keyState ?? EMPTY_KEY_STATE
@@ -239,16 +239,16 @@ class FastRead extends FastReadRequest implements Timed {
     if (this.#state !== 'open') return
     const { primaries } = this
     const isStuck = primaries.some((member) => this.hasAsked(member) && hedges.silent.has(member))
-    const hasOther = primaries.some((member) => !this.hasAsked(member) && hedges.isHeard(member))
+    const hasOther = primaries.some((member) => !this.hasAsked(member) && hedges.isResponsive(member))
     if (!isStuck || !hasOther) return
     // A read of votes starts again, which is a hedge. Any other round adopts the requests, and counts its own hedge.
-    if (!this.#fastPath.rules.ofVotes || hedges.tryHedge()) this.#handOver()
+    if (!this.#fastPath.rules.isPaxosRead || hedges.tryHedge()) this.#handOver()
   }
 
   #handOver(): void {
     if (this.#state !== 'open') return
     this.#end('handed-over')
-    this.#fastPath.rules.inFull(this.#at, this)
+    this.#fastPath.rules.continueInRound(this.#at, this)
   }
 
   #end(state: 'concluded' | 'handed-over'): void {

@@ -29,7 +29,13 @@ import type { ReadRoundResult } from './read-result.ts'
 import { mergeOfPrimaries, type OnLate, type ReadableReplicas, ReadRound, type ReadRoundParams } from './read-round.ts'
 import { asksAll, readOrder, type ReadTargetDeps, slowLast } from './read-targets.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
-import { bypassingFull, repairIfBehind, writeBack, type WriteBackDeps, writeBackToOthers } from './write-back.ts'
+import {
+  writeBackPastFullDisks,
+  repairIfBehind,
+  writeBack,
+  type WriteBackDeps,
+  writeBackToOthers,
+} from './write-back.ts'
 
 export interface ReadingDeps extends ReadTargetDeps, WriteBackDeps {
   readonly clusterView: () => ClusterView | null
@@ -74,7 +80,7 @@ const NO_HOLDERS = 0
 
 /**
  * `mustInclude` are the dots of the client's context, which the result has to cover. Only a read that has begun
- * elsewhere needs `setUpFirst` (`read-handover.ts`).
+ * elsewhere needs `setUpFirst` (`round-after-fast-read.ts`).
  */
 export async function read(
   deps: ReadingDeps,
@@ -98,7 +104,7 @@ export async function read(
 
     // 2. Write the merged state back to the primaries that lack it.
     let back = writeBack(deps, plan, merged)
-    if (back instanceof Promise) back = await bypassingFull(deps, plan, merged, await back)
+    if (back instanceof Promise) back = await writeBackPastFullDisks(deps, plan, merged, await back)
 
     // 3. Answer, or read again.
     switch (afterWriteBack(merged, back, refused, mustInclude, nowMs, mayRepeat(deps, plan, round))) {
@@ -106,7 +112,7 @@ export async function read(
       case 'answer': {
         const preparing = prepareStrictAnswer(deps, plan, setup, merged, nowMs)
         const isPrepared = preparing instanceof Promise ? await preparing : preparing
-        const mayBeStrict = isPrepared && !mayRepliesBeVoid(deps, plan, setup.startedAt)
+        const mayBeStrict = isPrepared && !mayRepliesBeOutdated(deps, plan, setup.startedAt)
         return readResultOf(plan, merged, nowMs, mayBeStrict ? back.holding : NO_HOLDERS)
       }
       // The read needs another round, and has none left.
@@ -246,13 +252,17 @@ export function agreedResult(
 ): ReadResult | null {
   for (const { expiresAtMs } of keyState.versions) if (expiresAtMs !== null && expiresAtMs <= latestMs) return null
   const { n, r, bucketW } = plan
-  const primariesHolding = mayRepliesBeVoid(deps, plan, startedAt) ? NO_HOLDERS : r
+  const primariesHolding = mayRepliesBeOutdated(deps, plan, startedAt) ? NO_HOLDERS : r
   const guarantee = readGuarantee({ n, requestR: r, bucketW, primariesCounted: r, fallbackCount: 0, primariesHolding })
   return { type: 'read', keyState, evictedUpTo: 0, asOfMs, guarantee, replied: r, hinted: 0, mayMissWrites: false }
 }
 
 /** In a memory-only bucket, a replica that answered early in a slow round may since have crashed. */
-function mayRepliesBeVoid({ clock }: Pick<ReadingDeps, 'clock'>, { settings }: KeyPlan, startedAt: number): boolean {
+function mayRepliesBeOutdated(
+  { clock }: Pick<ReadingDeps, 'clock'>,
+  { settings }: KeyPlan,
+  startedAt: number,
+): boolean {
   return settings.durability === 'memory' && clock.monotonic() - startedAt > VOLATILE_QUORUM_MS_MAX
 }
 

@@ -60,7 +60,7 @@ export function whileInFlight(
   mayMissWrites: boolean,
 ): 'wait' | 'finish' {
   if (quorum === 'pending') return 'wait'
-  if (quorum === 'lost') return 'finish'
+  if (quorum === 'failed') return 'finish'
   // Without the client's context the read fails, so that is worth waiting for until the deadline.
   if (!contextReached) return 'wait'
   // A resyncing replica costs only the strict receipt, which is worth one hedge delay.

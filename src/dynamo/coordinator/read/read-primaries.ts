@@ -12,14 +12,14 @@ import type { ReadingDeps } from './quorum-read.ts'
 import type { Answered, ReadAnswer } from '../replicas/replica-answers.ts'
 
 /** What some replicas know of a key. */
-export interface Known {
+export interface KnownKeyState {
   /** The union of the records, whatever the marks say. */
   readonly keyState: KeyState
   /** The greatest eviction mark among the primaries that lack the key, or 0. */
   readonly evictedUpTo: HybridTime
 }
 
-export interface PrimariesRead extends Known {
+export interface PrimariesRead extends KnownKeyState {
   /** The number of complete primaries that answered. */
   readonly replied: number
   /** Whether the primaries that answered, apart from resyncing ones, overlap the quorum of every strict write. */
@@ -58,16 +58,16 @@ export function readEach(
   { replicas, clock, hedgeMs }: ReadPrimariesDeps,
   { name, options, deadlineAt: endsAt }: KeyPlan,
   members: readonly string[],
-  judge: QuorumCall<ReadAnswer>['judge'] = () => 'open',
+  evaluate: QuorumCall<ReadAnswer>['evaluate'] = () => 'open',
 ): Promise<ReadonlyMap<string, ReadAnswer>> {
   const deadlineAt = (clock.monotonic() + endsAt) / 2
-  const question = { name, fallback: false, expect: null, mustInclude: null, trace: options.trace ?? null }
+  const request = { name, fallback: false, expect: null, mustInclude: null, trace: options.trace ?? null }
   const ask: QuorumCall<ReadAnswer>['ask'] = (member, done) =>
-    replicas.reachable(member) ? replicas.read(member, question, deadlineAt, done) : done({ type: 'unreachable' })
-  return quorumCall({ clock, hedgeMs, hedges: replicas.hedges, deadlineAt, first: members, ask, judge })
+    replicas.reachable(member) ? replicas.read(member, request, deadlineAt, done) : done({ type: 'unreachable' })
+  return quorumCall({ clock, hedgeMs, hedges: replicas.hedges, deadlineAt, first: members, ask, evaluate })
 }
 
-export function knownTo(answers: readonly Answered[]): Known {
+export function knownTo(answers: readonly Answered[]): KnownKeyState {
   let keyState = EMPTY_KEY_STATE
   for (const answer of answers) if (answer.keyState) keyState = mergeKeyStates(keyState, answer.keyState, 'lww')
   return { keyState, evictedUpTo: Math.max(0, ...answers.map(({ evictedUpTo = 0 }) => evictedUpTo)) }

@@ -1,8 +1,8 @@
 // One round of a quorum read. It chooses which replicas to ask, merges the key states of primaries and the hints of
 // fallbacks, and ends when the tally reaches a verdict. It never writes.
 //
-// `replicas/fan-out.ts` drives the round: `start` runs first, then `take` for each answer, `hedge` when replicas are
-// slow and `expire` at the deadline, with `judge` after each of them.
+// `replicas/fan-out.ts` drives the round: `start` runs first, then `onReply` for each answer, `hedge` when replicas are
+// slow and `expire` at the deadline, with `evaluate` after each of them.
 //
 // Invariants: the key state of a bootstrapping replica is never merged. An answer that arrives after the round has
 // ended does not change the result; it is passed to `onLate`. A version is never returned if a primary may have evicted
@@ -31,7 +31,7 @@ import { type RoundState, whileInFlight } from './read-decisions.ts'
 import type { PrimaryAnswer, ReadRoundResult } from './read-result.ts'
 import { type Answered, type Expectation, NOTHING_MISSING, type ReadAnswer } from '../replicas/replica-answers.ts'
 import type { Replicas } from '../replicas/replicas.ts'
-import type { OverdueMembers } from '../replicas/overdue-members.ts'
+import type { OverdueMembers } from '../overdue-members.ts'
 
 export interface ReadRoundParams extends ReadParams {
   readonly self: string
@@ -113,12 +113,12 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     if (this.#isPrimary) this.ask(this.#params.self, 'primary')
   }
 
-  protected judge(): void {
+  protected evaluate(): void {
     if (this.#state === 'reading-own') return
     if (!this.#tally.closed) {
       if (this.#params.askAll) this.#askEveryPrimary()
       this.#askMore()
-      this.#passOverSilent()
+      this.#hedgeSilentMembers()
     }
     this.#endIfDecided()
   }
@@ -128,12 +128,12 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     while (this.open < this.#answersNeeded('primary')) {
       const primary = this.#nextPrimary()
       if (primary !== undefined) {
-        this.#offer(primary, 'primary')
+        this.#tryAsk(primary, 'primary')
         continue
       }
       const fallback = this.open < this.#answersNeeded('fallback') ? this.#nextFallback() : undefined
       if (fallback === undefined) return
-      this.#offer(fallback, 'fallback')
+      this.#tryAsk(fallback, 'fallback')
     }
   }
 
@@ -170,10 +170,10 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
 
   #askEveryPrimary(): void {
     for (let primary = this.#nextPrimary(); primary !== undefined; primary = this.#nextPrimary())
-      this.#offer(primary, 'primary')
+      this.#tryAsk(primary, 'primary')
   }
 
-  #offer(member: string, role: ReadRole): void {
+  #tryAsk(member: string, role: ReadRole): void {
     const { overdue, skipsOverdue } = this.#params
     const isSkipped = !this.#replicas.reachable(member) || (skipsOverdue && overdue?.has(member))
     if (!isSkipped) return this.ask(member, role)
@@ -188,10 +188,10 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     const { name, mustInclude, trace } = this.#params
     const { clock, deadlineAt } = this.fanOut
     const fallback = role === 'fallback'
-    const question = { name, fallback, expect: fallback ? null : this.#expect, mustInclude, trace }
-    if (explanation === null) return this.#replicas.read(member, question, deadlineAt, done)
+    const request = { name, fallback, expect: fallback ? null : this.#expect, mustInclude, trace }
+    if (explanation === null) return this.#replicas.read(member, request, deadlineAt, done)
     const startedAt = clock.monotonic()
-    this.#replicas.read(member, question, deadlineAt, (answer) => {
+    this.#replicas.read(member, request, deadlineAt, (answer) => {
       const keyState = answer.type === 'answered' ? answer.keyState : null
       explanation.note(member, standsInFor(role), explain(answer), startedAt, keyState)
       done(answer)
@@ -200,7 +200,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
 
   // ── merging and counting ──────────────────────────────────────────────────────────────────────────────────────────
 
-  protected take(member: string, role: ReadRole, answer: ReadAnswer): void {
+  protected onReply(member: string, role: ReadRole, answer: ReadAnswer): void {
     if (this.#state === 'reading-own') this.#state = 'asking'
     if (answer.type !== 'answered') {
       this.#note(answer.type === 'refused' ? { ...answer, replica: member } : { type: answer.type, replica: member })
@@ -310,7 +310,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     for (let missing = this.#params.primaries.length - this.#primaryAnswers.length; missing > 0; missing--) {
       const fallback = this.#nextFallback()
       if (fallback === undefined) break
-      this.#offer(fallback, 'fallback')
+      this.#tryAsk(fallback, 'fallback')
     }
   }
 
@@ -325,7 +325,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   }
 
   /** Asks the remaining primaries if the round could not end without a silent member. */
-  #passOverSilent(): void {
+  #hedgeSilentMembers(): void {
     const { hedges } = this.fanOut
     if (hedges === undefined || hedges.silent.size === 0) return
     const stuck = this.#tally.replicas.filter(
@@ -333,7 +333,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     )
     if (this.open - stuck.length >= this.#answersNeeded('primary')) return
     const unasked = this.#params.primaries.slice(this.#primariesAsked)
-    if (unasked.some((primary) => hedges.isHeard(primary)) && hedges.tryHedge()) this.#askEveryPrimary()
+    if (unasked.some((primary) => hedges.isResponsive(primary)) && hedges.tryHedge()) this.#askEveryPrimary()
   }
 }
 

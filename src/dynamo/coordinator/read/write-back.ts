@@ -110,7 +110,7 @@ function tallyWriteBack(
 }
 
 /** A primary with a full disk stays behind for long, so the primaries that were not read take its place. */
-export async function bypassingFull(
+export async function writeBackPastFullDisks(
   deps: WriteBackDeps,
   plan: KeyPlan,
   result: ReadRoundResult,
@@ -185,7 +185,7 @@ function repairUntil(
     first,
     reserve,
     ask: (member, done) => repair(deps, plan, member, keyState, done),
-    judge: (answers) => (isEnough(answers) ? 'enough' : 'open'),
+    evaluate: (answers) => (isEnough(answers) ? 'enough' : 'open'),
   })
 }
 
@@ -199,7 +199,7 @@ function repair(
   deps.onReadRepair()
   const durable = plan.settings.durability === 'durable'
   const write = { name: plan.name, keyState, intent: 'repair', durable, trace: plan.options.trace ?? null } as const
-  deps.replicas.write(member, null, { question: write, deadlineAt: plan.deadlineAt, done })
+  deps.replicas.write(member, null, { payload: write, deadlineAt: plan.deadlineAt, done })
 }
 
 /** Read repair for a primary that answered after the read had its result, `keyState`. */

@@ -10,7 +10,7 @@ import {
   FAILED,
   failWith,
   NOT_SENT,
-  orLoss,
+  orFailure,
   type OutgoingWrite,
   type ReadAnswer,
   type ReplicaRead,
@@ -26,8 +26,8 @@ export function readKind(deps: SendingDeps, caller: Caller, singles: SingleReque
   return {
     needs: 'read-batch',
     sendAlone: (member, read) =>
-      singles.readFrom(member, read.question, read.deadlineAt, (answer) => read.done(answer, member)),
-    sendAll: readBatchSender(deps, caller, { ofVotes: false }),
+      singles.readFrom(member, read.payload, read.deadlineAt, (answer) => read.done(answer, member)),
+    sendAll: readBatchSender(deps, caller, { isPaxosRead: false }),
   }
 }
 
@@ -37,20 +37,20 @@ export function voteKind(deps: SendingDeps, caller: Caller): ReadKind {
     needs: 'batchExtension',
     keysMin: 1,
     sendAlone: (member, read) => read.done(NOT_SENT, member),
-    sendAll: readBatchSender(deps, caller, { ofVotes: true }),
+    sendAll: readBatchSender(deps, caller, { isPaxosRead: true }),
   }
 }
 
 function readBatchSender(
   deps: SendingDeps,
   caller: Caller,
-  { ofVotes }: { readonly ofVotes: boolean },
+  { isPaxosRead }: { readonly isPaxosRead: boolean },
 ): ReadKind['sendAll'] {
   return (member, reads, budgetMs, done) => {
     const configVersion = caller.configVersionOf(reads[0]?.name.bucket ?? '')
     if (configVersion === null) return done(SETTINGS_NOT_FINAL)
     const isExtended = deps.featureLevels.supports(member, 'batchExtension')
-    const request = readBatchOf(reads, configVersion, isExtended, ofVotes)
+    const request = readBatchOf(reads, configVersion, isExtended, isPaxosRead)
     caller.call(member, request, { budgetMs }, (reply, time = 0) => {
       if (reply.type !== 'read-batch') return done(reply)
       done(reply.results.map((one, at) => one && batchedReadAnswer(reads[at]?.expect ?? null, one, time)))
@@ -66,13 +66,13 @@ export function writeKind(
   return {
     needs: 'write-batch',
     sendAlone: (member, write) =>
-      singles.write(member, write.question, null, write.deadlineAt, (answer) => write.done(answer, member)),
+      singles.write(member, write.payload, null, write.deadlineAt, (answer) => write.done(answer, member)),
     sendAll: (member, writes, budgetMs, done) => {
       const configVersion = caller.configVersionOf(writes[0]?.name.bucket ?? '')
       if (configVersion === null) return done(SETTINGS_NOT_FINAL)
       if (member === deps.clusterView().self) {
         const durable = writes.some((write) => write.durable)
-        const written = orLoss(() => deps.service.writeAll(member, writes, configVersion, { durable }))
+        const written = orFailure(() => deps.service.writeAll(member, writes, configVersion, { durable }))
         if (written instanceof Promise) void written.then(done, failWith(done))
         else done(written)
         return
@@ -97,14 +97,14 @@ export function atomicKind(
   return {
     needs: 'atomic-batch',
     sendAlone: (member, queued) => {
-      const { request, trace } = queued.question
+      const { request, trace } = queued.payload
       const budgetMs = queued.deadlineAt - deps.monotonic()
       if (budgetMs > 0) caller.call(member, request, { budgetMs, trace }, (answer) => queued.done(answer, member))
       else queued.done(NOT_SENT, member)
     },
-    sendAll: (member, questions, budgetMs, done) => {
-      const requests = questions.map(({ request }) => request)
-      const batch = { type: 'atomic-batch', requests, extension: { traces: tracesOf(questions) } } as const
+    sendAll: (member, payloads, budgetMs, done) => {
+      const requests = payloads.map(({ request }) => request)
+      const batch = { type: 'atomic-batch', requests, extension: { traces: tracesOf(payloads) } } as const
       caller.call(member, batch, { budgetMs }, (reply) => {
         if (reply.type !== 'atomic-batch') return done(reply)
         done(reply.results.map((one, at) => (one === null || one.type === requests[at]?.type ? one : FAILED)))

@@ -16,7 +16,7 @@ export function readBatchOf(
   reads: readonly ReplicaRead[],
   configVersion: ConfigVersion,
   isExtended: boolean,
-  ofVotes: boolean,
+  isPaxosRead: boolean,
 ): ReadBatchRequest {
   scratch.begin()
   const expectDigests = reads.map(({ expect }) => {
@@ -26,7 +26,7 @@ export function readBatchOf(
     if (dot) scratch.actor(dot.actor)
     return dot || expect === null ? null : expectedDigest(expect)
   })
-  const extension = isExtended ? { traces: tracesOf(reads), expectDots: scratch.take(), ofVotes } : undefined
+  const extension = isExtended ? { traces: tracesOf(reads), expectDots: scratch.take(), isPaxosRead } : undefined
   return { type: 'read-batch', ...namesOf(reads, configVersion), expectDigests, extension }
 }
 
@@ -50,18 +50,18 @@ export function writeBatchOf(
 }
 
 function namesOf(
-  questions: readonly (ReplicaRead | OutgoingWrite)[],
+  payloads: readonly (ReplicaRead | OutgoingWrite)[],
   { membersDigest, settingsVersion }: ConfigVersion,
 ): Pick<ReadBatchRequest, 'bucket' | 'keys' | 'partitions' | keyof ConfigVersion> {
-  const keys = questions.map(({ name }) => name.key)
-  const partitions = questions.map(({ name }) => name.partition)
-  return { bucket: questions[0]?.name.bucket ?? '', membersDigest, settingsVersion, keys, partitions }
+  const keys = payloads.map(({ name }) => name.key)
+  const partitions = payloads.map(({ name }) => name.partition)
+  return { bucket: payloads[0]?.name.bucket ?? '', membersDigest, settingsVersion, keys, partitions }
 }
 
 /** The `traceparent` values whose sampled flag is set. The replica starts a span for each. */
-export function tracesOf(questions: readonly { readonly trace?: string | null }[]): string[] {
+export function tracesOf(payloads: readonly { readonly trace?: string | null }[]): string[] {
   const traces: string[] = []
-  for (const { trace } of questions) if (trace && /^..-.{32}-.{16}-.[13579bdf]/.test(trace)) traces.push(trace)
+  for (const { trace } of payloads) if (trace && /^..-.{32}-.{16}-.[13579bdf]/.test(trace)) traces.push(trace)
   return traces
 }
 

@@ -14,7 +14,7 @@ export const NOT_WAITING = -1
 
 export interface Waiter {
   /** Its index among the waiters, which only `EarlyHedges` changes. A Set would cost each request much more. */
-  place: number
+  waiterIndex: number
   onSilence(): void
 }
 
@@ -32,7 +32,7 @@ export class EarlyHedges {
   }
 
   /** Whether the peer is reachable and not silent. */
-  isHeard(peer: string): boolean {
+  isResponsive(peer: string): boolean {
     return this.#peers.reachable(peer) && !this.silent.has(peer)
   }
 
@@ -48,20 +48,20 @@ export class EarlyHedges {
   }
 
   add(waiter: Waiter): void {
-    invariant(waiter.place === NOT_WAITING, 'a waiter is added once')
-    waiter.place = this.#waiters.push(waiter) - 1
+    invariant(waiter.waiterIndex === NOT_WAITING, 'a waiter is added once')
+    waiter.waiterIndex = this.#waiters.push(waiter) - 1
   }
 
   remove(waiter: Waiter): void {
-    if (waiter.place === NOT_WAITING) return
+    if (waiter.waiterIndex === NOT_WAITING) return
     const last = this.#waiters.pop() as Waiter
-    if (last !== waiter) this.#waiters[waiter.place] = last
-    last.place = waiter.place
-    waiter.place = NOT_WAITING
+    if (last !== waiter) this.#waiters[waiter.waiterIndex] = last
+    last.waiterIndex = waiter.waiterIndex
+    waiter.waiterIndex = NOT_WAITING
   }
 
   /** Call it when a member has fallen silent. */
   wake(): void {
-    for (const waiter of [...this.#waiters]) if (waiter.place !== NOT_WAITING) waiter.onSilence()
+    for (const waiter of [...this.#waiters]) if (waiter.waiterIndex !== NOT_WAITING) waiter.onSilence()
   }
 }

@@ -3,8 +3,8 @@
 // timer. Each round ends on its own, so a slow replica delays only the rounds that need it. Requests to one peer in the
 // same turn of the event loop share a frame (`replica-batches.ts`).
 //
-// Invariant: `judge` runs after each event and never during one, although an answer may arrive while its request is
-// still being sent. An answer that arrives after the round has ended is passed to `take`, but `judge` does not run.
+// Invariant: `evaluate` runs after each event and never during one, although an answer may arrive while its request is
+// still being sent. An answer that arrives after the round has ended is passed to `onReply`, but `evaluate` does not run.
 
 import { invariant } from '../../../errors.ts'
 import type { Clock, Timer } from '../../../support/ports/clock.ts'
@@ -21,7 +21,7 @@ export interface Timed {
 }
 
 export class FanOut implements Waiter {
-  place: number = NOT_WAITING
+  waiterIndex: number = NOT_WAITING
   /** Without it, rounds wait for a silent member as for any other. */
   readonly hedges: EarlyHedges | undefined
   readonly clock: Clock
@@ -67,7 +67,7 @@ export class FanOut implements Waiter {
     const { hedges } = this
     if (hedges === undefined) return
     hedges.countRequest()
-    if (this.place === NOT_WAITING) hedges.add(this)
+    if (this.waiterIndex === NOT_WAITING) hedges.add(this)
     if (hedges.silent.size > 0) round.onSilence?.(hedges)
   }
 
@@ -129,7 +129,7 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
   protected open = 0
   protected isOver = false
   protected fanOut!: FanOut
-  /** How many events are being handled, one inside the other. Only the outermost is followed by `judge`. */
+  /** How many events are being handled, one inside the other. Only the outermost is followed by `evaluate`. */
   #depth = 0
   #timers: Timer[] | null = null
 
@@ -137,13 +137,13 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
   protected abstract start(): void
   /** Sends one request. Its answer must be passed to `receive` once, which may happen synchronously. */
   protected abstract send(member: string, role: Role): void
-  protected abstract take(member: string, role: Role, answer: Answer): void
+  protected abstract onReply(member: string, role: Role, answer: Answer): void
   /** Called when the hedge delay has passed, so the replicas that were asked count as slow. */
   protected abstract hedge(): void
   /** Called when the deadline has passed. */
   protected abstract expire(): void
   /** Asks further replicas, or calls `end`. */
-  protected abstract judge(): void
+  protected abstract evaluate(): void
 
   protected ask(member: string, role: Role): void {
     this.open++
@@ -154,7 +154,7 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
     this.#depth++
     invariant(this.open > 0, 'a request is answered once')
     this.open--
-    this.take(member, role, answer)
+    this.onReply(member, role, answer)
     this.#leave()
   }
 
@@ -191,14 +191,14 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
     this.#leave()
   }
 
-  /** `judge` decides what a silent member means for the round. */
+  /** `evaluate` decides what a silent member means for the round. */
   onSilence(): void {
     this.#depth++
     this.#leave()
   }
 
   #leave(): void {
-    if (this.#depth === 1 && !this.isOver) this.judge()
+    if (this.#depth === 1 && !this.isOver) this.evaluate()
     this.#depth--
   }
 }

@@ -8,7 +8,7 @@
 import { invariant } from '../../../errors.ts'
 import { type Clock, sleep } from '../../../support/ports/clock.ts'
 import { type EarlyHedges, NOT_WAITING, type Waiter } from './early-hedges.ts'
-import { FAILED, type Loss, NOT_SENT } from './replica-answers.ts'
+import { FAILED, type RequestFailure, NOT_SENT } from './replica-answers.ts'
 
 /** A request and its retry rules. It is tried in passes, each of which asks every primary at most once. */
 export interface Forwardable<Reply> {
@@ -25,7 +25,7 @@ export interface Forwardable<Reply> {
   withoutPrimary?(): Promise<Reply | null> | null
   canAsk(member: string): boolean
   /** Sends the request, or serves it if `member` is this node. `mayApply`: an earlier attempt may take effect. */
-  ask(member: string, budgetMs: number, mayApply: boolean): Promise<Reply | Loss> | Reply | Loss
+  ask(member: string, budgetMs: number, mayApply: boolean): Promise<Reply | RequestFailure> | Reply | RequestFailure
   /** Whether a reply is final, and if not, whether the primary may have applied the request. */
   verdictOf(reply: Reply): 'final' | 'not-applied' | 'unknown'
   /** The monotonic time until which another pass may start, given the last reply of the failed pass. */
@@ -36,11 +36,11 @@ export interface Forwarded<Reply> {
   /** The final reply, or else the last one of the last pass. */
   readonly reply: Reply | null
   /** The primaries that were asked in the last pass and gave no reply, in that order. */
-  readonly losses: ReadonlyMap<string, Loss>
+  readonly failures: ReadonlyMap<string, RequestFailure>
   /** Whether an attempt without a final reply may take effect. */
   readonly mayApply: boolean
   /** The answers that are still to come from silent primaries which may apply the request. */
-  readonly pending: readonly Promise<Reply | Loss>[]
+  readonly pending: readonly Promise<Reply | RequestFailure>[]
 }
 
 const PAUSE_MS = 25
@@ -78,41 +78,41 @@ export class Forwarder {
     let mayApply = false
     // Primaries that did not reply are not asked again: they may still have the first copy queued, and would run both.
     const failed: string[] = []
-    const pending: Promise<Reply | Loss>[] = []
+    const pending: Promise<Reply | RequestFailure>[] = []
     for (;;) {
       const primaries = request.startPass()
-      const losses = new Map<string, Loss>()
+      const failures = new Map<string, RequestFailure>()
       const direct = request.withoutPrimary?.()
       let reply: Reply | null = direct ? await direct : null
-      if (reply !== null) return { reply, losses, mayApply, pending }
+      if (reply !== null) return { reply, failures, mayApply, pending }
       for (const member of primaries) {
         if (deadlineAt <= clock.monotonic() || !request.canAsk(member) || failed.includes(member)) continue
         invariant(!mayApply || effect === 'idempotent', 'a request that may have run is sent again only if repeatable')
         const isForwarded = member !== self
-        let answer: Reply | Loss = NOT_SENT
+        let answer: Reply | RequestFailure = NOT_SENT
         const maySend = !isForwarded || this.#takeSlot() || (await this.#waitForSlot(deadlineAt))
         if (maySend) {
           const leftMs = deadlineAt - clock.monotonic()
           const asked = leftMs > 0 ? request.ask(member, leftMs, mayApply) : NOT_SENT
-          const heard: Reply | Loss | null = await (isForwarded
+          const heard: Reply | RequestFailure | null = await (isForwarded
             ? unlessSilent(request, member, primaries, asked)
             : asked)
           answer = heard ?? FAILED
           if (heard === null && effect !== 'none') pending.push(Promise.resolve(asked).finally(() => this.#freeSlot()))
           else if (isForwarded) this.#freeSlot()
         }
-        if (isLoss(answer)) losses.set(member, answer)
+        if (isRequestFailure(answer)) failures.set(member, answer)
         else reply = answer
-        const verdict = isLoss(answer) ? answer.type : request.verdictOf(answer)
-        if (verdict === 'final') return { reply, losses, mayApply, pending }
+        const verdict = isRequestFailure(answer) ? answer.type : request.verdictOf(answer)
+        if (verdict === 'final') return { reply, failures, mayApply, pending }
         const mayHaveRun = verdict === 'failed' || verdict === 'unknown'
         if (effect === 'none' || !mayHaveRun) continue
         mayApply = true
-        if (effect !== 'idempotent') return { reply, losses, mayApply, pending }
+        if (effect !== 'idempotent') return { reply, failures, mayApply, pending }
         if (verdict === 'failed') failed.push(member)
       }
       if (clock.monotonic() + PAUSE_MS >= Math.min(deadlineAt, request.retriesUntil(reply)))
-        return { reply, losses, mayApply, pending }
+        return { reply, failures, mayApply, pending }
       await sleep(clock, PAUSE_MS)
     }
   }
@@ -154,28 +154,28 @@ function unlessSilent<Reply>(
   request: Forwardable<Reply>,
   member: string,
   primaries: readonly string[],
-  answer: Promise<Reply | Loss> | Reply | Loss,
-): Promise<Reply | Loss | null> | Reply | Loss {
+  answer: Promise<Reply | RequestFailure> | Reply | RequestFailure,
+): Promise<Reply | RequestFailure | null> | Reply | RequestFailure {
   const hedges = request.hedgesAt?.(member)
   if (hedges === undefined) return answer
   invariant(request.effect !== 'not-idempotent', 'only a repeatable request leaves a silent primary')
   hedges.countRequest()
-  const { promise: lost, resolve } = Promise.withResolvers<null>()
+  const { promise: failedOver, resolve } = Promise.withResolvers<null>()
   const onSilence = (): void => {
     const later = primaries.slice(primaries.indexOf(member) + 1)
     const hasOther = later.some((other) => request.canAsk(other) && !hedges.silent.has(other))
     if (hedges.silent.has(member) && hasOther && hedges.tryHedge()) resolve(null)
   }
-  const waiter: Waiter = { place: NOT_WAITING, onSilence }
+  const waiter: Waiter = { waiterIndex: NOT_WAITING, onSilence }
   hedges.add(waiter)
-  return Promise.race([answer, lost]).finally(() => hedges.remove(waiter))
+  return Promise.race([answer, failedOver]).finally(() => hedges.remove(waiter))
 }
 
-function isLoss(answer: { readonly type: string }): answer is Loss {
+function isRequestFailure(answer: { readonly type: string }): answer is RequestFailure {
   return answer.type === 'failed' || answer.type === 'unreachable' || answer.type === 'refused'
 }
 
 /** The label of a lost request in an error's list of replica answers. */
-export function labelOf(loss: Loss): string {
-  return loss.type === 'refused' ? `refused:${loss.reason}` : loss.type
+export function labelOf(failure: RequestFailure): string {
+  return failure.type === 'refused' ? `refused:${failure.reason}` : failure.type
 }

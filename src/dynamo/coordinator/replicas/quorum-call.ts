@@ -25,7 +25,7 @@ export interface QuorumCall<Answer> {
    * Judges the answers so far. After `doubtful` a long wait is not worth it, so the remaining replicas get only
    * `hedgeMs` more. Without a judge, the call waits for all.
    */
-  readonly judge?: (answers: ReadonlyMap<string, Answer>) => 'enough' | 'doubtful' | 'open'
+  readonly evaluate?: (answers: ReadonlyMap<string, Answer>) => 'enough' | 'doubtful' | 'open'
   /** After `doubtful`, the call does not wait for these members at all. */
   readonly isSlow?: (member: string) => boolean
   /** While the call waits for others, a member that gave such an answer is asked again after each `hedgeMs`. */
@@ -64,7 +64,7 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
     this.#call.ask(member, (answer) => this.receive(member, undefined, answer))
   }
 
-  protected take(member: string, _role: void, answer: Answer): void {
+  protected onReply(member: string, _role: void, answer: Answer): void {
     if (this.isOver) return
     this.#answers.set(member, answer)
     if (this.#call.asksAgain?.(answer, member) !== true) return
@@ -84,8 +84,8 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
     this.#isExpired = true
   }
 
-  protected judge(): void {
-    const verdict = this.#answers.size > 0 ? this.#call.judge?.(this.#answers) : 'open'
+  protected evaluate(): void {
+    const verdict = this.#answers.size > 0 ? this.#call.evaluate?.(this.#answers) : 'open'
     if (verdict === 'doubtful' && this.#awaitsOnlySlow()) this.expire()
     const hasHeardAll = this.open === 0 && this.#reserve.length === 0
     if (verdict === 'enough' || this.#isExpired || hasHeardAll) {
@@ -99,14 +99,14 @@ class QuorumCallRound<Answer> extends QuorumRound<Answer> {
     if (this.open > 0 && !this.#tryEarlyHedge()) return
     // The answers so far do not suffice, so the reserve is asked without waiting for the hedge delay.
     this.hedge()
-    this.judge()
+    this.evaluate()
   }
 
   #tryEarlyHedge(): boolean {
     const { first, hedges } = this.#call
     if (hedges === undefined || hedges.silent.size === 0) return false
     const isStuck = first.some((member) => hedges.silent.has(member) && !this.#answers.has(member))
-    return isStuck && this.#reserve.some((member) => hedges.isHeard(member)) && hedges.tryHedge()
+    return isStuck && this.#reserve.some((member) => hedges.isResponsive(member)) && hedges.tryHedge()
   }
 
   #awaitsOnlySlow(): boolean {

@@ -39,7 +39,7 @@ export interface OutgoingWrite {
   encoded?: Uint8Array | undefined
 }
 
-export type WriteAnswer = Written | Hinted | Loss
+export type WriteAnswer = Written | Hinted | RequestFailure
 
 export type ReadAnswer =
   | {
@@ -63,7 +63,7 @@ export type ReadAnswer =
       /** A hybrid time that the replica has reached. */
       readonly time: HybridTime
     }
-  | Loss
+  | RequestFailure
 
 export type Answered = Extract<ReadAnswer, { type: 'answered' }>
 
@@ -86,15 +86,15 @@ export interface Expectation {
 }
 
 /** After `failed`, the replica may or may not have received the request. After `unreachable`, nothing was sent. */
-export type Loss = { readonly type: 'failed' } | { readonly type: 'unreachable' } | Refused
+export type RequestFailure = { readonly type: 'failed' } | { readonly type: 'unreachable' } | Refused
 
-export const FAILED: Loss = { type: 'failed' }
-export const NOT_SENT: Loss = { type: 'unreachable' }
+export const FAILED: RequestFailure = { type: 'failed' }
+export const NOT_SENT: RequestFailure = { type: 'unreachable' }
 /** The bucket's settings are being finalized, so this node sends nothing. */
-export const SETTINGS_NOT_FINAL: Loss = { type: 'refused', reason: 'stale-settings' }
+export const SETTINGS_NOT_FINAL: RequestFailure = { type: 'refused', reason: 'stale-settings' }
 
 /** Converts an error into an answer that says whether the request may have been received. */
-export function lossOf(error: unknown): Loss {
+export function requestFailureOf(error: unknown): RequestFailure {
   // The peer may have applied the request even though its reply is malformed.
   if (error instanceof MalformedBytes) return { type: 'failed' }
   // Any other error is a bug. An unhandled rejection stops the process, whatever the caller does with the answer.
@@ -105,16 +105,16 @@ export function lossOf(error: unknown): Loss {
   return error.code === 'unreachable' || error.code === 'overloaded' ? { type: 'unreachable' } : { type: 'failed' }
 }
 
-export function failWith(take: (loss: Loss) => void): (error: unknown) => void {
-  return (error) => take(lossOf(error))
+export function failWith(onAnswer: (failure: RequestFailure) => void): (error: unknown) => void {
+  return (error) => onAnswer(requestFailureOf(error))
 }
 
-/** Calls `make`, and converts an exception into a `Loss`. */
-export function orLoss<A>(make: () => A): A | Loss {
+/** Calls `make`, and converts an exception into a `RequestFailure`. */
+export function orFailure<A>(make: () => A): A | RequestFailure {
   try {
     return make()
   } catch (error) {
-    return lossOf(error)
+    return requestFailureOf(error)
   }
 }
 
@@ -157,7 +157,7 @@ const USUAL_ANSWERS = USUAL_WRITES.map((reply) => remoteWriteAnswer({ keyState: 
 export function batchedWriteAnswer(write: OutgoingWrite, result: BatchedWrite | number): WriteAnswer {
   return typeof result === 'number'
     ? (USUAL_ANSWERS[result] as WriteAnswer)
-    : orLoss(() => remoteWriteAnswer(write, result))
+    : orFailure(() => remoteWriteAnswer(write, result))
 }
 
 export function localReadAnswer(localRead: LocalReadResult, time: HybridTime): ReadAnswer {
@@ -203,7 +203,7 @@ export function batchedReadAnswer(
       time,
     }
   } catch (error) {
-    return lossOf(error)
+    return requestFailureOf(error)
   }
 }
 

@@ -9,7 +9,7 @@ import { invariant } from '../../../errors.ts'
 import type { FeatureSupport, MessageOrFeature } from '../../../support/protocol/feature-support.ts'
 import type { Schedule } from '../../link/outbox.ts'
 import { BATCH_KEYS_MAX } from '../../../support/protocol/batch-messages.ts'
-import { FAILED, type Loss } from './replica-answers.ts'
+import { FAILED, type RequestFailure } from './replica-answers.ts'
 
 export interface Batching {
   readonly schedule: Schedule
@@ -20,25 +20,25 @@ export interface Batching {
 }
 
 /** A request that waits for the end of the turn. */
-export interface Queued<Question, Answer> {
-  readonly question: Question
+export interface Queued<Payload, Answer> {
+  readonly payload: Payload
   readonly deadlineAt: number
-  done(answer: Answer | Loss, member: string): void
+  done(answer: Answer | RequestFailure, member: string): void
 }
 
 /** How requests of one kind are sent, alone or in a batch. */
-export interface BatchKind<Question, Answer> {
+export interface BatchKind<Payload, Answer> {
   /** What a member must support to be sent a batch. */
   readonly needs: MessageOrFeature
   /** Overrides `Batching.keysMin`. */
   readonly keysMin?: number
-  sendAlone(member: string, request: Queued<Question, Answer>): void
+  sendAlone(member: string, request: Queued<Payload, Answer>): void
   /** `done` gets an answer for each question, or null where that one must be sent alone. */
   sendAll(
     member: string,
-    questions: readonly Question[],
+    payloads: readonly Payload[],
     budgetMs: number,
-    done: (answers: readonly (Answer | Loss | null)[] | Loss) => void,
+    done: (answers: readonly (Answer | RequestFailure | null)[] | RequestFailure) => void,
   ): void
 }
 
@@ -58,12 +58,12 @@ interface PeerBatch<Request> {
   bytes: number
 }
 
-export class ReplicaBatches<Question, Answer> {
+export class ReplicaBatches<Payload, Answer> {
   readonly #batching: Batching
-  readonly #kind: BatchKind<Question, Answer>
-  #batches: PeerBatch<Queued<Question, Answer>>[] = []
+  readonly #kind: BatchKind<Payload, Answer>
+  #batches: PeerBatch<Queued<Payload, Answer>>[] = []
 
-  constructor(batching: Batching, kind: BatchKind<Question, Answer>) {
+  constructor(batching: Batching, kind: BatchKind<Payload, Answer>) {
     this.#batching = batching
     this.#kind = kind
   }
@@ -74,11 +74,11 @@ export class ReplicaBatches<Question, Answer> {
   }
 
   /** Only requests of the same `group`, such as a bucket, travel together. `bytes` is the request's rough size. */
-  add(member: string, group: string, bytes: number, request: Queued<Question, Answer>): void {
+  add(member: string, group: string, bytes: number, request: Queued<Payload, Answer>): void {
     if (bytes > REQUEST_BYTES_MAX) return this.#kind.sendAlone(member, request)
     const { deadlineAt } = request
     for (let at = this.#batches.length - 1; at >= 0; at--) {
-      const batch = this.#batches[at] as PeerBatch<Queued<Question, Answer>>
+      const batch = this.#batches[at] as PeerBatch<Queued<Payload, Answer>>
       if (batch.member !== member || batch.group !== group) continue
       if (Math.abs(batch.deadlineAt - deadlineAt) > DEADLINES_APART_MS_MAX) continue
       if (batch.requests.length >= BATCH_KEYS_MAX || batch.bytes >= BATCH_BYTES_MAX) break
@@ -97,7 +97,7 @@ export class ReplicaBatches<Question, Answer> {
     for (const batch of batches) this.#send(batch, now)
   }
 
-  #send({ member, requests }: PeerBatch<Queued<Question, Answer>>, now: number): void {
+  #send({ member, requests }: PeerBatch<Queued<Payload, Answer>>, now: number): void {
     invariant(requests.length <= BATCH_KEYS_MAX, 'a batch has no more keys than a peer accepts')
     const kind = this.#kind
     const { featureLevels } = this.#batching
@@ -108,8 +108,8 @@ export class ReplicaBatches<Question, Answer> {
       return
     }
     const budgetMs = requests.reduce((latest, { deadlineAt }) => Math.max(latest, deadlineAt), now) - now
-    const questions = requests.map(({ question }) => question)
-    kind.sendAll(member, questions, budgetMs, (answers) => {
+    const payloads = requests.map(({ payload }) => payload)
+    kind.sendAll(member, payloads, budgetMs, (answers) => {
       if ('type' in answers) return failAll(requests, answers, member)
       // A reply with the wrong number of results says nothing about any request.
       if (answers.length !== requests.length) return failAll(requests, FAILED, member)
@@ -122,6 +122,10 @@ export class ReplicaBatches<Question, Answer> {
   }
 }
 
-function failAll<Question, Answer>(requests: readonly Queued<Question, Answer>[], loss: Loss, member: string): void {
-  for (const request of requests) request.done(loss, member)
+function failAll<Payload, Answer>(
+  requests: readonly Queued<Payload, Answer>[],
+  failure: RequestFailure,
+  member: string,
+): void {
+  for (const request of requests) request.done(failure, member)
 }

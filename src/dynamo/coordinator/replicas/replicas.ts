@@ -19,8 +19,8 @@ import { EarlyHedges } from './early-hedges.ts'
 import { FullReplicas } from './full-replicas.ts'
 import {
   failWith,
-  type Loss,
-  lossOf,
+  type RequestFailure,
+  requestFailureOf,
   type OutgoingWrite,
   type ReadAnswer,
   type ReplicaRead,
@@ -40,7 +40,7 @@ export interface ReplicasDeps extends Batching, SendingDeps {
   readonly corrections: TableSync
 }
 
-export interface AtomicQuestion {
+export interface AtomicPayload {
   readonly request: AtomicRequest
   readonly trace: string | null
 }
@@ -62,7 +62,7 @@ export class Replicas implements Caller {
   readonly #reads: ReplicaBatches<ReplicaRead, ReadAnswer>
   readonly #votes: ReplicaBatches<ReplicaRead, ReadAnswer>
   readonly #writes: ReplicaBatches<OutgoingWrite, WriteAnswer>
-  readonly #atomic: ReplicaBatches<AtomicQuestion, AtomicReply>
+  readonly #atomic: ReplicaBatches<AtomicPayload, AtomicReply>
   #lastConfigVersion: ConfigVersion | null = null
 
   constructor(deps: ReplicasDeps) {
@@ -103,25 +103,25 @@ export class Replicas implements Caller {
    * synchronously.
    */
   write(member: string, hintFor: string | null, request: PendingWrite): void {
-    const write = request.question
+    const write = request.payload
     const fitsBatch = hintFor === null && write.intent === 'client' && !write.mergedAway && !write.relaxesLimits
     if (fitsBatch) this.#writes.add(member, write.name.bucket, roughBytesOf(write), request)
     else this.#singles.write(member, write, hintFor, request.deadlineAt, (answer) => request.done(answer, member))
   }
 
   /** Reads the key state from `member`. `done` runs once, possibly synchronously. */
-  read(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
-    if (member === this.#deps.clusterView().self) this.#singles.readHere(question, deadlineAt, done)
-    else if (question.fallback || question.mustInclude) this.#singles.readFrom(member, question, deadlineAt, done)
-    else this.#reads.add(member, question.name.bucket, question.name.key.length, { question, deadlineAt, done })
+  read(member: string, request: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
+    if (member === this.#deps.clusterView().self) this.#singles.readHere(request, deadlineAt, done)
+    else if (request.fallback || request.mustInclude) this.#singles.readFrom(member, request, deadlineAt, done)
+    else this.#reads.add(member, request.name.bucket, request.name.key.length, { payload: request, deadlineAt, done })
   }
 
   /** Sends a plain read to a peer, batched with this turn's other reads. Returns false if the peer cannot be asked. */
-  queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>, ofVotes: boolean): boolean {
+  queueRead(member: string, read: Queued<ReplicaRead, ReadAnswer>, isPaxosRead: boolean): boolean {
     if (!this.#deps.peers.reachable(member)) return false
-    if (ofVotes && !this.#deps.featureLevels.supports(member, 'batchExtension')) return false
-    const { bucket, key } = read.question.name
-    const batches = ofVotes ? this.#votes : this.#reads
+    if (isPaxosRead && !this.#deps.featureLevels.supports(member, 'batchExtension')) return false
+    const { bucket, key } = read.payload.name
+    const batches = isPaxosRead ? this.#votes : this.#reads
     batches.add(member, bucket, key.length, read)
     return true
   }
@@ -140,9 +140,9 @@ export class Replicas implements Caller {
     member: string,
     group: string | null,
     bytes: number,
-    queued: Queued<AtomicQuestion & { readonly request: R }, ReplyOf[R['type']]>,
+    queued: Queued<AtomicPayload & { readonly request: R }, ReplyOf[R['type']]>,
   ): void {
-    if (queued.question.request.settingsVersion === NOT_FINALIZED) queued.done(SETTINGS_NOT_FINAL, member)
+    if (queued.payload.request.settingsVersion === NOT_FINALIZED) queued.done(SETTINGS_NOT_FINAL, member)
     else if (group === null) this.#atomic.add(member, '', TOO_LARGE_FOR_BATCH, queued)
     else this.#atomic.add(member, group, bytes, queued)
   }
@@ -152,10 +152,10 @@ export class Replicas implements Caller {
     member: string,
     request: R,
     options: RequestOptions,
-    done: (answer: ReplyOf[R['type']] | Loss, time?: HybridTime) => void,
+    done: (answer: ReplyOf[R['type']] | RequestFailure, time?: HybridTime) => void,
   ): void {
     this.#deps.peers.ask(member, request, options, (answer) => {
-      if (answer instanceof Error) return done(lossOf(answer))
+      if (answer instanceof Error) return done(requestFailureOf(answer))
       const { reply, storage, time } = answer
       // Handle refusals before the storage check: a member with a new storage announces it in its refusal.
       if (reply.type === 'refused') return this.#correct(member, reply, options.budgetMs, done)
@@ -165,7 +165,11 @@ export class Replicas implements Caller {
   }
 
   /** `call`, with a promise for the answer. */
-  request<R extends Request>(member: string, request: R, options: RequestOptions): Promise<ReplyOf[R['type']] | Loss> {
+  request<R extends Request>(
+    member: string,
+    request: R,
+    options: RequestOptions,
+  ): Promise<ReplyOf[R['type']] | RequestFailure> {
     return new Promise((resolve) => this.call(member, request, options, resolve))
   }
 
@@ -174,13 +178,13 @@ export class Replicas implements Caller {
     member: string,
     { reason, correction }: { readonly reason: RefusalReason; readonly correction: Uint8Array | null },
     budgetMs: number,
-    take: (answer: Loss) => void,
+    onAnswer: (answer: RequestFailure) => void,
   ): void {
     const refused: Refused = { type: 'refused', reason }
-    if (reason !== 'stale-members' && reason !== 'stale-settings') return take(refused)
+    if (reason !== 'stale-members' && reason !== 'stale-settings') return onAnswer(refused)
     const what = reason === 'stale-members' ? 'members' : 'settings'
     const corrected = this.#deps.corrections.sync(member, what, correction, budgetMs)
-    void corrected.then(() => take(refused), failWith(take))
+    void corrected.then(() => onAnswer(refused), failWith(onAnswer))
   }
 
   /**

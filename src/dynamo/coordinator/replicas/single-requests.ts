@@ -18,9 +18,9 @@ import {
   failWith,
   isStale,
   localReadAnswer,
-  type Loss,
+  type RequestFailure,
   NOT_SENT,
-  orLoss,
+  orFailure,
   type OutgoingWrite,
   type ReadAnswer,
   remoteReadAnswer,
@@ -43,7 +43,7 @@ export interface Caller {
     member: string,
     request: R,
     options: RequestOptions,
-    done: (answer: ReplyOf[R['type']] | Loss, time?: HybridTime) => void,
+    done: (answer: ReplyOf[R['type']] | RequestFailure, time?: HybridTime) => void,
   ): void
   configVersionOf(bucket: string): ConfigVersion | null
 }
@@ -72,10 +72,10 @@ export class SingleRequests {
     deadlineAt: number,
     done: (answer: WriteAnswer) => void,
   ): void {
-    this.#withRetries(write.name.bucket, deadlineAt, done, (configVersion, budgetMs, take) =>
+    this.#withRetries(write.name.bucket, deadlineAt, done, (configVersion, budgetMs, onAnswer) =>
       member === this.#deps.clusterView().self
-        ? this.#writeLocal(write, hintFor, configVersion, budgetMs, take)
-        : this.#writeRemote(member, write, hintFor, configVersion, budgetMs, take),
+        ? this.#writeLocal(write, hintFor, configVersion, budgetMs, onAnswer)
+        : this.#writeRemote(member, write, hintFor, configVersion, budgetMs, onAnswer),
     )
   }
 
@@ -84,7 +84,7 @@ export class SingleRequests {
     hintFor: string | null,
     configVersion: ConfigVersion,
     leftMs: number,
-    take: (answer: WriteAnswer) => void,
+    onAnswer: (answer: WriteAnswer) => void,
   ): void {
     const { name, keyState, intent, durable, mergedAway, relaxesLimits } = write
     // A client's write waits for the local fsync without a limit, because a node keeps no hints for itself.
@@ -92,11 +92,11 @@ export class SingleRequests {
     if (hintFor !== null) {
       void this.#deps.service
         .hint(name, keyState, configVersion, hintFor, { intent, durable, budgetMs, relaxesLimits })
-        .then(take, failWith(take))
+        .then(onAnswer, failWith(onAnswer))
       return
     }
     const { self } = this.#deps.clusterView()
-    const result = orLoss(() =>
+    const result = orFailure(() =>
       this.#deps.service.write(self, name, keyState, configVersion, {
         intent,
         durable,
@@ -105,8 +105,8 @@ export class SingleRequests {
         relaxesLimits,
       }),
     )
-    if (result instanceof Promise) void result.then(take, failWith(take))
-    else take(result)
+    if (result instanceof Promise) void result.then(onAnswer, failWith(onAnswer))
+    else onAnswer(result)
   }
 
   #writeRemote(
@@ -115,13 +115,13 @@ export class SingleRequests {
     hintFor: string | null,
     configVersion: ConfigVersion,
     budgetMs: number,
-    take: (answer: WriteAnswer) => void,
+    onAnswer: (answer: WriteAnswer) => void,
   ): void {
     const plain = this.#writeRequest(write, hintFor, configVersion)
     const relaxesLimits = write.relaxesLimits && this.#deps.featureLevels.supports(member, 'relaxedLimits')
     const request: WriteRequest = relaxesLimits ? { ...plain, relaxesLimits: true } : plain
     this.#caller.call(member, request, { budgetMs, trace: write.trace ?? null }, (reply) =>
-      take(reply.type === 'write' ? orLoss(() => remoteWriteAnswer(write, reply)) : reply),
+      onAnswer(reply.type === 'write' ? orFailure(() => remoteWriteAnswer(write, reply)) : reply),
     )
   }
 
@@ -151,43 +151,44 @@ export class SingleRequests {
   }
 
   /** Reads this node's own copy, or its hints. */
-  readHere(question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
+  readHere(read: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
     const budgetMs = deadlineAt - this.#deps.monotonic()
-    const configVersion = this.#caller.configVersionOf(question.name.bucket)
+    const configVersion = this.#caller.configVersionOf(read.name.bucket)
     if (budgetMs <= 0) done(NOT_SENT)
     else if (configVersion === null) done(SETTINGS_NOT_FINAL)
-    else this.#readLocal(question, configVersion, budgetMs, done)
+    else this.#readLocal(read, configVersion, budgetMs, done)
   }
 
-  readFrom(member: string, question: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
-    this.#withRetries(question.name.bucket, deadlineAt, done, (configVersion, budgetMs, take) =>
-      this.#readRemote(member, question, configVersion, budgetMs, take),
+  readFrom(member: string, read: ReplicaRead, deadlineAt: number, done: (answer: ReadAnswer) => void): void {
+    this.#withRetries(read.name.bucket, deadlineAt, done, (configVersion, budgetMs, onAnswer) =>
+      this.#readRemote(member, read, configVersion, budgetMs, onAnswer),
     )
   }
 
   #readLocal(
-    question: ReplicaRead,
+    read: ReplicaRead,
     configVersion: ConfigVersion,
     budgetMs: number,
-    take: (answer: ReadAnswer) => void,
+    onAnswer: (answer: ReadAnswer) => void,
   ): void {
-    const { name, fallback, mustInclude = null } = question
+    const { name, fallback, mustInclude = null } = read
     const time = this.#deps.hybridNow()
     const localRead = fallback
       ? this.#deps.service.readHints(name, configVersion, mustInclude, budgetMs)
       : this.#deps.service.localRead(name, configVersion, mustInclude, budgetMs)
-    if (localRead instanceof Promise) void localRead.then((late) => take(localReadAnswer(late, time)), failWith(take))
-    else take(localReadAnswer(localRead, time))
+    if (localRead instanceof Promise)
+      void localRead.then((late) => onAnswer(localReadAnswer(late, time)), failWith(onAnswer))
+    else onAnswer(localReadAnswer(localRead, time))
   }
 
   #readRemote(
     member: string,
-    question: ReplicaRead,
+    read: ReplicaRead,
     configVersion: ConfigVersion,
     budgetMs: number,
-    take: (answer: ReadAnswer) => void,
+    onAnswer: (answer: ReadAnswer) => void,
   ): void {
-    const { name, fallback = false, expect, mustInclude = null, trace = null } = question
+    const { name, fallback = false, expect, mustInclude = null, trace = null } = read
     const request: ReadRequest = {
       type: 'read',
       bucket: name.bucket,
@@ -198,10 +199,10 @@ export class SingleRequests {
       fallback,
       membersDigest: configVersion.membersDigest,
       settingsVersion: configVersion.settingsVersion,
-      ...(question.ownCopyOnly && { ownCopyOnly: true }),
+      ...(read.ownCopyOnly && { ownCopyOnly: true }),
     }
     this.#caller.call(member, request, { budgetMs, trace, time: this.#deps.hybridNow() }, (reply, time = 0) =>
-      take(reply.type === 'read' ? orLoss(() => remoteReadAnswer(expect, reply, time)) : reply),
+      onAnswer(reply.type === 'read' ? orFailure(() => remoteReadAnswer(expect, reply, time)) : reply),
     )
   }
 
@@ -209,8 +210,8 @@ export class SingleRequests {
   #withRetries<A extends WriteAnswer | ReadAnswer>(
     bucket: string,
     deadlineAt: number,
-    done: (answer: A | Loss) => void,
-    ask: (configVersion: ConfigVersion, budgetMs: number, take: (answer: A | Loss) => void) => void,
+    done: (answer: A | RequestFailure) => void,
+    ask: (configVersion: ConfigVersion, budgetMs: number, onAnswer: (answer: A | RequestFailure) => void) => void,
     attempt: number = 1,
   ): void {
     const budgetMs = deadlineAt - this.#deps.monotonic()

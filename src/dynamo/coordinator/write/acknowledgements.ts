@@ -24,7 +24,7 @@ import {
   acknowledgementOf,
   type FinalWriteVerdict,
   type WriteRoundResult,
-} from './round-result.ts'
+} from '../write-result.ts'
 
 export type WriteQuorum = Pick<KeyPlan, 'primaries' | 'writeTargets' | 'fallbacks' | 'others' | 'w' | 'sloppy'>
 

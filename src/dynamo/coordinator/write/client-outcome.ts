@@ -11,12 +11,21 @@ import { entityTag } from '../../../core/causality/key-state-digest.ts'
 import { isReferenced } from '../../../core/causality/value-ref.ts'
 import { isLive, type Version } from '../../../core/causality/version.ts'
 import type { Written } from '../../replica/write-reply.ts'
-import { answerContext, contextOf, fits, isValueLost, lost, notStrict, shown, writeReceipt } from '../answers.ts'
+import {
+  answerContext,
+  contextOf,
+  fits,
+  isValueLost,
+  writeFailure,
+  notStrict,
+  shown,
+  writeReceipt,
+} from '../answers.ts'
 import { diagnosticsOf } from '../explanation.ts'
 import type { WrittenVersion } from './new-version.ts'
 import type { DeleteOutcome, PutOptions, PutOutcome, Receipt, Stored } from '../operations.ts'
 import { read, type ReadingDeps, type ReadResult } from '../read/quorum-read.ts'
-import { priorState, withUnknownOutcome } from './round-result.ts'
+import { priorState, withUnknownOutcome } from '../write-result.ts'
 import type { StartedRequest } from './quorum-write.ts'
 
 export function storedOutcome(
@@ -31,7 +40,8 @@ export function storedOutcome(
   const diagnostics = diagnosticsOf(receipt, explanation)
   // If this is a retry, the first attempt is stored somewhere, so a failure must not be reported as "not applied".
   const isFirst = attempt.intent === 'client'
-  if (result.verdict.state === 'lost') return lost(plan, isFirst ? result : withUnknownOutcome(result), diagnostics)
+  if (result.verdict.state === 'failed')
+    return writeFailure(plan, isFirst ? result : withUnknownOutcome(result), diagnostics)
   const { written } = result
   const { clock, hybrid } = deps
   // The version may not be visible: a retried write may have been superseded or have expired since its first attempt,
@@ -90,7 +100,7 @@ export function deletedOutcome(
   const { result, effectivePlan } = written
   const { version } = written.attempt
   const receipt = receiptOfVersion(written)
-  if (result.verdict.state === 'lost') return lost(effectivePlan, result, diagnosticsOf(receipt, explanation))
+  if (result.verdict.state === 'failed') return writeFailure(effectivePlan, result, diagnosticsOf(receipt, explanation))
   return {
     type: 'deleted',
     version: version.dot,

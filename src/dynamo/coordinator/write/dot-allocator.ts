@@ -52,7 +52,7 @@ export class DotAllocator {
 
   /** Switches the partition to a new actor. */
   renew(partition: PartitionId): void {
-    this.#series.set(partition, begun(this.#newActor()))
+    this.#series.set(partition, newSeries(this.#newActor()))
   }
 
   #seriesOf(partition: PartitionId): Series {
@@ -61,7 +61,7 @@ export class DotAllocator {
       this.#actor = this.#newActor()
       this.#series.clear()
     }
-    return this.#series.get(partition) ?? this.#series.set(partition, begun(this.#actor))
+    return this.#series.get(partition) ?? this.#series.set(partition, newSeries(this.#actor))
   }
 
   /**
@@ -83,6 +83,6 @@ export class DotAllocator {
   }
 }
 
-function begun(actor: Actor): Series {
+function newSeries(actor: Actor): Series {
   return { actor, counter: 0, abandoned: 0, gaps: 0 }
 }

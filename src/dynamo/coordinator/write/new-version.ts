@@ -14,7 +14,7 @@ import { invariant } from '../../../errors.ts'
 import type { PutOptions } from '../operations.ts'
 import { defaultLifetimeMs, type KeyPlan } from '../plan.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
-import type { Known } from '../read/read-primaries.ts'
+import type { KnownKeyState } from '../read/read-primaries.ts'
 import type { ReadResult } from '../read/quorum-read.ts'
 import {
   checkOrder,
@@ -26,7 +26,7 @@ import {
   replicateIfInFuture,
   type TimestampDeps,
 } from './timestamps.ts'
-import { withUnknownOutcome } from './round-result.ts'
+import { withUnknownOutcome } from '../write-result.ts'
 import { type WriteAttempt, type StartedRequest, write, type QuorumWriteResult } from './quorum-write.ts'
 
 export interface VersionDraft {
@@ -104,8 +104,8 @@ function allocateAndWrite(
     const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven: mayLackVersion(read, skew) }
 
     // 3. In `lww`, make sure that it has not lost to an earlier write.
-    if (orderOfWrite(settings, written, read, skew) !== 'may-have-lost') return written
-    return reissueIfLost(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
+    if (orderOfWrite(settings, written, read, skew) !== 'may-be-superseded') return written
+    return reissueIfSuperseded(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
   })
 }
 
@@ -124,12 +124,12 @@ export function orderOfWrite(
   { result, effectivePlan }: QuorumWriteResult,
   read: ReadResult | null,
   skew: PreparedContext | null,
-): 'unordered' | 'failed' | 'follows-strict-read' | 'proven-latest' | 'may-have-lost' {
+): 'unordered' | 'failed' | 'follows-strict-read' | 'proven-latest' | 'may-be-superseded' {
   if (!policyOf(settings).ordersByTimestamp) return 'unordered'
-  if (result.verdict.state === 'lost') return 'failed'
+  if (result.verdict.state === 'failed') return 'failed'
   // A strict read saw every earlier strict write, and the timestamp is above them unless it was adjusted for skew.
   if (read?.guarantee === 'strict' && skew === null) return 'follows-strict-read'
-  return isProvenLatest(effectivePlan, result) ? 'proven-latest' : 'may-have-lost'
+  return isProvenLatest(effectivePlan, result) ? 'proven-latest' : 'may-be-superseded'
 }
 
 /** Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. */
@@ -191,7 +191,7 @@ export async function writeAgain(
 }
 
 /** Reads what the `lww` write may have lost to, and if it did, writes it once more with a greater timestamp. */
-async function reissueIfLost(
+async function reissueIfSuperseded(
   deps: TimestampDeps,
   reach: QuorumReachability,
   started: StartedRequest,
@@ -204,7 +204,7 @@ async function reissueIfLost(
   const known = await checkOrder(deps, plan, first.result)
   const { keyState, isConclusive } = known
   const isUnproven = first.isUnproven || !isConclusive
-  if (!hasLost(first, known)) return { ...first, isUnproven }
+  if (!isSuperseded(first, known)) return { ...first, isUnproven }
   // Another attempt may have been acknowledged, and later writes may have followed it, so this one is not reissued.
   if (hasOtherAttempt(keyState, version)) {
     const winner = keyState.versions.find((other) => areDuplicateAttempts(other, version))
@@ -226,7 +226,7 @@ async function reissueIfLost(
   const { result, effectivePlan } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
   return {
-    result: result.verdict.state === 'lost' ? withUnknownOutcome(result) : result,
+    result: result.verdict.state === 'failed' ? withUnknownOutcome(result) : result,
     effectivePlan,
     hadLiveValue: first.hadLiveValue,
     attempt,
@@ -236,7 +236,7 @@ async function reissueIfLost(
 }
 
 /** Whether a replica has rejected the write, holds a later version, or may have evicted one. */
-function hasLost({ attempt: { version }, result }: WrittenVersion, known: Known): boolean {
+function isSuperseded({ attempt: { version }, result }: WrittenVersion, known: KnownKeyState): boolean {
   if (result.written.some(({ refused }) => refused.length > 0)) return true
   if (known.keyState.versions.some((other) => compareByTimestamp(other, version) > 0)) return true
   return known.evictedUpTo >= version.timestamp

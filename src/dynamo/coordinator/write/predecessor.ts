@@ -13,10 +13,10 @@ export function writeWithPredecessor(
   request: PendingWrite,
   predecessor: KeyState,
 ): void {
-  const { question: write, deadlineAt } = request
+  const { payload: write, deadlineAt } = request
   const done = (answer: WriteAnswer): void => request.done(answer, member)
-  const send = (question: OutgoingWrite, take: (answer: WriteAnswer) => void): void =>
-    replicas.write(member, hintFor, { question, deadlineAt, done: take })
+  const send = (payload: OutgoingWrite, onAnswer: (answer: WriteAnswer) => void): void =>
+    replicas.write(member, hintFor, { payload, deadlineAt, done: onAnswer })
   send(write, (first) => {
     if (!isClockAhead(first)) return done(first)
     // Both are sent at once, because a fallback could otherwise deliver and drop the first hint between them.

@@ -19,7 +19,7 @@ import type { IdempotencyToken, AttemptToken, Version } from '../../../core/caus
 import { EMPTY_KEY_STATE, type KeyState } from '../../../core/causality/key-state.ts'
 import { entityTag } from '../../../core/causality/key-state-digest.ts'
 import { contextOf, preconditionFails, readReceipt, shown } from '../answers.ts'
-import type { ExpiryRecorder } from '../read/expiry-recorder.ts'
+import type { ExpiryRecorder } from './expiry-recorder.ts'
 import { diagnosticsOf, type Explanation } from '../explanation.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './paused-writes.ts'
 import { idempotencyTokenOf } from './idempotency.ts'

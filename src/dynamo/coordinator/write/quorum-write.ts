@@ -21,7 +21,7 @@ import { hasClusterChanged, type KeyPlan, planAgain } from '../plan.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import type { OutgoingWrite } from '../replicas/replica-answers.ts'
 import { Acknowledgements } from './acknowledgements.ts'
-import { isNotApplied, priorState, withUnknownOutcome, type WriteRoundResult } from './round-result.ts'
+import { isNotApplied, priorState, withUnknownOutcome, type WriteRoundResult } from '../write-result.ts'
 import { type RoundDeps, type RoundOwner, WriteRound } from './write-round.ts'
 
 /** A request that has its plan. */
@@ -164,7 +164,7 @@ class QuorumWrite implements RoundOwner {
     const nextAttempt = mayRepeat ? await this.#attemptAfter(result, nextPlan, isCurrent) : null
     if (nextAttempt === null) {
       // A later round cannot rule out that an earlier one stored the write, and an outdated W proves nothing.
-      const isConclusive = this.#round === 1 && result.verdict.state === 'lost'
+      const isConclusive = this.#round === 1 && result.verdict.state === 'failed'
       return this.#report(isConclusive ? result : withUnknownOutcome(result))
     }
     this.#earlierResults = [...this.#earlierResults, result]
@@ -244,7 +244,7 @@ function unsent({ replicas, clock }: WritingDeps, plan: KeyPlan, explanation: Ex
   const answers = new Acknowledgements(plan)
   for (const replica of members) answers.note({ type: 'unreachable', replica })
   const verdict = answers.verdict()
-  invariant(verdict.state === 'lost', 'a write that was sent to nobody has lost its quorum')
+  invariant(verdict.state === 'failed', 'a write that was sent to nobody has lost its quorum')
   return { ...answers.result(verdict), notAsked }
 }
 
@@ -265,7 +265,7 @@ function foundLiveValue(result: WriteRoundResult): boolean {
 }
 
 function isRefusedAs(reasons: ReadonlySet<RefusalReason>, { verdict, tally }: WriteRoundResult): boolean {
-  if (verdict.state !== 'lost') return false
+  if (verdict.state !== 'failed') return false
   return tally().replicas.some((entry) => entry.state === 'refused' && reasons.has(entry.reason))
 }
 
@@ -281,7 +281,7 @@ function isRetiredResend({ intent, version }: WriteAttempt, clusterView: Cluster
 
 /** Whether the round failed through broken links or timeouts, without any refusal. */
 function isInterrupted({ verdict, tally }: WriteRoundResult): boolean {
-  if (verdict.state !== 'lost' || verdict.outcome !== 'unknown' || verdict.reasons.length > 0) return false
+  if (verdict.state !== 'failed' || verdict.outcome !== 'unknown' || verdict.reasons.length > 0) return false
   return tally().replicas.some(({ state }) => state === 'failed')
 }
 

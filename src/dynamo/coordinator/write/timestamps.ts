@@ -25,8 +25,8 @@ import { readCurrent } from './put-base.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import type { Answered } from '../replicas/replica-answers.ts'
 import type { ReadingDeps } from '../read/quorum-read.ts'
-import { type Known, knownTo, readEach } from '../read/read-primaries.ts'
-import { isNotApplied, type WriteRoundResult } from './round-result.ts'
+import { type KnownKeyState, knownTo, readEach } from '../read/read-primaries.ts'
+import { isNotApplied, type WriteRoundResult } from '../write-result.ts'
 import { write, type WritingDeps } from './quorum-write.ts'
 
 export interface TimestampDeps extends ReadingDeps, WritingDeps {
@@ -34,10 +34,10 @@ export interface TimestampDeps extends ReadingDeps, WritingDeps {
   readonly pauses: Pauses
 }
 
-const NOTHING_KNOWN: Known = { keyState: EMPTY_KEY_STATE, evictedUpTo: 0 }
+const NOTHING_KNOWN: KnownKeyState = { keyState: EMPTY_KEY_STATE, evictedUpTo: 0 }
 
 /** The timestamp that a write must follow to win on all of those replicas. */
-export function latestKnown({ keyState, evictedUpTo }: Known): HybridTime {
+export function latestKnown({ keyState, evictedUpTo }: KnownKeyState): HybridTime {
   return Math.max(greatestTimestamp(keyState.versions), evictedUpTo)
 }
 
@@ -87,7 +87,7 @@ export async function replicateIfInFuture(
   deps: TimestampDeps,
   reach: QuorumReachability,
   plan: KeyPlan,
-  known: Known,
+  known: KnownKeyState,
 ): Promise<KeyState | undefined> {
   const timestamp = latestKnown(known)
   if (!isInFuture(deps, timestamp)) return undefined
@@ -108,7 +108,7 @@ export async function replicateIfInFuture(
 }
 
 /** The union of what the replicas that were asked know. */
-export interface OrderCheck extends Known {
+export interface OrderCheck extends KnownKeyState {
   /** Enough complete primaries answered to overlap the quorum of every earlier strict write. */
   readonly isConclusive: boolean
 }

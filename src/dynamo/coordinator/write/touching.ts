@@ -15,13 +15,13 @@ import {
   contextOf,
   emptyResult,
   isValueLost,
-  lost,
+  writeFailure,
   preconditionFails,
   readReceipt,
   shown,
   writeReceipt,
 } from '../answers.ts'
-import type { ExpiryRecorder } from '../read/expiry-recorder.ts'
+import type { ExpiryRecorder } from './expiry-recorder.ts'
 import type { Failure, TouchOptions, TouchOutcome } from '../operations.ts'
 import { baseReadPlan, type KeyPlan } from '../plan.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
@@ -137,7 +137,7 @@ export class Touching {
     const attempt = { version, keyState, intent: 'client' } as const
     const { result, effectivePlan } = await write(this.#deps, this.#reach, started, attempt)
     const receipt = writeReceipt(effectivePlan, result)
-    if (result.verdict.state === 'lost') return lost(effectivePlan, result, { receipt })
+    if (result.verdict.state === 'failed') return writeFailure(effectivePlan, result, { receipt })
     return {
       type: 'touched',
       version: version.dot,

@@ -2,8 +2,8 @@
 // fallback to keep a hint for each one that is unreachable or slow, and reports its result as soon as W is met or
 // cannot be met. Outstanding requests continue in the background, and the round ends with the last of them.
 //
-// `replicas/fan-out.ts` drives the round: `start` runs first, then `take` for each answer, `hedge` when replicas are
-// slow and `expire` at the deadline, with `judge` after each of them.
+// `replicas/fan-out.ts` drives the round: `start` runs first, then `onReply` for each answer, `hedge` when replicas are
+// slow and `expire` at the deadline, with `evaluate` after each of them.
 //
 // Invariant: if any replica may hold the write, every primary that did not acknowledge it gets a hint, kept by a
 // fallback or by this node. A touch is the exception: it is left to read repair and anti-entropy.
@@ -23,7 +23,7 @@ import { isAccepted, type OutgoingWrite, type WriteAnswer } from '../replicas/re
 import type { PendingWrite, Replicas } from '../replicas/replicas.ts'
 import { Acknowledgements, type WriteQuorum } from './acknowledgements.ts'
 import { WriteFallbacks } from './write-fallbacks.ts'
-import type { WriteRoundResult } from './round-result.ts'
+import type { WriteRoundResult } from '../write-result.ts'
 
 export interface RoundDeps {
   readonly replicas: Replicas
@@ -51,7 +51,7 @@ export interface RoundOwner {
  * - `met`, `lost`: the caller has the verdict. The round collects the remaining answers, to know who needs a hint.
  *   What is `lost` is the quorum: some replicas may still hold the write.
  */
-type WriteState = 'awaiting-w' | 'awaiting-undoubted' | 'met' | 'lost'
+type WriteState = 'awaiting-w' | 'awaiting-undoubted' | 'met' | 'failed'
 
 /** The primary that a fallback stands in for, or null in a request to a primary. */
 type HintFor = string | null
@@ -95,7 +95,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     this.#answers = new Acknowledgements(plan)
     this.#needsRoom = write.intent === 'client' && bringsValue(write.keyState)
     this.#request = {
-      question: write,
+      payload: write,
       deadlineAt: plan.deadlineAt,
       done: (answer, primary) => this.receive(primary, null, answer),
     }
@@ -106,13 +106,13 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   protected start(): void {
     const plan = this.#plan
     this.#deferIfRoomIsShort()
-    for (const primary of plan.writeTargets) this.#offer(primary, null)
+    for (const primary of plan.writeTargets) this.#tryAsk(primary, null)
     // A primary that was overdue in an earlier round of this request gets a fallback without another wait.
     for (const primary of plan.writeTargets) if (plan.overdue.has(primary)) this.#fallbacks.replacePrimary(primary)
   }
 
   /** Asks the member, unless it is unreachable or the request is deferred because another member is full. */
-  #offer(member: string, hintFor: HintFor): void {
+  #tryAsk(member: string, hintFor: HintFor): void {
     const { replicas, clock } = this.#deps
     if (!replicas.reachable(member)) {
       this.#owner.explanation?.note(member, hintFor, 'unreachable', clock.monotonic())
@@ -130,12 +130,12 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     const { predecessor } = this.#write
     this.#answers.noteSent(member)
     let request = hintFor === null ? this.#request : this.#requestToFallback(member, hintFor)
-    if (explanation !== null) request = explanation.noting(request, hintFor)
+    if (explanation !== null) request = explanation.withRecording(request, hintFor)
     if (predecessor === undefined) replicas.write(member, hintFor, request)
     else writeWithPredecessor(replicas, member, hintFor, request, predecessor)
   }
 
-  protected take(member: string, hintFor: HintFor, answer: WriteAnswer): void {
+  protected onReply(member: string, hintFor: HintFor, answer: WriteAnswer): void {
     // A member that was replaced is no longer overdue once it accepts the write.
     if (this.#fallbacksInUse !== null && isAccepted(answer)) this.#plan.overdue.delete(member)
     this.#noteRoom(member, answer)
@@ -148,7 +148,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
         this.#fallbacks.noteHinted(member, hintFor)
         return this.#answers.noteHinted(member, hintFor, answer)
       case 'refused':
-        return this.#takeRefusal(member, hintFor, answer.reason)
+        return this.#onRefusal(member, hintFor, answer.reason)
       case 'failed':
         return this.#giveUpOn(member, hintFor, 'failed')
       case 'unreachable':
@@ -157,7 +157,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     }
   }
 
-  protected judge(): void {
+  protected evaluate(): void {
     if (this.#isCallerWaiting) {
       this.#fallbacksInUse?.assignForMovingQuorums()
       this.#decide()
@@ -174,7 +174,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     switch (answers.state) {
       case 'met':
         return answers.mayReplaceDoubted() ? this.#awaitUndoubted() : this.#report()
-      case 'lost':
+      case 'failed':
         // The first refusals may already lose the quorum, but a 4xx promises "not applied", which only the last answer
         // can prove.
         if (this.open > 0 && mayProveNotApplied(answers.tally)) return
@@ -224,7 +224,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     this.#replace(member, hintFor)
   }
 
-  #takeRefusal(member: string, hintFor: HintFor, reason: RefusalReason): void {
+  #onRefusal(member: string, hintFor: HintFor, reason: RefusalReason): void {
     const isFinal = FINAL_REFUSALS.has(reason)
     this.#answers.note({ type: 'refused', replica: member, reason, absent: !isFinal })
     // A refused touch is followed by another read, so wait only a quarter of the remaining time for other replicas.
@@ -245,7 +245,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
       answers: this.#answers,
       isCallerWaiting: () => this.#isCallerWaiting,
       isReachable: (fallback) => this.#deps.replicas.reachable(fallback),
-      ask: (fallback, primary) => this.#offer(fallback, primary),
+      ask: (fallback, primary) => this.#tryAsk(fallback, primary),
     })
     return this.#fallbacksInUse
   }
@@ -278,8 +278,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     if (isTouch) return
     this.#answers.close()
     const verdict = this.#answers.verdict()
-    invariant(this.#state === 'lost' || verdict.state === 'met', 'no later answer takes back a write that has met W')
-    if (verdict.state === 'lost' && verdict.outcome === 'not-applied') return
+    invariant(this.#state === 'failed' || verdict.state === 'met', 'no later answer takes back a write that has met W')
+    if (verdict.state === 'failed' && verdict.outcome === 'not-applied') return
     for (const primary of primariesWithoutCopy(this.#answers.tally)) this.#deps.keepHint(write, primary)
   }
 
@@ -335,6 +335,6 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     const deferred = this.#deferred
     if (deferred === null || !isAccepted(answer)) return
     this.#deferred = null
-    for (const request of deferred) this.#offer(request.member, request.hintFor)
+    for (const request of deferred) this.#tryAsk(request.member, request.hintFor)
   }
 }

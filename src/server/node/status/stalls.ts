@@ -6,7 +6,7 @@ import { bucketNameOf } from '../../../core/bucket-generation.ts'
 import { named } from '../../../core/name-list.ts'
 import type { MissingFiles } from '../../../dynamo/storage/missing-files.ts'
 import type { AntiEntropy } from '../../../dynamo/repair/anti-entropy.ts'
-import type { Handover } from '../../../dynamo/repair/handover.ts'
+import type { CutoverProof } from '../../../dynamo/repair/cutover-proof.ts'
 import { HUNG_AFTER_MS, type WriteObstacle } from '../../../support/ports/disk.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { NodeOptions } from '../options.ts'
@@ -46,7 +46,11 @@ function fileWarningsOf(member: string, { obstacle, recent, isRewriting }: Missi
 
 export function stallsOf(
   parts: StorageLayer &
-    ControlPlane & { readonly antiEntropy: AntiEntropy; readonly handover: Handover; readonly options: NodeOptions },
+    ControlPlane & {
+      readonly antiEntropy: AntiEntropy
+      readonly cutoverProof: CutoverProof
+      readonly options: NodeOptions
+    },
 ): string[] {
   const { storage, bootstrap, antiEntropy, clusterViewCache } = parts
   const clusterView = clusterViewCache.current()

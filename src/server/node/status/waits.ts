@@ -4,11 +4,11 @@
 import type { Change } from '../../../core/membership/changes.ts'
 import { named } from '../../../core/name-list.ts'
 import { pendingRemovals } from '../../../core/removal/replacements.ts'
-import type { Handover } from '../../../dynamo/repair/handover.ts'
+import type { CutoverProof } from '../../../dynamo/repair/cutover-proof.ts'
 import type { ControlPlane } from '../control-plane.ts'
 import type { StorageLayer } from '../storage-layer.ts'
 
-export function waitsOf(parts: StorageLayer & ControlPlane & { readonly handover: Handover }): string[] {
+export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverProof: CutoverProof }): string[] {
   const { clusterViewCache, links, reachability, bootstrap, resync, buckets, membership, removedMembers } = parts
   const self = clusterViewCache.current()?.self
   if (self === undefined || !clusterViewCache.table) return []
@@ -28,9 +28,9 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly handover
   }
   const risky = ', which may need --force and then loses the writes that no other member has'
   const needsResync = resync.isActive && buckets.distinctSettings.some(({ durability }) => durability === 'memory')
-  const forHandover = parts.handover.waitingFor
-  const awaited = participants.filter((name) => waitingFor.includes(name) || forHandover.includes(name))
-  const removedSuccessors = forHandover.filter((name) => !participants.includes(name))
+  const forCutover = parts.cutoverProof.waitingFor
+  const awaited = participants.filter((name) => waitingFor.includes(name) || forCutover.includes(name))
+  const removedSuccessors = forCutover.filter((name) => !participants.includes(name))
   const neededRemoved = bootstrap.isActive ? removedMembers.needed : removedSuccessors
   return [
     // Before it acknowledges, a member syncs with every participant, also with one that has acknowledged.

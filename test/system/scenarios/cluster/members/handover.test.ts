@@ -17,7 +17,7 @@ function change({ cluster }: Scenario, through: Host, one: Change) {
 
 /** Keeps the host from acknowledging a cutover, until the result is called. */
 function delayCutover(host: Host): () => void {
-  const spy = vi.spyOn(host.node!.components!.handover, 'check').mockResolvedValue()
+  const spy = vi.spyOn(host.node!.components!.cutoverProof, 'check').mockResolvedValue()
   return () => spy.mockRestore()
 }
 

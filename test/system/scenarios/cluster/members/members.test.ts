@@ -83,7 +83,7 @@ test('during streaming, a write with an idempotency key triggers no write-back',
     const outcome = await scenario.put(r0, 'new', { context, idempotencyKey: 'once' }, `key ${i}`)
     expect(outcome).toMatchObject({ type: 'stored', receipt: { guarantee: 'strict' } })
   }
-  expect(new Set(sent.mock.calls.map(([, , { question }]) => question.intent))).toEqual(new Set(['client']))
+  expect(new Set(sent.mock.calls.map(([, , { payload }]) => payload.intent))).toEqual(new Set(['client']))
 })
 
 // If the first node joined alone, it would receive data only to hand it on to the others.

@@ -304,7 +304,7 @@ describe.for(['siblings', 'lww'] as const)('in %s, a write that follows a future
     const write = replicas.write.bind(replicas)
     let isLosing = true
     replicas.write = (member, hintFor, request) => {
-      isLosing &&= request.question.intent === 'repair'
+      isLosing &&= request.payload.intent === 'repair'
       if (isLosing && member === r2.name) request.done({ type: 'unreachable' }, member)
       else write(member, hintFor, request)
     }
@@ -329,7 +329,7 @@ describe('an idempotent lww write that loses to a future timestamp', () => {
     const { replicas } = host.node!.components!
     const write = replicas.write.bind(replicas)
     replicas.write = (member, hintFor, request) =>
-      intercept(member, request.question) ? write(member, hintFor, request) : request.done({ type: 'failed' }, member)
+      intercept(member, request.payload) ? write(member, hintFor, request) : request.done({ type: 'failed' }, member)
   }
 
   test('is not acknowledged on the strength of another attempt that reached one replica', async () => {

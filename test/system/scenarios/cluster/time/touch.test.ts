@@ -34,8 +34,8 @@ async function delayedTouch(
   const write = replicas.write.bind(replicas)
   const delayed = new Map<string, () => void>()
   replicas.write = (...request) => {
-    const [member, , { question }] = request
-    const { intent, keyState } = question
+    const [member, , { payload }] = request
+    const { intent, keyState } = payload
     const isDelayed = intent === 'client' && keyState.versions[0]?.touch !== undefined && !delayed.has(member)
     if (isDelayed) delayed.set(member, () => write(...request))
     else write(...request)

@@ -1,4 +1,4 @@
-// Gathers the proof that this node may acknowledge a cutover (core/membership/handover.ts), and then acknowledges it.
+// Gathers the proof that this node may acknowledge a cutover (core/membership/cutover-rules.ts), and then acknowledges it.
 //
 // A successor has a copy of a partition once its durable clock covers this node's. Under steady writes it might never
 // cover the latest clock, so this node compares with the one that it had when it first asked. Later writes need W among
@@ -11,7 +11,7 @@
 import { MalformedBytes } from '../../core/bytes.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
 import { decodeDotSet, encodeDotSet } from '../../core/causality/dot-set-bytes.ts'
-import { type Cutover, handoverWaitsFor, membersToProbe, successorsOf } from '../../core/membership/handover.ts'
+import { type Cutover, cutoverWaitsFor, membersToProbe, successorsOf } from '../../core/membership/cutover-rules.ts'
 import type { MemberTable } from '../../core/membership/member-table.ts'
 import type { PartitionId } from '../../core/ring/partition.ts'
 import { reportIfBug } from '../../errors.ts'
@@ -23,7 +23,7 @@ import type { BootstrapState } from '../replica/bootstrap-state.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { Storage } from '../storage/storage.ts'
 
-export interface HandoverDeps {
+export interface CutoverProofDeps {
   readonly storage: Storage
   readonly replica: Replica
   readonly bootstrap: BootstrapState
@@ -41,15 +41,15 @@ type Targets = Map<PartitionId, DotSet | 'covered'>
 /** How many clocks one successor is asked for at once. They share its wait for the disk. */
 const CONCURRENT_CLOCKS_MAX = 32
 
-export class Handover {
-  readonly #deps: HandoverDeps
+export class CutoverProof {
+  readonly #deps: CutoverProofDeps
   /** By successor. */
   readonly #targets = new Map<string, Targets>()
   #membersDigest = ''
   #waitingFor: readonly string[] = []
   #isChecking = false
 
-  constructor(deps: HandoverDeps) {
+  constructor(deps: CutoverProofDeps) {
     this.#deps = deps
     deps.peers.onChange((member) => this.#targets.delete(member))
   }
@@ -100,7 +100,7 @@ export class Handover {
     const others = membersToProbe(cutover).filter((member) => member !== cutover.self)
     const probes = await Promise.all(others.map((member) => this.#ask(member, { type: 'probe', member })))
     const intact = others.filter((member, i) => probes[i] && !probes[i].bootstrapping && peers.reachable(member))
-    return handoverWaitsFor({
+    return cutoverWaitsFor({
       ...cutover,
       held,
       hasCopy: (successor, partition) => this.#targets.get(successor)?.get(partition) === 'covered',

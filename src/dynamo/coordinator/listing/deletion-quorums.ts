@@ -4,13 +4,7 @@
 import type { Level } from '../../../core/membership/bucket-settings.ts'
 import type { SettingsInForce } from '../../../core/membership/cluster-view.ts'
 import { effectiveQuorum } from '../../../core/quorum/level.ts'
-
-export interface DeletionQuorums {
-  readonly r: number
-  readonly w: number
-  /** Whether a delete with these quorums gets a strict receipt, unless one of its replicas may have lost writes. */
-  readonly expectsStrict: boolean
-}
+import type { DeletionQuorums } from '../operations.ts'
 
 /** How many replicas a read needs to overlap every write quorum that counts. `n` is the effective N. */
 export function overlapOfWrites({ settings, lowestW = settings.w }: SettingsInForce, n: number): number {

@@ -1,8 +1,8 @@
-// The result of one round of a write (`write-round.ts`).
+// The result of one round of a write (`write/write-round.ts`).
 
-import type { WriteTally, WriteVerdict } from '../../../core/quorum/write-tally.ts'
-import type { RefusalReason } from '../../../support/protocol/messages.ts'
-import type { PriorState, Written } from '../../replica/write-reply.ts'
+import type { WriteTally, WriteVerdict } from '../../core/quorum/write-tally.ts'
+import type { RefusalReason } from '../../support/protocol/messages.ts'
+import type { PriorState, Written } from '../replica/write-reply.ts'
 
 export type FinalWriteVerdict = Exclude<WriteVerdict<RefusalReason>, { state: 'pending' }>
 
@@ -35,13 +35,13 @@ export function acknowledgementOf(member: string, written: Written): Acknowledge
 
 /** Whether the round proves that no replica has stored the write. */
 export function isNotApplied({ verdict }: WriteRoundResult): boolean {
-  return verdict.state === 'lost' && verdict.outcome === 'not-applied'
+  return verdict.state === 'failed' && verdict.outcome === 'not-applied'
 }
 
 /** The result as a failure with outcome `unknown`, for a write that an earlier round or attempt may have stored. */
 export function withUnknownOutcome(result: WriteRoundResult): WriteRoundResult {
   const { counts } = result.verdict
-  return { ...result, verdict: { state: 'lost', counts, outcome: 'unknown', reason: null, reasons: [] } }
+  return { ...result, verdict: { state: 'failed', counts, outcome: 'unknown', reason: null, reasons: [] } }
 }
 
 /**

@@ -19,9 +19,9 @@ import { invariant, race } from '../../../errors.ts'
 import { writeReceipt } from '../answers.ts'
 import { atBucketW, type KeyPlan } from '../plan.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
-import type { ReadResult } from './quorum-read.ts'
-import { isNotApplied } from '../write/round-result.ts'
-import { write, type WritingDeps } from '../write/quorum-write.ts'
+import type { ReadResult } from '../read/quorum-read.ts'
+import { isNotApplied } from '../write-result.ts'
+import { write, type WritingDeps } from './quorum-write.ts'
 
 export interface ExpiryRecorderDeps extends WritingDeps {
   /** Whether other nodes support this node's clock (`cluster/clocks/clock-watch.ts`). */

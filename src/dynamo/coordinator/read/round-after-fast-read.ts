@@ -16,7 +16,7 @@ import type { Expectation, ReadAnswer } from '../replicas/replica-answers.ts'
 export type SentReads = Pick<AdoptableRequests<ReadAnswer>, 'hasAsked' | 'adopt'>
 
 /** The round counts as begun with the batch, and keeps the fast read's choice of replicas. */
-export function handedOver(sent: SentReads, { startedAt, view }: RequestBatch): SetUpRound {
+export function roundAfterFastRead(sent: SentReads, { startedAt, view }: RequestBatch): SetUpRound {
   return ({ clock, hedgeMs, replicas }, { primaries, self, r, deadlineAt }) => {
     const asked = primaries.filter((primary) => primary === self || sent.hasAsked(primary))
     const askedFirst = (a: string, b: string): number => Number(sent.hasAsked(b)) - Number(sent.hasAsked(a))
@@ -35,11 +35,11 @@ export function handedOver(sent: SentReads, { startedAt, view }: RequestBatch): 
 function adopting(sent: SentReads, replicas: ReadableReplicas): ReadableReplicas {
   return {
     reachable: (member) => replicas.reachable(member),
-    read: (member, question, deadlineAt, done) => {
-      if (!sent.hasAsked(member)) return replicas.read(member, question, deadlineAt, done)
+    read: (member, request, deadlineAt, done) => {
+      if (!sent.hasAsked(member)) return replicas.read(member, request, deadlineAt, done)
       sent.adopt(member, (answer) => {
-        if (isAdoptable(answer, question.expect)) done(answer)
-        else replicas.read(member, question, deadlineAt, done)
+        if (isAdoptable(answer, request.expect)) done(answer)
+        else replicas.read(member, request, deadlineAt, done)
       })
     },
   }

@@ -1,16 +1,16 @@
 // Reads a key for a salvage listing: the merge of what the reachable primary replicas hold. It needs no quorum, so the
 // result may be stale, and it writes nothing back.
 
-import { msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
-import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../../core/causality/key-state.ts'
-import { isLeaseWrite } from '../../../core/causality/lease-write.ts'
-import { policyOf } from '../../../core/causality/merge-policy.ts'
-import { answerOf, emptyResult, isValueLost, readReceipt } from '../answers.ts'
-import type { Failure, GetOutcome } from '../operations.ts'
-import type { KeyPlan } from '../plan.ts'
-import { readEach } from '../read/read-primaries.ts'
-import type { ReadingDeps, ReadResult } from '../read/quorum-read.ts'
-import type { ReadAnswer } from '../replicas/replica-answers.ts'
+import { msFromHybrid } from '../../core/causality/hybrid-clock.ts'
+import { EMPTY_KEY_STATE, type KeyState, mergeKeyStates } from '../../core/causality/key-state.ts'
+import { isLeaseWrite } from '../../core/causality/lease-write.ts'
+import { policyOf } from '../../core/causality/merge-policy.ts'
+import { answerOf, emptyResult, isValueLost, readReceipt } from './answers.ts'
+import type { Failure, GetOutcome } from './operations.ts'
+import type { KeyPlan } from './plan.ts'
+import { readEach } from './read/read-primaries.ts'
+import type { ReadingDeps, ReadResult } from './read/quorum-read.ts'
+import type { ReadAnswer } from './replicas/replica-answers.ts'
 
 export async function salvage(deps: ReadingDeps, plan: KeyPlan): Promise<GetOutcome> {
   // Once a replica has shown a version, the others are not worth a long wait.

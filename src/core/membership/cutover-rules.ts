@@ -2,7 +2,7 @@
 // replicas drop their partitions and the leaving members exit.
 //
 // That all members have acknowledged streaming proves no copy, because a disk can be lost afterwards. So there are two
-// rules, and `repair/handover.ts` gathers their facts:
+// rules, and `repair/cutover-proof.ts` gathers their facts:
 //
 // 1. The successors of each partition that the member gives up durably hold what it holds of that partition.
 // 2. Every member that stays has just answered that it is intact. Any acknowledgement may be the last one, long after the
@@ -19,7 +19,7 @@ export interface Cutover {
   readonly ring: Ring
 }
 
-export interface HandoverFacts extends Cutover {
+export interface CutoverFacts extends Cutover {
   /** The partitions in which this member has records. */
   readonly held: readonly PartitionId[]
   /** Whether the successor durably holds what this member held of the partition at some time during the cutover. */
@@ -29,7 +29,7 @@ export interface HandoverFacts extends Cutover {
 }
 
 /** The members that keep this one from acknowledging the cutover. It may acknowledge if there is none. */
-export function handoverWaitsFor(facts: HandoverFacts): readonly string[] {
+export function cutoverWaitsFor(facts: CutoverFacts): readonly string[] {
   const lacking = facts.held.flatMap((partition) =>
     successorsOf(facts, partition).filter((successor) => !facts.hasCopy(successor, partition)),
   )

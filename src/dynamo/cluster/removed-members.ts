@@ -1,27 +1,27 @@
 // Runs the check of the removals that are taking effect (core/removal/check.ts): gathers its facts from the other members,
 // and keeps its notes on disk.
 
-import type { BucketSettings } from '../../../core/membership/bucket-settings.ts'
-import type { Change } from '../../../core/membership/changes.ts'
-import type { MemberTable } from '../../../core/membership/member-table.ts'
-import type { Transitions } from '../../../core/membership/transitions.ts'
+import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
+import type { Change } from '../../core/membership/changes.ts'
+import type { MemberTable } from '../../core/membership/member-table.ts'
+import type { Transitions } from '../../core/membership/transitions.ts'
 import {
   awaitedRemoved,
   checkRemovals,
   countsAsForced,
   type RemovalView,
   updatedNotes,
-} from '../../../core/removal/check.ts'
-import { withNewsOfRemoved } from '../../../core/removal/disputes.ts'
-import { RemovalNotes } from '../../../core/removal/notes.ts'
-import { reportIfBug } from '../../../errors.ts'
-import type { FeatureSupport } from '../../../support/protocol/feature-support.ts'
-import type { Peers } from '../../link/peers.ts'
-import { type Storage, tryToStore } from '../../storage/storage.ts'
-import type { BucketRegistry } from '../buckets/bucket-registry.ts'
-import type { Membership } from './membership.ts'
-import type { PushPullSync } from '../gossip/push-pull-sync.ts'
-import type { RaisedQuorums } from '../buckets/raised-quorums.ts'
+} from '../../core/removal/check.ts'
+import { withNewsOfRemoved } from '../../core/removal/disputes.ts'
+import { RemovalNotes } from '../../core/removal/notes.ts'
+import { reportIfBug } from '../../errors.ts'
+import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
+import type { Peers } from '../link/peers.ts'
+import { type Storage, tryToStore } from '../storage/storage.ts'
+import type { BucketRegistry } from './buckets/bucket-registry.ts'
+import type { Membership } from './members/membership.ts'
+import type { PushPullSync } from './gossip/push-pull-sync.ts'
+import type { RaisedQuorums } from './buckets/raised-quorums.ts'
 
 /** Followed by a note. */
 const CATALOG_PREFIX = 'removal-note/'
@@ -118,7 +118,7 @@ export class RemovedMembers {
     const before = membership.table
     if (!before || this.awaited.length === 0 || this.#isChecking) return
     this.#isChecking = true
-    const buckets = await this.#hearParticipants(before.transitions).finally(() => {
+    const buckets = await this.#syncWithParticipants(before.transitions).finally(() => {
       this.#isChecking = false
     })
     const { ring, table } = membership
@@ -139,7 +139,7 @@ export class RemovedMembers {
    * Tells every participant of the removals, and then learns its buckets and notes. Resolves with the settings that
    * count, or with null unless all have answered.
    */
-  async #hearParticipants({ participants }: Transitions): Promise<readonly BucketSettings[] | null> {
+  async #syncWithParticipants({ participants }: Transitions): Promise<readonly BucketSettings[] | null> {
     const { self, peers, buckets, raisedQuorums, pushPull } = this.#deps
     const others = participants.filter((name) => name !== self)
     if (!others.every((name) => peers.reachable(name))) return null

@@ -3,9 +3,9 @@
 // Invariant: listeners run before any link is closed. Closing one fails its requests, whose callbacks may write under
 // the new table.
 
-import type { MemberTable } from '../../../core/membership/member-table.ts'
-import type { ClusterViewCache } from '../cluster-view.ts'
-import type { ClusterParts } from '../cluster-parts.ts'
+import type { MemberTable } from '../../core/membership/member-table.ts'
+import type { ClusterViewCache } from './cluster-view.ts'
+import type { ClusterParts } from './cluster-parts.ts'
 
 interface MembershipChangesDeps extends ClusterParts {
   readonly clusterViewCache: ClusterViewCache
