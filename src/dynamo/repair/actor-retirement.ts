@@ -16,7 +16,10 @@ import type { AntiEntropy } from './anti-entropy.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 
 export interface ActorRetirementDeps extends SyncServiceDeps {
-  /** A lost partition may still get old writes back, so its clock must not claim them all. */
+  /**
+   * Reports the partitions that have lost data. Such a partition may still recover old writes, so its clock must not
+   * retire their actors.
+   */
   readonly losses: { isLost(partition: PartitionId): boolean }
   readonly antiEntropy: Pick<AntiEntropy, 'hasSyncedWithAll'>
   /**
@@ -32,7 +35,7 @@ export interface ActorRetirementDeps extends SyncServiceDeps {
    * is requested.
    */
   readonly endedActorsMax: number
-  /** The latest actor that a counter wants retired, because that would make its stored value smaller. */
+  /** Returns the latest actor whose retirement would shrink the stored value of a counter. */
   readonly wantedRetired: () => Actor
   /** The minimum time before this node requests the next epoch. The number of epochs is finite. */
   readonly epochMsMin: number
@@ -61,8 +64,8 @@ export class ActorRetirement {
   }
 
   /**
-   * Returns `needs-sync` if only an anti-entropy round with every other member is missing before the epoch can be
-   * acknowledged.
+   * Retires old actors, and acknowledges the current epoch if its work is done. Returns `needs-sync` if the only work
+   * left is an anti-entropy round with every other member.
    */
   async pass(): Promise<'needs-sync' | 'done'> {
     const { clusterView, storage, acknowledged, acknowledge, isWriting, antiEntropy } = this.#deps
@@ -76,7 +79,8 @@ export class ActorRetirement {
     const { epochBounds, syncDigest } = view
     if (isWriting(epochBounds.ended) || storage.hints.holdsUpTo(epochBounds.written)) return 'done'
     if (!antiEntropy.hasSyncedWithAll(syncDigest)) return 'needs-sync'
-    // This entry precedes the acknowledgement in the WAL, so it is durable before any peer receives that.
+    // This entry precedes the acknowledgement in the WAL, so it is durable before any peer receives the
+    // acknowledgement.
     storage.setCatalog(SYNCED, Buffer.from(String(epochBounds.epoch)))
     await acknowledge(syncDigest)
     return 'done'

@@ -17,26 +17,29 @@ export interface AntiEntropyDeps extends SyncRequestsDeps, DigestComparisonDeps,
 
 export interface RoundOutcome extends FinishedRound {
   readonly differing: number
-  /** The keys that gained or lost a live value. */
+  /** The number of keys in which a live value was added or removed. */
   readonly keysMerged: number
 }
 
-/** Follows a round that has skipped records. */
+/** The backoff after a round that skipped records for lack of disk space or memory. */
 interface WaitForSpace {
   readonly shortage: Shortage
   /** The monotonic time until which the next round is postponed, unless there is room earlier. */
   readonly until: number
 }
 
-/** A round on a full node fetches records only to skip them, so the next one waits this many times its duration. */
+/** The backoff as a multiple of the round's duration. A round on a full node fetches records only to skip them. */
 const FULL_WAIT_RATIO = 4
-/** Each sync waits for the network and for both disks, and holds one page of records in memory. */
+/**
+ * How many partitions are synced at once. Each sync waits for the network and for both disks, and holds one page of
+ * records in memory.
+ */
 const CONCURRENT_SYNCS = 3
 
 export class AntiEntropy {
-  /** The sum of all rounds, including those that failed later. */
+  /** The number of keys repaired by all rounds, including rounds that then failed. */
   keysRepaired = 0
-  /** For each partition, the latest walk that repaired it although it was complete. Dev mode shows these. */
+  /** For each partition, the latest Merkle tree walk that repaired it outside a bootstrap. Dev mode shows these. */
   readonly treeWalks: Map<PartitionId, TreeWalk> = new Map()
   readonly #deps: AntiEntropyDeps
   readonly #throttle: RepairThrottle
@@ -49,7 +52,7 @@ export class AntiEntropy {
   readonly #syncedAt = new Map<string, number>()
   /** What the latest round has skipped for lack of room. */
   #skips = new Skips()
-  /** For each peer whose last round skipped records. */
+  /** The backoff for each peer whose last round skipped records. */
   readonly #waitsForSpace = new Map<string, WaitForSpace>()
 
   constructor(deps: AntiEntropyDeps) {
@@ -58,13 +61,16 @@ export class AntiEntropy {
     this.#comparison = new DigestComparison(deps)
   }
 
-  /** What this node lacks for records that it needs from a member; null if it has room for all. */
+  /** The resource (disk or memory) whose shortage makes this node skip its peers' records, or null if there is none. */
   get shortage(): Shortage | null {
     const waiting = this.#waitsForSpace.entries().find(([peer]) => this.#deps.peers.reachable(peer))
     return this.#skips.shortage ?? waiting?.[1].shortage ?? null
   }
 
-  /** This node has all that the peer held at this monotonic time, in the partitions that both serve. */
+  /**
+   * Returns the monotonic start time of the last round in which the peer withheld nothing. This node has everything
+   * that the peer held then, in the partitions that both serve.
+   */
   syncedAt(peer: string): number {
     return this.#syncedAt.get(peer) ?? -Infinity
   }
@@ -105,7 +111,8 @@ export class AntiEntropy {
     if (shortage !== null) {
       const now = clock.monotonic()
       this.#waitsForSpace.set(peer, { shortage, until: now + FULL_WAIT_RATIO * (now - startedAt) })
-      // Moving partitions takes disk space even on a node that gives them up, so a full disk holds up all of a change.
+      // Only a round that lacked memory can still count towards a membership change. Moving partitions takes disk space
+      // even on a node that gives them up, so a full disk blocks the whole change.
       if (shortage === 'memory') await rebuildTracker.noteCompared(peer, round.skips.partitions)
       throw noRoomError(shortage)
     }
@@ -129,7 +136,10 @@ export class AntiEntropy {
     if (wait !== undefined && now < wait.until) throw noRoomError(wait.shortage)
   }
 
-  /** A single record of a cache keeps a storage from being full, so memory is judged by the live data too. */
+  /**
+   * Whether the shortage persists. Memory does not count as full while a cache has even one record to evict, so this
+   * also compares the live data with the budget.
+   */
   #isStillShort(shortage: Shortage): boolean {
     const { space } = this.#deps.storage
     return space.isFull || (shortage === 'memory' && space.spareBytes < 0)

@@ -1,4 +1,4 @@
-// Counts the partitions, keys and bytes received during a bootstrap, and estimates its pace. The counts stay readable
+// Counts the partitions, keys and bytes received during a bootstrap, and estimates its rate. The counts stay readable
 // until the next bootstrap begins.
 
 import type { ProgressReply } from '../../support/protocol/status-messages.ts'
@@ -12,22 +12,22 @@ interface Sample {
   readonly partitions: number
 }
 
-/** The pace is that of about this much recent time, because it changes with the load of clients. */
+/** The window over which the rate is measured. It is short because the rate changes with client load. */
 const WINDOW_MS = 10_000
 const SAMPLE_INTERVAL_MS = 1000
 
 export class BootstrapProgress {
   #isOver = true
-  /** Oldest first. */
+  /** The samples in the window, oldest first. */
   #samples: Sample[] = []
   /** The partitions that have been synced with one complete replica. Syncs with the others add little. */
   readonly arrived: Set<number> = new Set()
   keys = 0
-  /** Those of the keys that arrived packed (`packed-records.ts`), which is several times faster. */
+  /** How many of `keys` arrived as packed records (`packed-records.ts`), which transfer several times faster. */
   packedKeys = 0
   bytes = 0
 
-  /** Also called when a running bootstrap is extended. The key and byte counts then carry on. */
+  /** Starts counting for a bootstrap. If a running bootstrap is being extended, the key and byte counts are kept. */
   begin(): void {
     this.arrived.clear()
     this.#samples = []
@@ -50,7 +50,7 @@ export class BootstrapProgress {
     this.bytes += bytes
   }
 
-  /** Call this regularly during a bootstrap, with the monotonic time. */
+  /** Records the counts at the monotonic time `nowMs`. Call it regularly during a bootstrap. */
   sample(nowMs: number): void {
     const last = this.#samples.at(-1)
     if (this.#isOver || (last && nowMs - last.atMs < SAMPLE_INTERVAL_MS)) return
@@ -58,7 +58,10 @@ export class BootstrapProgress {
     this.#samples.push({ atMs: nowMs, keys: this.keys, bytes: this.bytes, partitions: this.arrived.size })
   }
 
-  /** `open` is the number of partitions that have not arrived. Undefined if no time has passed since the first sample. */
+  /**
+   * Returns the transfer rate and the estimated time left, or undefined if no time has passed since the first sample.
+   * `open` is the number of partitions that have not arrived.
+   */
   pace(nowMs: number, open: number): Pace | undefined {
     const [first] = this.#samples
     if (first === undefined || nowMs <= first.atMs) return undefined
@@ -72,7 +75,7 @@ export class BootstrapProgress {
   }
 
   #secondsLeft(open: number, partitionsPerSecond: number, bytesPerSecond: number): number | null {
-    // What remains is to compare with the other primaries, and one of them may be down.
+    // Only the comparisons with the other primaries remain. One of them may be down, so there is no estimate.
     if (open === 0) return null
     if (partitionsPerSecond > 0) return Math.ceil(open / partitionsPerSecond)
     if (bytesPerSecond === 0 || this.arrived.size === 0) return null

@@ -53,7 +53,7 @@ export class BucketSweeper {
     storage.space.reclaimDisk()
   }
 
-  /** Yields the amount of work done wherever the caller may pause. */
+  /** Performs the removals. Yields the amount of work done wherever the caller may pause. */
   *#sweep(): IterableIterator<number> {
     const { storage, replica } = this.#deps
     for (const hint of storage.hints.all()) {

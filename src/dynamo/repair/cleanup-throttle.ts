@@ -1,6 +1,6 @@
-// Paces one run of cleaning up after deleted and expired keys. Clients can create such work without end, so no fixed
-// share of the time is sure to keep up with them. A run therefore gives way to clients only for a limited time, and then
-// goes on at full speed. The throttle can thus delay a cleanup, but cannot make its backlog grow without bound.
+// Throttles one cleanup run for deleted and expired keys. Clients can create such work without end, so no fixed share
+// of the time is sure to keep up with them. A run therefore pauses for clients only for a limited time, and then goes
+// on at full speed. The throttle can thus delay a cleanup, but cannot make its backlog grow without bound.
 
 import type { ClientLoadDeps } from './client-load.ts'
 import { CLEANUP_SHARE_MIN, RepairThrottle } from './throttle.ts'
@@ -9,7 +9,7 @@ export interface CleanupThrottleDeps extends ClientLoadDeps {
   readonly storage: { readonly space: { readonly isFull: boolean } }
 }
 
-/** How long a run gives way to clients. */
+/** How long a run is throttled before it continues at full speed. */
 export const THROTTLED_MS_MAX = 15_000
 
 export class CleanupThrottle {

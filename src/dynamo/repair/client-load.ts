@@ -1,8 +1,8 @@
 // Estimates the share of the event loop's time that clients take, so that repair can use the rest.
 //
 // The loop's utilization alone would also count what repair causes outside its own slices, such as checkpoints and
-// garbage collection, and repair would then give way to itself. The number of requests alone says nothing about how
-// fast the machine is. Each gives an upper bound, so the estimate is the smaller of the two.
+// garbage collection, and repair would then throttle itself. The number of requests alone says nothing about how fast
+// the machine is. Each gives an upper bound, so the estimate is the smaller of the two.
 
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -12,9 +12,9 @@ export interface ClientLoadDeps {
   readonly replica: Pick<Replica, 'served'>
 }
 
-/** More than a small request costs a node, even on a slow machine. */
+/** An upper bound on the time that a small request costs a node, even on a slow machine. */
 const REQUEST_MS_MAX = 1.5
-/** A shorter sample would depend on whether one request happened to fall into it. */
+/** The minimum duration of a sample. A shorter sample would depend on whether one request happened to fall into it. */
 const SAMPLE_MS_MIN = 20
 /** The estimate follows a change of the load in about this time. */
 const SMOOTHING_MS = 250
@@ -42,7 +42,7 @@ export class ClientLoad {
     this.#repairMs += ms
   }
 
-  /** From 0, if no client is being served, to 1, if clients leave no time. */
+  /** The clients' share of the event loop: 0 if no client is being served, and 1 if clients use all of it. */
   get share(): number {
     const now = this.#clock.monotonic()
     if (now - this.#sampledAt >= SAMPLE_MS_MIN) this.#sample(now)

@@ -43,7 +43,7 @@ const CONCURRENT_CLOCKS_MAX = 32
 
 export class CutoverProof {
   readonly #deps: CutoverProofDeps
-  /** By successor. */
+  /** The clocks that each successor must cover, by its name. */
   readonly #targets = new Map<string, Targets>()
   #membersDigest = ''
   #waitingFor: readonly string[] = []
@@ -59,7 +59,7 @@ export class CutoverProof {
     return this.#openCutover() ? this.#waitingFor : []
   }
 
-  /** Call whenever the member table changes, and periodically. */
+  /** Acknowledges the cutover if the proof is complete. Call it whenever the member table changes, and periodically. */
   async check(): Promise<void> {
     if (this.#isChecking) return
     const { membersDigest } = this.#deps.clusterView()
@@ -79,7 +79,7 @@ export class CutoverProof {
     }
   }
 
-  /** Null unless a cutover waits for this node. */
+  /** Returns the cutover that waits for this node's acknowledgement, or null if there is none. */
   #openCutover(): Cutover | null {
     const transitions = this.#deps.table()?.transitions
     if (transitions?.step !== 'cutover' || transitions.isReopening) return null
@@ -114,7 +114,10 @@ export class CutoverProof {
     if (!targets.has(partition)) targets.set(partition, this.#deps.storage.clockOf(partition).clone())
   }
 
-  /** Stops at the first group of partitions that is not covered, so that a long wait costs few requests. */
+  /**
+   * Marks the targets that the successor's durable clocks cover. Stops at the first group of partitions that is not
+   * covered, so that a long wait costs few requests.
+   */
   async #compareClocks(successor: string, targets: Targets): Promise<void> {
     const open = [...targets].flatMap(([partition, clock]) => (clock === 'covered' ? [] : [{ partition, clock }]))
     while (open.length > 0) {
@@ -132,13 +135,16 @@ export class CutoverProof {
     }
   }
 
-  /** A member that is too old for this request syncs in its next regular round. */
+  /** Asks the successor to sync now. A member whose release lacks this request syncs in its next regular round. */
   async #askToSync(successor: string): Promise<void> {
     if (this.#deps.featureLevels.supports(successor, 'absence'))
       await this.#ask(successor, { type: 'absence', members: [], sync: true })
   }
 
-  /** Null unless the successor's replica is complete. Every release answers a sync of no leaves with its clock alone. */
+  /**
+   * Fetches the successor's durable clock, or null if it does not answer or is bootstrapping. The request is a sync of
+   * no leaves, which every release answers with only the clock.
+   */
   async #durableClockAt(successor: string, partition: PartitionId): Promise<DotSet | null> {
     const { replica, clusterView } = this.#deps
     const own = await replica.sync.durableClock(partition)
@@ -162,7 +168,10 @@ export class CutoverProof {
     }
   }
 
-  /** Null unless the storage that the member table lists has answered. */
+  /**
+   * Sends a request. Returns null if it fails, is refused, or is answered by a storage that the member table does not
+   * list.
+   */
   async #ask<R extends Request>(member: string, request: R): Promise<ReplyOf[R['type']] | null> {
     const { peers, clusterView, budgetMs } = this.#deps
     if (!peers.reachable(member)) return null

@@ -35,9 +35,9 @@ interface OwnSide {
   /** The wall time before the first digest was computed. */
   readonly startedAtMs: number
   readonly entries: Entries
-  /** The durable partition clock behind each entry. */
+  /** The durable partition clock from which each entry was computed. */
   readonly clocks: ReadonlyMap<PartitionId, DotSet>
-  /** The tree behind each entry that has the full root. */
+  /** The Merkle trees of the entries that were computed from the full root (`root-choice.ts`). */
   readonly fullTrees: ReadonlyMap<PartitionId, MerkleTree>
 }
 
@@ -123,8 +123,9 @@ export class DigestComparison {
   }
 
   /**
-   * A peer that is still receiving a partition has nothing for a complete replica. Syncing hundreds of them would cost a
-   * round trip each, and delay the acknowledgement that other members are waiting for.
+   * Removes from `differing` the partitions that are complete here and that the peer is still receiving. The peer has
+   * nothing to send for those. Syncing hundreds of them would cost a round trip each, and delay the acknowledgement
+   * that other members are waiting for.
    */
   #leaveOutArrivingAtPeer({ peer, clusterView }: OwnSide, differing: Set<PartitionId>): void {
     const { replica, reported } = this.#deps

@@ -47,7 +47,7 @@ export function encodeMarks(marks: Marks): Buffer {
   return writer.finish()
 }
 
-/** Throws `MalformedBytes`. */
+/** The inverse of `encodeMarks`. Throws `MalformedBytes`. */
 function decodeMarks(bytes: Uint8Array): Marks {
   const reader = new ByteReader(bytes)
   const marks = new Map<string, EvictionMark>()

@@ -35,7 +35,7 @@ interface Pass {
   hasSkipped: boolean
 }
 
-/** How much is delivered at a time if the target is this node, which needs no grant. */
+/** The bytes delivered per call if the target is this node, which needs no grant. */
 const OWN_BYTES = 1 << 20
 /** The position before the first hint of a queue. */
 const QUEUE_START = 0
@@ -122,7 +122,10 @@ export class HintDelivery {
     return target === self || peers.reachable(target)
   }
 
-  /** Returns false if the storage has failed or is closing. The hint is then kept and delivered again later. */
+  /**
+   * Removes a delivered hint. Returns false if the storage has failed or is closing; the hint is then delivered again
+   * later.
+   */
   #remove(hint: Hint): boolean {
     return tryToStore(() => this.#deps.storage.hints.remove(hint))
   }

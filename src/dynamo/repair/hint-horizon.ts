@@ -1,5 +1,7 @@
-// In an `lww` bucket, a tombstone also wins over older writes that it has never seen. Such a write may wait as a
-// hint on a fallback that is cut off, and would bring the key back if it arrived after the purge. The primary replicas'
+// Keeps tombstones for as long as an older write may still be stored as a hint.
+//
+// In an `lww` bucket, a tombstone also wins over older writes that it has never seen. Such a write may wait as a hint
+// on a fallback that is cut off, and would bring the key back if it arrived after the purge. The primary replicas'
 // clocks say nothing about it. So tombstone GC asks every member for its oldest hint, and purges nothing that was
 // written later. For a member that does not answer, its last answer stands.
 
@@ -24,14 +26,14 @@ export interface HintHorizonDeps {
 
 export class HintHorizon {
   readonly #deps: HintHorizonDeps
-  /** For each member, a wall time before which it has stored no hint that it still holds. */
+  /** For each member, a lower bound on the wall time at which its oldest undelivered hint was stored. */
   #deliveredBeforeMs: ReadonlyMap<string, number> = new Map()
 
   constructor(deps: HintHorizonDeps) {
     this.#deps = deps
   }
 
-  /** Asks the members, unless no bucket depends on their answers. */
+  /** Asks the members for their oldest hints, unless no bucket depends on the answers. */
   async refresh(): Promise<void> {
     const { nowMs, members, buckets, ask } = this.#deps
     if (![...buckets()].some((settings) => this.#appliesTo(settings))) return
@@ -39,7 +41,7 @@ export class HintHorizon {
     const names = members()
     const reports = new Map(await Promise.all(names.map(async (name) => [name, await ask(name)] as const)))
     const horizonOf = (name: string): number => {
-      // A full member takes no hints until it has room, for which it may need the purge.
+      // Ignore hints for a full member. It accepts none until it has room, and may need the purge to get that room.
       const hints = reports.get(name)?.hints.filter(({ node }) => !reports.get(node)?.full)
       if (hints === undefined) return Math.min(askedAtMs, this.#deliveredBeforeMs.get(name) ?? 0)
       return askedAtMs - Math.max(0, ...hints.map(({ oldestMs }) => oldestMs))
@@ -47,7 +49,9 @@ export class HintHorizon {
     this.#deliveredBeforeMs = new Map(names.map((name) => [name, horizonOf(name)]))
   }
 
-  /** The wall time from which the bucket's tombstones and expired versions must stay. */
+  /**
+   * Returns the hint horizon: tombstones and expired versions written at or after this wall time must not be purged.
+   */
   heldFromMs(settings: BucketSettings): number {
     if (!this.#appliesTo(settings)) return Infinity
     const { nowMs, members, holdMsMax } = this.#deps
@@ -55,7 +59,10 @@ export class HintHorizon {
     return Math.max(earliest, nowMs() - holdMsMax)
   }
 
-  /** The setting `sloppy` does not matter, because a request can override it. */
+  /**
+   * Whether the bucket's purges must wait for hints. The setting `sloppy` is ignored, because a request can override
+   * it.
+   */
   #appliesTo({ conflict, eviction, n }: BucketSettings): boolean {
     const hasFallbacks = n < this.#deps.members().length
     return conflict === 'lww' && hasFallbacks && !eviction

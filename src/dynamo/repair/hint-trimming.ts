@@ -21,7 +21,10 @@ export interface HintTrimmingDeps extends SyncServiceDeps {
   readonly reachable: (member: string) => boolean
   /** Versions that expired before this time may become expiry markers. It is −Infinity while none may. */
   readonly markBeforeMs: () => number
-  /** Resolves with a complete primary's key state. Null if it has none, has this digest, or does not answer. */
+  /**
+   * Reads the hinted key's state from a complete primary. Resolves with null if the primary has no state, if its state
+   * has this digest, or if it does not answer.
+   */
   readonly read: (member: string, hint: StoredHint, digest: string) => Promise<KeyState | null>
 }
 
@@ -31,13 +34,16 @@ interface HintFacts {
   expiresAtMs: number
   /** The last cycle in which this hint was compared with a primary. */
   cycle: number
-  /** The digest of the state that it was last compared with, which the primary need not send again. */
+  /** The digest of the key state that the hint was last compared with. The primary need not send that state again. */
   digest: string
-  /** The earliest expiry in that state. A marker shrinks the state without changing its digest. */
+  /**
+   * The earliest expiry in that key state. `digest` is reset after it, because an expiry marker shrinks the state
+   * without changing its digest.
+   */
   digestUntilMs: number
 }
 
-/** Smaller hints are skipped, because an expiry marker or tombstone would save almost nothing. */
+/** The smallest hint worth trimming. In a smaller one, an expiry marker or tombstone would save almost nothing. */
 const HINT_BYTES_MIN = 128
 /** One pass makes at most this many comparisons, of hints of about this total size. The next one continues. */
 const COMPARISONS = { countMax: 8192, bytesMax: 64 << 20, atOnce: 16 }
@@ -86,7 +92,7 @@ export class HintTrimming {
     if (left.count > 0 && left.bytes > 0) this.#cycle++
   }
 
-  /** Returns whether the hint was changed. */
+  /** Replaces the hint's expired versions with expiry markers. Returns whether the hint changed. */
   #mark(hint: StoredHint, known: HintFacts, mode: ConflictMode, beforeMs: number): boolean {
     const held = decodeKeyState(hint.keyState)
     const versions = withExpiryMarkers(held.versions, mode, beforeMs)

@@ -26,7 +26,7 @@ import { KEY_BYTES_MAX, STORED_NAME_BYTES_MAX } from '../../support/protocol/fie
 export interface PackedRecord {
   readonly bucket: string
   readonly key: string
-  /** A view on the page. */
+  /** The encoded record, as a view into the page. */
   readonly bytes: Buffer
   readonly record: KeyRecord
 }
@@ -82,7 +82,7 @@ export class PackedPage {
   }
 }
 
-/** Throws `MalformedBytes`, after it has yielded the records before the malformed one. */
+/** Yields the records of a packed page. Throws `MalformedBytes` when it reaches a malformed one. */
 export function* unpackRecords(page: Uint8Array): IterableIterator<PackedRecord> {
   const reader = new ByteReader(page)
   let bucket = ''

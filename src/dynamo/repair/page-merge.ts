@@ -40,9 +40,12 @@ export interface SyncInProgress {
 export class Skips {
   /** The partitions in which a record was skipped. */
   readonly partitions: Set<PartitionId> = new Set()
-  /** The first partition in which a tombstone found no disk space. No other may take space for tombstones. */
+  /**
+   * The first partition in which a tombstone did not fit on disk. Once it is set, no other partition may use the disk
+   * reserve.
+   */
   firstShort: PartitionId | null = null
-  /** What the skipped records lacked; the disk if they lacked both. */
+  /** The resource that the skipped records needed. It is `disk` if both were short. */
   shortage: Shortage | null = null
 
   add(partition: PartitionId, shortage: Shortage): void {
@@ -53,7 +56,10 @@ export class Skips {
 
 type Outcome = 'done' | 'skipped'
 
-/** A sync, with the memory that tombstones took when the page arrived. That is 0 unless the storage was full. */
+/**
+ * A sync, plus the memory that tombstones used when the page arrived. `tombstoneBytes` is 0 unless the storage was
+ * full.
+ */
 interface PageInProgress extends SyncInProgress {
   readonly tombstoneBytes: number
 }

@@ -49,7 +49,7 @@ export class PartitionHandoff {
       if (bootstrap.leaving.has(partition)) return true
       const view = clusterView() ?? viewAtStart
       const { ring, self } = view
-      // An old replica that is down may be removed next.
+      // Treat an unreachable old replica as gone, because it may be removed next.
       return !ring.isPrimary(partition, self) && !isOrphaned(view, partition, (member) => peers.reachable(member))
     }
     const strays = new Set([...bootstrap.leaving, ...storage.partitions().filter(isStray)])
@@ -109,8 +109,8 @@ export class PartitionHandoff {
 }
 
 /**
- * Delivers a hint with `write`, or redirects it if its target is no longer a primary. Returns true if the hint is dealt
- * with.
+ * Delivers a hint with `write`, or redirects it if its target is no longer a primary. Returns true if the hint was
+ * delivered or redirected.
  */
 export async function deliverToPrimaries(
   { storage, clusterView }: { readonly storage: Storage; readonly clusterView: () => ClusterView },

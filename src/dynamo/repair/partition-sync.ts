@@ -38,7 +38,7 @@ export interface PartitionSyncDeps extends SyncServiceDeps {
   readonly roots: RootChoice
 }
 
-/** What the syncs of one round share. */
+/** The state that the partition syncs of one round share. */
 export interface AntiEntropyRound {
   readonly requests: SyncRequests
   readonly throttle: RepairThrottle
@@ -48,7 +48,7 @@ export interface AntiEntropyRound {
   hasMetBootstrap: boolean
   /** False once the peer has withheld the records of a partition, because it is bootstrapping there. */
   hasPulledAll: boolean
-  /** The records of caches that were dropped because the peer may have evicted a later write. */
+  /** The number of cache records that were dropped because the peer may have evicted a later write. */
   invalidated: number
   /** Receives each walk that has repaired a complete replica. */
   readonly noteWalk: (partition: PartitionId, walk: TreeWalk) => void
@@ -59,11 +59,11 @@ export interface TreeWalk {
   readonly peer: string
   /** The tree nodes that differed, for each level below the root. */
   readonly differing: readonly (readonly number[])[]
-  /** The digests compared, including the root. */
+  /** The number of digests compared, including the root. */
   readonly digests: number
-  /** The records that the peer sent. */
+  /** The number of records that the peer sent. */
   readonly records: number
-  /** The local records that gained or lost a live value. */
+  /** The number of local records in which a live value was added or removed. */
   readonly repaired: number
 }
 
@@ -74,8 +74,9 @@ interface CompletePeer {
 }
 
 /**
- * Under a load of writes most partitions differ in every round, and only by writes that are in flight. Their syncs bring
- * nothing, so they are charged more, and take a smaller share of a busy node than a rebuild does.
+ * The extra cost charged to the throttle for syncing a complete partition. Under write load most partitions differ in
+ * every round, but only by writes in flight. Such syncs repair nothing, so they get a smaller share of a busy node than
+ * a rebuild.
  */
 const ROUTINE_SYNC_MS = 2.5
 
@@ -156,7 +157,7 @@ export class PartitionSync {
     if (this.#wasBootstrapping) rebuildTracker.note(peer, this.#partition, 'done')
   }
 
-  /** `from` is absent if the peer is bootstrapping. */
+  /** Merges one page of the peer's records. `from` is absent if the peer is bootstrapping. */
   #merge(page: SyncReply, from?: CompletePeer): Promise<void> {
     const { replica, rebuildTracker } = this.#deps
     const isBootstrapping = replica.isBootstrapping(this.#partition)
@@ -197,7 +198,10 @@ export class PartitionSync {
     if (!this.#hasSkipped) this.#noteBootstrappingPeerMerged()
   }
 
-  /** If no replica is complete, the bootstrap ends once the records of all of them are merged. */
+  /**
+   * Records a finished sync with a bootstrapping peer. If no replica is complete, the bootstrap ends once the records
+   * of all replicas are merged.
+   */
   #noteBootstrappingPeerMerged(): void {
     const { rebuildTracker } = this.#deps
     const { peer } = this.#round.requests
@@ -206,8 +210,9 @@ export class PartitionSync {
   }
 
   /**
-   * Decides about a peer's root that is not this replica's full root. That is normal while the clocks differ, but a
-   * bootstrapping replica may also have accepted obsolete versions.
+   * Whether to walk the trees, given that the peer's root differs from this replica's full root. Different roots are
+   * normal while the clocks differ, but a bootstrapping replica always walks, because it may have accepted obsolete
+   * versions.
    */
   #needsTreeWalk(theirRoot: string | null, theirs: DotSet): boolean {
     const { storage, indexes, roots } = this.#deps
@@ -271,7 +276,10 @@ export class PartitionSync {
     if (isConclusive) roots.noteFullComparison(partition, tree, requests.peer)
   }
 
-  /** Returns the number of repaired records, and adds the ids of the page's keys to `sent`. */
+  /**
+   * Reconciles the records of one page. Returns the number of repaired records, and adds the ids of the page's keys to
+   * `sent`.
+   */
   #reconcilePage(page: SyncReply, theirs: DotSet, sent: Set<string>): number {
     this.#assertStillOwned()
     let repaired = 0
@@ -283,7 +291,7 @@ export class PartitionSync {
     return repaired
   }
 
-  /** Returns whether the record was repaired. One for which there is no room counts as skipped. */
+  /** Reconciles one record, and returns whether that repaired it. A record that does not fit counts as skipped. */
   #reconcile(name: KeyName, keyState: KeyState, theirs: DotSet): boolean {
     const conflict = this.#conflictOf(name.bucket)
     const { sync } = this.#deps.replica
@@ -307,8 +315,8 @@ export class PartitionSync {
   }
 
   /**
-   * Rejects a key of a deleted bucket, and a peer's misplaced key. `ReplicaService` assumes that every stored key is in
-   * its correct partition.
+   * Whether this replica should store the key: false if its bucket is deleted, or if the peer has it in the wrong
+   * partition. `ReplicaService` assumes that every stored key is in its correct partition.
    */
   #belongs({ partition, bucket, key }: KeyName): boolean {
     const { ring, settingsOf } = requireClusterView(this.#deps)

@@ -9,9 +9,9 @@ import type { SyncService } from './sync-service.ts'
 export interface RepairHandlerDeps extends Pick<DigestComparisonDeps, 'preparePlacements'> {
   readonly syncService: SyncService
   readonly storage: Storage
-  /** The most that one handoff request is granted. */
+  /** The most bytes granted to one handoff request. */
   readonly handoffBytesMax: number
-  /** The highest ballot that this node knows, or 0 if the member could not read it. */
+  /** Returns the highest ballot that this node knows, or 0 if the member's release cannot decode that field. */
   readonly ballotFor: (member: string) => number
   readonly progressFor: (member: string) => Omit<ProgressReply, 'type'>
 }

@@ -46,7 +46,7 @@ export class RebuildTracker {
     this.#deps = deps
   }
 
-  /** Ties a sync to the bootstrap in which it began. */
+  /** The id of the bootstrap that the tracked results belong to. Each sync request carries it. */
   get syncId(): string {
     return this.#syncId
   }
@@ -83,7 +83,8 @@ export class RebuildTracker {
 
   /**
    * Records that a round with this peer has finished, and completes the partitions that are ready. `skipped` has the
-   * partitions in which a record found no memory. The others complete all the same, so that their tombstones can be purged.
+   * partitions in which a record did not fit in memory. The other partitions still complete, so that their tombstones
+   * can be purged.
    */
   async noteCompared(peer: string, skipped: Iterable<PartitionId> = []): Promise<void> {
     const { bootstrap, clusterView, sources } = this.#deps
@@ -97,8 +98,9 @@ export class RebuildTracker {
 
   /**
    * Whether the bootstrap needs this node to have all records of the partition. A complete replica may lag behind while
-   * no member goes, because each new replica syncs with every old one. So a full member does not hold up the join that
-   * would relieve it. A member that goes may have no successor, and then the remaining replicas must take its writes.
+   * no member is leaving or being removed, because each new replica syncs with every old one. So a full member does not
+   * hold up the join that would relieve it. A departing member may have no successor, and then the remaining replicas
+   * must take its writes.
    */
   #isNeeded(partition: PartitionId): boolean {
     const { ring, participants } = this.#deps.clusterView()
@@ -190,7 +192,10 @@ export class RebuildTracker {
     ).length
   }
 
-  /** The number of partitions that may still arrive. One that a whole round with a primary did not mention is empty. */
+  /**
+   * The number of partitions that may still arrive. A partition is known to be empty if a finished round with one of
+   * its primaries did not mention it.
+   */
   get awaitedPartitions(): number {
     const { bootstrap, clusterView } = this.#deps
     const { ring, self } = clusterView()
@@ -214,7 +219,10 @@ export class RebuildTracker {
   }
 }
 
-/** `results` has an entry for each other primary of a partition, which is undefined if no sync with it has ended. */
+/**
+ * Whether the sync results prove a partition complete. `results` has an entry for each other primary, which is
+ * undefined if no sync with that primary has finished.
+ */
 function provesComplete(results: readonly (SyncResult | undefined)[]): boolean {
   const hasCompletePeer = results.includes('done')
   if (hasCompletePeer) return results.every((result) => result !== undefined)

@@ -40,7 +40,7 @@ export async function reclaim(deps: ReclaimingDeps, signal: AbortSignal): Promis
   }
 }
 
-/** Yields the work done, in records passed over. */
+/** Removes a bucket's expired records within `ALLOWANCE`. Yields the work done, counted in skipped records. */
 function* sweep(bucket: CacheBucket, nowMs: number): IterableIterator<number> {
   const { expired } = bucket.removals
   const allowance = (): number => ALLOWANCE.perPass + (bucket.removals.expired - expired) * ALLOWANCE.perRemoval

@@ -31,7 +31,7 @@ export class ReportedClocks {
   /** The members at the last call of `#dropFormerMembers`. */
   #membersDigest = ''
 
-  /** `clock` is kept, not copied. */
+  /** Records the clock that a member has reported. `clock` is kept, not copied. */
   report(partition: PartitionId, member: string, storage: string, clock: DotSet): void {
     byMember(this.#reports, partition).set(member, { storage, clock })
   }

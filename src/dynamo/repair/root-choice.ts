@@ -27,7 +27,7 @@ export interface RootChoiceDeps {
 const LAG_PASSES = 3
 /** The length of a period, in passes of tombstone GC. Each period has one full comparison with each peer. */
 const PERIOD_PASSES = 15
-/** The fractional parts of its multiples are spread evenly. */
+/** Staggers the periods of the partitions: the fractional parts of its multiples are spread evenly. */
 const GOLDEN_RATIO = 1.618034
 
 /** The peers with which a partition's full root has been compared in one period. */
@@ -38,7 +38,10 @@ interface FullComparisons {
 
 export class RootChoice {
   readonly #deps: RootChoiceDeps
-  /** A new tree has no entry, so the first comparison after a restart or a requested repair is a full one. */
+  /**
+   * The full comparisons of each tree. A new tree has no entry, so the first comparison after a restart or a requested
+   * repair is a full one.
+   */
   readonly #compared = new WeakMap<MerkleTree, FullComparisons>()
 
   constructor(deps: RootChoiceDeps) {
@@ -64,7 +67,10 @@ export class RootChoice {
     if (!peers.includes(peer)) peers.push(peer)
   }
 
-  /** Each partition's periods begin at a different time, so that the walks are spread over the rounds. */
+  /**
+   * Returns the peers whose full root has been compared in the current period. Each partition's periods begin at a
+   * different time, so that the walks are spread over the rounds.
+   */
   #comparedPeers(partition: PartitionId, tree: MerkleTree): string[] {
     const { clock, purgeIntervalMs } = this.#deps
     const period = Math.floor(clock.monotonic() / (PERIOD_PASSES * purgeIntervalMs) + partition * GOLDEN_RATIO)

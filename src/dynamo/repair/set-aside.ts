@@ -33,9 +33,9 @@ export interface SetAsideDeps {
 
 export interface SetAsideReport {
   readonly bucket: string
-  /** Null if the report is about writes that were dropped. */
+  /** The name of the file with the saved writes, or null if the writes were dropped. */
   readonly file: string | null
-  /** Says what happened and what to do, without a subject. */
+  /** What happened and what to do, as a sentence whose subject (the member) is left out. */
   readonly text: string
 }
 
@@ -95,7 +95,7 @@ export class SetAside {
     this.stalled = stalled
   }
 
-  /** The LSN makes the name new, so that no attempt replaces an earlier file. */
+  /** Names the file for a generation. The name depends on the LSN, so that no attempt replaces an earlier file. */
   #fileNameOf(stored: string): string {
     const readable = bucketNameOf(stored)
       .replaceAll(/[^\w-]/g, '_')
@@ -103,7 +103,7 @@ export class SetAside {
     return `set-aside-${readable}-${hexOf(hash64(stored, BigInt(this.#deps.storage.lastLsn))).slice(0, 8)}.jsonl`
   }
 
-  /** Without any keys, there is no file. */
+  /** Writes a generation's keys durably to the file `name`. Leaves no file if there are no keys. */
   async #save(disk: Disk, name: string, stored: string, signal: AbortSignal): Promise<Counts> {
     const { bytes, diskBytes } = this.#deps.storage.memtable.usageOf(stored)
     this.#requireRoom(bytes + diskBytes)
@@ -155,7 +155,7 @@ export class SetAside {
 
   #requireRoom(bytes: number): void {
     const { storage } = this.#deps
-    // Asking whether the storage is full also measures the free space again.
+    // Reading `isFull` also triggers a new measurement of the free space.
     if ((storage.space.isFull && storage.status.capacity.exceeded.disk) || bytes > storage.space.diskRoomBytes)
       throw new QuorateError('storage-full', 'the disk has no room for the file')
   }

@@ -2,13 +2,14 @@
 // damaged, have lost their disks or were removed by force. It records them in cluster/disks/loss-table.ts.
 //
 // A damaged node cannot decide that alone. An empty or new replica may take its records and complete first, and would
-// then pass for an intact source. So every bootstrapping node checks while it knows of damage. Nor do the results of
-// syncs suffice, because a partition that has lost all its records is never synced.
+// then be mistaken for an intact source. So every bootstrapping node checks while it knows of damage. Nor do the
+// results of syncs suffice, because a partition that has lost all its records is never synced.
 //
 // A lost disk is recorded by its own member, and a removal by every member that stays. No membership change reaches its
-// cutover without them.
+// cutover without those members.
 //
-// Invariant: the first replica that completes a lost partition has stored the loss on all members that are linked to it.
+// Invariant: the first replica that completes a lost partition has stored the loss on all members that are linked to
+// it.
 
 import { type LossCause, reportsLoss } from '../../core/loss-causes.ts'
 import type { BucketSettings } from '../../core/membership/bucket-settings.ts'
@@ -24,11 +25,11 @@ export interface SourceCheckDeps {
   readonly clusterView: () => ClusterView
   readonly peers: Peers
   readonly budgetMs: number
-  /** `awaited` are being removed, but the bootstrap still syncs with them. */
+  /** `awaited` lists the members that are being removed, but with which the bootstrap still syncs. */
   readonly removedMembers: { readonly awaited: readonly string[] }
   readonly buckets: {
     readonly settingsInUse: readonly BucketSettings[]
-    /** Resolves with the members that have not answered. */
+    /** Exchanges bucket tables with the members, and resolves with those that did not answer. */
     exchangeTables(members: readonly string[]): Promise<readonly string[]>
   }
   readonly losses: {
@@ -42,7 +43,7 @@ export interface SourceCheckDeps {
 /** Whether the peer was complete when this node synced the partition with it; undefined if no such sync has ended. */
 export type WasComplete = (partition: PartitionId, peer: string) => boolean | undefined
 
-/** The partitions that have lost their last copy with one member. */
+/** The partitions whose last copy was lost through one member's damage, lost disk or removal. */
 interface Finding {
   readonly cause: LossCause
   readonly member: string
@@ -80,7 +81,10 @@ export class SourceCheck {
     return this.#wasRebuilding.has(peer)
   }
 
-  /** Call after a full round with the peer. It fetches the buckets too, because this node may have lost some. */
+  /**
+   * Asks whether the peer is rebuilding. Also fetches its bucket table, because this node may have lost some settings.
+   * Call it after a full round with the peer.
+   */
   async ask(peer: string): Promise<void> {
     const { peers, buckets, lossGossip, budgetMs } = this.#deps
     this.#wasRebuilding.delete(peer)
@@ -95,8 +99,8 @@ export class SourceCheck {
   }
 
   /**
-   * Returns null if nothing is lost. Otherwise it resolves with false if a linked member has not stored the losses, so
-   * that no partition may complete yet.
+   * Records the lost partitions and sends them to the other members. Returns null if nothing is lost. Resolves with
+   * false if a linked member has not stored the losses; no partition may complete until it has.
    */
   recordLosses(wasComplete: WasComplete): Promise<boolean> | null {
     const { clusterView, losses, lossGossip } = this.#deps
@@ -117,7 +121,10 @@ export class SourceCheck {
     return this.#damaged.map((member) => this.#find('damage', member, isLost))
   }
 
-  /** A partition with a damaged replica counts as lost to that damage, whose files may still restore it. */
+  /**
+   * Finds the partitions that were lost with this node's previous disk. A partition with a damaged replica is
+   * attributed to that damage instead, because the damaged files may still restore it.
+   */
   #lostWithDisk(wasComplete: WasComplete): Finding[] {
     const { clusterView, bootstrap, losses } = this.#deps
     if (!losses.hasNewDisk) return []
@@ -140,7 +147,9 @@ export class SourceCheck {
     return givenUp.map((member) => this.#find('removal', member, isLost))
   }
 
-  /** Tests the member's partitions that may have held a key whose loss is reported. */
+  /**
+   * Finds the member's partitions that satisfy `isLost`, for each N of a bucket that reports losses with this cause.
+   */
   #find(cause: LossCause, member: string, isLost: (partition: PartitionId) => boolean): Finding {
     const { clusterView, buckets } = this.#deps
     const { ring } = clusterView()
@@ -169,7 +178,8 @@ export class SourceCheck {
     const synced = wasComplete(partition, peer)
     if (synced !== undefined) return synced
     if (!this.hasAsked(peer)) return this.#isAwaited(peer)
-    // The peer has nothing of the partition. That proves it empty only if the peer has had it all along.
+    // The peer holds no data of the partition. That proves the partition empty only if the peer is neither rebuilding
+    // nor still receiving it.
     return this.#wasRebuilding.get(peer) === false && !ring.isArriving(partition, peer)
   }
 }

@@ -1,5 +1,5 @@
 // Wall time for decisions that cannot be undone, such as purging expired values. A wall clock that steps forward may be
-// wrong and soon corrected, so the step is believed only after it has lasted for a while. A step back is believed at
+// wrong and soon corrected, so the step is accepted only after it has lasted for a while. A step back is accepted at
 // once, because an earlier time purges less. Steps are found by comparing the wall clock with the monotonic clock.
 
 import type { Clock } from '../../support/ports/clock.ts'
@@ -8,13 +8,13 @@ export class SteadyTime {
   readonly #clock: Pick<Clock, 'now' | 'monotonic'>
   readonly #toleranceMs: number
   readonly #holdMs: number
-  /** Wall time minus monotonic time, as last believed. */
+  /** The last accepted value of wall time minus monotonic time. */
   #offsetMs: number
   /** The monotonic time at which the wall clock last agreed with that offset. */
   #agreedAt: number
   #peakMs = 0
 
-  /** A forward change of more than `toleranceMs` between two readings is a step; it is believed after `holdMs`. */
+  /** A forward change of more than `toleranceMs` between two readings is a step; it is accepted after `holdMs`. */
   constructor(clock: Pick<Clock, 'now' | 'monotonic'>, toleranceMs: number, holdMs: number) {
     this.#clock = clock
     this.#toleranceMs = toleranceMs
@@ -23,7 +23,7 @@ export class SteadyTime {
     this.#offsetMs = clock.now() - this.#agreedAt
   }
 
-  /** Never later than the wall clock. */
+  /** Returns the wall time without any forward step that is not accepted yet. It is never later than the wall clock. */
   now(): number {
     const at = this.#clock.monotonic()
     const offsetMs = this.#clock.now() - at
@@ -34,7 +34,7 @@ export class SteadyTime {
     return at + this.#offsetMs
   }
 
-  /** Call it regularly, so that slow drift is not mistaken for a step. */
+  /** Reads the clocks and updates `peakMs`. Call it regularly, so that slow drift is not mistaken for a step. */
   tick(isClockConfirmed: boolean): void {
     const nowMs = this.now()
     if (isClockConfirmed) this.#peakMs = Math.max(this.#peakMs, nowMs)

@@ -77,7 +77,7 @@ export function packEntries(entries: Entries): Buffer {
   return writer.finish()
 }
 
-/** Throws `MalformedBytes`. */
+/** The inverse of `packEntries`. Throws `MalformedBytes`. */
 export function unpackEntries(bytes: Uint8Array): Entries {
   const reader = new ByteReader(bytes)
   const count = reader.count(ENTRY_DIGEST_BYTES + 1)

@@ -37,7 +37,7 @@ export interface SyncPageDeps {
 export interface Selection {
   /** A quick test on a record's raw bytes, which may err only by including a record. */
   readonly mayBeWanted: RecordTest
-  /** The exact test. It must agree with `mayBeWanted` on steady records. */
+  /** The exact test. It must agree with `mayBeWanted` on steady records (core/causality/steady-record.ts). */
   readonly isWanted: (record: KeyRecord, clock: DotSet, bucket: string) => boolean
   /** The dots that every primary but the requester has reported by now. Null if no record may be packed. */
   readonly stable: DotSet | null
@@ -47,7 +47,10 @@ export type Page = Pick<SyncReply, 'records' | 'packed' | 'next'>
 
 type SyncedRecord = SyncReply['records'][number]
 
-/** How a bucket's records are sent. An acceptor's vote must reach another replica as a mere copy. */
+/**
+ * How a bucket's records are sent. Atomic buckets use `as-copies`, so that the receiver does not count this acceptor's
+ * Paxos vote as its own.
+ */
 type Form = 'as-stored' | 'as-copies' | 'not-at-all'
 
 export function readPage(deps: SyncPageDeps, request: SyncRequest, selection: Selection): Promise<Page> {
@@ -65,9 +68,9 @@ class PageReader {
   #recordBytes = 0
   /** The work of packing that has not been charged to a slice yet. */
   #packingWork = 0
-  /** Tests a dot against the clock of the current slice. Null if no record may be packed. */
+  /** Tests whether a dot's context is stable, under the clock of the current slice. Null if no record may be packed. */
   #isStable: ((dot: Dot) => boolean) | null = null
-  /** The forms of the buckets met in the current slice. */
+  /** Caches each bucket's form for the current slice. */
   readonly #forms = new Map<string, Form>()
 
   constructor(deps: SyncPageDeps, request: SyncRequest, selection: Selection) {
@@ -124,7 +127,10 @@ class PageReader {
     return this.#request.bytesMax - this.#recordBytes - this.#packed.bytes
   }
 
-  /** Passes over or packs a steady record without decoding it. The record that fills the page is left to the scan. */
+  /**
+   * Whether the scan must decode a record. An unwanted record is skipped, and a packable steady record is packed here,
+   * both without decoding. The record that fills the page is always decoded, so that the scan can end the page at it.
+   */
   readonly #needsDecoding: RecordTest = (buffer, at, bytes, bucket, keyAt, hash, hasTail) => {
     if (!this.#selection.mayBeWanted(buffer, at, bytes, bucket, keyAt, hash, hasTail)) return false
     if (this.#isStable === null) return true
@@ -164,9 +170,10 @@ class PageReader {
   }
 
   /**
-   * A value that no replica supplies is sent as lost. Leaving it out would present it as deleted. During a membership
-   * change the sync waits for every primary instead, because one may be about to drop the last copy. It must not wait
-   * for a later version: a bootstrapping replica shares its own only after this sync.
+   * Adds a record whose values must be loaded from disk. A value that no replica supplies is sent as lost. Leaving it
+   * out would present it as deleted. During a membership change the sync waits for every primary instead, because one
+   * may be about to drop the last copy. The sync must not wait for a later version, because a bootstrapping replica
+   * shares its versions only after this sync.
    */
   #addFromDisk({ bucket, key, bytes }: MemtableEntry, record: KeyRecord, clock: DotSet): void {
     const { storage, clusterView } = this.#deps
@@ -198,7 +205,7 @@ function formOf(clusterView: ClusterView | null, bucket: string): Form {
   return isAtomic ? 'as-copies' : 'as-stored'
 }
 
-/** Where the next page begins. The requester returns it unread. */
+/** Where the next page begins. The cursor is opaque to the requester, which sends it back. */
 interface Cursor {
   readonly after: ScanPosition
   /** Limits what later pages pack to dots of the first page's clock, which is the one that the requester joins. */

@@ -25,13 +25,13 @@ export interface SyncRequestsDeps extends SyncServiceDeps {
 /** Says which of the peer's records a series of pages holds. */
 export interface PageQuery {
   readonly partition: PartitionId
-  /** A durable copy of the local partition clock. The peer sends the records that it lacks. */
+  /** A durable copy of the local partition clock. The peer sends the records that this clock does not cover. */
   readonly clock: DotSet
   /** If given, the peer sends all records in these Merkle leaves instead. */
   readonly leaves: readonly number[] | null
 }
 
-/** About what one request of a sync costs both nodes, apart from its records. */
+/** The estimated cost of one sync request to both nodes, not counting its records. */
 export const REQUEST_MS = 0.5
 
 /** The requests to one peer. Each rejects with a `QuorateError` if the peer refuses it or does not answer. */
@@ -64,7 +64,8 @@ export class SyncRequests {
     const { rebuildTracker, pageBytes, replica, storage } = this.#deps
     rebuildTracker.progress.sample(this.#deps.clock.monotonic())
     await this.#throttle.next()
-    // Data that outran the disk would fill memory, and the sync would then skip records that have room on disk.
+    // Wait for the disk to catch up. Otherwise the backlog would fill memory, and the sync would skip records that fit
+    // on disk.
     if (storage.space.spillLag) await storage.space.spillLag
     if (storage.space.checkpointLag) await storage.space.checkpointLag
     if (storage.space.isBacklogged) await storage.synced(storage.lastLsn)

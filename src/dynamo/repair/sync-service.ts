@@ -147,14 +147,17 @@ export class SyncService {
     return isOrphaned(view, partition) && ring.isArriving(partition, to.name) && !ring.isPrimary(partition, self)
   }
 
-  /** The clock of a bootstrapping replica proves nothing, and its earlier report no longer holds. */
+  /**
+   * Records the requester's clock. If the requester is bootstrapping, its clock proves nothing and its earlier report
+   * is retracted.
+   */
   #noteReport(from: Sender, { partition, bootstrapping }: SyncRequest, theirs: DotSet): void {
     const { reported } = this.#deps
     if (bootstrapping) reported.retract(partition, from.name)
     else reported.report(partition, from.name, from.storage, theirs)
   }
 
-  /** `clock` is this node's copy of the partition clock. */
+  /** Chooses the records to send. `clock` is this node's copy of the partition clock. */
   #selectionFor(pull: Pull, clock: DotSet, knowsBulk: boolean): Selection {
     const { from, request, theirs, isBootstrappingHere } = pull
     if (request.leaves !== null) return this.#everyRecordIn(new Set(request.leaves))

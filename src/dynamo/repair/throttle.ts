@@ -24,13 +24,13 @@ export const WORK = {
 /** The work in one slice. */
 const TURN = 256
 /**
- * The work in a slice that gives way to clients, for each millisecond of the pause before it. A long pause means a busy
+ * The work in a slice while clients are being served, per millisecond of the pause before it. A long pause means a busy
  * event loop, where a longer slice adds little to a request and is needed to keep up with the writes.
  */
 const WORK_PER_PAUSED_MS = 48
 /** The node counts as idle after this long without a client's request. */
 const IDLE_AFTER_MS = 1000
-/** Timers are this late even on an idle machine. */
+/** The delay of a timer even on an idle machine. */
 const TIMER_MS = 1
 
 /** Builds a partition's Merkle tree in time slices. It yields, so the caller must recheck its state afterwards. */
@@ -53,7 +53,9 @@ export class TimeSlicer {
   #servedAt = -Infinity
   #begunAt: number
 
-  /** With `replica`, slices are shorter while it serves clients. That suits work for which nothing is waiting. */
+  /**
+   * If `replica` is given, slices are shorter while it serves clients. That suits work for which nothing is waiting.
+   */
   constructor(clock: Clock, replica?: Pick<Replica, 'served'>, throttle?: SliceThrottle) {
     this.#throttle = throttle
     this.#clock = clock
@@ -98,19 +100,23 @@ export class TimeSlicer {
 /** While clients take at most this share of a node's time, repair does not pause. */
 const LIGHT_LOAD = 0.2
 /**
- * From this share on, repair gets only its minimum. It is far below 1, because clients that wait for their answers leave
- * gaps even when they want more than they get.
+ * The client load at which repair is down to its minimum share. The threshold is far below 1, because clients that wait
+ * for their answers leave gaps even when they want more than they get.
  */
 const HEAVY_LOAD = 0.5
 /** The share of the time that repair gets under any load, so that it finishes. */
 export const REPAIR_SHARE_MIN: number = 1 / 16
-/** The minimum for work that frees memory, for which clients or other partitions may be waiting. */
+/** The minimum share for work that frees memory, for which clients or other partitions may be waiting. */
 export const CLEANUP_SHARE_MIN: number = 1 / 4
-/** A shorter pause is put off until more work has been done, because timers are too coarse for it. */
+/**
+ * The shortest pause. Timers are too coarse for less, so work accumulates until it calls for a pause of this length.
+ */
 const PAUSE_MS_MIN = 4
-/** A longer pause is taken in parts, so that it ends soon after the load does. */
+/** The longest single sleep. A longer pause is split, so that it ends soon after the client load does. */
 const PAUSE_MS_MAX = 100
-/** The most work that one pause makes up for. A slice can take any time if the process is stopped during it. */
+/**
+ * The cap on the work that counts towards one pause. A slice can take any time if the process is suspended during it.
+ */
 const WORK_MS_MAX = 100
 
 /**
@@ -122,7 +128,7 @@ export class RepairThrottle {
   readonly #load: ClientLoad
   readonly #shareMin: number
   #peerLoad = 0
-  /** The work that no pause has made up for yet. */
+  /** The work for which repair has not paused yet. */
   #workMs = 0
   /** The current pause, shared by all concurrent tasks. */
   #pause: Promise<void> | null = null
@@ -144,12 +150,15 @@ export class RepairThrottle {
     this.#workMs = Math.min(WORK_MS_MAX, this.#workMs + ms)
   }
 
-  /** Sets the clients' share of the time of the peer that takes part in the work. The busier node sets the pace. */
+  /**
+   * Sets the client load of the peer that takes part in the work. The higher of the two nodes' loads determines the
+   * pauses.
+   */
   notePeerLoad(share: number): void {
     this.#peerLoad = share
   }
 
-  /** Call between two steps. Any state may have changed when it resolves. */
+  /** Pauses if the work so far calls for it. Call it between two steps. Any state may have changed when it resolves. */
   next(signal?: AbortSignal): Promise<void> {
     if (this.#pause !== null) return this.#pause
     const ratio = this.#pauseRatio()

@@ -31,10 +31,13 @@ import { TimeSlicer, WORK } from './throttle.ts'
 
 export interface TombstoneGcDeps extends SyncServiceDeps {
   readonly clockBoundMs: number
-  /** A lost partition keeps its tombstones, except in caches, because quarantined files may be merged into it. */
+  /**
+   * Reports the partitions that have lost data. Such a partition keeps its tombstones, except in caches, because
+   * quarantined files may be merged into it.
+   */
   readonly losses: { isLost(partition: PartitionId): boolean }
   readonly hintHorizon?: HintHorizon
-  /** Whether other nodes support this node's clock. If not, a version that seems expired may still be live. */
+  /** Whether other nodes confirm this node's wall clock. If not, a version that seems expired may still be live. */
   readonly isClockConfirmed: () => boolean
   /** Wall time that does not follow a forward step at once. */
   readonly steadyNow: () => number
@@ -47,7 +50,10 @@ export interface TombstoneGcDeps extends SyncServiceDeps {
 /** The inputs to one pass over one partition. */
 interface PartitionPass {
   readonly due: DueLeaves
-  /** Changes whenever a record that was waiting for the other primaries may be pruned further (`due-leaves.ts`). */
+  /**
+   * The value of `reports` for `due-leaves.ts`. It changes whenever a record that was waiting for the other primaries
+   * may be pruned further.
+   */
   readonly news: string
   readonly isLost: boolean
   readonly criteria: Omit<PruneCriteria, 'mode'>
@@ -55,7 +61,7 @@ interface PartitionPass {
   readonly afterPull: Pick<PruneCriteria, 'stable' | 'expiredBeforeMs'>
   readonly clusterView: ClusterView
   readonly purgeFloorOf: (bucket: string) => ReturnType<PurgeFloors['of']>
-  /** The rules of each bucket that the current slice has met. Settings may change during a pause. */
+  /** Caches each bucket's rules for the current slice only, because settings may change during a pause. */
   readonly rules: Map<string, BucketRules>
 }
 
@@ -106,8 +112,9 @@ export class TombstoneGc {
   }
 
   /**
-   * Copies the clocks of the partitions that are due, and waits once until all are durable. A clock only grows while the
-   * members stay the same, so an older copy makes fewer dots stable and can only postpone a purge.
+   * Prunes those of the partitions that are due. It first copies their clocks, and waits once until all are durable. A
+   * clock only grows while the members stay the same, so an older copy makes fewer dots stable and can only postpone a
+   * purge.
    */
   async #pruneGroup(partitions: readonly PartitionId[], turns: TimeSlicer, signal: AbortSignal): Promise<void> {
     const { storage, clusterView, isClockConfirmed } = this.#deps
@@ -119,7 +126,7 @@ export class TombstoneGc {
     const clocks = new Map(due.map((partition) => [partition, storage.clockOf(partition).clone()]))
     if (!storage.isSynced(storage.lastLsn)) {
       await storage.synced(storage.lastLsn)
-      // The clients' writes of the same batch are acknowledged first.
+      // Yield, so that the client writes of the same WAL batch are acknowledged first.
       await turns.resume(signal)
     }
     for (const [partition, own] of clocks) {
@@ -271,8 +278,8 @@ export class TombstoneGc {
   }
 
   /**
-   * In an atomic bucket only tombstones are purged, regardless of their timestamp, which is a ballot. A deleted or
-   * expired register becomes a tombstone only through a Paxos round (atomic/sweeper.ts).
+   * Prunes a record of an atomic bucket. Only tombstones are purged, regardless of their timestamp, which is a ballot.
+   * A deleted or expired register becomes a tombstone only through a Paxos round (atomic/sweeper.ts).
    */
   #pruneRegister(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
     const { replica, onExpiredRegister } = this.#deps

@@ -3,7 +3,7 @@
 // those would miss on some reads. With shared counts the replicas make nearly the same choices.
 //
 // Only a count that has risen is sent, so a hot key costs nothing once its count is at the maximum. The receiver takes
-// the greater count. A lost message affects only the hit ratio.
+// the greater count. A dropped message affects only the hit ratio.
 
 import type { FeatureSupport } from '../../support/protocol/feature-support.ts'
 import type { Peers } from '../link/peers.ts'
@@ -25,7 +25,7 @@ const ENTRY_BYTES = HASH_BYTES + 1
 
 export class UseSharing {
   readonly #deps: UseSharingDeps
-  /** The count of uses by hash. */
+  /** The use counts that have not been sent yet, by bucket and key hash. */
   readonly #pending = new Map<CacheBucket, Map<number, number>>()
 
   constructor(deps: UseSharingDeps) {

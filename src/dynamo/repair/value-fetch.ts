@@ -21,7 +21,7 @@ export interface ValueFetchDeps {
   ) => Promise<{ readonly keyState: KeyState | null; readonly hasSeen: boolean } | null>
 }
 
-/** Resolves with the first intact copy. */
+/** Resolves with the first intact copy of the value, or else with the reason why no replica supplied one. */
 export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, dot, ref }: Located): Promise<Fetched> {
   const view = clusterView()
   if (view === null) return 'unknown'
@@ -45,7 +45,10 @@ export async function fetchValue({ clusterView, read }: ValueFetchDeps, { name, 
   return await race([...asked.map(copyOrBestAnswer), bestAnswer])
 }
 
-/** The value is lost only if every replica has answered, and none knows what became of it. */
+/**
+ * Combines the replicas' answers. The value is lost only if every replica has answered, and none knows what became of
+ * it.
+ */
 function bestOf(answers: readonly Fetched[]): Fetched {
   const copy = answers.find((one) => typeof one !== 'string')
   if (copy !== undefined) return copy

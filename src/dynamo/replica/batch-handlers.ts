@@ -79,7 +79,7 @@ function readBatch(service: ReplicaService, request: ReadBatchRequest): ReadBatc
   return Promise.all(results.map((one) => Promise.resolve(one))).then((all) => ({ type: 'read-batch', results: all }))
 }
 
-/** Each key has a counter and an actor, or only the counter 0 if no dot is expected. */
+/** Reads the dot expected for the next key: a counter and an actor, or only the counter 0 if no dot is expected. */
 function nextExpectedDot(reader: ByteReader): Dot | null {
   const counter = reader.varint()
   return counter === 0 ? null : { actor: reader.actor(), counter }
@@ -99,7 +99,7 @@ function indexInUsualWrites({ durable, hadLiveValue }: Written): number {
   return 2 * Number(durable) + Number(hadLiveValue)
 }
 
-/** See `USUAL_WRITES`. */
+/** Whether the result is one of `USUAL_WRITES`, and so can be sent as an index into that table. */
 function isUsual({ stored, siblings, context, refused, bootstrapping, resyncing }: Written): boolean {
   return stored && siblings === 1 && context === null && refused.length === 0 && !bootstrapping && !resyncing
 }

@@ -120,8 +120,9 @@ export class BootstrapState {
   }
 
   /**
-   * Call when a transition begins, before any request is served under it. Do not call it for changes that are added to
-   * a running transition, because the members may still agree on the transition without those changes.
+   * Records the LSN that `predatesMove` compares with. Call it when a transition begins, before any request is served
+   * under it. Do not call it for changes that are added to a running transition, because the members may still agree on
+   * the transition without those changes.
    */
   noteTransition(): void {
     // A storage that lost data may have known about the transition before, so none of its records is sure to predate

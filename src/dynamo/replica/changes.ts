@@ -47,7 +47,7 @@ const RECORDS_PER_TURN = 4096
 const BUDGET_SHARE = 1 / 4
 const NO_DOTS: DotSet = DotSet.empty()
 
-/** Resolves once the clocks in the reply are durable. */
+/** Answers a change feed request from this replica. Resolves once the clocks in the reply are durable. */
 export async function changesHere(
   deps: ChangesDeps,
   request: ChangesRequest,
@@ -94,7 +94,10 @@ class ChangesScan {
   readonly #unavailable: PartitionId[] = []
   #partitionsExamined = 0
   #keysFound = 0
-  /** Only a full scan counts records, and so pauses. Entries from the recent-changes log would be invalid after a pause. */
+  /**
+   * The records scanned since the last pause. Only a full scan counts them, and so pauses: entries from the
+   * recent-changes log would be invalid after a pause.
+   */
   #recordsSincePause = 0
   #isCursorExpired = false
   #isLate = false
@@ -147,7 +150,10 @@ class ChangesScan {
     }
   }
 
-  /** `seen` is the consumer's clock, if it has one, and `after` the last key that it got of this partition, or ''. */
+  /**
+   * Adds one partition's changed keys to the reply. `seen` is the consumer's clock, if it has one, and `after` the last
+   * key that it got of this partition, or ''.
+   */
   *#scanPartition(partition: PartitionId, seen: DotSet | null, after: string): Generator<void> {
     const { storage } = this.#deps
     const { bucket, limit } = this.#request
@@ -230,7 +236,10 @@ function dotsLacking(record: KeyRecord, clock: DotSet, seen: DotSet | null): Dot
   return ofVersions.union(context.subtract(seen ?? NO_DOTS))
 }
 
-/** A lock may hide a committed write, so the consumer reads the key again on every page until the lock is gone. */
+/**
+ * Removes from the reported clock the dots of versions whose lock may hide a committed write. The consumer then reads
+ * the key again on every page until the lock is gone.
+ */
 function withoutHiddenVersions(reported: DotSet, record: KeyRecord): DotSet {
   let rest = reported
   for (const version of record.versions) if (isHidden(version)) rest = rest.subtract(DotSet.of(version.dot))

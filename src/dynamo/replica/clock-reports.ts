@@ -17,7 +17,7 @@ import type { Refused } from './replica.ts'
 
 interface Entry {
   readonly partition: PartitionId
-  /** Null while this node cannot serve the partition. */
+  /** The partition clock at the last request, or null if this node could not serve the partition. */
   clock: DotSet | null
   /** The sequence number of the latest change of `clock`. */
   changedAt: number
@@ -33,7 +33,10 @@ interface Series {
 
 const ID_BYTES = 9
 
-/** Buckets of one scope have the same clocks, and a replica can serve the same partitions of them. */
+/**
+ * Returns a bucket's scope: its N and its durability. Buckets of one scope have the same clocks, and a replica can
+ * serve the same partitions of them.
+ */
 export function clockScopeOf({ n, durability }: BucketSettings): string {
   return `${n} ${durability}`
 }
@@ -41,7 +44,7 @@ export function clockScopeOf({ n, durability }: BucketSettings): string {
 export class ClockReports {
   readonly #deps: ChangesDeps
   readonly #random: Random
-  /** By scope. */
+  /** The current series of each scope (`clockScopeOf`). */
   readonly #series = new Map<string, Series>()
 
   constructor(deps: ChangesDeps, random: Random) {

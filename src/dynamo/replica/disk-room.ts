@@ -27,7 +27,8 @@ export function mergeFitsOnDisk(
 
   const bytes = loggedBytesOf(record.versions)
   const freedBytes = freedBytesOf(before, record, bytes, space)
-  // A late answer does not slow down a coordinator that has its quorum elsewhere, so only a refusal protects the WAL.
+  // Refuse instead of delaying: a coordinator that reaches its quorum with other replicas would not slow down, so a
+  // delay would not protect the WAL.
   const freesLittle = freedBytes < REMOVAL_BYTES_MAX
   if (freesLittle && space.isReserveSpent) return false
 

@@ -13,21 +13,27 @@ import type { PartitionId } from '../../core/ring/partition.ts'
 import { WordHash } from '../../core/word-hash.ts'
 import type { ListedKey, PartitionCount } from '../../support/protocol/listing-messages.ts'
 
-/** More words than this are replaced by their hash. */
+/** The most words to buffer. A longer buffer is replaced by its hash. */
 const WORDS_MAX = 240
 
 /** Takes records in scan order, each with the upper half of its key's hash. */
 export class KeyCounter {
   #live = 0
   #hasLock = false
-  /** Pairs of 32-bit words. They wait here because a `WordHash` cannot stay open while the scan pauses. */
+  /**
+   * The digest's input, as pairs of 32-bit words. It is buffered because a `WordHash` cannot stay open while the scan
+   * pauses.
+   */
   #words: number[] = []
 
   get isEmpty(): boolean {
     return this.#words.length === 0
   }
 
-  /** Adds the record at `at` without decoding it. Returns false, and adds nothing, unless it is a steady value. */
+  /**
+   * Adds the record at `at` without decoding it. Returns false, and adds nothing, unless it is a value in the short
+   * form of core/causality/steady-record.ts.
+   */
   addIfSteady(hash: number, buffer: Buffer, at: number, nowMs: number): boolean {
     const expiresAtMs = expiryOf(buffer, at)
     const dot = steadyDotAt(buffer, at)

@@ -41,14 +41,14 @@ export class KeyIndexes {
     }
   }
 
-  /** Undefined if the bucket is not ordered, and null while its index is being built. */
+  /** Returns the bucket's index: undefined if the bucket is not ordered, and null while the index is being built. */
   of(bucket: string): SortedKeys | null | undefined {
     const index = this.#indexes.get(bucket)
     if (index === undefined) return undefined
     return index.isComplete ? index.keys : null
   }
 
-  /** Call when a record is created or removed. */
+  /** Adds a key to its bucket's index or removes it. Call it when a record is created or removed. */
   update(partition: PartitionId, bucket: string, key: string, exists: boolean): void {
     const index = this.#indexes.size === 0 ? undefined : this.#indexes.get(bucket)
     if (index?.n !== replicationOf(partition)) return

@@ -63,7 +63,7 @@ const INDEX_POLL_MS = 20
 const ABOVE_ALL = Buffer.of(0xff)
 const EVERY_KEY: KeyRange = { start: '', end: null, isDescending: false }
 
-/** Resolves once the listed state is durable. */
+/** Lists one page of keys. Resolves once the listed state is durable. */
 export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: number): Promise<ScanResult> {
   if (request.range) return await listRange(deps, request, request.range, budgetMs)
   const scan = new HashOrderScan(deps, request, budgetMs)
@@ -76,7 +76,7 @@ export async function listKeys(deps: ListDeps, request: ScanRequest, budgetMs: n
 
 /** One page of a listing in (hash, key) order. Its generators yield wherever the caller must await `pause`. */
 class HashOrderScan {
-  /** Null unless the page has values. */
+  /** Adds the values to the listed keys. Null if the request asks for no values. */
   readonly lines: ScanLines | null
   readonly #deps: ListDeps
   readonly #request: ScanRequest

@@ -12,17 +12,20 @@ import type { ListedKey } from '../../support/protocol/listing-messages.ts'
 import type { MemtableEntry, ScanPosition } from '../storage/memtable/memtable.ts'
 import { digestOf } from './partition-index.ts'
 
-/** A listed key to which `scan-lines.ts` can still add. */
+/** A mutable `ListedKey`, so that `scan-lines.ts` can add its value. */
 export type ListedKeyDraft = { -readonly [Name in keyof ListedKey]: ListedKey[Name] }
 
-/** Null for a stub (a record with only causal history), which is equivalent to no record. */
+/**
+ * Builds a record's listing entry. Returns null for a stub (a record with only causal history), which is equivalent to
+ * no record.
+ */
 export function listedKeyOf({ hash, key }: ScanPosition, record: KeyRecord, nowMs: number): ListedKeyDraft | null {
   const digest = digestOf(hash, record)
   if (digest === null) return null
   return { hash: hexOf(hash), key, digest: hexOf(digest), live: livenessOf(record, nowMs) }
 }
 
-/** The same from the stored bytes. A record that is nothing but one live value is not decoded. */
+/** Like `listedKeyOf`, from the stored bytes. A record that holds only one live value is not decoded. */
 export function listedKeyOfEntry(entry: MemtableEntry, nowMs: number): ListedKey | null {
   const { hash, key, bytes } = entry
   const head = bytes instanceof Split ? bytes.head : bytes

@@ -47,7 +47,7 @@ export class Maintenance {
     this.#clock = deps.clock
   }
 
-  /** See `pruning.ts`. */
+  /** Prunes one record by the rules of `pruning.ts`, and stores the result. */
   prune(entry: MemtableEntry, partition: PartitionId, criteria: PruneCriteria): Pruned {
     const record = decodeRecord(entry.bytes)
     const partitionClock = this.#storage.clockOf(partition)
@@ -72,7 +72,9 @@ export class Maintenance {
     return pruned
   }
 
-  /** Stores the record with `versions`, which have the same dots as its own, and lack only what no read shows. */
+  /**
+   * Replaces the record's versions with `versions`, which have the same dots and omit only data that no read returns.
+   */
   dropHidden(partition: PartitionId, entry: MemtableEntry, versions: readonly Version[]): void {
     const record = decodeRecord(entry.bytes)
     this.#records.put({ partition, bucket: entry.bucket, key: entry.key }, entry, record, { ...record, versions }, [])
@@ -96,7 +98,8 @@ export class Maintenance {
         for (const { dot } of decodeRecord(bytes).versions) kept.add(dot)
       this.#storage.rebuild(partition, kept, ({ bytes, lsn }) => {
         const clock = this.#storage.clockFor(partition, lsn, before)
-        // A sole member may have lost its actor epoch, and the old bound would then retire its new actors.
+        // A sole member may have lost its actor epoch. The clock's old retirement bound would then cover its new
+        // actors.
         const record = unstrip(decodeRecord(bytes), this.#storage.recovery.isLossAccepted ? clock.open() : clock)
         return isEmptyRecord(record) ? null : splitRecord(record)
       })

@@ -1,6 +1,6 @@
-// Decides whether memory can take the result of a merge that repair brings. That data may be acknowledged already, but
-// it is safe where it comes from, while a process that outgrows its budget may be killed. So repair waits for room, and
-// meanwhile merges only what takes none.
+// Decides whether a record merged by repair fits in memory. The data may be acknowledged already, but it is safe on the
+// sender, whereas a process that exceeds its budget may be killed. So repair waits for free memory, and meanwhile
+// merges only changes that need none.
 
 import { isLockedVersion } from '../../core/atomic/register.ts'
 import type { KeyRecord, Merged } from '../../core/causality/record.ts'

@@ -17,7 +17,10 @@ import { neverExpires } from './pruning.ts'
 
 type Digest = ReturnType<typeof keyDigest>
 
-/** Returns null for a stub (a record without versions or token tombstones), which must hash like an absent record. */
+/**
+ * Returns a record's Merkle digest, or null for a stub (a record without versions or token tombstones), which must hash
+ * like an absent record.
+ */
 export function digestOf(hash: KeyHash, record: KeyRecord | null): Digest | null {
   if (record === null || (record.versions.length === 0 && record.tokenTombstones.length === 0)) return null
   return keyDigest(hash, record.versions, record.tokenTombstones)

@@ -102,8 +102,8 @@ function readReply(
 }
 
 /**
- * Only a primary replica accepts `mergedAway` dots, and only those that the key state has seen: the partition clock
- * must not claim dots that nothing has superseded.
+ * Decodes a write's `mergedAway` dots. Only a primary replica accepts them, and only those that the key state has seen:
+ * the partition clock must not claim dots that nothing has superseded.
  */
 function mergedAwayOf({ mergedAway, hintFor }: WriteRequest, { seen }: KeyState): DotSet | undefined {
   if (mergedAway === undefined) return undefined

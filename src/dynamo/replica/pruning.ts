@@ -36,7 +36,7 @@ export interface PruneCriteria {
 export interface Pruned {
   /** The number of versions purged. */
   readonly purged: number
-  /** More can be pruned once more dots are stable. */
+  /** Whether more can be pruned once more dots are stable. */
   readonly isWaiting: boolean
   /**
    * The next expiry of a version or token tombstone, on the same scale as `purgeBeforeMs`. Infinity if there is none.
@@ -44,10 +44,13 @@ export interface Pruned {
   readonly againAtMs: number
 }
 
-/** A held version is visited again after this share of the hold's length so far, so that a long hold costs few scans. */
+/**
+ * The delay before revisiting a version whose purge waits for hints, as a share of the wait so far. A long wait thus
+ * costs few scans.
+ */
 const HOLD_BACKOFF = 1 / 16
 
-/** `next` is the same object if nothing changed, and null if nothing is left of the record. */
+/** Returns the pruned record as `next`, which is the same object if nothing changed, and null if nothing is left. */
 export function pruneRecord(
   record: KeyRecord,
   clock: DotSet,
@@ -114,12 +117,12 @@ function dueAtMsOf(version: Version, { purgeBeforeMs, heldFromMs = Infinity }: P
   return Math.max(purgeTimeMs(version), retryAtMs)
 }
 
-/** When each write and token tombstone of the record may go, on the scale of `purgeBeforeMs`. */
+/** When each write and token tombstone of the record may be purged, on the scale of `purgeBeforeMs`. */
 function dueTimesOf({ versions, tokenTombstones }: KeyRecord, criteria: PruneCriteria): number[] {
   const { purgeBeforeMs, forgetTokensBeforeMs } = criteria
   return [
     ...withoutDuplicateAttempts(versions).map((version) => dueAtMsOf(version, criteria)),
-    // A token tombstone may go at the end of its idempotency window.
+    // A token tombstone may be purged at the end of its idempotency window.
     ...tokenTombstones.map(({ timestamp }) => msFromHybrid(timestamp) + purgeBeforeMs - forgetTokensBeforeMs),
   ]
 }
@@ -135,8 +138,8 @@ export function stripRecord(
 }
 
 /**
- * Whether pruning took nothing but causal metadata that the clocks imply. Such a change needs no WAL entry: the Merkle
- * digest is the same, no other change depends on it, and a record that loses it in a crash is just not stripped yet.
+ * Whether pruning removed only causal metadata that the clocks imply. Such a change needs no WAL entry: the Merkle
+ * digest is the same, no other change depends on it, and if a crash undoes it, the record is simply stripped again.
  */
 export function isOnlyStripped(before: KeyRecord, after: KeyRecord): boolean {
   return after.versions === before.versions && after.tokenTombstones.length === before.tokenTombstones.length
@@ -168,9 +171,9 @@ export function neverExpires(version: Version): boolean {
 }
 
 /**
- * From when a tombstone or an expired version may be purged. It stays until the clock has passed its timestamp:
- * replicas purge at different moments, and a later write with a smaller timestamp would win on those that have purged
- * and lose on the others.
+ * The time from which a tombstone or an expired version may be purged. It stays until the clock has passed its
+ * timestamp: replicas purge at different moments, and a later write with a smaller timestamp would win on those that
+ * have purged and lose on the others.
  */
 function purgeTimeMs(version: Version): number {
   const writtenAtMs = msFromHybrid(version.timestamp)

@@ -23,12 +23,12 @@ interface Floor {
   readonly sinceMs: number
 }
 
-/** Followed by the partition, a slash and the stored name. */
+/** The prefix of a floor's catalog key. The partition, a slash and the bucket's stored name follow it. */
 const CATALOG_PREFIX = 'purge-floor/'
 /** The catalog entry under this partition id holds no floor. It only records that the bucket has had a feed. */
 const MARKER: PartitionId = 0
 const NONE: Floor = { floor: DotSet.empty(), candidate: DotSet.empty(), sinceMs: 0 }
-/** Allows for the time that a consumer's request takes. */
+/** Extra retention, for the time that a consumer's request takes. */
 const GRACE_MS = 1000
 
 export class PurgeFloors {
@@ -51,7 +51,7 @@ export class PurgeFloors {
     }
   }
 
-  /** Call when settings change. Starts floors for these buckets, and drops those of deleted ones. */
+  /** Starts floors for the buckets in `withFeed`, and drops those of deleted buckets. Call it when settings change. */
   follow(withFeed: Iterable<string>): void {
     for (const bucket of withFeed) if (!this.#buckets.has(bucket)) this.#store(bucket, MARKER, NONE)
     for (const [bucket, floors] of this.#buckets) {
@@ -71,7 +71,10 @@ export class PurgeFloors {
     return this.#buckets.has(bucket)
   }
 
-  /** Undefined if the bucket has never had a feed. `nextAtMs` is the earliest wall time at which the floor may rise. */
+  /**
+   * Returns the partition's floor, or undefined if the bucket has never had a feed. `nextAtMs` is the earliest wall
+   * time at which the floor may rise.
+   */
   of(bucket: string, partition: PartitionId): { readonly floor: DotSet; readonly nextAtMs: number } | undefined {
     const floors = this.#buckets.get(bucket)
     if (floors === undefined) return undefined

@@ -1,5 +1,5 @@
-// The latest changes in each partition, for buckets with a change feed. They spare a consumer that is nearly up to date
-// a scan.
+// The latest changes in each partition, for buckets with a change feed. A consumer that is nearly up to date is served
+// from them without a scan.
 //
 // Invariant: a log names every key whose record has changed since the partition's clock was `base`.
 
@@ -29,7 +29,7 @@ export class RecentChanges {
   readonly #storage: Storage
   readonly #partitions: () => number
   #buckets: ReadonlySet<string> = new Set()
-  /** At most two for each partition, the newer last. */
+  /** The logs of each partition: at most two, the newer last. */
   readonly #logs = new Map<PartitionId, Log[]>()
 
   constructor(storage: Storage, partitions: () => number) {
@@ -43,7 +43,7 @@ export class RecentChanges {
     this.#buckets = buckets
   }
 
-  /** Call after a record was stored. `dots` are those that came with the change. */
+  /** Logs a change after its record was stored. `dots` are those that came with the change. */
   add(partition: PartitionId, bucket: string, key: string, dots: readonly Dot[]): void {
     if (this.#buckets.size === 0 || !this.#buckets.has(bucket)) return
     const log = this.#logsOf(partition).at(-1) as Log

@@ -13,9 +13,9 @@ import { compareByTimestamp, isLive, type Version } from '../../core/causality/v
 export type MayBePurged = (version: Version) => boolean
 
 /**
- * Tombstones may have been purged, and so may versions that expire by `expiredByMs`. So may a value with a TTL whose
- * timestamp is after `writtenAfterMs`, a time in the future: the clocks have stepped back since it was written, and it
- * may have expired before that step.
+ * Returns a test of whether some replica may have purged a version. Tombstones may have been purged, and so may
+ * versions that expire by `expiredByMs`. So may a value with a TTL whose timestamp is after `writtenAfterMs`, a time in
+ * the future: the clocks have stepped back since it was written, and it may have expired before that step.
  */
 export function mayBePurgedBy(expiredByMs: number, writtenAfterMs: number): MayBePurged {
   return (version) => {
@@ -50,7 +50,7 @@ export function isLostHere(
     return !wasSuperseded && !mayBePurged(version)
   }
   const isNewer = compareByTimestamp(version, held) > 0
-  // If this replica once received a purgeable version and no longer has it, it purged it, and `held` came later.
+  // A purgeable version that this replica received and no longer has was purged here, and `held` arrived afterwards.
   const wasPurged = mayBePurged(version) && clock.has(version.dot)
   return isNewer && !wasPurged
 }
@@ -64,7 +64,10 @@ export function changesLiveVersions(before: readonly Version[], after: readonly 
   )
 }
 
-/** In `lww`: the peer purged the version held here, and then accepted a write with a smaller timestamp. */
+/**
+ * Whether, in an `lww` bucket, the peer purged the version held here and then accepted a write with a smaller
+ * timestamp.
+ */
 export function isPurgedAtPeer(
   record: KeyRecord | undefined,
   keyState: KeyState,

@@ -51,14 +51,14 @@ export class Records {
     this.#nowMs = deps.nowMs
   }
 
-  /** The entry's bytes are not copied, and are valid only until the next change. */
+  /** Looks up a key. The entry's bytes are not copied, and are valid only until the next change. */
   entry(name: KeyName): MemtableEntry | undefined {
     return this.#storage.memtable.peek(name.partition, name.bucket, name.key)
   }
 
   /**
-   * Does the work of caches and of values on disk that must precede a merge, because it can change the key's record.
-   * Returns the key's bucket if that has eviction.
+   * Evicts to make room, and restores damaged values. Both must precede a merge, because they can change the key's
+   * record. Returns the key's bucket if it has eviction.
    */
   prepareFor(name: KeyName, keyState: KeyState, intent: CheckOptions['intent']): CacheBucket | undefined {
     const cache = this.#evictor.of(name.bucket)
@@ -110,7 +110,10 @@ export class Records {
     return lsn
   }
 
-  /** Replaces the record, and adds the `received` dots to the clock. Nobody waits for a change that `isDeferred`. */
+  /**
+   * Replaces the record, and adds the `received` dots to the clock. With `isDeferred`, the WAL entry does not trigger
+   * an fsync at once.
+   */
   put(
     name: KeyName,
     entry: MemtableEntry | undefined,

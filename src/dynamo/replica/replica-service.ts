@@ -35,7 +35,7 @@ export interface ConfigVersion {
   readonly settingsVersion: number
 }
 
-/** `budgetMs` is how long the caller will wait for the fsync. */
+/** The options of a write or a hint. `budgetMs` is how long the caller will wait for the fsync. */
 type AdmissionOptions = Pick<WriteOptions, 'intent' | 'durable' | 'budgetMs' | 'relaxesLimits'>
 
 export interface Hinted extends PriorState {
@@ -81,7 +81,10 @@ export class ReplicaService {
     storage: Storage
     serving: () => boolean
     isResyncing?: (partition: PartitionId) => boolean
-    /** Whether a lost storage of this member may have agreed to end a generation that this one still serves. */
+    /**
+     * Whether this member may have agreed, on a disk that it has since lost, to end a bucket generation that it still
+     * serves.
+     */
     mayMissRollover?: () => boolean
   }) {
     this.#clusterView = deps.clusterView
@@ -102,8 +105,8 @@ export class ReplicaService {
   }
 
   /**
-   * `asker` is the requesting member. If it is another primary for the key, it has its own context, so none is
-   * returned.
+   * Applies a write as a primary replica. `asker` is the requesting member. If that is another primary for the key, it
+   * has its own context, so none is returned.
    */
   write(
     asker: string,
@@ -248,7 +251,7 @@ export class ReplicaService {
   ): Reader | null {
     const admitted = this.#admitBucket(bucket, configVersion, isPaxosRead)
     if (admitted.type === 'refused') return null
-    // The caller then asks the acceptor, which can make its reply wait.
+    // A snapshot is delaying this bucket's replies. The caller falls back to the acceptor, which can delay its reply.
     if (isPaxosRead && this.#replica.holds.isHeld(bucket)) return null
     const { clusterView, settings } = admitted
     const how = {
@@ -281,7 +284,7 @@ export class ReplicaService {
   }
 
   /**
-   * Resolves with what was found in a bucket, once everything written so far is durable and no snapshot holds it. A
+   * Resolves with `found` once everything written so far is durable and no snapshot is delaying the bucket's replies. A
    * salvage listing does not wait for a storage that cannot write.
    */
   synced<T>(bucket: string, found: T, budgetMs: number, isSalvage: boolean = false): Promise<T> {
@@ -312,7 +315,7 @@ export class ReplicaService {
    * Whether a write belongs to an actor that is being retired. A client's write under such an actor was delayed in
    * transit and its coordinator has given up on it. Repair writes are still accepted, except for dots that are new to
    * this replica while the primaries are establishing that they all have the actor's writes. A bootstrapping replica
-   * takes those too, because no sync with it counts for that before it is complete.
+   * accepts those too, because a sync with it does not count towards retirement until it is complete.
    */
   #isTooLate(
     { partition }: KeyName,

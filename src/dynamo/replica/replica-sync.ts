@@ -67,7 +67,10 @@ export class ReplicaSync {
     this.#isClockOff = deps.isClockOff
   }
 
-  /** How often a sync has added or removed a live value. Tombstones and expired versions come and go without damage. */
+  /**
+   * How often a sync has added or removed a live value. Tombstones and expired versions are not counted, because
+   * healthy replicas differ in those too.
+   */
   get repaired(): number {
     return this.#repaired
   }
@@ -86,7 +89,7 @@ export class ReplicaSync {
 
   /**
    * Merges one record from an anti-entropy sync. `peerClock` is the peer's partition clock from the start of the sync.
-   * Returns what is short, and leaves the record as it is, if there is no room for the result.
+   * If the result does not fit, returns `disk` or `memory` and leaves the record unchanged.
    */
   merge(
     name: KeyName,
@@ -115,7 +118,7 @@ export class ReplicaSync {
 
   /**
    * Stores a packed record unchanged (`repair/packed-records.ts`); `bytes` is its encoding. Returns false, and changes
-   * nothing, if this replica knows the key or one of its dots, if the bucket evicts, or if room is short.
+   * nothing, if this replica knows the key or one of its dots, if the bucket evicts, or if the record does not fit.
    */
   storeIfNew({ partition, bucket, key }: KeyName, record: KeyRecord, bytes: Buffer): boolean {
     const storage = this.#storage
@@ -134,7 +137,8 @@ export class ReplicaSync {
 
   /**
    * Reconciles one record in a Merkle leaf that differs from a complete peer's, regardless of the clocks. `keyState` is
-   * empty if the peer has no record. Returns whether the local record changed, or what is short.
+   * empty if the peer has no record. Returns whether the local record changed, or `disk` or `memory` if the result does
+   * not fit.
    *
    * A bootstrapping replica trusts the peer fully. Between complete replicas with equal clocks, one side may hold a
    * live version of which the other has no trace. That means corruption or, in `lww`, a late write (see "Not proved" in

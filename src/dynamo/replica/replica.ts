@@ -63,7 +63,7 @@ export interface LocalRead {
   readonly bootstrapping: boolean
   /** See `BootstrapState.predatesMove`. */
   readonly predatesMove: boolean
-  /** Where there is no record: the partition's eviction mark, if it has one. */
+  /** The timestamp of the partition's eviction mark. Set only if there is such a mark and the key has no record. */
   readonly evictedUpTo?: HybridTime | undefined
 }
 
@@ -84,7 +84,10 @@ export interface PeekOptions {
   readonly copies: boolean
   /** Whether the key state includes `seen`. If not, it must not be merged or sent. */
   readonly withSeen: boolean
-  /** Set for an atomic bucket, where only an acceptor's vote is an answer, and a mere copy of a register is not. */
+  /**
+   * Whether this is a Paxos read of an atomic key. Only the acceptor's own vote answers it, not a register copied by
+   * repair.
+   */
   readonly isPaxosRead: boolean
   /** How many more bytes of values may be loaded from disk. `peek` subtracts from it. */
   loadBytesLeft: number
@@ -94,7 +97,7 @@ export interface PeekOptions {
 export interface LoadOptions {
   /** The digest of the caller's key state. If the local one matches, its values are not loaded and must not be used. */
   readonly expectDigest?: string | null
-  /** The caller is repairing its own copy, so a damaged value is not fetched from other replicas. */
+  /** If set, a damaged value is not fetched from other replicas, because the caller is repairing its own copy. */
   readonly ownCopyOnly?: boolean
 }
 
@@ -117,7 +120,7 @@ export class Replica {
   readonly maintenance: Maintenance
   /** Callers wait here for the WAL fsync before they report anything read from this replica. */
   readonly waits: SyncWaits
-  /** They wait here too if they report on an atomic bucket. */
+  /** Delays the replies about atomic buckets while a snapshot is being taken. */
   readonly holds: ReplyHolds = new ReplyHolds()
   readonly evictor: Evictor
   /** Called before a write, such as a read repair, removes versions that another replica has purged. */
@@ -230,14 +233,19 @@ export class Replica {
     return mustWait && !this.#storage.isSynced(lsn) ? this.waits.synced(lsn, result, options.budgetMs) : result
   }
 
-  /** Writers wait while checkpoints or value files have fallen behind. The result resolves when they have caught up. */
+  /**
+   * Returns a promise that writers must await while checkpoints or value files have fallen behind, and otherwise null.
+   */
   #lagOfStorage(durable: boolean): Promise<void> | null {
     const { space } = this.#storage
     const spillLag = durable ? space.spillLag : null
     return spillLag ?? space.checkpointLag
   }
 
-  /** A cache is slowed down to the pace of the disk instead of being refused. */
+  /**
+   * Whether the bucket is a cache and the WAL is backlogged. Its writes then wait for the disk instead of being
+   * refused.
+   */
   #isCacheAheadOfDisk(bucket: string): boolean {
     return this.evictor.of(bucket) !== undefined && this.#storage.space.isBacklogged
   }
@@ -257,14 +265,17 @@ export class Replica {
     const read = this.#readOf(name, entry, this.#recordRead(name, entry))
     const isUnsynced = entry !== undefined && durable && entry.lsn > this.#storage.syncedLsn
     const mustWait = isUnsynced && this.#storage.writeObstacle === null
-    // A record that cannot become durable is reported as by a bootstrapping replica, so only a salvage read uses it.
+    // If the record cannot become durable, the reply is flagged as bootstrapping, so that only a salvage read uses it.
     const localRead = isUnsynced && !mustWait ? { ...read, bootstrapping: true } : read
     const synced = mustWait ? this.waits.synced(entry.lsn, localRead, budgetMs) : localRead
     const hasValuesInFiles = entry !== undefined && hasRefs(entry.bytes)
     return hasValuesInFiles ? this.#withValuesFromFiles(name, localRead, synced, load) : synced
   }
 
-  /** `synced` gives `localRead` once it is durable. A caller that has the same state already needs no values. */
+  /**
+   * Loads a read's values from their files, unless the caller already has the same key state. `synced` resolves with
+   * `localRead` once that is durable.
+   */
   #withValuesFromFiles(
     name: KeyName,
     localRead: LocalRead,
@@ -390,7 +401,7 @@ export class Replica {
   }
 }
 
-/** Whether an atomic key's versions are at most one, which this acceptor voted for and did not merely copy. */
+/** Whether an atomic key has no version, or a single one that this acceptor voted for and did not merely copy. */
 function isOwnVote(versions: readonly Version[]): boolean {
   return versions.length <= 1 && !versions.some(({ content }) => content && isCopy(content.bytes))
 }

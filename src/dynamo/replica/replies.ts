@@ -12,8 +12,9 @@ export function digestOfRead({ keyState, evictedUpTo }: LocalRead): string {
 }
 
 /**
- * `knowsResync` says whether the requester understands the resyncing state. An older one is told that the replica is
- * bootstrapping instead, so that it does not count the replica towards a strict receipt.
+ * Returns the `bootstrapping` field of a reply. `knowsResync` says whether the requester understands the resyncing
+ * state. An older one is told that the replica is bootstrapping instead, so that it does not count the replica towards
+ * a strict receipt.
  */
 export function bootstrappingFor(
   { bootstrapping, resyncing }: { readonly bootstrapping: boolean; readonly resyncing?: boolean | undefined },

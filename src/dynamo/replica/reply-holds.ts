@@ -7,7 +7,7 @@
 import type { Eventually } from '../../core/receiver.ts'
 
 interface Hold {
-  /** Stored names. */
+  /** The stored names of the buckets whose replies are delayed. */
   readonly buckets: ReadonlySet<string>
   readonly released: Promise<void>
 }

@@ -18,12 +18,15 @@ export interface Copy {
 
 export interface RereadRules {
   readonly conflict: ConflictMode
-  /** Whether no replica could show the old versions. Otherwise a delete has named all that it supersedes. */
+  /**
+   * Whether the old versions were unreadable on every replica. If not, a later delete lists all versions that it
+   * supersedes.
+   */
   readonly wasLost: boolean
   readonly nowMs: number
 }
 
-/** The result lists its whole causal history, so it is valid under either clock. */
+/** Merges the two copies. The result lists its whole causal history, so it is valid under either clock. */
 export function mergeReread(old: Copy, present: Copy, { conflict, wasLost, nowMs }: RereadRules): KeyRecord {
   const keyState = keyStateOf(present.record, present.clock)
   const later = keyState.versions.filter(({ dot }) => !knows(old.record, old.clock, dot))

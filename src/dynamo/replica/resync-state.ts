@@ -26,10 +26,10 @@ export interface ResyncStateDeps {
 
 /** An anti-entropy round that has ended without an error. */
 export interface FinishedRound {
-  /** In monotonic time. */
+  /** The monotonic time at which the round began. */
   readonly startedAt: number
   readonly membersDigest: string
-  /** False if the round left out a partition that was bootstrapping on either side. */
+  /** Whether the round synced every shared partition, with neither side bootstrapping. */
   readonly isWhole: boolean
 }
 

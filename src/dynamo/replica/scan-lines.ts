@@ -1,6 +1,7 @@
 // Adds the values to the keys of one scan, each as the line that an export has for it.
 //
-// A line is only a shortcut: a key without one gets a quorum read. So whatever is large, damaged or unusual gets none.
+// A line is only a shortcut: a key without one gets a quorum read. Large, damaged or unusual values therefore get no
+// line.
 
 import { isCopy } from '../../core/atomic/register.ts'
 import { MalformedBytes } from '../../core/bytes.ts'
@@ -19,11 +20,14 @@ import { type ListedKeyDraft, listedKeyOf, listedKeyOfEntry } from './listed-key
 export interface ScanLinesDeps {
   readonly memtable: Memtable
   readonly load: Storage['load']
-  /** What a read returns if its replicas hold these versions, of which one is live. Null if only a read can tell. */
+  /**
+   * Returns the versions that a read would show if its replicas held `held`, which includes a live one. Returns null if
+   * that takes a quorum read to determine.
+   */
   readonly shownOf: (mode: ConflictMode, held: readonly Version[], nowMs: number) => readonly Version[] | null
 }
 
-/** The reads of one scan that may wait for the disk together. Clients' reads and the WAL share its queue. */
+/** The most concurrent disk reads of one scan. Client reads and the WAL share the disk's queue. */
 const DISK_READS_MAX = 8
 
 export class ScanLines {
@@ -49,7 +53,10 @@ export class ScanLines {
     return Math.max(this.#bytes, this.#chars) >= PAGE_LINE_CHARS
   }
 
-  /** Null for a stub. */
+  /**
+   * Builds a record's listing entry, with its line if one is wanted. Returns null for a record with only causal
+   * history.
+   */
   list(partition: PartitionId, entry: MemtableEntry): ListedKeyDraft | null {
     if (this.#mode !== 'atomic' && !this.#partitions.has(partition)) return listedKeyOfEntry(entry, this.#nowMs)
     const record = decodeRecord(entry.bytes)
@@ -58,7 +65,10 @@ export class ScanLines {
     return listed
   }
 
-  /** `versions` may be views on the memtable, because they are not kept. */
+  /**
+   * Adds the key's line, or queues the key if its values are on disk. `versions` are not kept, so they may be views
+   * into the memtable.
+   */
   #addValues(partition: PartitionId, listed: ListedKeyDraft, versions: readonly Version[]): void {
     if (this.#mode === 'atomic' && !versions.every(isVote)) listed.needsRead = true
     if (listed.needsRead === true || !this.#partitions.has(partition)) return
@@ -78,7 +88,10 @@ export class ScanLines {
     await Promise.all(Array.from({ length: Math.min(DISK_READS_MAX, this.#onDisk.length) }, work))
   }
 
-  /** Looks the record up again, because its value may have moved or been replaced since the scan passed it. */
+  /**
+   * Loads a key's values and adds its line. It looks the record up again, because its value may have moved or been
+   * replaced since the scan passed it.
+   */
   async #load(partition: PartitionId, listed: ListedKeyDraft): Promise<void> {
     const { memtable, load } = this.#deps
     const name = { partition, bucket: this.#bucket, key: listed.key }
@@ -108,7 +121,10 @@ export class ScanLines {
   }
 }
 
-/** A register that anti-entropy has copied does not show that a majority has accepted it. */
+/**
+ * Whether the version is this acceptor's own Paxos vote. A register that anti-entropy has copied does not show that a
+ * majority has accepted it.
+ */
 function isVote(version: Version): boolean {
   return version.content !== null && !isReferenced(version) && !isCopy(version.content.bytes)
 }

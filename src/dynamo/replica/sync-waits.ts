@@ -115,7 +115,10 @@ export class SyncWaits {
   }
 }
 
-/** The requester's own timer has already fired by now, so this only releases the waiters. */
+/**
+ * Rejects a group that has timed out. The requester's own timer has already fired by now, so this only releases the
+ * waiters.
+ */
 function giveUp({ done }: Group): void {
   done.reject(new QuorateError('timeout', 'the disk took too long to sync'))
 }

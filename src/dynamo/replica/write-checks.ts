@@ -37,8 +37,8 @@ export interface CheckOptions {
   /** The bucket's mode, where it is not the same as its merge rule. */
   readonly mode?: ConflictMode
   /**
-   * The sender is leaving the cluster, and no node can join to add capacity until it has left. So its hint may use the
-   * room that a full storage keeps for repair.
+   * Whether this is a hint from a member that is leaving. No node can join to add capacity until that member has left,
+   * so the hint may use the room that a full storage keeps for repair.
    */
   readonly isFinalHandoff?: boolean
 }
@@ -88,7 +88,10 @@ export class WriteChecks {
     return { wallMs, time: this.#hybrid.read(wallMs), isFull, diskRoomBytes }
   }
 
-  /** Checks a write against the room that binds every writer, and then against the limits of its intent. */
+  /**
+   * Returns the reason to refuse a write, or null. Checks the disk and memory limits that apply to every writer, and
+   * then the limits of the write's intent.
+   */
   whyNotWrite(
     proposed: Proposed,
     moment: Moment,
@@ -122,7 +125,7 @@ export class WriteChecks {
   #whyNotClientWrite(proposed: Proposed, moment: Moment, isOverQuota: boolean): RefusalReason | null {
     const reason = reasonToRefuse(this.#limits, isOverQuota, proposed, moment)
     if (reason !== 'clock-ahead' || !this.#isClockOff()) return reason
-    // A replica whose wall clock is wrong cannot judge timestamps, so only the other limits apply.
+    // A replica whose wall clock is wrong cannot check timestamps, so only the other limits apply.
     return reasonToRefuse(this.#limits, isOverQuota, proposed, { wallMs: Infinity, time: moment.time })
   }
 
@@ -160,7 +163,7 @@ export class WriteChecks {
     return reason ?? priorStateOf({ before, merged, keyState, nowMs: msFromHybrid(moment.time) })
   }
 
-  /** Whether the disk and the key's bucket have room for a hint, and if not, the reason to refuse it. */
+  /** Returns the reason to refuse a hint, or null if it fits on the disk and in the budget of the key's bucket. */
   whyNoHint(name: KeyName, keyState: KeyState): RefusalReason | null {
     const isRemoval = !bringsValue(keyState)
     const replacesHint = isRemoval && this.#storage.hints.get(name).length > 0

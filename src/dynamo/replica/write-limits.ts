@@ -36,7 +36,10 @@ export interface Proposed {
   readonly keyState: KeyState
   /** The partition's eviction mark, in a bucket with eviction. */
   readonly evictedUpTo?: HybridTime | undefined
-  /** The write copies a key whose siblings were accepted by different replicas, and may exceed the limits together. */
+  /**
+   * Raises the sibling limits. It is set when copying a key whose siblings were accepted by different replicas, and so
+   * may exceed the limits together.
+   */
   readonly relaxesLimits?: boolean | undefined
 }
 
@@ -76,7 +79,10 @@ export function reasonToRefuse(
   return exceedsSiblingLimits(limits, had, after, nowMs, relaxesLimits) ? 'too-many-siblings' : null
 }
 
-/** A touch that finds a later live value is accepted and loses to it, as if the touch had arrived just before. */
+/**
+ * Whether the key has a live value for a touch to apply to. A later live value counts too: the touch is accepted and
+ * superseded by that value, as if it had arrived just before.
+ */
 function holdsValueFor(touch: Version, had: readonly Version[], nowMs: number): boolean {
   return had.some((held) => isLive(held, nowMs) && compareOrigins(held, touch) >= 0)
 }
@@ -107,7 +113,10 @@ function exceedsSiblingLimits(
   return shown > shownMax || hidden > limits.siblingsMax * HIDDEN_VERSIONS_FACTOR
 }
 
-/** False for tombstones and markers, which a full storage still accepts because they free memory. */
+/**
+ * Whether any version carries a value. Tombstones and markers do not, and a full storage still accepts them because
+ * they free memory.
+ */
 export function bringsValue({ versions }: Pick<KeyState, 'versions'>): boolean {
   return versions.some((version) => version.content !== null && !isMarker(version) && !isExpiryMarker(version))
 }

@@ -36,7 +36,7 @@ export interface Written extends PriorState {
   /** Dots in the key state that this replica dropped as superseded. */
   readonly refused: readonly Dot[]
   readonly bootstrapping: boolean
-  /** See `resync-state.ts`. */
+  /** Whether the replica is resyncing (`resync-state.ts`). */
   readonly resyncing?: boolean | undefined
 }
 

@@ -16,7 +16,9 @@ interface Loss {
   readonly clocks: ReadonlyMap<PartitionId, DotSet>
 }
 
-/** Beyond this many gaps, a record from before the last one gets no context from the clock at all. */
+/**
+ * The most gaps that are tracked. With more, a record from before the last gap gets no context from the clock at all.
+ */
 const LOSSES_MAX = 16
 
 const NOTHING: DotSet = DotSet.empty()

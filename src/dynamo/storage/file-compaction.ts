@@ -1,5 +1,6 @@
-// Removes from a data directory whatever the state in memory no longer has. It only makes the routine work due for all
-// files: the compaction of value files, and checkpoints. So a crash at any point is one that recovery already handles.
+// Removes from a data directory whatever the state in memory no longer has. It does so only by triggering the routine
+// work for all files: the compaction of value files, and checkpoints. So a crash at any point is one that recovery
+// already handles.
 
 import { named } from '../../core/name-list.ts'
 import { QuorateError } from '../../errors.ts'
@@ -19,11 +20,11 @@ export interface FileCompactionOptions {
   readonly values: ValueStore
 }
 
-/** Sentences about a member, without their subject. */
+/** What a compaction reports to the operator. Each item is a sentence whose subject (the member) is left out. */
 export interface Findings {
   /** Where old values may remain, and what to do about it. */
   readonly problems: string[]
-  /** What is not for a compaction to erase, and may hold copies. */
+  /** Files that may hold copies of old values, but that no node wrote, so compaction leaves them alone. */
   readonly warnings: string[]
 }
 
@@ -44,12 +45,15 @@ export class FileCompaction {
     return this.#options.disk.usedBytes
   }
 
-  /** Whether every change, and so a run, waits for disk space. */
+  /** Whether the WAL is waiting for disk space, which blocks compaction too. */
   get isBlocked(): boolean {
     return this.#options.wal.isOutOfSpace
   }
 
-  /** The caller runs one at a time. Rejects with `closed`, `storage-failed` or the disk's error. */
+  /**
+   * Compacts all files. The caller runs one compaction at a time. Rejects with `closed`, `storage-failed` or the disk's
+   * error.
+   */
   async run(signal: AbortSignal): Promise<Findings> {
     const { disk, values } = this.#options
     const before = new Set(await disk.list())
@@ -78,10 +82,10 @@ export class FileCompaction {
     return { problems, warnings }
   }
 
-  /** Resolves with false if the disk is too full. */
+  /** Replaces all existing WAL segments and checkpoints. Resolves with false if the disk is too full. */
   async #rewriteLog(signal: AbortSignal): Promise<boolean> {
     const { wal, checkpoints } = this.#options
-    // An entry that is still queued would go into the new segment.
+    // Wait for the queued entries, which would otherwise go into the new segment.
     const { lastLsn } = wal
     while (wal.syncedLsn < lastLsn && !wal.isOutOfSpace) await this.#pause(0, signal)
     if (wal.isOutOfSpace) return false
@@ -96,7 +100,10 @@ export class FileCompaction {
     return !checkpoints.isRewriting
   }
 
-  /** A run polls, because a full disk may stall the work that it waits for, and must not block a shutdown. */
+  /**
+   * Waits for one polling interval. Compaction polls because a full disk may stall the work that it waits for, and that
+   * must not block a shutdown.
+   */
   async #pause(bytesLeft: number, signal: AbortSignal): Promise<void> {
     const { clock, wal } = this.#options
     this.bytesLeft = bytesLeft

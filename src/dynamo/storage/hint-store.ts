@@ -26,8 +26,8 @@ export interface Hint extends KeyName {
   readonly conflict: Conflict
   readonly keyState: KeyState
   /**
-   * See `StoredHint`. The target counts these dots as received, as if each write had arrived separately, because every
-   * primary replica may have missed them.
+   * The dots of the versions that later writes superseded within this hint. The target counts these dots as received,
+   * as if each write had arrived separately, because every primary replica may have missed them.
    */
   readonly mergedAway: DotSet
   /** Changes whenever something is merged into the hint. */
@@ -61,7 +61,7 @@ export interface HintWal {
   hintsDropped(target: string): Lsn
 }
 
-/** `lsn` is the change that makes the hint durable. */
+/** Whether a hint was stored. `lsn` is the change that makes the hint durable. */
 type AddOutcome = { readonly held: true; readonly lsn: Lsn } | { readonly held: false }
 
 interface AddOptions {
@@ -78,7 +78,8 @@ interface Queue {
   bytes: number
 }
 
-// Uses a length prefix instead of a separator, because names may contain any character.
+// The key of a hint in its queue. It uses a length prefix instead of a separator, because names may contain any
+// character.
 function addressKey({ partition, bucket, key }: KeyName): string {
   return `${partition}/${bucket.length}/${bucket}${key}`
 }
@@ -236,8 +237,8 @@ export class HintStore {
   }
 
   /**
-   * Adds only the dots of versions that this hint actually held. A dot that is merely in a `seen` set may not have
-   * reached any replica yet.
+   * Returns a hint's `mergedAway` after a merge. It adds only the dots of versions that this hint actually held. A dot
+   * that is merely in a `seen` set may not have reached any replica yet.
    */
   #mergedAway(held: StoredHint, keyStates: readonly KeyState[], after: KeyState): DotSet {
     const clock = this.#attached().clockOf(held.partition)

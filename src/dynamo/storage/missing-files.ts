@@ -1,5 +1,5 @@
 // Writes the state in memory to disk again after files were deleted from the directory of a running node. Like
-// `file-compaction.ts`, it only makes the routine work due: a new segment with its manifest, checkpoints of all units,
+// `file-compaction.ts`, it only triggers the routine work: a new segment with its manifest, checkpoints of all units,
 // and the repair of value files. Until that has ended, a start would find the directory damaged.
 
 import { reportIfBug } from '../../errors.ts'
@@ -55,14 +55,14 @@ export class MissingFiles {
     return isRecent ? this.#lastNames : []
   }
 
-  /** Null unless the next start would not find the data, and the storage cannot change that now. */
+  /** What prevents the storage from restoring files that the next start needs, or null if nothing does. */
   get obstacle(): WriteObstacle | null {
     const { watch, wal, checkpoints } = this.#options
     const lacksSpace = this.#isRewriting && (this.#lacksSpaceForSegment || wal.isOutOfSpace || checkpoints.starved)
     return watch.obstacle ?? (lacksSpace ? NO_SPACE : null)
   }
 
-  /** Call it after `ValueStore.begin`. */
+  /** Starts watching the directory. Call it after `ValueStore.begin`. */
   begin(): void {
     this.#isWatching = true
     this.#options.watch.start((names) => {
@@ -81,7 +81,7 @@ export class MissingFiles {
     return this.obstacle
   }
 
-  /** Fails the changes that wait for an obstacle. */
+  /** Stops watching, and fails the changes that are waiting for a write obstacle to clear. */
   stop(): void {
     this.#isWatching = false
     this.#options.watch.stop()
@@ -106,7 +106,8 @@ export class MissingFiles {
 
   async #rewriteLog(): Promise<void> {
     const { clock, wal, checkpoints, logNoOp } = this.#options
-    // `rewriteAll` keeps a checkpoint that no batch has followed, and that one may be missing.
+    // Log a batch first. `rewriteAll` would keep a checkpoint that no batch has followed, and that checkpoint may be
+    // missing.
     await wal.synced(logNoOp())
     do {
       try {

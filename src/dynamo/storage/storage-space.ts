@@ -1,6 +1,6 @@
 // The storage's policy for disk space and memory, as its writers see it: whether a change fits, and when a writer must
 // wait so that the WAL, the checkpoints or the value files can catch up. `Storage` applies every change that it is
-// given, so a writer asks here first. `disk-budget.ts` and `memory-budget.ts` do the accounting.
+// given, so a writer asks here first. `space/disk-budget.ts` and `space/memory-budget.ts` do the accounting.
 
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Capacity } from './space/capacity.ts'
@@ -15,7 +15,7 @@ import type { WriteAheadLog } from './wal/wal.ts'
 /** What a removal may add to a record or hint, for its causal context and its idempotency token. */
 export const REMOVAL_BYTES_MAX = 1024
 
-/** What a change has no room in. */
+/** The resource in which a change does not fit. */
 export type Shortage = 'disk' | 'memory'
 
 /** The memory allocated per byte of live items, including their share of dead items. */
@@ -25,9 +25,9 @@ const EVICTABLE_BYTES_MAX = 12 * 2 ** 30
 
 /** The default of `StorageOptions.pendingBytesMax`. */
 export const PENDING_BYTES_MAX: number = 128 << 20
-/** At this share of that limit, the writers that can wait do so. */
+/** The share of `pendingBytesMax` above which writers wait for the WAL if they can. */
 const BACKLOGGED_SHARE = 1 / 16
-/** Deletes and repair go on in a full storage, up to this share of that limit. */
+/** The multiple of `pendingBytesMax` up to which a full storage still accepts deletes and repair. */
 const QUEUE_FULL_SHARE = 1.25
 
 /** The parts of a storage that write files. Each is null in an in-memory storage, and until `Storage.open` starts it. */
@@ -84,7 +84,7 @@ export class StorageSpace {
     return this.#memory.hasRoomForRepair(this.#clock.monotonic(), hints.bytes, tombstoneBytes)
   }
 
-  /** The most new data that the disk can take. Unlike `isFull` it binds every writer, repair included. */
+  /** The most new data that the disk can take. Unlike `isFull` it applies to every writer, repair included. */
   get diskRoomBytes(): number {
     return this.#disk?.roomBytes ?? Infinity
   }
@@ -121,17 +121,17 @@ export class StorageSpace {
 
   /** Whether any of the reserve is left besides the part that is kept for checkpoints. */
   get hasRoomForPurges(): boolean {
-    // The removals of a sync may go deepest into the reserve.
+    // The removals of a sync may use the largest share of the reserve.
     const isSynced = true
     return this.#disk?.hasRoomForRemoval(0, isSynced) ?? true
   }
 
-  /** Null unless changes outrun the checkpoints of a nearly full disk. Writers should then wait for the promise. */
+  /** A promise that writers should await while the checkpoints of a nearly full disk are behind. Otherwise null. */
   get checkpointLag(): Promise<void> | null {
     return this.#writers.checkpoints()?.lag ?? null
   }
 
-  /** Null unless values arrive faster than they move to disk. Writers should then wait for the promise. */
+  /** A promise that writers should await while values arrive faster than they move to disk. Otherwise null. */
   get spillLag(): Promise<void> | null {
     return this.#writers.values()?.spiller.lag ?? null
   }
@@ -150,7 +150,10 @@ export class StorageSpace {
     return this.#writers.wal()?.pendingBytes ?? 0
   }
 
-  /** Work that removes records in bulk waits here between its slices, so that its WAL entries cannot fill the disk. */
+  /**
+   * Waits until the WAL and the checkpoints of a nearly full disk have caught up. Bulk removals call it between slices,
+   * so that their WAL entries cannot fill the disk.
+   */
   async reclaimed(): Promise<void> {
     const wal = this.#writers.wal()
     if (wal && this.diskRoomBytes < 0) await wal.synced(wal.lastLsn)

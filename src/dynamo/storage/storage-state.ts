@@ -56,7 +56,10 @@ export class StorageState implements EntryTarget {
     return bytes
   }
 
-  /** Returns the record as stored (see `PackedMemtable.put`). */
+  /**
+   * Stores or removes a record, and adds `received` to the clock. Returns the record as stored (see
+   * `PackedMemtable.put`).
+   */
   putRecord(
     partition: PartitionId,
     bucket: string,
@@ -112,7 +115,7 @@ export class StorageState implements EntryTarget {
     return held === null || bytes === null ? held === bytes : Buffer.compare(held, bytes) === 0
   }
 
-  /** Keeps `bytes`, which should come from `ownedBytes`. */
+  /** Sets or removes a catalog entry. `bytes` is not copied, so it should come from `ownedBytes`. */
   setCatalog(name: string, bytes: Uint8Array | null): void {
     if (bytes === null) this.catalog.delete(name)
     else this.catalog.set(ownedText(name), bytes)

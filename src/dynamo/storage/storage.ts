@@ -107,7 +107,7 @@ export type RecordListener = (
 export interface RecoveryReport extends Pick<Recovered, 'isNew' | 'wasClean' | 'corrupted' | 'hasReadErrors'> {
   /** Bytes truncated from a last batch that was being written at the crash and was never acknowledged. */
   readonly tornBytes: number
-  /** The storage has the only copy, and the operator has agreed to start without what `corrupted` has cost. */
+  /** Whether the operator has agreed to start without the corrupt data, of which this storage had the only copy. */
   readonly isLossAccepted: boolean
   /** The lists of quarantined files that can be read again, oldest first. */
   readonly rereadLists: readonly string[]
@@ -122,8 +122,8 @@ const DEAD_SHARE_MAX = 1 / 32
 const WAL_SHARE_MAX = 1 / 16
 
 /**
- * Hints stay in memory, so a node with values on disk limits them to the share `beside` of its budget. Up to the share
- * `sampled`, they count among the process's other buffers.
+ * Shares of the memory budget. Hints stay in memory, so a node with values on disk limits them to `withValuesOnDisk`.
+ * Up to `sampled`, hints count among the process's other buffers.
  */
 const HINT_SHARE = { beside: 1 / 16, sampled: 1 / 8 }
 
@@ -137,12 +137,12 @@ export class Storage {
   readonly status: StorageStatus
   /** Called by `putRecord` while the memtable still has the earlier record. It must not change the storage. */
   beforeRecord: ((partition: PartitionId, bucket: string, key: string) => void) | null = null
-  /** Called after `putRecord`. A value that moves to or from disk is no change. */
+  /** Called after `putRecord`. It is not called when a value only moves to or from disk. */
   onRecord: RecordListener = () => {}
   readonly #options: StorageOptions
   readonly #state: StorageState
   readonly #failureListeners: ((error: Error) => void)[] = []
-  /** Null unless other programs can change the directory. */
+  /** Restores files that were deleted while the node runs. Null unless other programs can change the directory. */
   missingFiles: MissingFiles | null = null
   /** These five are null for an in-memory storage. */
   directory: Disk | null = null
@@ -355,7 +355,10 @@ export class Storage {
     return this.#options.disk !== null
   }
 
-  /** While this is set, memory may have the last copy of the data. No write may be taken, and `synced` may stall. */
+  /**
+   * What keeps the storage from writing its files, or null. While it is set, memory may hold the last copy of the data,
+   * no write may be accepted, and `synced` may stall.
+   */
   get writeObstacle(): WriteObstacle | null {
     return this.missingFiles?.obstacle ?? null
   }
@@ -416,7 +419,7 @@ export class Storage {
     return lsn
   }
 
-  /** A read of the record waits until `durableAt` is synced. */
+  /** Stores and logs a record without calling the listeners. A read of the record waits until `durableAt` is synced. */
   #putRecord(
     partition: PartitionId,
     bucket: string,
@@ -626,8 +629,8 @@ export class Storage {
 }
 
 /**
- * For a change whose caller must not throw, such as a link hook. Returns false if the storage is closing or has failed.
- * A failure needs no handling here, because it stops the node through `onFailed`.
+ * Makes a change for a caller that must not throw, such as a link hook. Returns false if the storage is closing or has
+ * failed. A failure needs no handling here, because it stops the node through `onFailed`.
  */
 export function tryToStore(change: () => void): boolean {
   try {

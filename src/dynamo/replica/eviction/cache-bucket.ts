@@ -22,7 +22,10 @@ import { S3Fifo } from './s3-fifo.ts'
 /** What a key takes besides its item: its index entry, and about 8 bytes in the eviction policy. */
 export const KEY_OVERHEAD_BYTES: number = INDEX_BYTES_PER_KEY + 8
 
-/** The sweep work that each eviction or found record earns, and the most that can accumulate (`ExpirySweep.step`). */
+/**
+ * Limits the search for expired records during eviction, in the work units of `ExpirySweep.step`: the credit added per
+ * eviction and per record found, and the most that can accumulate.
+ */
 const SWEEP_CREDIT = { perEviction: 128, perFind: 1024, max: 8192 }
 
 export interface CacheBucketDeps {
@@ -33,11 +36,11 @@ export interface CacheBucketDeps {
 
 /** The records removed since the start, by cause. */
 export interface Removals {
-  /** To stay within the budget. */
+  /** Records evicted to stay within the budget. */
   evicted: number
   /** Expired values and old tombstones. */
   expired: number
-  /** Possibly outdated, because this replica missed writes that the others have evicted. */
+  /** Records that may have been outdated, because this replica missed writes that the others have evicted. */
   invalidated: number
 }
 
@@ -92,7 +95,7 @@ export class CacheBucket {
     return this.recordBytes + this.#storage.hints.bytesOf(this.name)
   }
 
-  /** `hash` is the upper half of a key's hash. */
+  /** Returns a key's partition, given the upper half of its hash. */
   partitionOf(hash: number): PartitionId {
     return partitionId(partitionOfHash({ hi: hash, lo: 0 }, this.#partitions()), this.settings.n)
   }
@@ -120,7 +123,7 @@ export class CacheBucket {
     return mark !== null && hasReceived(peerClock, isPeerComplete, mark)
   }
 
-  /** Call after a record was stored for a key that had none, or with a new version. */
+  /** Updates the expiry sweep and the eviction policy. Call it after a new key or a new version was stored. */
   noteStored(partition: PartitionId, hash: number, record: KeyRecord, before: KeyRecord | undefined): void {
     this.#sweep.note(partition, removableAtMs(record))
     // A lease write that follows its placeholder is the key's first write, not a second use.
@@ -139,7 +142,7 @@ export class CacheBucket {
     return this.#sweep.step(nowMs - this.settings.staleWhileRevalidateSeconds * 1000)
   }
 
-  /** Removes an expired record, stale window or not, if one can be found at a bounded cost. */
+  /** Removes an expired record, even one within its stale window, if one can be found at a bounded cost. */
   evictExpired(nowMs: number): boolean {
     const { expired } = this.removals
     this.#sweepCredit = Math.min(SWEEP_CREDIT.max, this.#sweepCredit + SWEEP_CREDIT.perEviction)

@@ -25,7 +25,7 @@ const HINT_SHARE = { ofBucket: 0.05, ofHints: 0.25 }
 /** A write evicts at most twice its own size plus this, so that no single request absorbs a budget reduction. */
 const CATCH_UP_BYTES = 4096
 
-/** What an item typically adds to its key and value. */
+/** The typical size of a memtable item beyond its key and value. */
 const RECORD_OVERHEAD_BYTES = 32
 
 const NO_BUCKETS: CacheSettingsTable = new Map()
@@ -43,13 +43,13 @@ export class Evictor {
     deps.storage.space.allowEviction(() => this.#buckets.values().some(({ keys }) => keys > 0))
   }
 
-  /** `source` must return the same object until the settings change. */
+  /** Sets where the buckets' settings come from. `source` must return the same object until the settings change. */
   follow(source: () => CacheSettingsTable): void {
     this.#source = source
     this.#refresh()
   }
 
-  /** Undefined for a bucket without eviction. */
+  /** Returns a bucket's eviction state, or undefined if the bucket does not evict. */
   of(bucket: string): CacheBucket | undefined {
     this.#refresh()
     return this.#buckets.size === 0 ? undefined : this.#buckets.get(bucket)
@@ -83,7 +83,9 @@ export class Evictor {
     if (uses > 0) this.onUse(bucket, hash, uses)
   }
 
-  /** Whether the key's bucket may keep this hint too. Anti-entropy delivers the writes that get none. */
+  /**
+   * Whether this hint fits in the hint budget of the key's bucket. Anti-entropy delivers the writes that get no hint.
+   */
   hasRoomForHint(address: KeyName, keyState: KeyState): boolean {
     const bucket = this.of(address.bucket)
     if (bucket === undefined) return true
@@ -115,7 +117,7 @@ export class Evictor {
     return false
   }
 
-  /** Returns the bytes freed. */
+  /** Evicts one key if adding `bytes` would exceed the budget of `target` or of the node. Returns the bytes freed. */
   #evictFor(target: CacheBucket | undefined, bytes: number): number {
     const { storage, nowMs } = this.#deps
     const isOverBudget = target !== undefined && target.bytes + bytes > (target.settings.maxBytes ?? Infinity)
@@ -133,7 +135,7 @@ export class Evictor {
   }
 }
 
-/** About what a record with these versions would take. */
+/** Estimates the memory that a record with these versions would take. */
 function sizeOf(key: string, { versions }: Pick<KeyState, 'versions'>): number {
   let bytes = RECORD_OVERHEAD_BYTES + KEY_OVERHEAD_BYTES + key.length
   for (const { content } of versions) bytes += valueLengthOf(content)

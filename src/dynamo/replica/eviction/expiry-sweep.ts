@@ -14,10 +14,10 @@ import { type Memtable, type MemtableEntry, SIFTED } from '../../storage/memtabl
 /** A tombstone stays at least this long unless memory is needed: the longest lease, and a margin for clock skew. */
 const TOMBSTONE_KEPT_MS = 65_000
 
-/** The cost of decoding a record, in records that are passed over. */
+/** The cost of decoding a record, as a multiple of the cost of skipping one. */
 const DECODING_COST = 16
 
-/** From when a record is of no use, apart from the bucket's stale window. */
+/** The time from which a record may be removed, not counting the bucket's stale window. */
 export function removableAtMs({ versions: [version] }: KeyRecord): number {
   if (version === undefined) return 0
   const { content, expiresAtMs, timestamp } = version
@@ -32,7 +32,7 @@ export class ExpirySweep {
   readonly #bucket: string
   readonly #remove: (partition: PartitionId, entry: MemtableEntry, record: KeyRecord) => void
   readonly #dueAtMs = new Map<PartitionId, number>()
-  /** No later than any time in `#dueAtMs`, except while a pass is under way. */
+  /** A lower bound on the times in `#dueAtMs`, except while a pass is under way. */
   #earliestMs = Infinity
   #pass: Iterator<number> | null = null
   #removableByMs = 0

@@ -1,5 +1,5 @@
-// Remembers roughly the last `capacity` hashes that were added, at two bytes each. A hash overwrites whatever was in
-// its slot, so no order has to be kept.
+// A ghost table for `s3-fifo.ts`. Remembers roughly the last `capacity` hashes that were added, at two bytes each. A
+// hash overwrites whatever was in its slot, so no order has to be kept.
 
 /** The table is replaced, and its contents forgotten, when the wanted capacity is off by this factor. */
 const DRIFT_MAX = 1.5
@@ -23,7 +23,7 @@ export class Ghosts {
   }
 }
 
-/** Never 0, which marks an empty slot. */
+/** A 16-bit fingerprint of the hash. It is never 0, which marks an empty slot. */
 function fingerprintOf(hash: number): number {
   return Math.imul(hash, 0x9e37_79b1) >>> 16 || 1
 }

@@ -33,7 +33,7 @@ interface Mark {
   readonly tops: Map<Actor, number>
 }
 
-/** Followed by the bucket's name. */
+/** The prefix of the catalog key for a bucket's stored timestamp. The bucket's name follows it. */
 const CATALOG_PREFIX = 'evicted/'
 /** The stored timestamp runs this far ahead of the marks, so that it needs at most one WAL entry per step. */
 const STEP = hybridFromMs(250)
@@ -53,12 +53,12 @@ export class EvictionMarks {
       this.adopt(partition, { timestamp: this.#stored, dots: storage.clockOf(partition) })
   }
 
-  /** Returns 0 if nothing has been evicted from the partition. */
+  /** Returns the timestamp of the partition's mark, or 0 if nothing has been evicted from it. */
   timestampOf(partition: PartitionId): HybridTime {
     return this.#marks.get(partition)?.timestamp ?? 0
   }
 
-  /** Null if nothing has been evicted from the partition. */
+  /** Returns the partition's mark, or null if nothing has been evicted from it. */
   of(partition: PartitionId): EvictionMark | null {
     const mark = this.#marks.get(partition)
     if (mark === undefined) return null
@@ -71,7 +71,7 @@ export class EvictionMarks {
     return { timestamp: mark.timestamp, dots: clock.clip(Span.of(dots)) }
   }
 
-  /** Call before the version is dropped. */
+  /** Raises the partition's mark to cover a version. Call it before the version is dropped. */
   cover(partition: PartitionId, { timestamp, dot }: Version): void {
     raiseTop(this.#raise(partition, timestamp), dot.actor, dot.counter)
   }
@@ -83,7 +83,7 @@ export class EvictionMarks {
     for (const [at, actor] of actors.entries()) raiseTop(mark, actor, tops[at] as number)
   }
 
-  /** For a bucket that has been deleted. */
+  /** Removes the stored timestamp. Call it when the bucket has been deleted. */
   discard(): void {
     if (this.#stored > 0) this.#storage.setCatalog(this.#catalogName, null)
   }

@@ -16,7 +16,7 @@ import { Ghosts } from './ghosts.ts'
 import { HashQueue } from './hash-queue.ts'
 
 export interface Tags {
-  /** Returns −1 if no key has this hash. */
+  /** Returns the tag of the key with this hash, or −1 if there is no such key. */
   get(hash: number): number
   set(hash: number, tag: number): void
 }
@@ -30,7 +30,10 @@ const TICKETS = 1 << (8 - USE_BITS)
 const SMALL_SHARE = { first: 0.1, min: 0.05, max: 0.9 }
 /** If a key returns within about this share of a queue's evictions, that queue is too short. */
 const NEAR_MISS_SHARE = 0.1
-/** The most keys that one `nextVictim` call may spare. It bounds the work when nearly all keys are in use. */
+/**
+ * The most keys that one `nextVictim` call may requeue because they were used. It bounds the work when nearly all keys
+ * are in use.
+ */
 const SPARED_MAX = 256
 /** The most entries that one `nextVictim` call may visit, including those of removed keys. */
 const VISITED_MAX = 4096
@@ -47,7 +50,7 @@ export class S3Fifo {
   readonly #justLeftMain = new Ghosts()
   #smallShare = SMALL_SHARE.first
   #ticket = 0
-  /** How many entries of each queue the current pass of weeding still has to visit. */
+  /** How many entries of each queue the current pass of `dropStale` still has to visit. */
   readonly #toWeed = { small: 0, main: 0 }
 
   constructor(tags: Tags) {
@@ -107,7 +110,7 @@ export class S3Fifo {
   }
 
   /**
-   * Drops a few entries whose key has left, given the number of `keys` that exist. A pass of weeding rotates each
+   * Drops a few queue entries whose key was removed, given the number of `keys` that exist. A whole pass rotates each
    * queue once, which restores its order. Returns false if there is nothing to do.
    */
   weed(keys: number): boolean {
@@ -122,7 +125,10 @@ export class S3Fifo {
     return true
   }
 
-  /** Returns how many of the `left` entries remain to be visited. */
+  /**
+   * Moves a few entries to the back of the queue, and drops the stale ones. Returns how many of `left` remain to be
+   * visited.
+   */
   #rotate(queue: HashQueue, left: number): number {
     const count = Math.min(left, queue.length, WEEDED_PER_STEP)
     for (let i = 0; i < count; i++) {

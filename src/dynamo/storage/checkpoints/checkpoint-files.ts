@@ -39,7 +39,7 @@ export class CheckpointFiles {
   #corrupted: ReadonlySet<string>
   #layers: Layer<Coverage>[]
   #nextNumber: number
-  // Cached, because they are read after every WAL sync.
+  // The total sizes of `#checkpoints` and `#segments`, cached because they are read after every WAL sync.
   #checkpointBytes = 0
   #oldWalBytes = 0
 

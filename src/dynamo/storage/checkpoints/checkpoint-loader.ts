@@ -23,7 +23,7 @@ import {
   unitOf,
 } from './units.ts'
 
-/** Without a header, the file's range is unknown. */
+/** A checkpoint file to load. If its header is corrupt, its range of units is unknown. */
 export interface CheckpointFile extends HeaderRead {
   readonly name: string
 }
@@ -40,7 +40,7 @@ export interface LoadedCheckpoints {
   readonly batch: number
   /** The names of the files that supply at least one unit. */
   readonly effective: ReadonlySet<string>
-  /** The loaded state of a partition contains every change below this LSN. */
+  /** Returns the LSN below which a partition's loaded state contains every change. */
   readonly lsnOf: (partition: PartitionId) => Lsn
   /** The highest LSN that the loaded state of a partition may contain. Infinity if its checkpoint is corrupt. */
   readonly throughOf: (partition: PartitionId) => Lsn
@@ -53,7 +53,7 @@ export interface LoadedCheckpoints {
 export interface LoaderWork {
   readonly disk: ReadableDisk
   readonly saltCrc: number
-  /** Sorted oldest first. */
+  /** The checkpoint files, oldest first. */
   readonly files: readonly CheckpointFile[]
   /** The first WAL batch that is still on disk. */
   readonly walFrom: number
@@ -70,7 +70,10 @@ interface Source extends Coverage {
   readonly isWhole: boolean
 }
 
-/** A file may turn out to be corrupt after most of it has been applied. Loading then restarts from an empty state. */
+/**
+ * Loads the checkpoints into a new state. A file may turn out to be corrupt after most of it has been applied. Loading
+ * then restarts from an empty state.
+ */
 export async function loadCheckpoints(work: LoaderWork): Promise<LoadedCheckpoints> {
   const faulty = new Set(work.files.filter(({ header }) => header === null))
   for (const file of faulty) work.onCorruption(file.name, 0, HEADER_BYTES, headerFault(file))
@@ -198,7 +201,7 @@ export class ReplayFilter implements EntryTarget {
   readonly #layers: readonly Layer<Coverage>[]
   /** The highest LSN of any checkpoint. No change is skipped from here on. */
   readonly #lsn: Lsn
-  /** By name, the last replayed change of each catalog entry. */
+  /** The LSN of the last replayed change of each catalog entry, by name. */
   readonly #catalogLsns = new Map<string, Lsn>()
 
   constructor(state: StorageState, layers: readonly Layer<Coverage>[]) {
@@ -218,7 +221,7 @@ export class ReplayFilter implements EntryTarget {
     this.#state.entry(entry)
   }
 
-  /** The catalog entry has every change up to this LSN. */
+  /** Returns the LSN up to which the catalog entry contains every change. */
   catalogLsnOf(name: string): Lsn {
     return this.#catalogLsns.get(name) ?? layerAt(this.#layers, FACTS).by.lsn - 1
   }

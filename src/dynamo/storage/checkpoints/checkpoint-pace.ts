@@ -32,7 +32,7 @@ export class CheckpointPace {
     this.#wal = wal
   }
 
-  /** `excess` is the fraction by which the WAL exceeds its target size. */
+  /** Adds the credit for a WAL sync of `bytes`. `excess` is the fraction by which the WAL exceeds its target size. */
   synced(bytes: number, excess: number): void {
     this.#urgency = Math.min(1, Math.max(0, excess))
     const earned = bytes * BYTES_EARNED * (1 + (URGENCY - 1) * this.#urgency)

@@ -22,7 +22,10 @@ export interface CheckpointFound {
   readonly through: Lsn
 }
 
-/** `units` is the range that the file's header declares. The caller has already read and checked the header. */
+/**
+ * Applies a checkpoint's intact blocks to `target`, and returns its faults. `units` is the range that the file's header
+ * declares. The caller has already read and checked the header.
+ */
 export async function readCheckpoint(
   file: DiskFile,
   saltCrc: number,

@@ -40,8 +40,8 @@ const STALE_SHARE = 1.5
 /** As the disk fills, the WAL and the stale data are each limited to the spare space, or to this share of the reserve. */
 const WASTE_SHARE_MIN = 1 / 8
 /**
- * Writers wait while the WAL exceeds this multiple of the spare space plus this share of the reserve. They go on after
- * the checkpoint that is running when `waitMs` have passed.
+ * Writers wait while the WAL exceeds this multiple of the spare space plus this share of the reserve. After `waitMs`,
+ * they wait only for the running checkpoint to finish.
  */
 const LAG = { spareFactor: 1.5, reserveShare: 1 / 4, waitMs: 200 }
 /** A rough upper bound on an entry's size beyond its key, bucket and record. */
@@ -53,7 +53,10 @@ const SPARE_SEGMENTS_MAX = 64
 /** The bounds of the exponential backoff after a checkpoint fails with ENOSPC. */
 const STARVED_RETRY_MS = { min: 1000, max: 30_000 }
 
-/** During `rewriteAll` a WAL sync counts as at least this large, or a stream of small writes would set its pace. */
+/**
+ * The minimum size that a WAL sync counts as during `rewriteAll`. Otherwise a stream of small writes would throttle the
+ * rewrite.
+ */
 const REWRITE_SYNC_BYTES_MIN = 16 << 10
 
 export interface CheckpointsOptions {
@@ -83,7 +86,7 @@ export class CheckpointScheduler {
   #starved = false
   /** Rejected when the WAL runs out of space, which aborts the checkpoint in progress. */
   #walNeedsSpace: PromiseWithResolvers<never> | null = null
-  /** The WAL's last LSN at the last ENOSPC, and the size of the WAL from which the next attempt does not wait. */
+  /** The WAL's last LSN at the last ENOSPC, and the WAL size above which the next attempt skips the backoff. */
   #starvedLsn = 0
   #retryBytes = 0
   #retryMs = STARVED_RETRY_MS.min
@@ -91,7 +94,7 @@ export class CheckpointScheduler {
   /** `reclaim` asked for the changes up to this LSN to be checkpointed. */
   #reclaimLsn: number | null = null
   #mustRotate = false
-  /** Set by `rewriteAll`, until the segments before this position are gone. */
+  /** The WAL position given to `rewriteAll`. It is cleared once all earlier segments are removed. */
   #rewriteFrom: WalStart | null = null
   /**
    * The size of the clocks and the catalog as of the last checkpoint. Cached, because computing it visits every
@@ -139,7 +142,10 @@ export class CheckpointScheduler {
     return this.#owedBytes - this.#writtenBytes
   }
 
-  /** Null unless changes take the disk's last space faster than checkpoints free it. Writers should then wait for it. */
+  /**
+   * A promise that writers should await while changes use up the remaining disk space faster than checkpoints free it.
+   * Otherwise null.
+   */
   get lag(): Promise<void> | null {
     if (!this.#isLagging) return null
     return (this.#caughtUp ??= this.#catchUp())
@@ -314,8 +320,8 @@ export class CheckpointScheduler {
   }
 
   /**
-   * A checkpoint whose replacement would be smaller and fits on the disk. With the reserve gone it comes before the
-   * oldest one, which may grow and frees WAL only together with the others.
+   * Finds a checkpoint whose replacement would be smaller and fits on the disk. When the reserve is used up, it is
+   * rewritten before the oldest checkpoint, which may grow and frees WAL space only once the others are rewritten too.
    */
   #shrunk(): Coverage | null {
     const { state, budget, wal } = this.#options
@@ -463,8 +469,8 @@ export class CheckpointScheduler {
   }
 
   /**
-   * A range ends after the partition with which it reaches its target size. A remainder of less than half a range is
-   * included.
+   * Returns the end of the range that starts at `from`. A range ends after the partition with which it reaches its
+   * target size. A remainder of less than half a range is included.
    */
   #endOf(from: Unit): Unit {
     const { memtable, hints } = this.#options.state

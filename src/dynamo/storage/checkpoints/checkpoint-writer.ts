@@ -87,8 +87,8 @@ export async function writeCheckpoint(work: CheckpointWork): Promise<number | nu
 const NO_DOTS: readonly Dot[] = []
 
 /**
- * Returns false if the checkpoint was abandoned. Each entry is read from the live state and encoded without yielding in
- * between.
+ * Writes the file's header, entries and footer. Returns false if the checkpoint was abandoned. Each entry is read from
+ * the live state and encoded without yielding in between.
  */
 async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolean> {
   const { state, keys, number } = work
@@ -110,7 +110,7 @@ async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolea
   }
   for (const partition of state.partitions()) {
     if (unitOf(partition) < from || unitOf(partition) >= to) continue
-    // A record is copied from the arena, unless it has a tail to refer to or fills the block.
+    // Copy a record straight from the arena. One that has a tail or would fill the block is left to the loop below.
     const isLeftOver: RecordTest = (buffer, at, bytes, bucket, keyAt, _hash, hasTail) => {
       if (hasTail || !blocks.fits(at + bytes - keyAt)) return true
       beginRecordEntry(frame, 0, partition, bucket)

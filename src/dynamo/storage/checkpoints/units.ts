@@ -23,7 +23,7 @@ export interface Coverage {
   readonly from: Unit
   readonly to: Unit
   readonly lsn: Lsn
-  /** 0 if unknown, because the header is corrupt (which is reported). */
+  /** The first WAL batch to replay, or 0 if a corrupt header leaves it unknown. Recovery reports such a header. */
   readonly batch: number
 }
 

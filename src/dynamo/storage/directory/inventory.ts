@@ -20,7 +20,7 @@ import { isMarker } from './quarantine.ts'
 export interface StoredFile extends HeaderRead {
   readonly kind: 'segment' | 'checkpoint'
   readonly name: string
-  /** From the header or, if that is corrupt, from the file name. */
+  /** The file's number, from its header or, if that is corrupt, from its name. */
   readonly number: number
 }
 
@@ -124,7 +124,7 @@ export function ownOnly(files: readonly StoredFile[], keys: StorageKeys, corrupt
   })
 }
 
-/** A file with a corrupt header does not count as foreign. */
+/** Whether the file belongs to another storage. A file with a corrupt header does not count as foreign. */
 export function isForeign(header: FileHeader | null, keys: StorageKeys): boolean {
   return header !== null && (header.identity !== keys.identity || header.salt !== keys.salt)
 }

@@ -1,5 +1,5 @@
-// Keeps the files that damage has touched. Recovery marks them, and they are renamed to `quarantine-*` at the point at
-// which they would otherwise be removed.
+// Preserves the files that corruption has affected. Recovery marks them, and they are renamed to `quarantine-*` at the
+// point at which they would otherwise be removed.
 // Invariant: a node never removes or overwrites a quarantined file.
 
 import type { Disk } from '../../../support/ports/disk.ts'
@@ -39,8 +39,8 @@ export async function removeOrQuarantine(
   }
   if (names.length > 0) await disk.syncDirectory()
   if (corrupted.size === 0) return
-  // Markers go only after that sync. Without it, a power loss could undo a rename and still keep the removal of its
-  // marker.
+  // Remove the markers only after that sync. Without it, a power loss could undo a rename and still keep the removal of
+  // its marker.
   for (const name of there) if (isMarker(name)) await disk.remove(name)
   await disk.syncDirectory()
 }
@@ -53,7 +53,7 @@ export async function quarantine(disk: Disk, name: string): Promise<void> {
   if (there.has(MARKER + name)) await disk.remove(MARKER + name)
 }
 
-/** Undoes `quarantine`. The marker is durable first, so that no crash leaves the file free to be removed. */
+/** Undoes `quarantine`. The marker is durable first, so that the file cannot be removed after a crash. */
 export async function unquarantine(disk: Disk, name: string): Promise<void> {
   if (!(await disk.list()).includes(MARKER + name)) await (await disk.open(MARKER + name, 'create')).close()
   await disk.syncDirectory()
@@ -67,7 +67,10 @@ export function isMarker(name: string): boolean {
   return numberOf('segment', marked) !== null || numberOf('checkpoint', marked) !== null
 }
 
-/** Appends a counter if needed, so that an earlier quarantined file is not overwritten. */
+/**
+ * Returns the name that a file gets in quarantine. Appends a counter if needed, so that an earlier quarantined file is
+ * not overwritten.
+ */
 export function quarantineNameOf(file: string, taken: ReadonlySet<string>): string {
   const wanted = QUARANTINE + file
   let name = wanted

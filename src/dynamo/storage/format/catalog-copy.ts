@@ -20,11 +20,14 @@ export interface CatalogCopy {
 }
 
 export interface StoredCatalogCopy extends CatalogCopy {
-  /** The newest segment at the time. It repeats the header, so that the copy outlasts a corrupt one. */
+  /**
+   * The newest segment when the copy was written. The manifest's header has it too, but the copy must be usable if that
+   * header is corrupt.
+   */
   readonly segment: number
 }
 
-/** The chunks refer to the entries' bytes, which may be large and are never modified. */
+/** Encodes the copy. The chunks refer to the entries' bytes, which may be large and are never modified. */
 export function encodeCatalogCopy(keys: StorageKeys, { segment, lsn, entries }: StoredCatalogCopy): Uint8Array[] {
   const head = new ByteWriter()
   head.varint(segment)
@@ -42,7 +45,7 @@ export function encodeCatalogCopy(keys: StorageKeys, { segment, lsn, entries }: 
   return [checksumOf(keys, body), ...body]
 }
 
-/** Throws `MalformedBytes`, also for the copy of another storage. */
+/** Decodes the copy. Throws `MalformedBytes` if it is corrupt or belongs to another storage. */
 export function decodeCatalogCopy(keys: StorageKeys, bytes: Uint8Array): StoredCatalogCopy {
   const body = bytes.subarray(CRC_BYTES)
   if (!checksumOf(keys, [body]).equals(bytes.subarray(0, CRC_BYTES))) throw new MalformedBytes('the checksum is wrong')

@@ -107,7 +107,7 @@ export function checkDots(dots: readonly Dot[]): void {
   }
 }
 
-/** On the hot path of every write. `received` must have passed `checkDots`. */
+/** Encodes a record entry, on the hot path of every write. `received` must have passed `checkDots`. */
 export function encodeRecordEntry(
   sink: EntrySink,
   partition: PartitionId,
@@ -145,7 +145,10 @@ function isOnlyOwnDot(received: readonly Dot[], record: Uint8Array | Split | nul
   return startsWithDot(head, received[0] as Dot)
 }
 
-/** The key and the record follow, each with its length. */
+/**
+ * Writes a record entry's type, partition and bucket. The caller then writes the key and the record, each with its
+ * length.
+ */
 export function beginRecordEntry(
   { writer, last }: EntrySink,
   flags: number,

@@ -14,8 +14,8 @@ import { ownDotOf } from '../../../core/causality/record-encoding.ts'
 
 export interface EntryTarget {
   /**
-   * `key` (UTF-8), `record` (null for a removal) and `seen` (an encoded dot set, see `RECORD.seen`) alias the frame and
-   * are valid only during the call. Bucket names are interned.
+   * Receives a record entry. `key` (UTF-8), `record` (null for a removal) and `seen` (an encoded dot set, see
+   * `RECORD.seen`) alias the frame and are valid only during the call. Bucket names are interned.
    */
   record(
     partition: PartitionId,
@@ -26,7 +26,7 @@ export interface EntryTarget {
     lsn: Lsn,
     seen: Uint8Array | null,
   ): void
-  /** Blobs in the entry alias the frame. */
+  /** Receives any other entry. Blobs in the entry alias the frame. */
   entry(entry: Entry, lsn: Lsn): void
 }
 

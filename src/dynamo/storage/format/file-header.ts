@@ -16,8 +16,8 @@ export const FORMAT_WITHOUT_REFS = 5
 const OLD_HEADER_BYTES = 64
 
 /**
- * No real file number, batch number or LSN gets this high. A larger one counts as corruption, since it could not be
- * incremented safely.
+ * An upper bound that no real file number, batch number or LSN reaches. A larger one counts as corruption, since it
+ * could not be incremented safely.
  */
 export const COUNTED_MAX: number = 2 ** 52
 
@@ -137,7 +137,7 @@ export async function readHeader(disk: ReadableDisk, kind: FileKind, name: strin
   }
 }
 
-/** Begins the description of a fault that is a read error. The bytes may be intact. */
+/** The prefix of a fault's description if the fault is a read error. The bytes on disk may then be intact. */
 export const UNREADABLE = 'unreadable: '
 
 /** Describes why a file has no header. */

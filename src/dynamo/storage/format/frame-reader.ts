@@ -56,8 +56,8 @@ export class DiskFrameReader {
   }
 
   /**
-   * Takes callbacks instead of returning an async iterator: a WAL can hold millions of frames, and an iterator step
-   * costs as much as a frame.
+   * Reports every frame and gap from the offset `from` on. It takes callbacks instead of returning an async iterator: a
+   * WAL can hold millions of frames, and an iterator step costs as much as a frame.
    */
   async read(from: number, take: (frame: DiskFrame) => void, skipped: (gap: Gap) => void): Promise<void> {
     let at = Math.min(from, this.#end)
@@ -153,8 +153,8 @@ export class DiskFrameReader {
     return this.#readOrZeros(at, size)
   }
 
-  // After a read error, retry in small steps so that one bad sector does not hide its neighbors. Unreadable steps
-  // become zeros, which show up as a gap.
+  // Reads a range. After a read error, it retries in small steps so that one bad sector does not hide its neighbors.
+  // Unreadable steps become zeros, which show up as a gap.
   async #readOrZeros(at: number, size: number): Promise<Buffer> {
     try {
       return await readFully(this.#file, at, size)

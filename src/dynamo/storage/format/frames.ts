@@ -16,7 +16,10 @@ export const FRAME_MAGIC: Readonly<Record<FrameKind, Buffer>> = {
   block: Buffer.from('b10cd17e', 'hex'),
 }
 
-/** A larger blob is passed to the disk by reference instead of being copied into the frame. */
+/**
+ * The largest blob that is copied. A larger blob is passed to the disk by reference instead of being copied into the
+ * frame.
+ */
 const BLOB_COPY_BYTES_MAX = 4096
 
 export function saltChecksum(keys: StorageKeys): number {

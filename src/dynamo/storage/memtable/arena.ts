@@ -19,13 +19,16 @@ const SEGMENTS_MAX = 1 << (32 - OFFSET_BITS)
 const SEGMENTS_RESERVED = 16
 /** Segment numbers reserved for deletes after other writes are refused. */
 const SEGMENTS_FOR_TOMBSTONES = 256
-/** A larger item gets a segment of its own, so at most this much is wasted at the end of a shared segment. */
+/**
+ * The largest item that shares a segment. A larger item gets a segment of its own, so at most this much is wasted at
+ * the end of a shared segment.
+ */
 const OWN_SEGMENT_BYTES = SEGMENT_BYTES_MAX / 4
 /** The fraction of used bytes that may be dead before compaction starts. */
 const DEAD_SHARE_MAX = 0.08
 /**
- * An arena with little live data uses only this much of `deadBytesMin`. Its segments are then nearly empty when they are
- * compacted, so more dead bytes would save no work.
+ * Caps `deadBytesMin` in an arena with little live data. Its segments are then nearly empty when they are compacted, so
+ * more dead bytes would save no work.
  */
 const SMALL_ARENA_DEAD = { bytes: 2 << 20, perLiveByte: 2 }
 /** The most bytes that compaction scans per byte freed, however little the segment reclaims. */
@@ -84,7 +87,7 @@ export class Arena {
   #compactedTo = 0
   /** Bytes of the victim to scan per byte freed. */
   #effort = 0
-  /** Bytes that compaction still has to scan to pay for earlier frees. */
+  /** The bytes that compaction still has to scan to keep up with the items freed so far. */
   #debt = 0
   #bytes = 0
   #live = 0
@@ -175,7 +178,10 @@ export class Arena {
     return segment
   }
 
-  /** Segment size grows with the arena: many stores stay small, and an open segment is half empty on average. */
+  /**
+   * Allocates or reuses a segment's buffer. Segment size grows with the arena: many stores stay small, and an open
+   * segment is half empty on average.
+   */
   #bufferForSegment(bytes: number): Buffer {
     if (bytes > OWN_SEGMENT_BYTES) return this.#allocateBuffer(bytes)
     const wanted = Math.min(

@@ -6,7 +6,10 @@ import { type PartitionId, partitionOf } from '../../../core/ring/partition.ts'
 import { ownedText } from '../../../owned.ts'
 import { LABELS } from './index-page.ts'
 
-/** That makes 1,024 bits. In a ring with more partitions, several share a bit. */
+/**
+ * The size of a bucket's partition bitmap: 32 words, or 1,024 bits. In a ring with more partitions, several share a
+ * bit.
+ */
 const PARTITION_WORDS = 32
 
 interface BucketUse {
@@ -41,7 +44,7 @@ export class BucketNumbers {
   /** Caches the last lookup, since consecutive changes are usually in the same bucket. */
   #last: BucketUse | undefined
 
-  /** Returns '' if the number is not in use. */
+  /** Returns the name of the bucket with this number, or '' if the number is not in use. */
   name(number: number): string {
     return this.#byNumber[number]?.name ?? ''
   }

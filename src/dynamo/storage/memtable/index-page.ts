@@ -65,7 +65,7 @@ export class IndexPage {
     return this.#slots.length >>> 1
   }
 
-  /** Returns 0 if the slot is empty or out of range. */
+  /** Returns the reference in a slot, or 0 if the slot is empty or out of range. */
   ref(slot: number): number {
     return this.#slots[2 * slot + 1] ?? 0
   }
@@ -112,8 +112,8 @@ export class IndexPage {
   }
 
   /**
-   * `slot` must be the result of `seek`, optionally advanced past entries with the same hash. Returns false, with
-   * nothing changed, if the page is full and must be rebuilt first.
+   * Inserts an entry. `slot` must be the result of `seek`, optionally advanced past entries with the same hash. Returns
+   * false, with nothing changed, if the page is full and must be rebuilt first.
    */
   insert(slot: number, hash: number, ref: number, label: number): boolean {
     const { size } = this

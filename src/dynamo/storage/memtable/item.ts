@@ -62,7 +62,7 @@ function writeVarint(buffer: Buffer, at: number, value: number): number {
   return place
 }
 
-/** Returns the offset for the key, which the record follows. */
+/** Writes an item's head. Returns the offset for the key, which the record follows. */
 export function writeHead(
   buffer: Buffer,
   at: number,

@@ -36,7 +36,7 @@ export interface Usage {
 export interface Memtable {
   /** Returns a copy that the caller may keep. */
   get(partition: PartitionId, bucket: string, key: string): MemtableEntry | undefined
-  /** Does not copy: `bytes` is valid only until the memtable next changes. */
+  /** Like `get`, without the copy: `bytes` is valid only until the memtable next changes. */
   peek(partition: PartitionId, bucket: string, key: string): MemtableEntry | undefined
   has(partition: PartitionId, bucket: string, key: string): boolean
   count(partition: PartitionId): number
@@ -63,7 +63,7 @@ export interface Memtable {
   /**
    * Like `scan`, but yields only the records in `range` that `isWanted` accepts. The test runs on raw bytes, because
    * building an entry costs ten times as much. Yields null after every `SIFTED` skipped records, so that the caller can
-   * yield to the event loop. With `after`, the scan starts behind that position instead of at the start of `range`.
+   * yield to the event loop. With `after`, the scan starts after that position instead of at the start of `range`.
    */
   scanMatching(
     partition: PartitionId,
@@ -94,8 +94,8 @@ export interface Memtable {
 }
 
 /**
- * The record starts at offset `at` and is `bytes` long, not counting its tail. Its key extends from `keyAt` to `at`,
- * and `hash` is the upper half of the key's hash.
+ * A filter on a record's raw bytes. The record starts at offset `at` and is `bytes` long, not counting its tail. Its
+ * key extends from `keyAt` to `at`, and `hash` is the upper half of the key's hash.
  */
 export type RecordTest = (
   buffer: Buffer,

@@ -78,7 +78,7 @@ export class PackedMemtable implements Memtable {
   #page: IndexPage | null = null
   #slot = 0
 
-  /** `deadBytesMin` is as for `Arena`. `visitLarge` finds records from `largeBytes` on. */
+  /** `deadBytesMin` is as for `Arena`. `visitLarge` visits the records of at least `largeBytes`. */
   constructor(deadBytesMin = 0, largeBytes: number = Infinity) {
     this.#largeBytes = largeBytes
     const compact = this.#compact.bind(this)
@@ -155,7 +155,7 @@ export class PackedMemtable implements Memtable {
     return buffer
   }
 
-  /** The item's head must be in `#head`. */
+  /** Returns the LSN that wrote an item. The item's head must be in `#head`. */
   #lsnOf(ref: Ref, buffer: Buffer): Lsn {
     // An item stores only the low bits, so assume the latest LSN that matches. If the real one is older, the record
     // merely counts as unsynced a little longer.
@@ -348,7 +348,7 @@ export class PackedMemtable implements Memtable {
     return NO_REF
   }
 
-  /** Also decodes the item's head into `#head`. */
+  /** Whether the item belongs to the bucket. Also decodes its head into `#head`. */
   #isOf(ref: Ref, bucket: string): boolean {
     this.#read(ref)
     return this.#buckets.name(this.#head.bucket) === bucket
@@ -435,7 +435,7 @@ export class PackedMemtable implements Memtable {
     if (refs.length > 0) this.#buckets.addOnDisk(bucket, this.references.change(refs, sign))
   }
 
-  /** If allocation fails, releases the new tail so that nothing has changed. */
+  /** Allocates an item. If allocation fails, releases the new tail so that nothing has changed. */
   #allocate(bytes: number, tail: number): Ref {
     try {
       return this.#arena.allocate(bytes)
@@ -445,7 +445,7 @@ export class PackedMemtable implements Memtable {
     }
   }
 
-  /** Also decodes the item's head into `#head`, where callers read the tail number. */
+  /** Returns an item's size. Also decodes the item's head into `#head`, where callers read the tail number. */
   #sizeOf(ref: Ref): number {
     this.#read(ref)
     return sizeOf(this.#head, this.#arena.offsetOf(ref))

@@ -42,7 +42,7 @@ export class PartitionTable {
     return low
   }
 
-  /** `behind` is the number of entries with the same hash that sort before the new one. */
+  /** Inserts an entry. `behind` is the number of entries with the same hash that sort before the new one. */
   insert(hash: number, behind: number, ref: number, label: number): void {
     for (;;) {
       const page = this.pageOf(hash)

@@ -33,10 +33,10 @@ export class References {
   /** The number and total length of the values in files. */
   count = 0
   bytes = 0
-  /** No value in a file is longer. */
+  /** An upper bound on the length of any value in a file. */
   lengthMax = 0
 
-  /** Returns the change of `bytes`. */
+  /** Adds (1) or removes (−1) references, and returns the change of `bytes`. */
   change(refs: readonly ValueRef[], sign: 1 | -1): number {
     const before = this.bytes
     for (const { file, length } of refs) {

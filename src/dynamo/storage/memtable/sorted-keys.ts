@@ -18,7 +18,7 @@ export class SortedKeys {
     return this.#pages.length * PAGE_BYTES
   }
 
-  /** A key has at most a quarter of a page. */
+  /** Adds a key, which must not be longer than a quarter of a page. */
   add(key: Uint8Array): void {
     const number = this.#pageOf(key)
     const page = this.#pages[number] as Page
@@ -108,7 +108,7 @@ function seek(page: Page, key: Uint8Array): number {
   return at
 }
 
-/** For short keys a loop is faster than `Buffer.compare`. */
+/** Compares the key at offset `at` with `key`. For short keys a loop is faster than `Buffer.compare`. */
 function compareAt(page: Page, at: number, key: Uint8Array): number {
   const from = at + LENGTH_BYTES
   const length = endOf(page, at) - from

@@ -10,20 +10,22 @@ import type { Lsn } from '../format/entries.ts'
 import { HEADER_BYTES, MANIFEST, type StorageKeys } from '../format/file-header.ts'
 import type { StorageState } from '../storage-state.ts'
 
-/** A longer manifest is damaged. */
+/** The largest catalog copy that is read. A longer one is damaged. */
 const COPY_BYTES_MAX = 256 << 20
 
 /** An entry is `intact` in the checkpoints and the WAL, `repaired` from the copy, or may be `outdated` or missing. */
 export type CatalogStatus = 'intact' | 'repaired' | 'outdated'
 
 export interface CatalogReplay {
-  /** The recovered entry has every change up to this LSN. */
+  /** Returns the LSN up to which the recovered entry contains every change. */
   readonly lsnOf: (name: string) => Lsn
   /** The highest LSN that may be missing, or 0. */
   readonly lastLostLsn: Lsn
 }
 
-/** Null if the manifest has no intact copy, or is from before `newestSegment`. */
+/**
+ * Reads the catalog copy from the manifest. Returns null if there is no intact copy, or if it predates `newestSegment`.
+ */
 export async function readCatalogCopy(
   { disk, logger }: { readonly disk: ReadableDisk; readonly logger: Logger },
   keys: StorageKeys,
@@ -47,7 +49,7 @@ export async function readCatalogCopy(
   }
 }
 
-/** Returns the status of each entry afterwards. */
+/** Replaces outdated catalog entries from the copy. Returns a function that gives each entry's resulting status. */
 export function repairCatalog(
   state: StorageState,
   { lsnOf, lastLostLsn }: CatalogReplay,

@@ -1,5 +1,6 @@
-// The first changes that a start makes to the data directory: it removes what a crash has left behind, and marks what
-// damage has touched. They follow recovery, which only reads, and the node's decision to start.
+// The first changes that a start makes to the data directory: it removes what a crash has left behind, and marks the
+// files that corruption has affected. These changes follow recovery, which only reads, and the node's decision to
+// start.
 // Invariant: nothing is removed or truncated because it could not be read.
 
 import { reportIfBug } from '../../../errors.ts'
@@ -12,7 +13,10 @@ import { markCorrupted, quarantine, removeOrQuarantine } from '../directory/quar
 import type { Recovered } from './recovery.ts'
 import { updateRereadLists } from './reread-lists.ts'
 
-/** `disk` must have measured its files. Resolves with the number of bytes of incomplete writes that were dropped. */
+/**
+ * Makes the changes that recovery has listed. `disk` must have measured its files. Resolves with the number of bytes of
+ * incomplete writes that were dropped.
+ */
 export async function cleanUp(disk: MeteredDisk, recovered: Recovered, logger: Logger): Promise<number> {
   const { inventory, leftovers, corrupted } = recovered
   for (const name of inventory.names) if (name === `${plainNameOf(name)}${TEMPORARY}`) await disk.remove(name)
@@ -39,10 +43,10 @@ function affectedValues(disk: MeteredDisk, { state }: Recovered): string[] {
 async function removeOutdated(disk: Disk, outdated: readonly StoredFile[], marked: ReadonlySet<string>): Promise<void> {
   if (outdated.length + marked.size === 0) return
   // The previous process may have been killed before it synced the rename of their replacement. Sync first, so that a
-  // power loss cannot take both.
+  // power loss cannot destroy both the files and their replacement.
   await disk.syncDirectory()
   const names = outdated.map(({ name }) => name)
-  // Only its header proves that a file is this storage's.
+  // Only a file's header proves that it belongs to this storage, so a file without one is quarantined.
   const unproven = outdated.filter(({ header }) => header === null).map(({ name }) => name)
   await removeOrQuarantine(disk, names, new Set([...marked, ...unproven]))
 }

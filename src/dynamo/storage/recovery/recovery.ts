@@ -44,7 +44,10 @@ import { firstNeeded } from '../checkpoints/units.ts'
 
 /** How far LSNs skip ahead after corruption. */
 const LSN_SKIP = 1 << 20
-/** Each interrupted start uses up one segment number. A file that is further beyond the manifest is not from one. */
+/**
+ * How far a segment's number may be beyond the manifest's and still be explained by interrupted starts, each of which
+ * uses up one number.
+ */
 const INTERRUPTED_STARTS_MAX = 1 << 16
 
 export type Corruption = Fault & { readonly file: string }
@@ -57,9 +60,9 @@ export interface Recovered {
   readonly wasClean: boolean
   /** If not empty, synced data may be lost. The corrupt files stay in place until `Storage.quarantineDone`. */
   readonly corrupted: readonly Corruption[]
-  /** Names this damage of this directory. It stays the same until a start changes the files. */
+  /** An id for this damage in this directory. It stays the same until a start changes the files. */
   readonly damageId: string
-  /** Whether some of the damage is a read error, which may pass. */
+  /** Whether some of the damage is a read error, which may be transient. */
   readonly hasReadErrors: boolean
   /** Whether the damage reaches to the end of the WAL, so that the state may be far out of date. */
   readonly isEndLost: boolean
@@ -85,7 +88,7 @@ export interface Leftovers {
   /** A last batch that was being written and was never acknowledged, or preallocated space. */
   readonly tail: { readonly name: string; readonly offset: number } | null
   readonly unusedSegment: StoredFile | null
-  /** The crash came between publishing a checkpoint and removing these files, which it replaces. */
+  /** Files that a published checkpoint has replaced, but that were not removed before the crash. */
   readonly outdated: readonly StoredFile[]
 }
 
@@ -169,8 +172,8 @@ class Recovery {
     const toQuarantine = new Set(corrupted ? [...this.#corrupted.map(({ file }) => file), ...marked] : [])
     const hasReadErrors = this.#corrupted.some(({ what }) => what.startsWith(UNREADABLE))
     if (hasReadErrors) for (const name of [MANIFEST, ...files.map((file) => file.name)]) toQuarantine.add(name)
-    // Remove even an intact one: if its sync failed it exists only in the page cache, and would look corrupt after a
-    // power loss.
+    // Remove the unused segment even if it is intact: if its sync failed it exists only in the page cache, and would
+    // look corrupt after a power loss.
     const isKeptAsEvidence = corrupted && unusedSegment?.header !== null
     const removed = isKeptAsEvidence ? null : unusedSegment
     const outdated = corrupted ? [] : files.filter((file) => isOutdated(file, from, loaded))
@@ -337,15 +340,18 @@ class Recovery {
 }
 
 /**
- * Only the manifest shows that no newer segment existed, so its loss is damage. A first start writes nothing but an
- * empty segment before it.
+ * Whether a manifest should exist and does not. That is damage, because only the manifest shows that no newer segment
+ * existed. The exception is a first start, which writes nothing but an empty segment before the manifest.
  */
 function isManifestMissing({ names }: Inventory, unusedSegment: StoredFile | null): boolean {
   if (names.includes(MANIFEST)) return false
   return names.some((name) => name !== unusedSegment?.name && name !== MANIFEST + TEMPORARY)
 }
 
-/** Every start adds a segment, so later damage has another id. The letter keeps YAML from reading it as a number. */
+/**
+ * Hashes the directory's state into a damage id. Every start adds a segment, so later damage has another id. The
+ * leading letter keeps YAML from reading the id as a number.
+ */
 function damageIdOf({ keys, manifest, names, files }: Inventory, corrupted: readonly Corruption[]): string {
   const places = corrupted.map(({ file, offset, bytes }) => [file, offset, bytes])
   const facts = JSON.stringify([keys?.identity, manifest?.number, names, files.map(({ bytes }) => bytes), places])
@@ -353,8 +359,9 @@ function damageIdOf({ keys, manifest, names, files }: Inventory, corrupted: read
 }
 
 /**
- * Skips one batch number. The gap makes every later recovery report the corruption, until checkpoints replace this WAL.
- * It skips LSNs too, so that a file that is unreadable now and readable later cannot appear to contain newer changes.
+ * Returns where the WAL continues after corruption. It skips one batch number. The gap makes every later recovery
+ * report the corruption, until checkpoints replace this WAL. It skips LSNs too, so that a file that is unreadable now
+ * and readable later cannot appear to contain newer changes.
  */
 function startAfterCorruption({ segment, batch, lsn }: WalStart, { reaches, lastLsn }: LoadedCheckpoints): WalStart {
   return { segment, batch: Math.max(batch, reaches.batch) + 1, lsn: Math.max(lsn, reaches.lsn, lastLsn) + LSN_SKIP }

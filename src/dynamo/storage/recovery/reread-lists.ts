@@ -1,6 +1,8 @@
-// A read error may pass, but a node that starts in spite of one writes a new history, into which the old files no longer
-// fit. So it quarantines all of them together, and lists them in `reread-<the first segment of the new history>`. A later
-// start can recover that set as a state of its own (`node/reread.ts`).
+// Lists the files that a later start should try to read again.
+//
+// A read error may be transient, but a node that starts in spite of one writes a new history, into which the old files
+// no longer fit. So it quarantines all of them together, and lists them in `reread-<the first segment of the new
+// history>`. A later start can recover that set as a state of its own (`node/reread.ts`).
 // Invariant: every change since the oldest list is in a newer list's files, or in the present ones.
 
 import { messageOf, QuorateError, reportIfBug } from '../../../errors.ts'
@@ -11,7 +13,9 @@ import { quarantineNameOf } from '../directory/quarantine.ts'
 import { recover, type Recovered, type RecoveryWork } from './recovery.ts'
 import type { StorageState } from '../storage-state.ts'
 
-/** Room for over 100,000 names. Files beyond it count as missing. */
+/**
+ * The most bytes read from a list, which is enough for over 100,000 names. Files listed beyond that count as missing.
+ */
 const LIST_BYTES_MAX = 4 << 20
 
 export type Reread =
@@ -23,7 +27,10 @@ export function rereadListsIn(names: readonly string[]): string[] {
   return names.filter((name) => numberOf('reread', name) !== null)
 }
 
-/** Call before any file of this recovery is quarantined. */
+/**
+ * Writes a list after a read error, or removes the lists that no longer apply. Call it before any file of this recovery
+ * is quarantined.
+ */
 export async function updateRereadLists(disk: Disk, recovered: Recovered): Promise<void> {
   const { inventory, files, corrupted, hasReadErrors } = recovered
   const lists = rereadListsIn(inventory.names)
@@ -32,7 +39,7 @@ export async function updateRereadLists(disk: Disk, recovered: Recovered): Promi
   // The start that wrote such a list has served nothing, so the list still names all the data.
   if (interrupted.length > 0) return
   if (hasReadErrors) return writeList(disk, recovered)
-  // The corruption may have taken deletes, which the older files would undo.
+  // The corruption may have destroyed deletes, which the older files would undo.
   return removeRereadLists(disk, lists)
 }
 
@@ -55,7 +62,7 @@ async function writeList(disk: Disk, { inventory, files, start }: Recovered): Pr
   await disk.syncDirectory()
 }
 
-/** Removes them one by one, oldest first, to keep the invariant. The files that they name stay in quarantine. */
+/** Removes the lists one by one, oldest first, to keep the invariant. The files that they name stay in quarantine. */
 export async function removeRereadLists(disk: Disk, lists: readonly string[]): Promise<void> {
   for (const list of lists) {
     await disk.remove(list)

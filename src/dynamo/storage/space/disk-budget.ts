@@ -1,8 +1,7 @@
 // Checks whether the data directory may grow, given its budget and the file system's free space. Freeing space takes
 // space: a delete is logged, and a file is rewritten before it is removed. So a reserve is kept below both limits, and
-// each kind of writer stops at its own depth in it (`DEPTH`).
-// The storage stays full until half a reserve more is free (hysteresis). A file system that does not report its space
-// imposes no limit.
+// each kind of writer may use only a certain share of it (`DEPTH`). The storage stays full until half a reserve more is
+// free (hysteresis). A file system that does not report its space imposes no limit.
 
 import { reportIfBug } from '../../../errors.ts'
 import type { Clock } from '../../../support/ports/clock.ts'
@@ -14,19 +13,25 @@ const ASK_MS = 1000
 const RESERVE = { bytesMin: 32 << 20, ranges: 3, shareMost: 0.15 }
 const HYSTERESIS = 0.5
 /**
- * The share of the reserve that may be in use. Clients' writes stop at 0. `copies` of acknowledged writes go a little
- * further, so that replicas which fill up together still converge. The `removals` that free nothing by themselves stop
- * next. Those of a sync go further, because tombstones are purged only after a sync has ended.
- * The rest is for deletes, checkpoints, compaction and a restart.
+ * The share of the reserve that each kind of writer may use. Client writes use none. `copies` of acknowledged writes
+ * use a little, so that replicas which fill up together still converge. `removals` that free nothing by themselves use
+ * more. `syncedRemovals`, those from an anti-entropy sync, use the most, because tombstones are purged only after a
+ * sync has ended. The rest is for deletes, checkpoints, compaction and a restart.
  */
 export const DEPTH = { copies: 1 / 8, removals: 3 / 8, syncedRemovals: 5 / 8 } as const
 /** New data is on disk up to three times: in the WAL, in a checkpoint, and in the checkpoint that replaces it. */
 const COPIES_MAX = 3
-/** Others write to the file system too, so it is also queried after this share of its free space has been written. */
+/**
+ * Other programs write to the file system too, so it is also queried after this share of its free space has been
+ * written.
+ */
 const ASK_SHARE = 1 / 64
 const NEIGHBOURS_MAX = 4
 
-/** `bytes` is the budget or the size of the file system. `rangeBytes` is the size of one checkpoint. */
+/**
+ * Returns the size of the reserve. `bytes` is the budget or the size of the file system. `rangeBytes` is the size of
+ * one checkpoint.
+ */
 export function reserveOf(bytes: number, rangeBytes: number): number {
   return Math.min(bytes * RESERVE.shareMost, Math.max(RESERVE.bytesMin, RESERVE.ranges * rangeBytes))
 }
@@ -51,7 +56,7 @@ export interface DiskBudgetOptions {
   readonly rangeBytes: () => number
   /** Bytes queued for the WAL and not yet written. */
   readonly pendingBytes: () => number
-  /** See `Checkpoints.owedBytes`. */
+  /** See `CheckpointScheduler.owedBytes`. */
   readonly owedBytes?: () => number
   /** How many storages share the file system. Each counts on an equal part of its size and of its free space. */
   readonly sharers?: number | undefined
@@ -90,7 +95,7 @@ export class DiskBudget {
     return this.#isFull ? 'full' : 'has-room'
   }
 
-  /** A disk that has refused a value is full until that value fits. A value above half the reserve does not count. */
+  /** Marks the disk as full until a refused value of this size fits. A value above half the reserve is ignored. */
   noteRefused(bytes: number): void {
     if (bytes > this.reserveBytes * HYSTERESIS) return
     this.#isFull = true
@@ -126,7 +131,9 @@ export class DiskBudget {
     return (this.#space?.free ?? Infinity) / sharers - Math.max(0, this.#options.disk.usedBytes - this.#usedThen)
   }
 
-  /** What the changes so far have yet to write. A queued change goes to the WAL and to a checkpoint. */
+  /**
+   * The bytes that accepted changes have yet to write. A queued change counts twice, for the WAL and for a checkpoint.
+   */
   get #committedBytes(): number {
     const { pendingBytes, owedBytes } = this.#options
     return 2 * pendingBytes() + (owedBytes?.() ?? 0)

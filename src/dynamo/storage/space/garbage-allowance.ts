@@ -7,7 +7,7 @@
 //
 // Invariant: the allowance is only memory that the budget can spare, and a node without large writes has none.
 
-/** Fewer bytes of large values per second cause too few collections to matter. */
+/** The rate of large writes from which the allowance applies. A lower rate causes too few collections to matter. */
 const BUSY_BYTES_PER_SECOND = 1 << 20
 /** How long the allowance outlasts the writes. */
 const LINGER_MS = 10_000

@@ -30,7 +30,10 @@ const ALLOWANCE = { bytes: 16 << 20, shareMost: 1 / 12 }
 
 /** Repair may take this share of the allowance beyond the size at which clients' writes are refused. */
 const REPAIR_SHARE = 1 / 2
-/** What repair may add to a storage that starts above that, so that a few writes do not hold up a membership change. */
+/**
+ * The bytes that repair may add to a storage that is already over its limit at startup, so that a few writes do not
+ * block a membership change.
+ */
 const REPAIR_BYTES_WHEN_OVER = 1 << 20
 /** The share of the budget up to which tombstones do not count against repair. */
 const TOMBSTONE_SHARE_MAX = 1 / 8
@@ -171,11 +174,11 @@ export class MemoryBudget {
 
   /**
    * Whether repair may add data. It may add a little more than clients, so that replicas which became full at slightly
-   * different times still converge. It goes by the estimates instead of the last sample, because the garbage of a
+   * different times still converge. The check uses the estimates instead of the last sample, because the garbage of a
    * transfer must not stop one that fits.
    *
-   * Tombstones are purged only once their partition is in sync. If they counted, a node that is full of them could never
-   * sync, and so never purge them.
+   * Tombstones are purged only once their partition is in sync. If they counted, a node that is full of them could
+   * never sync, and so never purge them.
    */
   hasRoomForRepair(now: number, hintBytes: number, tombstoneBytes: number): boolean {
     if (this.refresh(now) === 'has-room') return true
@@ -231,7 +234,7 @@ export class MemoryBudget {
     this.#wasWithin = false
     this.#collectedAt = now
     collectGarbage()
-    // After data has released much memory, earlier peaks say nothing, so restart the estimate. Otherwise keep it,
+    // After data has released much memory, earlier peaks no longer apply, so restart the estimate. Otherwise keep it,
     // because the peaks will recur.
     this.#restartsEstimate = hasReleasedMuch
   }

@@ -5,7 +5,7 @@ import { codeOf } from '../../../errors.ts'
 import type { Disk, DiskFile, OpenMode, Space } from '../../../support/ports/disk.ts'
 
 interface Metered {
-  /** Null until the file is first opened. */
+  /** The file's size, or null until it is first opened. */
   bytes: number | null
   exists: boolean
 }
@@ -103,7 +103,7 @@ export class MeteredDisk implements Disk {
     if (file) this.#files.set(to, file)
   }
 
-  /** A file that was already removed from outside is no error. */
+  /** Removes a file. It is not an error if another program has removed it already. */
   async remove(name: string): Promise<void> {
     try {
       await this.#disk.remove(name)

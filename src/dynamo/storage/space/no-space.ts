@@ -2,7 +2,7 @@
 
 import { codeOf, messageOf } from '../../../errors.ts'
 
-/** The operation changed nothing, or was durably undone, so it may be retried. */
+/** An ENOSPC from an operation that changed nothing, or was durably undone, and so may be retried. */
 export class NoSpaceError extends Error {
   readonly code = 'ENOSPC'
 

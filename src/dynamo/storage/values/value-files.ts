@@ -2,7 +2,7 @@
 // recovery never reads them, and they cannot bring back a deleted key.
 //
 // Invariants: a reference is made only to bytes that are durable under their file's name. A file is removed only when
-// the WAL is durable past the loss of its last reference, and no read or append pins it. A file of an earlier run is
+// the WAL is durable past the removal of its last reference, and no read or append pins it. A file of an earlier run is
 // never appended to. A file that recovery has marked may hold the values of lost records, and is quarantined instead.
 
 import { crc32 } from 'node:zlib'
@@ -15,7 +15,7 @@ import type { MeteredDisk } from '../space/metered-disk.ts'
 import { quarantine, unquarantine } from '../directory/quarantine.ts'
 import type { References } from '../memtable/references.ts'
 
-/** Reads share the thread pool with the WAL's syncs, so only this many are in progress. The others wait. */
+/** Limits the concurrent reads, which share the thread pool with the WAL's syncs. Further reads wait in a queue. */
 const READS = { countMax: 32, bytesMax: 16 << 20, waitingMax: 16_384 }
 
 export interface ValueFile {
@@ -44,7 +44,7 @@ export class ValueFiles {
   readonly #disk: MeteredDisk
   readonly #references: References
   readonly #openMax: number
-  /** The least recently used first. */
+  /** The open files, least recently used first. */
   readonly #handles = new Map<ValueFile, Handle>()
   readonly #waiting: (() => void)[] = []
   #reads = 0
@@ -67,7 +67,10 @@ export class ValueFiles {
     for (const number of references.byFile.keys()) this.#lastNumber = Math.max(this.#lastNumber, number)
   }
 
-  /** Durably takes these files back from quarantine, if they are there. Each returns to it once it has no references. */
+  /**
+   * Durably takes these files back from quarantine, if they are there. Each is quarantined again once it has no
+   * references.
+   */
   async reinstate(numbers: Iterable<number>): Promise<void> {
     const sizes = this.#disk.sizes()
     for (const number of numbers) {
@@ -90,8 +93,8 @@ export class ValueFiles {
   }
 
   /**
-   * Pins the file before it returns. Resolves with null if the value cannot be read or fails its checksum, and rejects
-   * with `closed`, or with `overloaded` if too many reads are waiting.
+   * Reads a value, and pins its file before yielding. Resolves with null if the value cannot be read or fails its
+   * checksum, and rejects with `closed`, or with `overloaded` if too many reads are waiting.
    */
   async read(ref: ValueRef): Promise<Uint8Array | null> {
     const file = this.all.get(ref.file)
@@ -110,7 +113,9 @@ export class ValueFiles {
     return bytes
   }
 
-  /** The read is counted when it is woken, before it continues, so that no more are woken than may run. */
+  /**
+   * Queues a read. The read is counted when it is woken, before it continues, so that no more are woken than may run.
+   */
   #waitForTurn(ref: ValueRef): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.push(() => {
@@ -205,7 +210,7 @@ export class ValueFiles {
     }
   }
 
-  /** Removes the files that nothing needs any more, and notes those that have just lost their last reference. */
+  /** Removes the files that nothing needs any more, and notes those whose last reference has just been removed. */
   async removeDead(wal: { readonly lastLsn: Lsn; readonly syncedLsn: Lsn }): Promise<void> {
     for (const file of this.all.values()) {
       if (this.liveBytesOf(file) > 0 || file.pins > 0) continue

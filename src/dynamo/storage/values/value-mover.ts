@@ -21,7 +21,7 @@ import type { Appender, ValueFiles } from './value-files.ts'
 export interface Move {
   readonly name: KeyName
   readonly dot: Dot
-  /** Null for a value in memory. */
+  /** Where the value is now, or null if it is in memory. */
   readonly from: ValueRef | null
   /** These bytes must not change until the move has ended. */
   readonly bytes: Uint8Array
@@ -38,11 +38,11 @@ export interface MoverOptions {
 }
 
 /**
- * Files grow with the data, which keeps their number small. Compaction needs free space for one, so they stay a small
- * part of the disk.
+ * Limits the size of a value file. Files grow with the data, which keeps their number small. Compaction needs free
+ * space for one, so they stay a small part of the disk.
  */
 const FILE = { shareOfValues: 1 / 16, shareOfDisk: 1 / 64, bytesMax: 1 << 30 }
-/** One append and sync. It is small, so that a WAL sync never waits long behind it. */
+/** Limits the size of one append and its sync, so that a WAL sync never waits long behind it. */
 const APPEND = { shareOfFile: 1 / 4, bytesMax: 2 << 20, valuesMax: 1024 }
 
 export class ValueMover {
@@ -67,7 +67,10 @@ export class ValueMover {
     return values >= APPEND.valuesMax || bytes >= this.appendBytes
   }
 
-  /** Resolves with the number of bytes moved. Rejects with the disk's error, in which case nothing has moved. */
+  /**
+   * Moves the values to a file. Resolves with the number of bytes moved. Rejects with the disk's error, in which case
+   * nothing has moved.
+   */
   async toFile(appender: Appender, moves: readonly Move[]): Promise<number> {
     let moved = 0
     const chunks = moves.map(({ bytes }) => bytes)
@@ -94,7 +97,7 @@ export class ValueMover {
     return this.#swap(move, move.bytes)
   }
 
-  /** Gives up a damaged value that another replica has already replaced with its expiry marker. */
+  /** Replaces a damaged value with its expiry marker, as another replica has already done. */
   toExpiryMarker(move: Omit<Move, 'bytes'>): void {
     this.#swap(move, 'expired')
   }

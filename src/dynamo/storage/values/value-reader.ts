@@ -21,8 +21,9 @@ export interface Located {
 }
 
 /**
- * `lost`: no other replica has an intact copy. `replaced`: the same, but one holds a later version. `unknown`:
- * some replica did not answer. `expired`: a replica has replaced the value with an expiry marker, so no copy is needed.
+ * A value fetched from another replica, or why there is none. `lost`: no other replica has an intact copy. `replaced`:
+ * the same, but one holds a later version. `unknown`: some replica did not answer. `expired`: a replica has replaced
+ * the value with an expiry marker, so no copy is needed.
  */
 export type Fetched = Uint8Array | 'lost' | 'replaced' | 'unknown' | 'expired'
 

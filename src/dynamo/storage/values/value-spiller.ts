@@ -39,7 +39,10 @@ export class ValueSpiller {
   readonly #appender: Appender = { file: null }
   /** Values are copied here, because the arena may change while they are written. */
   #staging = Buffer.alloc(0)
-  /** The arena reports each value only once, so moves that found no disk space are kept for the next attempt. */
+  /**
+   * The pending moves. The arena reports each value only once, so moves that did not fit on disk are kept for the next
+   * attempt.
+   */
   #moves: Move[] = []
   #lastAppend: Promise<number> | null = null
   /** Whether the last append was full, so that more values are waiting. */
@@ -62,12 +65,12 @@ export class ValueSpiller {
     return Math.min(MARGIN.bytesMax, this.#target * MARGIN.share)
   }
 
-  /** How much the data may grow before spilling starts. With `margins` of 2, before it is within one margin of that. */
+  /** How much the data may grow until it is `margins` margins below the target. Spilling starts at one margin. */
   roomBytes(margins: number = 1): number {
     return this.#target - margins * this.marginBytes - this.#options.liveBytes()
   }
 
-  /** Null unless writers should wait. The promise resolves when they may go on. */
+  /** A promise that writers should await while spilling is behind. Otherwise null. */
   get lag(): Promise<void> | null {
     const isLagging = this.#hasBacklog && this.roomBytes(0) < 0
     if (!isLagging) return null
@@ -104,7 +107,10 @@ export class ValueSpiller {
     }
   }
 
-  /** Once this resolves, no value that was gone at the call is appended to a file any more. */
+  /**
+   * Drops the pending moves of values that were overwritten or deleted. Once this resolves, none of those values will
+   * be appended to a file.
+   */
   async dropOutdatedMoves(): Promise<void> {
     this.#moves = this.#moves.filter((move) => this.#options.mover.isCurrent(move))
     await this.#lastAppend?.catch(reportIfBug)

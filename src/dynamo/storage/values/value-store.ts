@@ -20,7 +20,7 @@ import { type SpillerOptions, type ValueDestination, ValueSpiller } from './valu
 import { type Erasure, type SweeperOptions, ValueSweeper } from './value-sweeper.ts'
 
 export const DEFAULT_VALUE_LIMITS = {
-  /** A smaller value stays in memory, since its reference would save little. */
+  /** The smallest value that moves to disk. A smaller value stays in memory, since its reference would save little. */
   diskValueBytesMin: 64,
   /** The minimum size at which a value file is sealed. */
   valueFileBytesMin: 16 << 20,
@@ -95,10 +95,13 @@ export interface ValueSources {
   readonly fetchCopy: ValueReader['fetchCopy']
 }
 
-/** Moves stop this share of a reserve before the disk is full, so that a change of `values` does not stop writes. */
+/**
+ * The disk space that moves leave for client writes, as a share of the reserve, so that changing a bucket's `values`
+ * setting does not stop writes.
+ */
 const LEFT_TO_CLIENTS = 1 / 4
 const EVERY_MS = { work: 1000, listing: 10_000, scrub: 3_600_000 }
-/** An erasure gives up after this many runs of the sweeper that have brought it no further. */
+/** An erasure gives up after this many sweeper runs without progress. */
 const IDLE_RUNS_MAX = 3
 
 export class ValueStore {
@@ -164,7 +167,10 @@ export class ValueStore {
     return this.#files.reinstate(files)
   }
 
-  /** Call before unreadable values are given up. Their files are then quarantined instead of removed. */
+  /**
+   * Marks the damaged files, so that they are quarantined instead of removed. Call it before unreadable values are
+   * dropped.
+   */
   keepDamagedFiles(): Promise<void> {
     return markCorrupted(this.#options.directory, this.reader.damagedFiles().map(valuesName))
   }
@@ -238,7 +244,10 @@ export class ValueStore {
     this.#wakers.get('spill')?.()
   }
 
-  /** Call when a peer may have become able to supply values. With `scrubs`, every value is also read at full speed. */
+  /**
+   * Retries the repair of damaged values without a backoff. Call it when a peer may have become able to supply values.
+   * With `scrubs`, every value is also read at full speed.
+   */
   repairSoon(scrubs: boolean): void {
     this.#sweeper.retrySoon()
     this.#sweeper.scrubsAtFullSpeed ||= scrubs
@@ -278,7 +287,7 @@ export class ValueStore {
     }
   }
 
-  /** The buckets whose values cannot move to where their settings put them, and what the move lacks. */
+  /** The buckets whose values cannot move to where their settings put them, and the resource that is short. */
   get stalled(): StalledMove[] {
     const { memtable } = this.#options.state
     const unspilled = new Set(this.spiller.stalled)
@@ -322,7 +331,7 @@ export class ValueStore {
     }
   }
 
-  /** Ends the background work for good, also if it has not begun. Reads go on. */
+  /** Stops the background work permanently, even if it has not begun. Reads still work. */
   async stopWork(): Promise<void> {
     this.#abort.abort()
     for (const wake of this.#wakers.values()) wake()

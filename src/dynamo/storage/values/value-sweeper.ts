@@ -131,7 +131,10 @@ export class ValueSweeper {
     return this.erasure?.files?.reduce((sum, file) => sum + this.#options.files.liveBytesOf(file), 0) ?? 0
   }
 
-  /** Which resource is too short to reload a value. It goes to the WAL and a checkpoint before its file is removed. */
+  /**
+   * The resource that is too short to load a value back into memory, or null. A reload needs disk space too, because
+   * the value goes to the WAL and a checkpoint before its file is removed.
+   */
   shortageForReload(
     bytes: number = Math.max(this.#options.mover.appendBytes, this.#tooLargeBytes),
   ): 'memory' | 'disk' | null {
@@ -284,7 +287,10 @@ export class ValueSweeper {
     }
   }
 
-  /** Reads the wanted values in groups. It starts at a random partition, so that frequent restarts starve none. */
+  /**
+   * Reads the wanted values in groups. It starts at a random partition, so that frequent restarts do not leave the same
+   * partitions unscanned.
+   */
   async *#scan(isWanted: (ref: ValueRef, bucket: string) => boolean, signal: AbortSignal): AsyncGenerator<Read[]> {
     const { clock, random, state, reader } = this.#options
     const partitions = state.memtable.partitions()
@@ -292,7 +298,7 @@ export class ValueSweeper {
     const group: Promise<Read>[] = []
     let groupBytes = 0
     let examined = 0
-    // A record with a tail is not all in `buffer`, so it is judged after it has been decoded.
+    // A record with a tail is not all in `buffer`, so it is tested after it has been decoded.
     const mayBeWanted: RecordTest = (buffer, at, length, bucket, _keyAt, _hash, hasTail) => {
       examined++
       if (((buffer[at] as number) & HAS_REFS) === 0) return false

@@ -34,8 +34,8 @@ export class GroupCommit {
   }
 
   /**
-   * A batch as large as the previous one does not wait: the writers acknowledged by that one have probably all
-   * returned.
+   * Whether a batch with this many entries should wait for more. A batch as large as the previous one does not wait:
+   * the writers acknowledged by that one have probably all returned.
    */
   isWorthWaiting(entries: number): boolean {
     if (this.#lastEntries < ENTRIES_MIN || entries >= this.#lastEntries) return false

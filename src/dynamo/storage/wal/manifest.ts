@@ -10,8 +10,8 @@ import { encodeHeader, HEADER_BYTES, MANIFEST, type StorageKeys, TEMPORARY } fro
 import { isNoSpace, NoSpaceError } from '../space/no-space.ts'
 
 /**
- * `closedAt` is the number of the clean-shutdown batch, or 0 while the WAL is open. If this rejects with
- * `NoSpaceError`, the previous manifest is still in place.
+ * Replaces the manifest. `closedAt` is the number of the clean-shutdown batch, or 0 while the WAL is open. If this
+ * rejects with `NoSpaceError`, the previous manifest is still in place.
  */
 export async function writeManifest(
   disk: Disk,
@@ -53,7 +53,7 @@ export async function writeManifest(
 }
 
 /**
- * Replaces the copy in the manifest of an open WAL. A full disk must still take the deletion of a bucket, so without
+ * Replaces the copy in the manifest of an open WAL. A full disk must still accept the deletion of a bucket, so without
  * space for a new manifest the outdated copy is cut off.
  */
 export async function renewCatalogCopy(

@@ -18,8 +18,9 @@ export interface WalStart {
 }
 
 /**
- * Resolves when the segment is durable and named in the manifest. If this rejects with `NoSpaceError`, the previous
- * segment is still the last. `repeat` is an earlier batch to write at the start of the segment.
+ * Creates a segment. Resolves when the segment is durable and named in the manifest. If this rejects with
+ * `NoSpaceError`, the previous segment is still the last. `repeat` is an earlier batch to write at the start of the
+ * segment.
  */
 export async function createSegment(
   disk: Disk,

@@ -1,7 +1,7 @@
 // Replays WAL segments in order. Unusable bytes alone do not prove a loss: they may be preallocated space, or a batch
 // that a crash tore before it was acknowledged. Stopping at them would hide real corruption, though, so the reader goes
 // on to the next intact batch. Batches are numbered consecutively, and data was lost exactly when a number is missing.
-// `recovery/recovery.ts` judges the end of the WAL, where no later number can tell.
+// `recovery/recovery.ts` checks the end of the WAL, where no later batch number can reveal a loss.
 //
 // A segment's header names its first new batch. After a crash, a repeat of the previous run's last batch comes before
 // that one (`WalOptions.repeat`). The repeat is applied only if the original was not.
@@ -48,7 +48,7 @@ export interface WalReaderDeps {
   readonly saltCrc: number
   readonly target: EntryTarget
   readonly onCorruption: CorruptionListener
-  /** The changes in [from, to) are missing. Earlier changes have been applied, and later ones have not. */
+  /** Called when the changes in [from, to) are missing. Earlier changes have been applied, and later ones have not. */
   readonly onLoss: (from: Lsn, to: Lsn) => void
 }
 

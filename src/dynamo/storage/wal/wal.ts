@@ -55,7 +55,7 @@ interface WalBatch {
 /** The delay before retrying a batch that failed with ENOSPC. */
 export const SPACE_RETRY_MS = 500
 
-/** The longest time that a deferred entry waits for the batch of another. */
+/** The longest time that a deferred entry waits for another entry to start a batch. */
 export const DEFERRED_MS_MAX = 50
 
 const DONE: Promise<void> = Promise.resolve()
@@ -69,7 +69,10 @@ export class WriteAheadLog {
   readonly #options: WalOptions
   readonly #saltCrc: number
   readonly #segments: Segments
-  /** The header fields for new files, and for the active segment. They differ until a raised format has a segment. */
+  /**
+   * The header fields for new files, and for the active segment. They differ from `raiseFormat` until the next segment
+   * is created.
+   */
   #keys: StorageKeys
   #segmentKeys: StorageKeys
   #nextBatch: number
@@ -86,7 +89,7 @@ export class WriteAheadLog {
   #failed: QuorateError | null = null
   /** `close` has been called, so no append waits for space. Entries are still accepted until all are synced. */
   #closing = false
-  /** The shutdown record is the last entry. */
+  /** Whether the shutdown record has been added. No entry may follow it. */
   #closed = false
   #outOfSpace: PromiseWithResolvers<void> | null = null
   /** Extra bytes allowed in the active segment, because there was no space to create the next one. */
@@ -119,12 +122,18 @@ export class WriteAheadLog {
     return this.#keys
   }
 
-  /** Call for an entry that refers to a value file. It is written only after the manifest locks out older releases. */
+  /**
+   * Switches to the format with references to value files. Call it for an entry that has one. That entry is then
+   * written only after the manifest has the new format, which older releases refuse.
+   */
   raiseFormat(): void {
     if (this.#keys.format !== FORMAT_VERSION) this.#keys = { ...this.#keys, format: FORMAT_VERSION }
   }
 
-  /** Call after adding a change to a copied catalog entry. The copy is written first, so it is never behind the WAL. */
+  /**
+   * Schedules a rewrite of the manifest's catalog copy. Call it after adding a change to a copied entry. The copy is
+   * written before that change, so it is never behind the WAL.
+   */
   noteCopiedChange(): void {
     this.#copyDueLsn = this.lastLsn
   }
@@ -172,7 +181,7 @@ export class WriteAheadLog {
     return this.#inFlight !== null || this.#queue.some(({ frame }) => frame.count > 0)
   }
 
-  /** All changes so far are below `lsn`. Later ones will be in `batch` or after it. */
+  /** The current end of the WAL. All changes so far are below `lsn`. Later ones will be in `batch` or after it. */
   get position(): { readonly lsn: Lsn; readonly batch: number } {
     return { lsn: this.#nextLsn, batch: this.#nextBatch }
   }
