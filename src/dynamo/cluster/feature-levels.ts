@@ -26,7 +26,7 @@ interface Advertised {
   readonly level: number
 }
 
-/** Followed by the member's name; the value is `<storage> <level>`. Level 0 has no entry. */
+/** Catalog key prefix, followed by the member's name; the value is `<storage> <level>`. Level 0 has no entry. */
 const CATALOG_PREFIX = 'feature-level/'
 
 /** Whether an earlier release was the last to serve from this directory. Those remove the entry of a node's own level. */
@@ -61,7 +61,7 @@ export class FeatureLevels implements FeatureSupport {
     return members ? Math.min(...members.map(({ name }) => this.of(name))) : NO_FEATURE_LEVEL
   }
 
-  /** For bucket settings, which have their own table of levels. In name order. */
+  /** The members below this level, in name order. Used for bucket settings, which have their own table of levels. */
   membersBelow(level: number): readonly string[] {
     return this.#deps.table()?.names.filter((name) => this.of(name) < level) ?? []
   }

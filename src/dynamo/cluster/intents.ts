@@ -1,4 +1,4 @@
-// Lets two operators' requests that exclude each other find out about each other, although there is no leader. A node
+// Detects conflicting administrative requests that run concurrently on different nodes, without a leader. A node
 // announces what it is about to do to every member that it reaches, and each replies with the other announcements that
 // it holds. If two requests reach one member in common, at least one of them therefore hears of the other.
 //
@@ -29,7 +29,7 @@ export interface Announcement {
 
 export class Intents {
   readonly #deps: IntentsDeps
-  /** By the announcing member's name and the request's id. */
+  /** The current announcements, by the announcing member's name and the request's id. */
   readonly #held = new Map<string, { readonly subjects: readonly string[]; readonly at: number }>()
   #lastId = 0
 
@@ -37,7 +37,9 @@ export class Intents {
     this.#deps = deps
   }
 
-  /** Without subjects, it only asks for those of other requests. */
+  /**
+   * Announces the subjects to all reachable members. With an empty list, only fetches the subjects of other requests.
+   */
   async announce(subjects: readonly string[]): Promise<Announcement> {
     const request = { type: 'intent', id: ++this.#lastId, subjects } as const
     return { others: await this.#tellAll(request), withdraw: () => this.#tellAll({ ...request, subjects: [] }) }

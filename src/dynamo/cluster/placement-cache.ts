@@ -20,7 +20,7 @@ export class PlacementCache {
     this.#storage = storage
   }
 
-  /** Call before the first ring lookup. */
+  /** Loads the cached placements. Call before the first ring lookup. */
   load(partitions: number): void {
     for (const name of this.#storage.catalogNames(PLACEMENT))
       rememberPlacement(this.#storage.catalog(name) as Uint8Array, partitions)

@@ -23,7 +23,7 @@ export interface PlacementsDeps {
   readonly budgetMs: number
 }
 
-/** A lookup may replay this many layouts by itself. */
+/** The most layouts that a ring lookup may replay synchronously. */
 const LAYOUTS_AT_ONCE_MAX = 4
 const SLICE_MS = 4
 

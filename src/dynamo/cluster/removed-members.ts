@@ -23,7 +23,7 @@ import type { Membership } from './members/membership.ts'
 import type { PushPullSync } from './gossip/push-pull-sync.ts'
 import type { RaisedQuorums } from './buckets/raised-quorums.ts'
 
-/** Followed by a note. */
+/** Catalog key prefix, followed by an encoded note. */
 const CATALOG_PREFIX = 'removal-note/'
 
 export interface RemovedMembersDeps {
@@ -62,14 +62,14 @@ export class RemovedMembers {
     return table ? awaitedRemoved(this.#viewOf(table)) : []
   }
 
-  /** Those of them that a check under the present table has found to be needed. */
+  /** The `awaited` members that a check under the present table has found to be needed. */
   get needed(): readonly string[] {
     const { needed, digest } = this.#checked
     if (digest !== this.#deps.membership.table?.digest) return []
     return this.awaited.filter((name) => needed.includes(name))
   }
 
-  /** The needed members that serve no sync, because this node cannot take over their table. */
+  /** The `needed` members that this node cannot sync with, because their member table conflicts with its own. */
   get inConflict(): readonly string[] {
     return this.needed.filter((name) => this.#inConflict.has(name))
   }

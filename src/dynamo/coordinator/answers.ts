@@ -254,7 +254,7 @@ export function notStrict(receipt: Receipt): Receipt {
 /** Whether the write failed only because primaries or fallbacks are full. The client sees both as `storage-full`. */
 function isOutOfSpaceFailure({ replicas, closed }: WriteTally, reasons: readonly RefusalReason[]): boolean {
   const isSpace = reasons.every((reason) => reason === 'storage-full' || reason === 'hints-full')
-  // Before its deadline, a write is lost only if the outstanding answers cannot save it.
+  // Before its deadline, a write fails only if the outstanding answers cannot bring it to W.
   const isAnyLate = replicas.some(({ state }) => state === 'failed' || (state === 'in-flight' && closed))
   return isSpace && !isAnyLate && reasons.includes('storage-full')
 }

@@ -43,7 +43,7 @@ export function sizeOf({ items }: Pick<Call, 'items'>): number {
   return items?.length ?? 1
 }
 
-/** Starts calls to one bucket, in order. It does not throw. */
+/** Starts calls to one bucket, in order, and never throws. */
 export type Run = (calls: readonly Call[]) => void
 
 /** Each method of `Operations` calls `run` with a batch of one call. */

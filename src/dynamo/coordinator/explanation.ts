@@ -15,7 +15,10 @@ export class Explanation {
     this.#clock = clock
   }
 
-  /** `fallbackFor` names the primary replica that a fallback acts for. It is null when `node` is a primary. */
+  /**
+   * Records one replica's answer. `fallbackFor` names the primary replica that a fallback acts for. It is null when
+   * `node` is a primary.
+   */
   note(
     node: string,
     fallbackFor: string | null,
@@ -32,7 +35,7 @@ export class Explanation {
     })
   }
 
-  /** For a write that is about to be sent: returns the same request, which also notes its answer. */
+  /** Wraps a write that is about to be sent, so that its answer is also recorded here. */
   withRecording(request: PendingWrite, fallbackFor: string | null): PendingWrite {
     const startedAt = this.#clock.monotonic()
     const done = (answer: WriteAnswer, node: string): void => {

@@ -106,7 +106,9 @@ export class KeyCoordinator {
     })
   }
 
-  /** A GET in full rounds. A read that has begun on the fast path brings its batch and the setup of its first round. */
+  /**
+   * Runs a GET in full rounds. A read that began on the fast path passes its batch and the setup of its first round.
+   */
   async get(options: GetOptions, batch?: RequestBatch, setUpFirst?: SetUpRound): Promise<GetOutcome> {
     const started = this.#start(options, batch)
     if ('type' in started) return started
@@ -134,7 +136,7 @@ export class KeyCoordinator {
     return explanation ? { ...outcome, explain: explanation.entries } : outcome
   }
 
-  /** `batch` has the operations that start together with this one. */
+  /** Runs a PUT. `batch` has the operations that start together with this one. */
   put(options: PutOptions, batch?: RequestBatch): Promise<PutOutcome> {
     const started = this.#start(options, batch)
     if ('type' in started) return Promise.resolve(started)
@@ -147,7 +149,7 @@ export class KeyCoordinator {
     return base ? this.#putOn(base, options, arrivedAt) : this.#readAndPut(started, options, arrivedAt)
   }
 
-  /** This function is not `async`, because each waiting write would keep its frame alive. */
+  /** Writes a new version on top of the base. Not `async`, because each waiting write would keep its frame alive. */
   #putOn({ started, context, token, read }: PutBase, options: PutOptions, arrivedAt: HybridTime): Promise<PutOutcome> {
     const { plan } = started
     const lifetimeMs = lifetimeOf(this.#deps, plan.settings, options, arrivedAt)
@@ -250,7 +252,7 @@ export class KeyCoordinator {
     return 'type' in started ? Promise.resolve(started) : this.#touching.touch(started, options, this.#arrival())
   }
 
-  /** Buckets with plain values cannot count: concurrent increments would overwrite each other. */
+  /** Refuses the increment: in a bucket with plain values, concurrent increments would overwrite each other. */
   increment(options: IncrementOptions): Promise<IncrementOutcome> {
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return Promise.resolve(plan)
@@ -267,7 +269,7 @@ export class KeyCoordinator {
     return { plan, explanation }
   }
 
-  /** The arrival time orders a write among others, however long its preliminary read takes. */
+  /** Returns the write's arrival time, which orders it among other writes however long its preliminary read takes. */
   #arrival(batch?: RequestBatch): HybridTime {
     const { clock, clockBoundMs, hybrid } = this.#deps
     return hybrid.tick(batch?.wallMs ?? clock.now(), 0, clockBoundMs)

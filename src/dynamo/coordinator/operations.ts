@@ -43,7 +43,7 @@ export interface KeyOptions {
   readonly trace?: string | null
   /** Include each replica's answer in the outcome. */
   readonly explain?: boolean
-  /** A read asks the other primary replicas from a random one on, instead of in preference order. */
+  /** If set, a read asks the other primary replicas starting at a random one, instead of in preference order. */
   readonly spread?: boolean
   /** Makes a read of an atomic bucket ask all acceptors at once. Set after one was slow or disagreed. */
   readonly asksAll?: boolean
@@ -73,7 +73,10 @@ export interface GetOptions extends KeyOptions {
   readonly trustsAbsence?: boolean
 }
 
-/** In atomic buckets, these apply to every write. In other buckets, only a PUT takes `idempotencyKey`. */
+/**
+ * The options of a write that may be retried. In atomic buckets, they apply to every write. In other buckets, only a
+ * PUT takes `idempotencyKey`.
+ */
 export interface RetryOptions {
   readonly idempotencyKey?: string
   /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. */
@@ -116,7 +119,7 @@ export interface LeaseReadOptions extends GetOptions {
 
 export interface RenewOptions extends KeyOptions {
   readonly lease: Lease
-  /** Counted from now. 0 releases the lease. */
+  /** The new duration of the lease, counted from now. 0 releases the lease. */
   readonly leaseMs: number
 }
 
@@ -136,7 +139,10 @@ export interface IncrementOptions extends KeyOptions, RetryOptions, Pick<PutOpti
   readonly precondition?: Precondition
 }
 
-/** `add` is for sets and `set` for maps. Removals apply first; with a context, only to elements that it has seen. */
+/**
+ * A change of a set or map. `add` is for sets and `set` for maps. Removals apply first; with a context, only to
+ * elements that it has seen.
+ */
 export interface UpdateOptions extends GetOptions, RetryOptions, Pick<PutOptions, 'ttlMs' | 'expiresAtMs'> {
   readonly add?: readonly string[] | undefined
   readonly set?: readonly (readonly [field: string, json: string])[] | undefined
@@ -340,7 +346,7 @@ type FailureCause =
   | { readonly type: 'collection-too-large'; readonly elements: number; readonly bytes: number }
   | { readonly type: 'not-an-integer' }
   | { readonly type: 'integer-overflow' }
-  /** This attempt did nothing. The key may have forgotten an earlier one, so the write's outcome is unknown. */
+  /** This attempt did nothing. The record of an earlier attempt may be gone, so the write's outcome is unknown. */
   | { readonly type: 'retry-too-old' }
   /** An attempt with `hedgeGeneration` did nothing: its key is too busy, or its bucket has this other `generation`. */
   | { readonly type: 'hedge-refused'; readonly generation?: number }
@@ -400,14 +406,14 @@ export interface KeyOperation {
  */
 export type TransactionProgram = (cells: Cells, nowMs: number) => Promise<Cells>
 
-/** `key` is the first of `keys`. */
+/** A transaction. `key` is the first of `keys`. */
 export interface TransactOptions extends KeyOptions, RetryOptions {
   /** All keys of the transaction, sorted and without duplicates. */
   readonly keys: readonly string[]
   readonly ops: readonly KeyOperation[]
   /** Runs instead of `ops`. */
   readonly program?: TransactionProgram
-  /** The last part of the timeout, in which the caller has no use for a lock that it does not have yet. */
+  /** The time at the end of the timeout that is reserved for the commit. A lock acquired that late is of no use. */
   readonly commitMs?: number | undefined
   /** The limit on each value, and on all new values together. */
   readonly valueBytesMax: number
@@ -479,7 +485,10 @@ export interface ListOptions extends Pick<GetOptions, 'expectConflict' | 'salvag
   readonly forDeletion?: { readonly w?: Level | undefined }
 }
 
-/** Without a cursor, the listing starts at `from`. A page ends before `to`, with a cursor that continues there. */
+/**
+ * The partitions to list. Without a cursor, the listing starts at `from`. A page ends before `to`, with a cursor that
+ * continues there.
+ */
 export interface PartitionRange {
   readonly from: number
   readonly to: number
@@ -520,7 +529,7 @@ export interface Page {
   readonly counted?: number
   /** With `snapshot`: the value of each key. */
   readonly found?: readonly SnapshotValue[]
-  /** With `lines`. */
+  /** With `lines`: the values of the keys. */
   readonly exported?: Exported
   /** With `forDeletion`: the quorums for the deletes, or that the bucket may have further keys in damaged files. */
   readonly deletion?: DeletionQuorums | 'keys-lost'

@@ -50,7 +50,7 @@ export interface KeyPlan {
   readonly isBinding: boolean
   /** The members that did not answer a round of this request in time. Its later writes ask fallbacks at once. */
   readonly overdue: OverdueMembers
-  /** Whether a read treats those members as unreachable. */
+  /** Whether a read treats the `overdue` members as unreachable. */
   readonly skipsOverdue: boolean
 }
 
@@ -151,8 +151,8 @@ export function planFor(
 }
 
 /**
- * R and W are capped at the number of these primaries, because the request was validated against the layout that serves
- * reads.
+ * Computes `KeyPlan.others`. R and W are capped at the number of these primaries, because the request was validated
+ * against the layout that serves reads.
  */
 function otherPrimaries(primaries: readonly string[], { r, w }: KeyOptions, settings: BucketSettings): OtherPrimaries {
   const n = primaries.length
@@ -175,7 +175,7 @@ export function baseReadPlan(plan: KeyPlan, monotonicNow: number): KeyPlan {
   return { ...plan, writeBackUntil: monotonicNow + Math.max(0, plan.deadlineAt - monotonicNow) / 2 }
 }
 
-/** An advisory read gets half of the remaining time, leaving the rest to the write. */
+/** The plan for an advisory read, which gets half of the remaining time and leaves the rest to the write. */
 export function withHalfTimeout(plan: KeyPlan, now: number): KeyPlan {
   const { writeBackUntil } = baseReadPlan(plan, now)
   return { ...plan, deadlineAt: writeBackUntil, writeBackUntil, isBinding: false, skipsOverdue: true }

@@ -24,8 +24,8 @@ export class RequestBatch {
   }
 
   /**
-   * Every plan has the settings of the first. A fast path that hands over plans again, and must get the replicas that
-   * it has asked, even if the bucket has been created with another `n` meanwhile.
+   * Plans one operation, under the settings of the batch's first plan. A fast path that continues in a full round plans
+   * again, and must get the replicas that it has asked, even if the bucket has been created with another `n` meanwhile.
    */
   plan(options: KeyOptions): KeyPlan | Failure {
     const current = this.view?.settingsOf(options.bucket)

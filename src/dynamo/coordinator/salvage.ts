@@ -33,8 +33,8 @@ export async function salvage(deps: ReadingDeps, plan: KeyPlan): Promise<GetOutc
 }
 
 /**
- * The most that a reachable primary replica of a cache may hold of the key. A `value` may be expired or superseded. A
- * `lease-write` is a negative entry or a placeholder.
+ * Returns the strongest kind of entry that any reachable primary replica of a cache may hold for the key. A `value` may
+ * be expired or superseded. A `lease-write` is a negative entry or a placeholder.
  */
 export async function heldInCache(deps: ReadingDeps, plan: KeyPlan): Promise<'value' | 'lease-write' | 'nothing'> {
   const reachable = plan.primaries.filter((member) => deps.replicas.reachable(member))

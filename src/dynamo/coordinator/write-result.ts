@@ -27,7 +27,9 @@ export interface WriteRoundResult {
   readonly notAsked: readonly string[]
 }
 
-/** Copies field by field, because an object spread that adds a property is several times slower. */
+/**
+ * Adds the member to its answer. Copies field by field, because a spread that adds a property is several times slower.
+ */
 export function acknowledgementOf(member: string, written: Written): Acknowledgement {
   const { type, stored, durable, hadLiveValue, siblings, context, refused, bootstrapping, resyncing } = written
   return { member, type, stored, durable, hadLiveValue, siblings, context, refused, bootstrapping, resyncing }

@@ -46,12 +46,12 @@ export class AdaptiveTimeout {
     this.answered(Math.min(silentMs, this.#minMs))
   }
 
-  /** Nearly all replies arrive within this time; after it the member is suspected. */
+  /** The time within which nearly all replies arrive. After it, the member is probed through other members. */
   get usualMs(): number {
     return (this.#meanMs ?? 0) + DEVIATIONS * Math.sqrt(this.#variance)
   }
 
-  /** After this time the link is closed. */
+  /** The timeout after which the link is closed. */
   get maxMs(): number {
     return Math.min(this.#minMs + this.usualMs, MAX_FACTOR * this.#minMs)
   }

@@ -1,18 +1,21 @@
 // Remembers the members that have been seen running twice, on a data directory and on a copy of it.
 
-/** A refused copy exits within seconds, so the warning has to outlast it. */
+/** How long the warning is shown. A refused copy exits within seconds, and the warning has to outlast it. */
 const REMEMBERED_MS = 300_000
 
 export class Clones {
   readonly #monotonic: () => number
-  /** By member. */
+  /** By member, the addresses of its two processes and when they were last seen. */
   readonly #seen = new Map<string, { readonly first: string; readonly second: string; readonly at: number }>()
 
   constructor(monotonic: () => number) {
     this.#monotonic = monotonic
   }
 
-  /** Both processes must have been alive at the same time. `first` and `second` are their peer addresses. */
+  /**
+   * Records a clone. Both processes must have been alive at the same time. `first` and `second` are their peer
+   * addresses.
+   */
   note(member: string, first: string, second: string): void {
     this.#seen.set(member, { first, second, at: this.#monotonic() })
   }

@@ -168,7 +168,7 @@ export class Dialing {
   }
 
   async #tryMember(member: string, target: Target): Promise<void> {
-    // The attempts go round the known addresses, of which there may be none.
+    // Successive attempts cycle through the known addresses. The list may be empty.
     const address = target.addresses[target.attempt % Math.max(1, target.addresses.length)]
     target.attempt++
     if (!this.#running || this.#options.linked(member) || target.busy) return

@@ -14,7 +14,7 @@ export interface HeartbeatEvents {
   /** A reply is unusually late. Called repeatedly until the peer answers or times out. */
   readonly suspect: () => void
   readonly timedOut: () => void
-  /** The peer has fallen silent, or is heard again. */
+  /** The peer has become silent (`silence.ts`), or has sent something again. */
   readonly silenceChanged: () => void
   /** Whether this side has stopped reading. */
   readonly paused: () => boolean
@@ -27,7 +27,7 @@ export interface HeartbeatEvents {
 export class Heartbeats {
   /** The monotonic time at which anything was last received from the peer. */
   heardAt: number
-  /** When the probe that was last answered had been sent. */
+  /** The monotonic time at which the last answered probe was sent. */
   echoedAt: number = -Infinity
   rttMs: number | null = null
   offsetMs: number | null = null
@@ -70,7 +70,7 @@ export class Heartbeats {
     this.#adaptiveTimeout = null
   }
 
-  /** Any received data shows that the peer is alive. */
+  /** Records that data has arrived. Any data shows that the peer is alive. */
   noteActivity(): void {
     this.heardAt = this.#environment.clock.monotonic()
     this.#probedAt = null
@@ -140,7 +140,7 @@ export class Heartbeats {
     if (!isPlausible) return
     this.echoedAt = frame.echo
     this.silence.sample(rttMs, frame.echo + rttMs)
-    // Such a probe is sent just when the peer is late, so it would skew the other estimates.
+    // `silence` probes only when the peer is already late, so this sample would skew the other estimates.
     if (frame.echo === this.#silenceProbedAt) return
     this.rttMs = rttMs
     this.offsetMs = frame.wall - (clock.now() - rttMs / 2)

@@ -38,7 +38,7 @@ const TICK_MS = 8
 export class InFlight {
   readonly #clock: Clock
   readonly #counters: LinkCounters
-  /** The size is a power of two, and the table is at most half full. */
+  /** The hash table of waiting requests. Its size is a power of two, and it is at most half full. */
   #waiting: (Waiting | undefined)[] = new Array<undefined>(TABLE_SIZE_MIN).fill(undefined)
   #count = 0
   #lastId = 0
@@ -51,7 +51,7 @@ export class InFlight {
     this.#counters = counters
   }
 
-  /** A batch counts as the requests that it carries. */
+  /** The number of waiting requests. A batch counts as the requests that it carries. */
   get count(): number {
     return this.#count
   }
@@ -99,7 +99,7 @@ export class InFlight {
     for (const one of this.#all().sort((a, b) => a.id - b.id)) this.#fail(one, error)
   }
 
-  /** Does nothing if the request has completed in the meantime. */
+  /** Fails the request, unless it has completed in the meantime. */
   #fail(waiting: Waiting, error: QuorateError): void {
     if (this.#find(waiting.id) !== waiting) return
     this.#forget(waiting)

@@ -31,8 +31,8 @@ export class InboundRequests {
   }
 
   /**
-   * `time` is this node's current HLC time. Throws `protocol` if the request is too old to be checked for being a
-   * duplicate.
+   * Handles one request, unless it is a duplicate. `time` is this node's current HLC time. Throws `protocol` if the
+   * request is too old to be checked for being a duplicate.
    */
   serve(frame: RequestFrame, from: Parameters<RequestHandler>[0], time: number): void {
     if (!this.#deduplicator.isNew(frame.id)) return
@@ -71,7 +71,10 @@ export class InboundRequests {
     }
   }
 
-  /** Sends nothing, so the peer times out. A refusal would promise that the request had no effect, which is unknown. */
+  /**
+   * Handles an error of the request's handler. Sends nothing, so the peer times out. A refusal would promise that the
+   * request had no effect, which is unknown.
+   */
   #failed({ request }: RequestFrame, peer: string, error: unknown): void {
     const { counters, logger } = this.#environment
     this.#count -= weightOf(request)

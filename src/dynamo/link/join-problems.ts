@@ -24,15 +24,13 @@ const USE_PEER_PORT = "use that node's peer port (its --peer-port, 7481 by defau
 export const UNRESOLVED: JoinProblem = temporary('does not resolve to an address: check the host name and DNS')
 export const OWN_ADDRESS: JoinProblem = temporary("is this node's own address: name the peer port of another node")
 
-/** Null if `Transport.connect` rejected for another reason. */
+/** Why encryption could not be negotiated, or null if `Transport.connect` rejected for another reason. */
 export function encryptionRefusalOf(error: unknown): EncryptionRefusal | null {
   const cause = error instanceof QuorateError && error.code === 'refused' ? error.cause : null
   return cause === 'secrets-differ' || cause === 'plain-text' ? cause : null
 }
 
-/**
- * For a rejection of `Transport.connect`, whose cause is the error of the operating system or the HTTP client.
- */
+/** Explains a rejection of `Transport.connect`, whose cause is the error of the operating system or the HTTP client. */
 export function connectProblem(error: unknown): JoinProblem {
   const refusal = encryptionRefusalOf(error)
   if (refusal === 'secrets-differ') return refused(`refuses this node: ${SECRETS_DIFFER}`)
@@ -47,8 +45,8 @@ export function connectProblem(error: unknown): JoinProblem {
 }
 
 /**
- * For a connection that closed during the handshake. Returns null if the member refused for a reason that is reported
- * elsewhere.
+ * Explains a connection that closed during the handshake. Returns null if the member refused for a reason that is
+ * reported elsewhere.
  */
 export function handshakeProblem(
   reason: CloseReason | null,

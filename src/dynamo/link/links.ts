@@ -225,7 +225,7 @@ export class PeerLinks implements Peers {
     return this.#dialing.problems
   }
 
-  /** The first of those sentences in which another cluster refuses this node, or null. */
+  /** The first of `joinProblems` in which another cluster refuses this node, or null. */
   get joinRefusal(): string | null {
     return this.#dialing.refusal
   }
@@ -280,7 +280,7 @@ export class PeerLinks implements Peers {
     return this.#reported.get(member)?.clientTls ?? null
   }
 
-  /** Null without a link to the member. */
+  /** Whether the member's link is encrypted, or null without a link. */
   isEncrypted(member: string): boolean | null {
     return this.#links.get(member)?.isEncrypted ?? null
   }
@@ -434,7 +434,10 @@ export class PeerLinks implements Peers {
     return !this.#closed && hello?.clusterName === localHello().clusterName && foreignPeers?.isUnestablished === true
   }
 
-  /** `onGreeted` runs once: when the link opens, or when it closes without having opened. */
+  /**
+   * Creates a link on the connection. `onGreeted` runs once: when the link opens, or when it closes without having
+   * opened.
+   */
   #add(
     connection: Connection,
     role: 'initiator' | 'acceptor',
@@ -578,7 +581,7 @@ export class PeerLinks implements Peers {
     if (!this.#closed) this.#dialing.dialMissing()
   }
 
-  /** Only the link that carries new requests to the peer counts. */
+  /** Updates whether the peer is silent, according to the link that carries its new requests. */
   #noteSilence({ peer }: PeerLink): void {
     if (peer === null) return
     const isSilent = this.#links.get(peer.name)?.isSilent ?? false

@@ -63,7 +63,7 @@ export class Outbox {
     return this.#pieceBytes + this.#to - this.#from + this.#largeBytes
   }
 
-  /** Returns the size of the frame's body. If that exceeds `bytesMax`, nothing was queued. */
+  /** Queues a frame. Returns the size of the frame's body. If that exceeds `bytesMax`, nothing was queued. */
   send(frame: Frame, bytesMax: number): number {
     const body = packFrame(frame)
     if (Array.isArray(body)) {
@@ -116,7 +116,10 @@ export class Outbox {
     this.#flushSoon()
   }
 
-  /** `continues`: the caller goes on with the next part, if there is one and the connection is not full. */
+  /**
+   * Sends the next part of the oldest large frame. `continues`: the caller goes on with the next part, if there is one
+   * and the connection is not full.
+   */
   #sendPart(continues: boolean = false): void {
     const large = this.#large[0] as LargeFrame
     this.#passedBytes = 0

@@ -134,7 +134,7 @@ export class PeerLink {
     return this.#peer
   }
 
-  /** Goes by the feature level in that hello. */
+  /** Whether the feature level in the peer's hello supports this message or feature. */
   supports(what: MessageOrFeature): boolean {
     const level = this.#peer?.featureLevel ?? NO_FEATURE_LEVEL
     return level >= levelRequiredFor(what)

@@ -15,7 +15,7 @@ export class RequestDeduplicator {
   /** For ids up to this one that are not in `#missing`, it is no longer known whether they arrived. */
   #forgotten = 0
 
-  /** `missingMax` is how many overtaken or lost ids are remembered. */
+  /** `missingMax` is how many overtaken or dropped ids are remembered. */
   constructor(missingMax: number) {
     this.#missingMax = missingMax
   }
@@ -54,7 +54,7 @@ export class RequestDeduplicator {
     }
   }
 
-  /** Returns whether the id was missing. It is not from then on. */
+  /** Removes the id from the missing ones, and returns whether it was among them. */
   #takeMissing(id: number): boolean {
     if (this.#missing.delete(id)) return true
     if (id > this.#forgotten) return false

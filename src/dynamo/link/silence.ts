@@ -1,9 +1,10 @@
 // Notices within a few round trips that a peer has fallen silent, as a frozen process or a host without power does.
-// `slow-members.ts` needs answers to judge by, and the link stays open for seconds, because closing it fails requests.
+// `slow-members.ts` measures only the replies that arrive, and the link stays open for seconds, because
+// closing it fails requests.
 //
-// A late reply proves nothing, because it may wait for a disk or a lock. So a peer that owes a reply and has sent nothing
-// for a while gets a heartbeat, which waits for neither. If that stays unanswered too, the peer is silent until it sends
-// anything. Both waits follow the longest recent round trip, so each false alarm doubles them.
+// A late reply proves nothing, because it may wait for a disk or a lock. So if a reply is outstanding and the peer has
+// sent nothing for a while, it gets a heartbeat, which waits for neither. If that stays unanswered too, the peer is
+// silent until it sends anything. Both waits follow the longest recent round trip, so each false alarm doubles them.
 //
 // The second wait is counted in steps of a timer, and the link is read between any two. A pause of this process
 // therefore counts as one step, however long it is.
@@ -12,11 +13,11 @@ import type { Clock, Timer } from '../../support/ports/clock.ts'
 
 const MARGIN_MS = 20
 const STEPS = 4
-/** The longest recent round trip counts half after this time. */
+/** The half-life with which the longest recent round trip decays. */
 const HALF_LIFE_MS = 2000
 
 export interface SilenceEvents {
-  /** Whether the peer owes an answer, and this side would read it. */
+  /** Whether a reply from the peer is outstanding, and this side is reading from the link. */
   readonly awaitsReply: () => boolean
   readonly probe: () => void
   readonly onChange: () => void
@@ -28,11 +29,11 @@ export class Silence {
   readonly #events: SilenceEvents
   #roundTripMs = Infinity
   #sampledAt = 0
-  /** When the peer was last heard, or was asked while it owed nothing. */
+  /** When the peer last sent anything, or was sent a request while no reply was outstanding. */
   #quietSince = 0
-  /** A request causes at most one probe, however long its reply takes. */
+  /** Whether a request was sent since the last probe. Each causes at most one probe, however long its reply takes. */
   #hasAskedSinceProbe = false
-  /** The steps that the probe has left. Null if the peer has been heard since. */
+  /** The timer steps left before the peer counts as silent. Null unless a probe is unanswered. */
   #stepsLeft: number | null = null
   #timer: Timer | null = null
 
@@ -54,7 +55,7 @@ export class Silence {
     this.#sampledAt = now
   }
 
-  /** Call it for whatever the peer must answer, before that counts as owed. */
+  /** Starts to watch for a reply. Call for each request or heartbeat, before `awaitsReply` includes it. */
   expect(now: number): void {
     if (!this.#events.awaitsReply()) this.#quietSince = now
     this.#hasAskedSinceProbe = true

@@ -14,7 +14,10 @@ const SENDER_IS_SLOW = 2
 const SAMPLES = 10
 /** A slow member's delay exceeds this multiple of the others', plus the margin. It recovers at half of that. */
 const FACTOR = 4
-/** The margin, and the longest round trip that counts as distance, in heartbeat intervals: 20 and 200 ms by default. */
+/**
+ * The margin, and the longest round trip that counts as network distance instead of delay. Both are in heartbeat
+ * intervals: 20 and 200 ms by default.
+ */
 const MARGIN = 0.04
 const DISTANCE_MAX = 0.4
 
@@ -33,7 +36,7 @@ class Delays {
     return this.#samples.reduce((sum, one) => sum + one) / SAMPLES
   }
 
-  /** Leaves out the longest delay, because any process may pause once. */
+  /** The mean with the longest delay counted as 0, because any process may pause once. */
   get trimmedMean(): number {
     return this.mean - Math.max(...this.#samples) / SAMPLES
   }
@@ -60,7 +63,7 @@ export class SlowMembers {
   avoided: ReadonlySet<string> = new Set()
   /** The members that declare themselves slow, which may include this node. */
   declared: ReadonlySet<string> = new Set()
-  /** The peers that are slow or may be, so that they need more samples than their turns provide. */
+  /** The peers that are slow or may be. They are probed more often, to get more samples. */
   watched: ReadonlySet<string> = new Set()
   readonly #heartbeatMs: number
   readonly #known = new Map<string, Peer>()
@@ -71,7 +74,10 @@ export class SlowMembers {
     this.#heartbeatMs = heartbeatMs
   }
 
-  /** Samples outlive a link, because a long stall closes it. They do not outlive the peer's process. */
+  /**
+   * Starts to track a newly linked peer. Its samples are kept across links, because a long stall closes the link, but
+   * are reset when the peer restarts.
+   */
   addPeer(member: string, incarnation: string): void {
     if (this.#known.get(member)?.incarnation === incarnation) return
     const distanceMs = DISTANCE_MAX * this.#heartbeatMs
@@ -79,7 +85,7 @@ export class SlowMembers {
     this.#known.set(member, { incarnation, delays, distanceMs, sampledAt: -Infinity, isFoundSlow: false, slowness: 0 })
   }
 
-  /** Records a round trip. Those that overlap have met the same stall, so only the first counts. */
+  /** Records a round trip. Overlapping round trips measure the same stall, so only the first counts. */
   sample(member: string, sentAt: number, now: number): void {
     const peer = this.#known.get(member)
     if (peer === undefined || sentAt < peer.sampledAt) return
@@ -103,7 +109,10 @@ export class SlowMembers {
     return (this.#known.get(member)?.isFoundSlow ? RECEIVER_IS_SLOW : 0) | (this.#isSelfSlow ? SENDER_IS_SLOW : 0)
   }
 
-  /** Runs once per heartbeat interval, `lateMs` later than it should. `probed` had their turn in that interval. */
+  /**
+   * Recomputes which members are slow, once per heartbeat interval. `lateMs` is how late this node's timer fired, and
+   * `probed` are the members that the regular probe order chose in that interval.
+   */
   evaluate(self: string, linked: ReadonlySet<string>, probed: readonly string[], lateMs: number): void {
     this.#ownDelays.add(lateMs)
     const peers = new Set<string>()
@@ -141,12 +150,12 @@ export class SlowMembers {
     return members.flatMap((member) => this.#known.get(member)?.delays ?? [])
   }
 
-  /** Whether the delays exceed half of the limit. Doubt counts against the peer: only the others' pauses are left out. */
+  /** Whether the delays exceed half of the limit. Errs towards "slow": only the others' longest delays are left out. */
   #standsOut(delays: Delays, others: readonly Delays[]): boolean {
     return delays.mean > this.#limitMs(others, ({ trimmedMean }) => trimmedMean) / 2
   }
 
-  /** Whether the delays exceed the limit. Doubt counts for the peer: only its own pause is left out. */
+  /** Whether the delays exceed the limit. Errs towards "not slow": only the peer's own longest delay is left out. */
   #exceedsLimit(delays: Delays, others: readonly Delays[]): boolean {
     return delays.trimmedMean > this.#limitMs(others, ({ mean, last }) => Math.max(mean, last))
   }

@@ -41,11 +41,11 @@ interface Resolved extends SettingsInForce {
 type ChangeListener = (bucket: string, before: BucketEntry | undefined, after: BucketEntry) => void
 
 export const CATALOG = 'buckets'
-/** Followed by a stored name. */
+/** Catalog key prefix for `leftBehind`, followed by a stored name. */
 const LEFT_BEHIND = 'left-behind/'
 /** Clients can name any bucket, so the cache of resolved names is bounded. */
 const RESOLVED_MAX = 10_000
-/** A member that is further behind gets the whole table. */
+/** How many changes are remembered. A member that is further behind gets the whole table. */
 const RECENT_CHANGES_MAX = 256
 /** Replacing a row moves the later ones, so beyond this many changes it is cheaper to encode the table again. */
 const REPLACED_ROWS_MAX = 256
@@ -61,7 +61,7 @@ export class BucketCatalog {
   readonly #table: Map<string, BucketEntry>
   readonly #index = new BucketIndex()
   #encoded: EncodedBucketTable
-  /** Null until it is needed, because members usually exchange only the changed entries. */
+  /** The cached `message`. Null until it is needed, because members usually exchange only the changed entries. */
   #message: Buffer | null = null
   #hasReceivedTable = false
 
@@ -83,7 +83,7 @@ export class BucketCatalog {
     return this.#encoded.digest
   }
 
-  /** The map changes with the table. */
+  /** All entries, by bucket. The map is updated in place. */
   get table(): BucketTable {
     return this.#table
   }
@@ -118,7 +118,7 @@ export class BucketCatalog {
     return entries
   }
 
-  /** The entries of the configured buckets, by name. The map changes with the table. */
+  /** The entries of the configured buckets, by name. The map is updated in place. */
   get configured(): BucketTable {
     return this.#index.configured
   }
@@ -266,7 +266,8 @@ export class BucketCatalog {
     const before = this.entryOf(bucket)
     if (after.generation === before.generation) return
     if (before.generation > 0) this.forgetLeftBehind(storedNameOf(bucket, before.generation - 1))
-    // A clear keeps the fixed settings, and a deletion leaves none. Of two rollovers, at least one was of those kinds.
+    // A clear keeps the fixed settings, and a deletion leaves none. If the generation rose by more than one, at least
+    // one of the rollovers was a clear or a deletion.
     const isCreation =
       after.generation === before.generation + 1 &&
       after.revision > 0 &&
@@ -278,7 +279,10 @@ export class BucketCatalog {
   }
 }
 
-/** Ignores what is newer than the cache settings, so that a member that was rolled back still serves the bucket. */
+/**
+ * The settings version that requests carry: a hash of the entry. It leaves out settings above the feature level
+ * `bucketModes`, so that a member that was rolled back still serves the bucket.
+ */
 function versionOf(bucket: string, entry: BucketEntry): number {
   if (entry.revision === 0 && !isReserved(entry)) return 0
   const compared = withoutSettingsAbove(withoutEdits(entry), LEVEL_OF.bucketModes)

@@ -18,10 +18,15 @@ import type { BucketReservation } from './bucket-reservation.ts'
 import type { RaisedQuorums } from './raised-quorums.ts'
 import { invariant } from '../../../errors.ts'
 
-/** A deleted name keeps its entry in the bucket table, which members exchange whole. */
+/**
+ * The limit on deleted bucket names. A deleted name keeps its entry in the bucket table, which members exchange whole.
+ */
 export const DELETED_NAMES_MAX = 10_000
 
-/** Nodes below level 2 raise the generation by one when they delete. */
+/**
+ * The feature that all members need for each operation. Nodes below level 2 raise the generation by one when they
+ * delete.
+ */
 const FEATURES = {
   delete: { needs: 'bucketDeletion', feature: 'deleting a bucket' },
   clear: { needs: 'bucketClearing', feature: 'clearing a bucket' },
@@ -30,7 +35,7 @@ const FEATURES = {
 
 export interface DeletionOptions {
   readonly precondition?: BucketPrecondition | undefined
-  /** A cover is enough. The other members drop what they hold of the bucket when they return. */
+  /** If set, only a cover must answer. The other members drop what they hold of the bucket when they return. */
   readonly withoutAbsent?: boolean
 }
 
@@ -51,7 +56,7 @@ export interface BucketDeletionDeps {
   readonly featureLevels: FeatureSupport
 }
 
-/** Makes one attempt. */
+/** Makes one attempt to delete or clear the bucket. */
 export async function deleteBucket(
   deps: BucketDeletionDeps,
   bucket: string,

@@ -42,7 +42,7 @@ export type FinalizationRefusal =
   | { readonly type: 'contended'; readonly members: readonly string[] }
 
 export interface RolloverPlan {
-  /** Whether it gives the bucket other fixed settings, so that the members must hold no keys. */
+  /** Whether the rollover gives the bucket other fixed settings, so that the members must hold no keys. */
   readonly isCreation: boolean
   /** The members that are not asked. Null if every member must promise. */
   readonly absent: readonly string[] | null

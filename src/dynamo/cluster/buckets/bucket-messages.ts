@@ -92,7 +92,9 @@ export interface Rollover {
 /** A promise to the member that is finalizing a bucket. */
 export interface OpenPromise extends BucketAttempt {
   readonly by: string
-  /** Set once the proposer may have sent the decision, and on another member once it has accepted that of a rollover. */
+  /**
+   * On the proposer: whether it may have sent the decision. On a voter: whether it has accepted a rollover's decision.
+   */
   isDecided: boolean
   readonly rollover: Rollover | undefined
 }

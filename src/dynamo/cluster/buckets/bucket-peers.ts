@@ -114,7 +114,7 @@ export class BucketPeers {
       return catalog.message
     }
     const { digest, entries } = decodeChanges(message)
-    // A new storage must not take a part of the table for the whole (`hasReceivedTable`).
+    // A node with a new storage must not mistake a few changes for the whole table (`hasReceivedTable`).
     if (catalog.remembers(digest)) await this.mergeFrom(member, entries)
     const changes = catalog.changesSince(digest)
     return changes === null ? Buffer.of(CONFLICT) : encodeChanges(catalog.digest, changes)

@@ -17,7 +17,7 @@ import {
 } from './bucket-messages.ts'
 
 const PROMISES = 'bucket-promises'
-/** A key of its own, because nodes below feature level 3 cannot decode these promises. */
+/** The catalog key of rollover promises. It is separate, because nodes below feature level 3 cannot decode them. */
 const ROLLOVERS = 'rollover-promises'
 
 export type RolloverListener = (bucket: string, ended: BucketEntry) => void
@@ -83,7 +83,10 @@ export class BucketPromises {
     this.#store()
   }
 
-  /** Compares by identity, because the same member may have obtained a newer promise in the meantime. */
+  /**
+   * Releases the promise if it is still open. Compares by identity, because the same member may have obtained a newer
+   * promise in the meantime.
+   */
   release(bucket: string, promise: OpenPromise | undefined): void {
     if (promise === undefined || this.#open.get(bucket) !== promise) return
     this.#open.delete(bucket)
@@ -110,7 +113,7 @@ export class BucketPromises {
   }
 }
 
-/** A reservation settles no promise, because the promise may be for a later proposal. */
+/** Whether the entry makes the promise obsolete. A reservation does not, as the promise may be for a later proposal. */
 function isSettledBy({ rollover }: OpenPromise, { generation, revision }: BucketEntry): boolean {
   if (!rollover) return revision > 0
   const keepsGeneration = rollover.next.generation === rollover.base.generation

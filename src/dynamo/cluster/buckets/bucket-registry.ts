@@ -189,7 +189,7 @@ export class BucketRegistry extends BucketCatalog {
     const parts = { catalog: this, peers: this.#peers, finalizer: this.#finalizer, reservation, raisedQuorums }
     const attempt = (): Promise<BucketDeletion> => deleteBucket({ ...this.#deps, ...parts }, bucket, kind, options)
     return this.#whileContended(() => {
-      // Requests through this node take turns, or they would all retry at the same moments.
+      // Attempts through this node run one at a time, or they would all retry at the same moments.
       const turn = this.#deleting.get(bucket)?.then(attempt, attempt) ?? attempt()
       this.#deleting.set(bucket, turn)
       return turn.finally(() => {
@@ -201,7 +201,8 @@ export class BucketRegistry extends BucketCatalog {
   change(bucket: string, changes: Partial<BucketSettings>, precondition?: BucketPrecondition): Promise<BucketChange> {
     const attempt = async (isRetry: boolean): Promise<BucketChange> => {
       if (this.unknownModes.has(bucket)) return this.#supplyUnknownMode(bucket, changes, precondition)
-      // Checked before every attempt: a change that lost to a concurrent one must not be made again on top of it.
+      // Checked before every attempt: a change that a concurrent one has overridden must not be made again on top of
+      // it.
       const current = this.stateOf(bucket)
       if (precondition?.(current) === false) return { type: 'precondition-failed', current }
       const isFree = !fixedSettingChanged(current.settings, { ...current.settings, ...changes })
@@ -214,8 +215,9 @@ export class BucketRegistry extends BucketCatalog {
   }
 
   /**
-   * Members that change the same bucket concurrently back off and retry, each after a different pause. Over slow links
-   * that pause is shorter than an attempt, so a member also leaves time for the rivals whose names sort first.
+   * Repeats `run` while it conflicts with a concurrent change. Members that change the same bucket concurrently back
+   * off and retry, each after a different pause. Over slow links that pause is shorter than an attempt, so a member
+   * also leaves time for the rivals whose names sort first.
    */
   async #whileContended<T extends BucketChange | BucketDeletion>(run: (isRetry: boolean) => Promise<T>): Promise<T> {
     const { clock, self } = this.#deps
@@ -247,7 +249,10 @@ export class BucketRegistry extends BucketCatalog {
     return { type: 'ok', settings: entry.settings }
   }
 
-  /** Two changes under one precondition would merge, so each first makes sure that it is the only one. */
+  /**
+   * Makes a conditional change, after checking that no other is in progress (`intents.ts`). Two concurrent changes
+   * could otherwise both pass the same precondition, and then merge.
+   */
   async #changeAlone(
     bucket: string,
     changes: Partial<BucketSettings>,

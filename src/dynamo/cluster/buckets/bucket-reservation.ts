@@ -44,7 +44,7 @@ export class BucketReservation {
     this.#deps = deps
   }
 
-  /** Makes one attempt, if the mode can be reserved now. Returns whether it lost to another proposal. */
+  /** Makes one attempt, if the mode can be reserved now. Returns whether another proposal conflicted with it. */
   async attempt(): Promise<boolean> {
     const { catalog, peers, finalizer, reservedMode, featureLevels } = this.#deps
     if (reservedMode === undefined) return false

@@ -100,8 +100,9 @@ export class BucketVoter {
   }
 
   /**
-   * The table is gossiped before it is durable, so the decision must be durable first. Otherwise this member could tell
-   * an absent one of the new generation, and deny it after a power cut.
+   * Commits another member's rollover whose decision this member has accepted. The table is gossiped before it is
+   * durable, so the decision must be durable first. Otherwise this member could tell an absent one of the new
+   * generation, and deny it after a power cut.
    */
   async #commitIfDecided(bucket: string): Promise<void> {
     const { catalog, promises, self } = this.#deps
@@ -147,7 +148,7 @@ export class BucketVoter {
     else if (await this.#learnOutcome(bucket, promise)) this.#deps.promises.release(bucket, promise)
   }
 
-  /** Merges the tables of those who may know the outcome. Resolves with whether that has settled it. */
+  /** Merges the tables of the members that may know the outcome. Resolves with whether the outcome is now known. */
   async #learnOutcome(bucket: string, promise: OpenPromise): Promise<boolean> {
     const { peers, promises, identity } = this.#deps
     const { by, storage, rollover } = promise
@@ -183,13 +184,19 @@ export class BucketVoter {
   }
 }
 
-/** Older nodes release with their latest number. A later attempt may also follow a rollover that was committed. */
+/**
+ * Whether a `RELEASE` applies to the promise. Older nodes send their latest attempt number, so a later one counts. For
+ * a rollover it must match, because a later attempt may also follow a rollover that was committed.
+ */
 function isReleasedBy(released: BucketAttempt, promise: OpenPromise): boolean {
   if (!supersedes(released, promise)) return false
   return !promise.rollover || promise.attempt === released.attempt
 }
 
-/** A proposer begins an attempt only when it knows the outcome of its earlier ones on that bucket. */
+/**
+ * Whether `later` replaces `earlier`. A proposer begins an attempt only when it knows the outcome of its earlier ones
+ * on that bucket.
+ */
 function supersedes(later: BucketAttempt, earlier: BucketAttempt): boolean {
   return later.storage === earlier.storage && later.attempt >= earlier.attempt
 }

@@ -12,7 +12,7 @@ import { type Storage, tryToStore } from '../../storage/storage.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 import type { BucketPeers } from './bucket-peers.ts'
 
-/** Followed by the bucket's name; the value is the earlier `w` as JSON. */
+/** Catalog key prefix, followed by the bucket's name; the value is the earlier `w` as JSON. */
 const CATALOG_PREFIX = 'earlier-w/'
 
 export class LoweredQuorums {

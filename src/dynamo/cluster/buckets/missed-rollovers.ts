@@ -44,13 +44,13 @@ export class MissedRollovers {
   /** Call whenever this node has merged a member's bucket table, or found it equal to its own. */
   noteTable(member: string): void {
     if (!this.mayHaveMissedOne || this.#asked.has(member)) return
-    // An older member cannot be asked about its promises, so its table has to do.
+    // An older member cannot be asked about its promises, so its table alone makes it a witness.
     const isOlder = !this.#deps.featureLevels.advertises(member, 'settledTables')
     if (isOlder || this.#witnesses.has(member)) this.#noteWitness(member)
     else this.#deps.background(this.#ask(member))
   }
 
-  /** If the member does not answer with its table, its next heartbeat leads here again. */
+  /** Asks the member to be a witness. If it does not answer with its table, it is asked again at its next heartbeat. */
   async #ask(member: string): Promise<void> {
     const { peers, buckets, budgetMs } = this.#deps
     const settings = encodeProposal(SETTLED_TABLE_QUERY, { storage: '', attempt: 0 }, '', NOTHING_PROPOSED)

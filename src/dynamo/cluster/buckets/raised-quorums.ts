@@ -1,4 +1,5 @@
-// Knows each bucket's lowest `w` that still counts. Removals, clears, deletions, feeds and backups go by that one.
+// Tracks each bucket's lowest `w` that an acknowledged write may still depend on. Removals, clears, deletions, feeds
+// and backups use that `w` instead of the present one.
 //
 // Raising `w` copies nothing. A write that was strict under the lower one may still be on a single member, and a member
 // that is cut off goes on acknowledging such writes. So the lower `w` counts until every member has the change and has
@@ -19,7 +20,9 @@ import type { Peers } from '../../link/peers.ts'
 import { type Storage, tryToStore } from '../../storage/storage.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 
-/** Followed by the bucket's name; the value is a JSON list of levels, of which the lowest counts. */
+/**
+ * Catalog key prefix, followed by the bucket's name; the value is a JSON list of levels, of which the lowest counts.
+ */
 const CATALOG_PREFIX = 'lower-w/'
 
 export interface RaisedQuorumsDeps {
@@ -40,7 +43,7 @@ export interface CountedSettings {
 export class RaisedQuorums {
   readonly #deps: RaisedQuorumsDeps
   readonly #catalog: BucketCatalog
-  /** Only for the buckets whose present `w` is higher. */
+  /** The lowest `w` that still counts, for each bucket whose present `w` is higher. */
   readonly #lowest = new Map<string, Level>()
   /** The members that have answered since a bucket was last edited. */
   #heard = new Set<string>()
@@ -68,7 +71,7 @@ export class RaisedQuorums {
     return { ...settings, w: this.lowestW(bucket) ?? settings.w }
   }
 
-  /** Rises whenever this node learns of another `w`, present or earlier. */
+  /** A counter that rises whenever this node learns of another `w`, present or earlier. */
   get raises(): number {
     return this.#raises
   }
@@ -109,7 +112,7 @@ export class RaisedQuorums {
     return members.filter((_, i) => answers[i] === null)
   }
 
-  /** Call periodically, with the reachable members. */
+  /** Runs `learnFrom` for the members that have not answered yet. Call periodically, with the reachable members. */
   async learnFromUnheard(members: readonly string[]): Promise<void> {
     await this.learnFrom(members.filter((member) => !this.#heard.has(member)))
   }
@@ -134,7 +137,7 @@ export class RaisedQuorums {
     )
   }
 
-  /** Null if the member does not answer. One that is too old for the request remembers none. */
+  /** Fetches the member's lower quorums; null if it does not answer. A member too old for the request has none. */
   async #lowerQuorumsAt(member: string): Promise<readonly WriteQuorum[] | null> {
     const { peers, featureLevels, budgetMs } = this.#deps
     if (!featureLevels.advertises(member, 'lower-quorums')) return []
@@ -171,7 +174,7 @@ export class RaisedQuorums {
   }
 }
 
-/** Revision 1 is the creation. */
+/** Whether the settings have changed since the creation, which is revision 1. */
 function isEdited({ revision }: BucketEntry): boolean {
   return revision > 1
 }

@@ -1,4 +1,4 @@
-// The buckets whose settings may have been lost, because damage took both copies of the bucket table.
+// The buckets whose settings may have been lost, because damage destroyed both copies of the bucket table.
 //
 // A bucket without an entry has the default settings, but its records may then be those of any mode. So a bucket that
 // has records and no entry is not served until a peer's table has the entry, an intact peer confirms that there is none,
@@ -16,7 +16,7 @@ import type { Storage } from '../../storage/storage.ts'
 import type { StorageState } from '../../storage/storage-state.ts'
 import type { BucketCatalog } from './bucket-catalog.ts'
 
-/** A JSON list of `UnknownMode`. */
+/** Catalog entry: a JSON list of `UnknownMode`. */
 export const UNKNOWN_MODES = 'unknown-modes'
 /** Supplied settings are checked against this many versions. */
 const SAMPLES_MAX = 16
@@ -26,7 +26,9 @@ const NAMED_MAX = 10
 interface UnknownMode extends BucketGeneration {
   /** The replication factor of the partitions that hold its records. */
   readonly n: number
-  /** False for a sole member. Nodes that join it later know no more than it does. */
+  /**
+   * Whether the node had peers when the damage was found. Nodes that join a sole member later cannot know the settings.
+   */
   readonly hadPeers: boolean
 }
 

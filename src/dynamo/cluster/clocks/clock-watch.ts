@@ -1,9 +1,10 @@
 // Compares this node's wall clock with those of its peers. No clock is ever adjusted.
 //
-// Serving and destroying need different evidence. A node serves unless its peers contradict its clock (`isOff`), because
-// a node that is cut off must stay available. It drops expired values only if they support its clock (`isConfirmed`).
+// Dropping data needs stronger evidence than serving does. A node serves unless its peers contradict its clock
+// (`isOff`), because a node that is cut off must stay available. It drops expired values only if they confirm its clock
+// (`isConfirmed`).
 //
-// The processes of one node share a clock. So they have one vote together, and cannot vouch for each other.
+// The processes of one node share a clock. So they have one vote together, and cannot confirm each other's time.
 
 import { nodeNameOf } from '../../../core/ring/hosts.ts'
 import type { Clock } from '../../../support/ports/clock.ts'
@@ -25,7 +26,7 @@ export class ClockWatch {
   readonly #boundMs: number
   readonly #clock: Pick<Clock, 'now' | 'monotonic'>
   readonly #members: () => readonly string[]
-  /** By node. */
+  /** The sample in use for each other node. */
   readonly #samples = new Map<string, Sample>()
 
   /** `members` gives the members that hold data. */
@@ -41,7 +42,10 @@ export class ClockWatch {
     this.#members = members
   }
 
-  /** `offsetMs` is how far the member's clock is ahead. A slow sample replaces a precise one only if it refutes it. */
+  /**
+   * Records that the member's clock is `offsetMs` ahead. An imprecise sample replaces a recent precise one only if they
+   * differ by more than its error.
+   */
   sample(member: string, offsetMs: number, rttMs: number): void {
     const node = nodeNameOf(member)
     if (node === this.#node) return
@@ -77,7 +81,7 @@ export class ClockWatch {
 
   /**
    * Whether this clock has been compared with another node's, if there is one, and most do not contradict it. A node
-   * that is cut off goes by its last samples, since silence does not make a clock right.
+   * that is cut off uses its last samples, so that a wrong clock stays unconfirmed.
    */
   get isConfirmed(): boolean {
     const others = this.#otherNodes()
@@ -115,7 +119,7 @@ export class ClockWatch {
     return samples.flatMap((sample) => this.#distanceMs(sample, skewMs) ?? [])
   }
 
-  /** Null if the sample is too imprecise to tell on which side of the bound the distance is. */
+  /** How far the sampled clock is from this node's. Null if the sample is too imprecise to compare with the bound. */
   #distanceMs(sample: Sample, ownSkewMs: number): number | null {
     const distanceMs = Math.abs(sample.skewMs - ownSkewMs)
     return Math.abs(distanceMs - this.#boundMs) < sample.errorMs ? null : distanceMs

@@ -36,8 +36,8 @@ export class PeerClocks {
   }
 
   /**
-   * Ignores a peer whose clock is beyond the bound. Other nodes ignore it too, so they would refuse this node's
-   * timestamps if this node adopted its time.
+   * Advances the HLC to a peer's time. Ignores a peer whose clock is beyond the bound. Other nodes ignore it too, so
+   * they would refuse this node's timestamps if this node adopted its time.
    */
   readonly observe = (time: number, offsetMs: number | null): void => {
     const { hybrid, clock, clockBoundMs } = this.#deps
@@ -46,8 +46,8 @@ export class PeerClocks {
   }
 
   /**
-   * A joining node needs a correct clock to take over data. A node that holds data is exempt: it may be leaving because
-   * of its clock.
+   * Whether this node's clock allows it to hold data. A joining node needs a correct clock to take over data. A node
+   * that holds data is exempt: it may be leaving because of its clock.
    */
   readonly mayHoldData = (): boolean => {
     const { self, table, clockWatch } = this.#deps

@@ -18,16 +18,16 @@ import type { RunPosition } from '../../../support/protocol/history-messages.ts'
 import { type Lsn, type Storage, tryToStore } from '../../storage/storage.ts'
 import { wasServedByEarlierRelease } from '../feature-levels.ts'
 
-/** A peer that has missed more runs than this cannot judge the directory, and admits it. */
+/** How many runs the history keeps. A peer that has missed more cannot check the directory, and admits it. */
 export const RUNS_MAX = 32
 
 /** Catalog entry: the runs as JSON, oldest first. The last has no LSN until the next start finds where it ended. */
 const RUNS = 'runs'
 /** With the cluster name, the catalog entry that marks an old copy. It holds the mark's id, or nothing. */
 const OLD_COPY_PREFIX = 'old-copy/'
-/** Before the id in a pardon that also overrules the peers. */
+/** The prefix of a `--pardon` id that also bypasses the peers' check. */
 const FORCE_PREFIX = 'force:'
-/** More runs than any copy of a directory can be ahead of it. */
+/** How far a forced pardon raises the run number: further than any copy of the directory can be ahead. */
 const RUNS_SKIPPED = 1_000_000
 
 type HistoryStorage = Pick<Storage, 'catalogText' | 'setCatalog' | 'lastLsn'>
@@ -43,12 +43,12 @@ export interface DiskHistoryDeps {
   readonly storage: Storage
   readonly endedRuns: readonly RunPosition[]
   readonly self: string
-  /** As configured for this run. */
+  /** The cluster name that this run was started with. */
   readonly clusterName: string
   /** The incarnation of this process. */
   readonly run: string
   readonly isServingWithPeers: () => boolean
-  /** This run can report its LSN from now on. */
+  /** Called once this run's entry is durable, so that heartbeats can report its LSN. */
   readonly onRecorded: () => void
   readonly closeLinks: () => void
   readonly onFatal: (error: QuorateError) => void
@@ -76,13 +76,16 @@ function afterRollback(runs: readonly RunPosition[], lsn: Lsn): readonly RunPosi
   return [{ ...BEFORE_HISTORY, lsn }, ...runs.slice(beginning)]
 }
 
-/** The runs that fit in the history. The entries for the runs without a history go first, and together. */
+/** The runs that fit in the history. The entries for the runs without a history are dropped first, all at once. */
 function latestOf(runs: readonly StoredRun[]): readonly StoredRun[] {
   const numbered = runs.filter(({ number }) => number !== UNNUMBERED)
   return numbered.length < RUNS_MAX ? runs : numbered.slice(-RUNS_MAX)
 }
 
-/** Each refusal has its own id, so a pardon that is left in a unit file lifts no later mark. Null without a mark. */
+/**
+ * The id of the directory's old-copy mark, or null without one. Each refusal has its own id, so that a `--pardon` left
+ * in a unit file does not clear a later mark.
+ */
 function markIdOf(storage: HistoryStorage, clusterName: string, endedRuns: readonly RunPosition[]): string | null {
   const id = storage.catalogText(OLD_COPY_PREFIX + clusterName)
   if (id === undefined) return null
@@ -90,8 +93,8 @@ function markIdOf(storage: HistoryStorage, clusterName: string, endedRuns: reado
 }
 
 /**
- * Lifts the mark if one of the pardons names it, and returns the history to present from now on; otherwise null. Peers
- * then judge the directory again. A forced pardon begins the history beyond all runs that they know, so they cannot.
+ * Clears the old-copy mark if one of the pardons names it, and returns the history to present from now on; otherwise
+ * null. Peers then check the directory again. A forced pardon skips beyond all runs that they know, so they admit it.
  */
 export function applyPardon(
   storage: HistoryStorage,
@@ -139,7 +142,10 @@ export class DiskHistory {
     return this.#recordedAt !== null && syncedLsn >= this.#recordedAt ? syncedLsn : 0
   }
 
-  /** Call when this node begins to serve, and whenever it gets a link. */
+  /**
+   * Adds this run to the history once it serves and has a peer. Call when this node begins to serve, and whenever it
+   * gets a link.
+   */
   recordRunIfDue(): void {
     const { storage, endedRuns, run, isServingWithPeers, onRecorded } = this.#deps
     if (this.#recordedAt !== null || !isServingWithPeers()) return

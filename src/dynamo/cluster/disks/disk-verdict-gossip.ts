@@ -34,7 +34,9 @@ export class DiskVerdictGossip {
         peers.request(member, { type: 'verdicts', verdicts }, { budgetMs }).catch(reportIfBug)
   }
 
-  /** A verdict may concern this node, if members that did not know it have admitted it. */
+  /**
+   * Adopts a peer's verdicts, and stops this node if one refuses it. Members without that verdict may have admitted it.
+   */
   receive(verdicts: readonly DiskVerdict[]): void {
     const { watermarks, history, ownClaim } = this.#deps
     for (const verdict of verdicts) watermarks.adopt(verdict)

@@ -7,7 +7,7 @@
 //
 // Watermarks are kept in memory, so that a cluster whose nodes are all restored from disk images can start. But a
 // watermark that has refused a directory becomes a *verdict*. It is stored and told to all members, because a
-// supervisor may restore the same copy again, at a time when its first judge has restarted or is down.
+// supervisor may restore the same copy again, at a time when the member that first refused it has restarted or is down.
 //
 // A node below feature level 4 has no history, and can be judged only by the length of its log.
 
@@ -18,7 +18,7 @@ import type { HelloFrame } from '../../../support/protocol/messages.ts'
 import { type Storage, tryToStore } from '../../storage/storage.ts'
 import { UNNUMBERED } from './disk-history.ts'
 
-/** Followed by the member's name; the value is the verdict as JSON. */
+/** Catalog key prefix, followed by the member's name; the value is the verdict as JSON. */
 const CATALOG_PREFIX = 'disk-verdict/'
 
 /** What a process says about its data directory. */
@@ -29,7 +29,7 @@ export interface DiskClaim {
   readonly run: string
   /** The length of the log at its start; null if it reports none. */
   readonly recovered: number | null
-  /** Undefined if it keeps no history. */
+  /** The earlier runs on this directory. Undefined if the process keeps no history. */
   readonly endedRuns: readonly RunPosition[] | undefined
 }
 
@@ -80,7 +80,10 @@ export class DiskWatermarks {
       this.adopt({ ...verdict, isLengthTrusted, revision: verdict.revision + 1 })
   }
 
-  /** Records a verdict of this node or of a peer. Of two on one storage, the one that has seen more stays. */
+  /**
+   * Records a verdict of this node or of a peer. Of two verdicts on one storage, the one with the later watermark
+   * stays.
+   */
   adopt(verdict: DiskVerdict): void {
     const { storage, storageOf, onVerdict } = this.#deps
     const known = this.#verdicts.get(verdict.member)
@@ -115,7 +118,7 @@ export class DiskWatermarks {
   }
 }
 
-/** Call it before the verdicts are loaded. */
+/** Deletes the stored verdict on a member. Call before the verdicts are loaded. */
 export function forgetDiskVerdictOn(storage: DiskWatermarksDeps['storage'], member: string): void {
   storage.setCatalog(CATALOG_PREFIX + member, null)
 }
@@ -141,12 +144,13 @@ function isBehindVerdict(claim: DiskClaim, verdict: DiskVerdict): boolean {
   const [first] = runs
   if (first?.number !== UNNUMBERED) return isShorter(claim, verdict)
   // A directory cannot tell a rollback from an upgrade of a release with a history, so `first` may include what a copy
-  // has written since. The names of runs are in the order of their clocks, which can thus refuse but never admit.
+  // has written since. Run ids sort by wall-clock time, which may be wrong, so their order is used only to refuse a
+  // directory, never to admit one.
   const previous = runs.findLast(({ run }) => run < verdict.run) ?? first
   return Math.min(first.lsn, previous.lsn) < verdict.lsn
 }
 
-/** Null if one of the two has no history. */
+/** Whether the directory's history lacks the position `seen`. Null if either comes from a process without a history. */
 function isBehindByHistory({ run, endedRuns }: DiskClaim, seen: RunPosition): boolean | null {
   if (run === seen.run) return false
   if (endedRuns === undefined || seen.number === UNNUMBERED) return null

@@ -26,31 +26,38 @@ export interface LossTableDeps {
   readonly nowMs: () => number
 }
 
-/** Files that are `unreadable` may be read whole at a later start. For `accepted` damage, the operator has consented. */
+/**
+ * `final` damage is permanent. Files that are `unreadable` may be read whole at a later start. For `accepted` damage,
+ * the operator has agreed to lose the data.
+ */
 export type DamageKind = 'final' | 'unreadable' | 'accepted'
 
 /**
- * Each is followed by a loss's id. The value is `<member> <found at> <open or settled> <partitions> <settled partitions>`,
- * and a word for each newer bucket. A node of feature level 6 reads only the first five words, and only of damage.
+ * Catalog key prefixes, each followed by a loss's id. The value is
+ * `<member> <found at> <open or settled> <partitions> <settled partitions>`, and a word for each newer bucket. A node
+ * of feature level 6 reads only the first five words, and only of damage.
  */
 const PREFIX_OF: Readonly<Record<LossCause, string>> = {
   damage: 'loss/',
   'lost-disk': 'disk-loss/',
   removal: 'removal-loss/',
 }
-/** Present while the node rebuilds in an empty directory. */
+/** Catalog entry that exists while the node rebuilds in an empty directory. */
 const NEW_DISK = 'new-disk'
 /**
- * Followed by the id of an open loss of this directory, whose quarantined files may therefore hold the only copy of a key.
- * The value is the kind of damage, or `read-whole`.
+ * Catalog key prefix, followed by the id of an open loss of this directory, whose quarantined files may therefore hold
+ * the only copy of a key. The value is the kind of damage, or `read-whole`.
  */
 const DAMAGE = 'damage/'
-/** Holds the kind of damage until the rebuild has ended. */
+/** Catalog entry that holds the kind of damage until the rebuild has ended. */
 const REBUILDING = `${DAMAGE}rebuilding`
 
-/** Settled losses are kept for members that are away. One that brings back a forgotten loss only repeats the warning. */
+/**
+ * How many settled losses are kept, for members that are away. If such a member brings back a loss that has been
+ * dropped, only its warning is repeated.
+ */
 export const SETTLED_LOSSES_MAX = 256
-/** For each loss. Any further bucket counts as affected by it. */
+/** The limit on the `newerBuckets` of a loss. Any further bucket counts as affected by the loss. */
 export const NEWER_BUCKETS_MAX = 1000
 
 const NO_PARTITIONS: Uint8Array = Buffer.alloc(0)
@@ -59,7 +66,7 @@ export class LossTable {
   readonly #deps: LossTableDeps
   readonly #losses = new Map<string, Loss>()
   #open: readonly Loss[] = []
-  /** The open losses to damage that name partitions. */
+  /** The open losses that were caused by damage and name partitions. */
   #damages: readonly Loss[] = []
   #revision = 0
 
@@ -74,12 +81,12 @@ export class LossTable {
     this.#index()
   }
 
-  /** Rises with each change in this process. */
+  /** A counter of the table's changes since this process started. */
   get revision(): number {
     return this.#revision
   }
 
-  /** The newest first. */
+  /** All losses, newest first. */
   get all(): readonly Loss[] {
     return [...this.#losses.values()].sort((a, b) => b.foundAtMs - a.foundAtMs || compareText(a.id, b.id))
   }
@@ -102,7 +109,7 @@ export class LossTable {
     return !eviction && this.isLost(ring.partitionIdOf(bucket, key, n))
   }
 
-  /** When the latest damage was found that may have taken the key, or 0 if there is none. */
+  /** When the latest damage was found that may have destroyed the key, or 0 if there is none. */
   damagedAtMs({ ring, settingsOf }: ClusterView, bucket: string, key: string): number {
     const { settings } = settingsOf(bucket)
     const partition = ring.partitionIdOf(bucket, key, settings.n)
@@ -110,7 +117,7 @@ export class LossTable {
     return latest?.foundAtMs ?? 0
   }
 
-  /** The open losses that may have taken keys of the bucket. One without partitions may have taken any key. */
+  /** The open losses that may include keys of the bucket. A loss that names no partitions may include any key. */
   affecting({ ring, settingsOf }: ClusterView, bucket: string): readonly Loss[] {
     const { settings } = settingsOf(bucket)
     const hasPartitionOfBucket = ({ partitions }: Loss): boolean => {
@@ -130,7 +137,7 @@ export class LossTable {
     return this.#deps.storage.catalogText(NEW_DISK) !== undefined
   }
 
-  /** Call before the rebuild begins, which makes this durable. */
+  /** Records that the directory was empty. Call before the rebuild begins, which makes the record durable. */
   noteNewDisk(): void {
     this.#deps.storage.setCatalog(NEW_DISK, Buffer.alloc(0))
   }
@@ -140,7 +147,7 @@ export class LossTable {
     return this.#deps.storage.catalogText(REBUILDING) !== undefined
   }
 
-  /** Call before the rebuild begins, which makes this durable. */
+  /** Records that the directory is damaged. Call before the rebuild begins, which makes the record durable. */
   noteDamage(kind: DamageKind): void {
     const { storage, self, identity } = this.#deps
     if (kind === 'accepted') {
@@ -218,7 +225,7 @@ export class LossTable {
     )
   }
 
-  /** The caller waits for the disk. */
+  /** Merges losses into the table and stores the changes. The caller must wait for them to become durable. */
   merge(losses: readonly Loss[]): void {
     let hasChanged = false
     for (const loss of losses) {
@@ -324,7 +331,7 @@ function bitsOf(partitions: readonly PartitionId[]): Uint8Array {
   return bits
 }
 
-/** The result has no trailing zeros, so an empty set has no bytes. */
+/** The bits of `a` that are not in `b`. The result has no trailing zeros, so an empty set has no bytes. */
 function difference(a: Uint8Array, b: Uint8Array): Uint8Array {
   const bits = a.map((byte, at) => byte & ~(b[at] ?? 0))
   return bits.subarray(0, bits.findLastIndex((byte) => byte !== 0) + 1)

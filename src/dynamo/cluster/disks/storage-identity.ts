@@ -8,7 +8,8 @@ import type { Storage } from '../../storage/storage.ts'
 const STORAGE_ID = 'storage-id'
 
 /**
- * A corrupted storage gets a new identity, because it may have lost what it reported or acknowledged under the old one.
+ * Returns the storage's identity. A corrupted storage gets a new identity, because it may have lost what it reported or
+ * acknowledged under the old one.
  */
 export function identityOf(storage: Storage, random: Random): string | Promise<string> {
   if (storage.recovery.corrupted.length > 0) return newIdentity(storage, random)

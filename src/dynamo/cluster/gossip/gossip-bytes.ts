@@ -10,7 +10,7 @@ import { memoByBytes } from '../../../core/memo.ts'
 import { messageOf } from '../../../errors.ts'
 
 const CONFIRMERS_MAX = 8
-/** Leaves headroom, so that an accepted incarnation can still be incremented exactly. */
+/** The highest incarnation that is accepted. It leaves headroom, so that it can still be incremented exactly. */
 const INCARNATION_MAX = 2 ** 48
 /**
  * Limits decompression, which could otherwise expand a few bytes without bound. The largest valid table is far smaller.
@@ -25,12 +25,12 @@ const REMEMBERED_BYTES_MAX = 8 << 10
 /** Most deltas are a few hundred bytes; clearing zlib's default buffers would cost more than compressing them. */
 const SMALL = { chunkSize: 1024 }
 
-/** Deltas compress well, because member names repeat throughout a table. */
+/** Compresses a delta. Deltas compress well, because member names repeat throughout a table. */
 export function packNews(news: MemberTable): Uint8Array {
   return deflateRawSync(news.encode(), { ...SMALL, memLevel: 4 })
 }
 
-/** `news` is the result of `packNews`, or empty. */
+/** Encodes a heartbeat's gossip. `news` is the result of `packNews`, or empty. */
 export function encodeGossip(rumors: readonly Rumor[], news: Uint8Array): Buffer {
   const writer = new ByteWriter(64 + news.length)
   writer.list(rumors, ({ member, liveness, incarnation, confirmers }) => {
@@ -54,7 +54,8 @@ export function decodeGossip(bytes: Uint8Array): {
 }
 
 /**
- * Cached, because the same few deltas arrive repeatedly while members acknowledge a change. Throws `MalformedBytes`.
+ * Decodes a compressed delta. Cached, because the same few deltas arrive repeatedly while members acknowledge a change.
+ * Throws `MalformedBytes`.
  */
 export const unpackNews: (packed: Uint8Array) => MemberTable = memoByBytes(
   8,

@@ -69,7 +69,7 @@ export class Reachability {
     return detector.livenessOf(member) === 'unreachable' ? 'nowhere' : 'unknown'
   }
 
-  /** Whether this node has known the member for so short a time that their first link may still be on its way. */
+  /** Whether this node learned of the member so recently that their first link may still be connecting. */
   isNew(member: string): boolean {
     const { clock, reportValidMs } = this.#deps
     return clock.monotonic() - (this.#knownSince.get(member) ?? Infinity) < reportValidMs
@@ -88,8 +88,8 @@ export class Reachability {
   }
 
   /**
-   * Handles an overdue heartbeat reply. If the member is already declared unreachable, its link is closed without
-   * further waiting.
+   * Handles a late heartbeat reply. If the member is already declared unreachable, its link is closed without further
+   * waiting.
    */
   onLateHeartbeat(member: string): void {
     if (this.#deps.detector.livenessOf(member) === 'unreachable') this.#deps.giveUp(member)

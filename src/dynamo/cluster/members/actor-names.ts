@@ -25,7 +25,7 @@ export interface ActorNamesDeps {
   readonly featureLevels: Pick<FeatureSupport, 'advertises'>
 }
 
-/** Followed by an actor of this node. The value is its number, as decimal text. */
+/** Catalog key prefix, followed by an actor of this node. The value is its number, as decimal text. */
 const CATALOG_PREFIX = 'own-actor/'
 
 /** A node keeps the names of this many of its own actors, and as many of the others'. It forgets the oldest first. */
@@ -60,7 +60,7 @@ export class ActorNames {
       this.#own.set(name.actor, name)
       this.#lastNumber = name.number
     }
-    // A member that returns may know missing names, and may have forgotten ours.
+    // A member that returns may know missing names, and may have forgotten this node's.
     peers.onChange((_member, isReachable) => {
       if (!isReachable) return
       this.#lookups.clear()
@@ -98,7 +98,9 @@ export class ActorNames {
     return this.#known(wanted.slice(0, ACTOR_NAMES_MAX))
   }
 
-  /** A name that this node has shown should stay readable on the others while this node is down or cut off. */
+  /**
+   * Sends the peers the names of this node's own actors, so that they can show them while this node is down or cut off.
+   */
   #announce(actors: readonly Actor[]): void {
     const announced = this.#known(actors.filter((actor) => this.#own.has(actor) && !this.#announced.has(actor)))
     if (announced.length === 0) return
@@ -106,7 +108,10 @@ export class ActorNames {
     for (const member of this.#membersToAsk()) void this.#exchange(member, announced, [])
   }
 
-  /** Ends as soon as all names are known, so a silent member delays only the answers that may need its reply. */
+  /**
+   * Asks the reachable members for names. Ends as soon as all names are known, so a silent member delays only the
+   * answers that may need its reply.
+   */
   async #lookUp(wanted: readonly Actor[]): Promise<void> {
     const enough = Promise.withResolvers<void>()
     const timer = this.#deps.clock.after(NAME_WAIT_MS, enough.resolve)
@@ -129,7 +134,7 @@ export class ActorNames {
     if (answer?.reply.type === 'actor-names') this.#learn(answer.reply.names)
   }
 
-  /** A name goes into headers as it is, so it must be one that a member can have. */
+  /** Caches names from a peer. They go into headers unescaped, so only valid member names are accepted. */
   #learn(names: readonly ActorName[]): void {
     for (const name of names) if (isMemberName(name.member)) remember(this.#learned, name.actor, name)
   }
@@ -143,7 +148,7 @@ export class ActorNames {
   }
 }
 
-/** Returns the oldest actor if it had to make room. */
+/** Adds an entry. If the map is then too large, evicts the oldest actor and returns it. */
 function remember<T>(map: Map<Actor, T>, actor: Actor, value: T): Actor | undefined {
   map.set(actor, value)
   const oldest = map.size > ACTOR_NAMES_MAX ? map.keys().next().value : undefined

@@ -159,7 +159,7 @@ export class ClusterEntry {
   async receiveView(author: Identity, view: FormationView): Promise<void> {
     const formation = this.#formation
     if (!formation) return
-    // A node that has found a cluster joins it, unless its frozen view binds it.
+    // A node that has found a cluster joins it, unless it has already frozen a view, to which it must keep.
     if (this.#state.cluster && !formation.frozen) return
     formation.receive(author, view)
     await this.#publish()

@@ -19,7 +19,10 @@ export class Departure {
     this.#linkedStorageOf = linkedStorageOf
   }
 
-  /** Once this is true, the others may commit the departure at any moment and then refuse this node's links. */
+  /**
+   * Whether this leaving node may have sent its last acknowledgement. Once this is true, the others may commit the
+   * departure at any moment and then refuse this node's links.
+   */
   hasSentFinalAck({ transitions }: MemberTable): boolean {
     const self = this.#self
     // A vote to reopen hides the acknowledgement that it replaces.

@@ -1,14 +1,14 @@
-// The changes that no operator requests: joins, and the weight or zone of a restarted node. Any change sets off the
-// pending removals (core/removal/replacements.ts), so while there is one, these changes are held here until the guard
-// has approved them (node/membership/change-review.ts).
+// The changes that no operator requests: joins, and the weight or zone of a restarted node. Any change triggers the
+// pending removals (core/removal/replacements.ts), so while there is one, these changes are held here until the removal
+// guard has approved them (node/membership/change-review.ts).
 
 import type { Change } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 
 export interface Approval {
-  /** It holds only while the member table has this digest. */
+  /** The digest of the member table for which the approval is valid. */
   readonly digest: string
-  /** Adds the change, and the removals that the guard has judged with it. */
+  /** Adds the change, and the removals that the guard has approved together with it. */
   readonly apply: (table: MemberTable, withChange: (table: MemberTable) => MemberTable) => MemberTable
 }
 
@@ -44,7 +44,7 @@ export class HeldChanges {
     return this.#refusedAt.get(name) ?? -Infinity
   }
 
-  /** Returns the latest change that was held for this member, if any. */
+  /** Removes and returns the change that is held for this member, if any. */
   take(name: string): HeldChange | undefined {
     const held = this.#held.get(name)
     this.#held.delete(name)

@@ -1,12 +1,16 @@
-// A node that runs with `--processes` takes its own name as its zone. All members without a zone count as one zone, so
-// the ring would give the first such node a replica of every partition, however large the cluster is. The same change
-// therefore gives each of those members a zone of its own, which asks nothing new of their placement.
+// Assigns zones when a node with several processes enters a cluster without zones. A node that runs with `--processes`
+// takes its own name as its zone. All members without a zone count as one zone, so the ring would give the first such
+// node a replica of every partition, however large the cluster is. The same change therefore gives each of those
+// members a zone of its own, which adds no constraint to their placement.
 
 import type { Change } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import { nodeNameOf } from '../../../core/ring/hosts.ts'
 
-/** With fewer other members, each host has a replica of every partition anyway at the default n. */
+/**
+ * The fewest members without a zone for which zones are assigned. With fewer other members, each host has a replica of
+ * every partition anyway at the default n.
+ */
 const UNZONED_MIN = 3
 
 export function isHostZone({ name, zone }: { readonly name: string; readonly zone: string }): boolean {

@@ -21,7 +21,7 @@ export const READS_KEPT_DIRECTORY =
 /** Catalog entry: the cluster name under which this node last had a link, if the cluster has been renamed. */
 const RENAMED_TO = 'renamed-to'
 
-/** Whether this is not the name under which the node last had a link to a member. */
+/** Whether `name` differs from the cluster name under which the node last had a link to a member. */
 export function isNewClusterName(storage: Storage, name: string, formed: ClusterParams): boolean {
   return name !== (storage.catalogText(RENAMED_TO) ?? formed.clusterName)
 }

@@ -26,7 +26,7 @@ export interface LostClusterDeps {
   readonly storage: Storage
   readonly logger: Logger
   readonly self: string
-  /** As configured for this run. */
+  /** The cluster name that this run was started with. */
   readonly clusterName: string
   readonly table: () => MemberTable | null
   readonly nowMs: () => number
@@ -89,7 +89,9 @@ export class LostCluster implements ForeignPeers {
     }
   }
 
-  /** Judges an authenticated peer's member table, which does not merge with this node's. */
+  /**
+   * Stops this node if an authenticated peer's table, which does not merge with its own, meets both conditions above.
+   */
   stopIfFragmentOf(peer: string, theirs: MemberTable): void {
     const mine = this.#deps.table()
     const witness = theirs.member(peer)

@@ -53,7 +53,7 @@ export const TABLE = 'members'
 const ATTRIBUTES = 'traits'
 /** The name under which this storage was first started. */
 export const OWNER = 'owner'
-/** See `#namedInRemovalAt`. */
+/** The catalog entry that stores `#namedInRemovalAt`. */
 const NAMED_IN_REMOVAL = 'named-in-removal'
 
 export class Membership {
@@ -192,7 +192,7 @@ export class Membership {
     return new ExcludedError('replaced', detail)
   }
 
-  /** Null as soon as there is a table. */
+  /** The state of forming or joining a cluster. Null as soon as there is a table. */
   get entry(): ClusterEntry | null {
     return this.#entry
   }
@@ -372,8 +372,8 @@ export class Membership {
   }
 
   /**
-   * Proposes a change that no operator has requested, or holds it for the guard if it would set off a removal. Calls
-   * `onProposed` once it is durable.
+   * Proposes a change that no operator has requested, or holds it for the removal guard if it would trigger a removal.
+   * Calls `onProposed` once it is durable.
    */
   async #proposeUnlessHeld(
     change: Change,
@@ -415,8 +415,9 @@ export class Membership {
   }
 
   /**
-   * Of two changes to one member in a transition, either may win. So this node does not propose its own while another
-   * node's zone for it is pending, and proposes zones for others only once it has heard what they have announced.
+   * Whether this node must wait before it proposes its weight and zone. Of two changes to one member in a transition,
+   * either may win. So this node does not propose its own while another node's zone for it is pending, and proposes
+   * zones for others only once it has heard what they have announced.
    */
   #mustDefer(table: MemberTable, change: Change): boolean {
     const me = this.#self.name
@@ -466,7 +467,7 @@ export class Membership {
     return published
   }
 
-  /** Ignores the rejection, because `#publish` already reports a disk failure. */
+  /** Publishes without waiting. Ignores the rejection, because `#publish` already reports a disk failure. */
   #publishInBackground(next: (table: MemberTable) => MemberTable): void {
     this.#publish(next).catch(reportIfBug)
   }
@@ -481,7 +482,7 @@ export class Membership {
     this.#deps.onFatal(error)
   }
 
-  /** Makes the table this node's own: stores it, tells the listeners, and proposes whatever it makes due. */
+  /** Installs the table: stores it, notifies the listeners, and publishes any proposals that have become due. */
   #adopt(given: MemberTable): void {
     const { storage, logger, onFatal } = this.#deps
     const before = this.#table
@@ -518,8 +519,8 @@ export class Membership {
   }
 
   /**
-   * After a restore from an older disk, peers may hold a later revision of this node's addresses than its own, so it
-   * announces them again.
+   * Returns the table with this node's current addresses. After a restore from an older disk, peers may hold a later
+   * revision of this node's addresses than its own, so it announces them again.
    */
   #withOwnAddresses(table: MemberTable): MemberTable {
     if (table.storageOf(this.#self.name) !== this.#self.storage) return table
@@ -569,7 +570,7 @@ export class Membership {
   }
 
   /**
-   * Acknowledges the cutover, provided that the table still has the digest for which `repair/cutover-proof.ts` has its proof.
+   * Acknowledges the cutover, if the table still has the digest for which `repair/cutover-proof.ts` has its proof.
    * A leaving node acknowledges only once `isFree`.
    */
   acknowledgeCutover(digest: string): Promise<void> {

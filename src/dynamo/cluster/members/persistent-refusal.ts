@@ -1,7 +1,7 @@
 // Decides when refusals by peers have lasted long enough that this node must stop. A single refusal proves little:
 // members refuse a name while another process or storage seems alive under it, and a crashed one seems alive until the
 // failure timeout. An address may also have been reused by an unrelated node. So only refusals that outlast the failure
-// timeout are believed.
+// timeout count.
 
 /**
  * After this many failure timeouts without a refusal, the next one starts a new series. A refused node retries much

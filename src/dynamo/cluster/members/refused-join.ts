@@ -1,5 +1,6 @@
-// A node that was once started without `--join` is the sole member of its own cluster, so the cluster that it is later
-// told to join refuses it. It would answer that cluster's clients with 404, and keep their writes to itself.
+// Handles a node whose `--join` is refused because it already has a cluster. A node that was once started without
+// `--join` is the sole member of its own cluster, so the cluster that it is later told to join refuses it. It would
+// answer that cluster's clients with 404, and keep their writes to itself.
 //
 // Such a node stops if it is empty. One that has held keys in this run only warns, because a stray peer at a reused
 // address must not take data out of service. Nothing is stored, so the next start decides anew.
@@ -55,7 +56,10 @@ export class RefusedJoin {
     onFatal(new QuorateError('cluster', message))
   }
 
-  /** One of several processes cannot know that the others are empty. A lost cluster has its own advice. */
+  /**
+   * Whether a refusal may stop this node: it is empty and the only member. One of several processes cannot know that
+   * the others are empty, and `LostCluster` reports its own error.
+   */
   get #mayStop(): boolean {
     const { storage, table, lostCluster } = this.#deps
     const isEmpty = !this.#hasHeldKeys && storage.memtable.totalKeys === 0

@@ -1,6 +1,6 @@
 // Notices when a member that was taken for dead is up again, so that its replacement becomes a handover
-// (core/removal/replacements.ts). A link that is up does not show that, because it may only not have timed out yet.
-// So the member must answer a probe that was sent after this node knew of the request.
+// (core/removal/replacements.ts). An open link does not prove that, because a dead member's link stays open until it
+// times out. So the member must answer a probe that was sent after this node knew of the request.
 
 import { membersTakenForDead, withoutLeftoverRemovals, withReturns } from '../../../core/removal/replacements.ts'
 import { reportIfBug } from '../../../errors.ts'

@@ -5,7 +5,7 @@ import { type Change, isDeparture } from '../../../core/membership/changes.ts'
 import type { MemberTable } from '../../../core/membership/member-table.ts'
 import { DEFAULT_LINK_SETTINGS } from '../../link/settings.ts'
 
-/** For the rest of a hello, the changes in progress, and those that are never refused. */
+/** The space reserved for the rest of a hello, the changes in progress, and those that are never refused. */
 const RESERVE_BYTES = 64 << 10
 
 export const MEMBER_TABLE_BYTES_MAX: number = DEFAULT_LINK_SETTINGS.greetingBytesMax - RESERVE_BYTES
@@ -19,7 +19,10 @@ export function whyTableIsFull(table: MemberTable): string | null {
   return `the history of this cluster's members has reached its limit of ${MEMBER_TABLE_BYTES_MAX} bytes, so members can only leave or be removed; ${KEEP_MEMBER_NAMES}`
 }
 
-/** A plain departure frees the member's row, and must stay possible because a dead member holds up other work. */
+/**
+ * Whether a full table refuses the change. A plain departure frees the member's row, and must stay possible because a
+ * dead member blocks other work.
+ */
 export function needsRoom(change: Change): boolean {
   return !isDeparture(change) || change.replacement !== undefined
 }

@@ -8,7 +8,7 @@ import type { ListedKey, ListPosition } from '../../../support/protocol/listing-
 import type { Order } from './scan-order.ts'
 
 export interface Candidate extends ListPosition {
-  /** Null if the replicas disagree. */
+  /** Whether the key has a live value. Null if the replicas disagree. */
   isLive: boolean | null
   /** Whether some replica holds a live value. */
   isLiveAnywhere: boolean
@@ -24,14 +24,14 @@ interface Answers {
 interface FoundKey extends Candidate {
   readonly digest: string
   readonly partition: Answers
-  /** The number of replies that listed it in the same state. */
+  /** The number of replies that listed the key with this digest and liveness. */
   votes: number
   needsRead: boolean
 }
 
 export class Candidates {
   readonly #compare: Order
-  /** In order. */
+  /** The keys found so far, in listing order. */
   #found: readonly FoundKey[] = []
 
   constructor(compare: Order) {
@@ -42,7 +42,7 @@ export class Candidates {
     return this.#found.length
   }
 
-  /** `keys` must be in order. It stops at the first key whose partition the round no longer reads. */
+  /** Adds the sorted keys of one reply. Stops at the first new key whose partition the round no longer reads. */
   merge(keys: readonly ListedKey[], partitionOf: (key: ListPosition) => Answers | undefined): void {
     const earlier = this.#found
     const merged: FoundKey[] = []

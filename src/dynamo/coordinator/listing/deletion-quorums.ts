@@ -18,8 +18,9 @@ export function repliesForDeletion(inForce: SettingsInForce, n: number): number 
 }
 
 /**
- * The bucket's W hides a key from strict reads. Where its R is too low for those, W rises towards N − R + 1, but not above
- * the number of replicas that answered the listing. In a cache, those are all reachable ones.
+ * Chooses the quorums for the deletes. A delete at the bucket's W hides the key from strict reads. If the bucket's R is
+ * too low for strict reads, W rises towards N − R + 1, but not above the number of replicas that answered the listing.
+ * In a cache, the listing asks all reachable replicas.
  */
 export function deletionQuorums(
   { settings }: SettingsInForce,

@@ -36,7 +36,7 @@ export interface ListingDeps extends KeyCoordinatorDeps, Pick<ScanDeps, 'listHer
   /** The number of records that this node has of a bucket. */
   readonly recordsHere: (bucket: string) => number
   readonly getAtomic: (options: GetOptions) => Promise<GetOutcome>
-  /** Whether damage may have taken keys of the bucket (`cluster/disks/loss-table.ts`). */
+  /** Whether damage may have destroyed keys of the bucket (`cluster/disks/loss-table.ts`). */
   readonly mayHaveLostKeys: (bucket: string) => boolean
 }
 
@@ -120,7 +120,10 @@ async function listOnce(deps: ListingDeps, options: ListOptions): Promise<ListOu
   return { ...page, deletion: deletionQuorums(inForce, n, { required, answered: listing.answeredMin }, forDeletion.w) }
 }
 
-/** During a membership change, an atomic read needs majorities of both ring layouts, and a scan asks only one. */
+/**
+ * Whether the replicas may send values with the keys. During a membership change, an atomic read needs majorities of
+ * both ring layouts, and a scan asks only one.
+ */
 function canSendLines({ featureLevels }: ListingDeps, { ring }: ClusterView, { settings }: SettingsInForce): boolean {
   return featureLevels.allSupport('pageSenders') && (settings.conflict !== 'atomic' || ring.pending === null)
 }
@@ -236,7 +239,10 @@ class Listing {
     return this.#list(usesIndex || query.range ? 0 : perPartition)
   }
 
-  /** The first round expects `guess` entries in each partition. Later ones go by what the earlier ones have found. */
+  /**
+   * Runs rounds until the page ends. The first round expects `guess` entries in each partition, and later rounds use
+   * the average found so far.
+   */
   async #list(guess: number): Promise<ListingStop> {
     const first = this.#partition
     let perPartition = guess
@@ -325,12 +331,14 @@ class Listing {
     return partitionAt(this.position, this.#plan.view.ring.partitions)
   }
 
-  /** A page ends at half time, even with no keys. A long scan would otherwise always time out. */
+  /**
+   * Whether half of the timeout has passed. The page then ends even with no keys, or a long scan would always time out.
+   */
   get #isLate(): boolean {
     return this.#deps.clock.monotonic() >= this.#plan.halfTimeAt
   }
 
-  /** How many more keys the page takes. */
+  /** How many more keys fit on the page. */
   get #room(): number {
     return this.#lineChars >= PAGE_LINE_CHARS ? 0 : this.#limit - this.keys.length
   }

@@ -19,7 +19,7 @@ export function startingPosition(
   return after !== undefined && partitionAt(after, partitions) < to ? after : 'bad-cursor'
 }
 
-/** `end` is null after the last page. */
+/** Builds `Page.exported`. `end` is null after the last page. */
 export function exportedOf(
   lines: readonly (ExportLine | null)[],
   end: ListPosition | null,

@@ -19,7 +19,7 @@ export function partitionAt({ hash }: ListPosition, partitions: number): number 
 
 export type Order = (a: ListPosition, b: ListPosition) => number
 
-/** The empty key comes first in both directions. */
+/** The order of keys by their UTF-8 bytes. The empty key comes first in both directions. */
 export function keyOrder(isDescending: boolean): Order {
   return (a, b) =>
     isDescending && a.key !== '' && b.key !== '' ? compareUtf8(b.key, a.key) : compareUtf8(a.key, b.key)
@@ -54,7 +54,7 @@ export function isValidReply(reply: ScanReply, request: ScanRequest, partitions:
   return hasKeys && comparePositions(previous, end) === 0
 }
 
-/** The link has checked the digits of each hash that it has received. */
+/** Checks only the length of the hash, because the link has already validated its digits. */
 function hasHash({ hash }: ListPosition): boolean {
   return hash.length === 16
 }

@@ -39,9 +39,9 @@ export interface ScanPlan {
   readonly view: ClusterView
   readonly query: Pick<ScanRequest, 'bucket' | 'prefix' | 'membersDigest' | 'settingsVersion' | 'range'>
   readonly required: number
-  /** All reachable replicas are asked, including bootstrapping ones, and a partition without any is skipped. */
+  /** If set, all reachable replicas are asked, including bootstrapping ones, and a partition without any is skipped. */
   readonly isSalvage: boolean
-  /** A partition whose answers may miss a write counts as one without a quorum, even with `isSalvage`. */
+  /** If set, a partition whose answers may miss a write counts as one without a quorum, even with `isSalvage`. */
   readonly isForDeletion: boolean
   /** Whether replicas are asked for the values. */
   readonly wantsLines: boolean
@@ -59,12 +59,12 @@ export interface ScanScope {
   /** The most keys to ask of a member. */
   readonly limit: number
   readonly wantsCounts?: boolean
-  /** The partitions to pass over, because an earlier round has counted them. */
+  /** The partitions to skip, because an earlier round has counted them. */
   readonly counted?: Scanned['counts']
 }
 
 export interface Scanned {
-  /** In listing order, including deleted keys. */
+  /** The keys found, in listing order, including deleted keys. */
   readonly candidates: readonly Candidate[]
   /** With `wantsCounts`: the number of live keys in each partition on which the replicas agree. */
   readonly counts: ReadonlyMap<PartitionId, number>
@@ -87,7 +87,7 @@ interface PartitionTally {
   open: number
   /** The open requests that have missed the hedge delay. */
   overdue: number
-  /** A partition that is passed over counts as answered by all replicas. */
+  /** The number of usable answers. A skipped partition counts as answered by all replicas. */
   answered: number
   /** The answers from replicas that are not resyncing. */
   complete: number
@@ -108,7 +108,7 @@ interface Assignment {
 interface OpenScan {
   readonly request: ScanRequest
   isOverdue: boolean
-  /** It repeats a request that was refused as stale. */
+  /** Whether this request repeats one that was refused for stale members or settings. */
   readonly isRetry: boolean
 }
 
@@ -136,13 +136,13 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
   readonly #compare: Order
   /** One tally per partition, in order. Partitions after the earliest end of a reply are dropped. */
   readonly #tallies: PartitionTally[] = []
-  /** How many of the partitions are not passed over. */
+  /** The number of partitions that are not skipped. */
   readonly #partitionsToRead: number = 0
   /** The earliest end of a reply, if it is within the last of `#tallies`. */
   #end: ListPosition | null = null
   readonly #found: Candidates
   readonly #openAsks = new Map<OpenScan, string>()
-  /** Once it has this many keys, the round ends early instead of waiting for a partition with a slow member. */
+  /** The number of keys at which the round ends early, instead of waiting for a partition with a slow member. */
   #keysEnough = Infinity
   #hasQuorums = false
   #isExpired = false
@@ -233,7 +233,7 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
     if (reply.end) this.#stopAt(reply.end)
   }
 
-  /** `reply` is null if the request has failed. */
+  /** Counts an answer for each partition of its request. `reply` is null if the request has failed. */
   #countAnswer(ask: OpenScan, reply: ScanReply | null): void {
     const bootstrapping = new Set(reply?.bootstrapping)
     const resyncing = new Set(reply?.resyncing)
@@ -288,7 +288,7 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
     else this.#evaluateUpTo(withoutQuorum, at)
   }
 
-  /** A request to a silent member is overdue before the hedge delay. */
+  /** Marks the requests to silent members as overdue without waiting for the hedge delay. */
   #hedgeSilentMembers(): void {
     const { hedges } = this.fanOut
     if (hedges === undefined || hedges.silent.size === 0) return
@@ -330,7 +330,7 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
     return Math.max(this.#plan.required - answered, this.#overlap - complete)
   }
 
-  /** Returns whether any member was asked. */
+  /** Asks further replicas where answers are missing. Returns whether any member was asked. */
   #askMore(): boolean {
     const assigned = this.#assignPartitions()
     const partitionCount = Math.min(this.#tallies.length, this.#partitionsToRead)
@@ -394,7 +394,8 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
   }
 
   /**
-   * Keys are spread evenly, so a member is asked for fewer if it has few of the partitions, or its first one is late.
+   * Builds the request for one member. Keys are spread evenly, so its limit is lower if the member has few of the
+   * partitions, or if its first partition is far into the range.
    */
   #requestFor(partitions: PartitionId[], partitionCount: number): ScanRequest {
     const skipped = this.#isInKeyOrder ? 0 : partitionOf(partitions[0] as PartitionId) - this.#firstPartition

@@ -7,7 +7,7 @@ import type { ScanPlan } from './scan-round.ts'
 /** About this many records are counted in one round, which a replica does well within the hedge delay. */
 const COUNTED_RECORDS_MAX = 131_072
 
-/** The bucket's mean number of records in a partition. It is 0 if this node has none to go by. */
+/** Estimates the bucket's mean number of records in a partition. Returns 0 if this node has no records of it. */
 export function recordsPerPartition(recordsHere: number, { view, query }: ScanPlan): number {
   const { n } = view.settingsOf(query.bucket).settings
   const owned = view.ring.ownedPartitions(view.self, n).length
@@ -22,7 +22,10 @@ export function spanToList(keys: number, perPartition: number): number {
   return Math.ceil(withMargin / perPartition) + 1
 }
 
-/** It is 0 if one partition is too large, because a replica cannot end a count within a partition. */
+/**
+ * The number of partitions to count in one round. Returns 0 if a single partition is too large, because a replica
+ * cannot end a count within a partition.
+ */
 export function spanToCount(perPartition: number): number {
   return Math.floor(COUNTED_RECORDS_MAX / perPartition)
 }

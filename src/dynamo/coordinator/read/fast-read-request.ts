@@ -1,8 +1,8 @@
 // The request of a fast read (`fast-read.ts`), in the form that `replicas/replicas.ts` sends. One request serves all
 // primaries.
 //
-// A round makes an object each for the place in the queue, the question and the expectation. Here one object is all
-// three, and the fast read extends it, because each further object that awaits a reply costs a cache miss.
+// A round makes an object each for the queue entry, the payload and the expectation. Here one object is all three, and
+// the fast read extends it, because each further object that awaits a reply costs a cache miss.
 
 import type { KeyState } from '../../../core/causality/key-state.ts'
 import type { KeyName } from '../../../core/ring/partition.ts'
@@ -18,7 +18,9 @@ export abstract class FastReadRequest extends AdoptableRequests<ReadAnswer> {
   abstract expect: Expectation | null
   protected abstract get plan(): KeyPlan
 
-  /** A peer that holds `keyState` too will answer `same`, and send no value. Call it before any peer is asked. */
+  /**
+   * Sets the expected state: a peer that holds it too answers `same`, without a value. Call before any peer is asked.
+   */
   protected expectState(keyState: KeyState | null): void {
     this.keyState = keyState
     this.expect = this

@@ -1,7 +1,7 @@
 // The fast path of a read, which costs one small object for each key. It reads the local copy and asks as many other
 // primaries as the quorum needs. It succeeds if they all hold the same versions, none has expired, and the cluster has
 // not changed. `ReadRules.conclude` then builds the outcome from those versions, as the bucket's mode requires.
-// Otherwise it hands over to the full round, which adopts the requests that have been sent (`round-after-fast-read.ts`).
+// Otherwise it hands over to the full round, which adopts the requests already sent (`round-after-fast-read.ts`).
 //
 // Invariant: the fast path reaches only the result that the full round would reach from the same answers.
 
@@ -95,8 +95,8 @@ class FastRead extends FastReadRequest implements Timed {
   /** What the replicas that have answered hold. `expectState` sets it to the local copy. */
   keyState: KeyState | null = null
   /**
-   * These two tell a peer which versions this node has, so that it need not send equal ones. The base class sets and
-   * sends them, and calls `onReply` with each reply.
+   * `digest` and `expect` tell a peer which versions this node has, so that it need not send equal ones. The base class
+   * sets and sends them, and calls `onReply` with each reply.
    */
   digest: string | null = null
   expect: Expectation | null = null
@@ -241,7 +241,8 @@ class FastRead extends FastReadRequest implements Timed {
     const isStuck = primaries.some((member) => this.hasAsked(member) && hedges.silent.has(member))
     const hasOther = primaries.some((member) => !this.hasAsked(member) && hedges.isResponsive(member))
     if (!isStuck || !hasOther) return
-    // A read of votes starts again, which is a hedge. Any other round adopts the requests, and counts its own hedge.
+    // A Paxos read sends new requests, so it counts as a hedge here. Any other read continues in a round that adopts
+    // the requests and counts its own hedge.
     if (!this.#fastPath.rules.isPaxosRead || hedges.tryHedge()) this.#handOver()
   }
 

@@ -75,12 +75,12 @@ export type SetUpRound = (deps: ReadingDeps, plan: KeyPlan, round: number) => Ro
  * write-back shows that a version from a primary or from a hint was superseded.
  */
 const ROUNDS_MAX = 4
-/** A receipt is strict only if enough primaries count as holding the result, so this rules it out. */
+/** Passed as the number of primaries that hold a result, to rule out a strict receipt. */
 const NO_HOLDERS = 0
 
 /**
- * `mustInclude` are the dots of the client's context, which the result has to cover. Only a read that has begun
- * elsewhere needs `setUpFirst` (`round-after-fast-read.ts`).
+ * Reads a key from R replicas. `mustInclude` are the dots of the client's context, which the result has to cover. Only
+ * a read that has begun elsewhere needs `setUpFirst` (`round-after-fast-read.ts`).
  */
 export async function read(
   deps: ReadingDeps,
@@ -257,7 +257,10 @@ export function agreedResult(
   return { type: 'read', keyState, evictedUpTo: 0, asOfMs, guarantee, replied: r, hinted: 0, mayMissWrites: false }
 }
 
-/** In a memory-only bucket, a replica that answered early in a slow round may since have crashed. */
+/**
+ * Whether the round took too long for a strict receipt. In a memory-only bucket, a replica that answered early in a
+ * slow round may since have crashed.
+ */
 function mayRepliesBeOutdated(
   { clock }: Pick<ReadingDeps, 'clock'>,
   { settings }: KeyPlan,
@@ -303,7 +306,7 @@ export async function readUnderCurrentSettings(
     const again = planAgain(plan, deps.clusterView())
     if (again === plan || reads === READS_MAX) return { plan, found }
     const isOutOfTime = deps.clock.monotonic() + ROUND_MS_MIN >= plan.deadlineAt
-    // A round without time would only hide the cause behind a missing quorum.
+    // Another round would time out, and report a missing quorum instead of the real cause.
     if (found.type === 'context-not-reached' && isOutOfTime) return { plan, found }
     // Without time for another round, an answer from enough replicas is better than a failure, but it is not strict.
     const isEnough = again.r <= plan.r && FIXED_SETTINGS.every((name) => again.settings[name] === plan.settings[name])

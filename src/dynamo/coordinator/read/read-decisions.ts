@@ -30,7 +30,7 @@ export function afterFastAnswer(
 ): 'compare' | 'hand-over' | 'repair-if-behind' | 'ignore' {
   switch (state) {
     case 'open':
-      // Such a replica may lack writes, and only a round can make up for it.
+      // A bootstrapping or resyncing replica may lack writes, and only a full round can ask another in its place.
       return bootstrapping || resyncing ? 'hand-over' : 'compare'
     case 'concluded':
       return bootstrapping ? 'ignore' : 'repair-if-behind'
@@ -70,7 +70,9 @@ export function whileInFlight(
 // ── the result of a round that has met R (`quorum-read.ts`, `write-back.ts`)
 // ─────────────────────────────────────────────
 
-/** Another round settles a dispute about expiry, because its requests carry this node's time. */
+/**
+ * Repeats the read if the nodes disagree on an expiry. The new requests carry this node's time, which resolves that.
+ */
 export function afterRound(merged: ReadRoundResult, nowMs: number, mayRepeat: boolean): 'write-back' | 'read-again' {
   return mayRepeat && hasDisputedExpiry(merged, nowMs) ? 'read-again' : 'write-back'
 }
@@ -92,7 +94,10 @@ export function chooseWriteBack(
   return 'in-background'
 }
 
-/** `refusedEarlier` are the versions that primaries refused in the read's earlier rounds. Only `answer` can be strict. */
+/**
+ * Chooses whether and how to answer after the write-back. `refusedEarlier` are the versions that primaries refused in
+ * the read's earlier rounds. Only `answer` can be strict.
+ */
 export function afterWriteBack(
   merged: ReadRoundResult,
   back: WrittenBack,
@@ -110,7 +115,7 @@ export function afterWriteBack(
   if (hasOldHint(merged, refusedEarlier) || hasOldHint(merged, back.refused)) return 'answer-without-hints'
   if (back.holding === 0 && mayHintUndoContext(merged, mustInclude)) return 'answer-without-hints'
 
-  // These needed another round, and the read has none left.
+  // Both cases need another round, but the read has run out of rounds or time.
   if (isOvertaken || hasDisputedExpiry(merged, nowMs)) return 'answer-not-strict'
   return 'answer'
 }
@@ -137,9 +142,9 @@ export function allowsStrict({ n, r, bucketW }: Quorums, { verdict, mayMissWrite
 }
 
 /**
- * A strict answer must not report a version as expired while a primary may still consider it live. Nor may it report a
- * version as live if it has expired at a primary whose time this node did not adopt: this node's clock may be the wrong
- * one.
+ * Whether this node and a primary disagree on whether a version has expired. A strict answer must not report a version
+ * as expired while a primary may still consider it live. Nor may it report a version as live if it has expired at a
+ * primary whose time this node did not adopt: this node's clock may be the wrong one.
  */
 function hasDisputedExpiry({ keyState, knownTime, latestTime }: ReadRoundResult, nowMs: number): boolean {
   for (const { expiresAtMs } of keyState.versions) {

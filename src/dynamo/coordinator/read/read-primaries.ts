@@ -13,7 +13,7 @@ import type { Answered, ReadAnswer } from '../replicas/replica-answers.ts'
 
 /** What some replicas know of a key. */
 export interface KnownKeyState {
-  /** The union of the records, whatever the marks say. */
+  /** The merge of the replicas' records, ignoring eviction marks. */
   readonly keyState: KeyState
   /** The greatest eviction mark among the primaries that lack the key, or 0. */
   readonly evictedUpTo: HybridTime
@@ -30,8 +30,8 @@ export interface PrimariesRead extends KnownKeyState {
 export type ReadPrimariesDeps = Pick<ReadingDeps, 'replicas' | 'clock' | 'hedgeMs'>
 
 /**
- * Uses at most half of the remaining time. Once the result is conclusive, other primaries get one hedge delay, unless
- * they are all `dispensable`.
+ * Reads the key from all primaries, in at most half of the remaining time. Once the result is conclusive, other
+ * primaries get one hedge delay, unless they are all `dispensable`.
  */
 export async function readAllPrimaries(
   deps: ReadPrimariesDeps,

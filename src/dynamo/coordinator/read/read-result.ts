@@ -22,11 +22,14 @@ export interface ReadRoundResult {
   readonly contextReached: boolean
   /** The primaries whose answers were merged. */
   readonly primaries: readonly PrimaryAnswer[]
-  /** Some of these primaries are resyncing, and too few are not to overlap every strict write. */
+  /** Whether some of these primaries are resyncing, and the rest are too few to overlap every strict write. */
   readonly mayMissWrites: boolean
   /** The earliest hybrid time among these primaries. All of them have reached it. */
   readonly knownTime: HybridTime
-  /** The latest hybrid time among them. It is ahead of this node's clock only if it was too far ahead to be adopted. */
+  /**
+   * The latest hybrid time among these primaries. It is ahead of this node's clock only if it was too far ahead to be
+   * adopted.
+   */
   readonly latestTime: HybridTime
   readonly tally: ReadTally<RefusalReason>
 }

@@ -237,8 +237,8 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   }
 
   /**
-   * A fallback counts towards R only if the merged state has a live version, because hints cannot prove that a key is
-   * absent. Until a fallback has answered, the state need not be looked at.
+   * Whether the fallbacks' answers count. A fallback counts towards R only if the merged state has a live version,
+   * because hints cannot prove that a key is absent. Until a fallback has answered, the state need not be looked at.
    */
   #isLive(): boolean {
     return this.#fallbackAnswered && this.#params.isLive(this.#keyState)
@@ -248,7 +248,7 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     this.#tally = tallyRead(this.#tally, event)
   }
 
-  /** Answers that arrive from now on are late. */
+  /** Closes the tally, so that later answers do not change the result. */
   #close(): void {
     if (!this.#tally.closed) this.#note(DEADLINE)
   }
@@ -352,17 +352,20 @@ export function mergeOfPrimaries(
   return { keyState: unlessOutdated(keyState, evictedUpTo), contextReached: uncovered.isEmpty }
 }
 
-/** The empty key state if a primary may have evicted a later version. */
+/** Returns `keyState`, or the empty key state if a primary may have evicted a later version. */
 function unlessOutdated(keyState: KeyState, evictedUpTo: HybridTime): KeyState {
   return evictedUpTo > 0 && greatestTimestamp(keyState.versions) <= evictedUpTo ? EMPTY_KEY_STATE : keyState
 }
 
-/** Skips the merge for the first key state, unless it has token tombstones, which may make the merge drop a version. */
+/**
+ * Merges two key states. Skips the merge for the first key state, unless it has token tombstones, which may make the
+ * merge drop a version.
+ */
 function union(a: KeyState, b: KeyState, conflict: Conflict): KeyState {
   return a === EMPTY_KEY_STATE && b.tokenTombstones.length === 0 ? b : mergeKeyStates(a, b, conflict)
 }
 
-/** For an explanation. A fallback of a read stands in for no particular primary. */
+/** The `fallbackFor` of an explanation's entry. A fallback of a read stands in for no particular primary. */
 function standsInFor(role: ReadRole): string | null {
   return role === 'fallback' ? 'home' : null
 }

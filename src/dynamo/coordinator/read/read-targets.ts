@@ -12,7 +12,10 @@ export interface ReadTargetDeps {
   readonly readAllRate: number
 }
 
-/** The local replica is always asked first. A read at R=1 uses the preference order. */
+/**
+ * The order in which to ask the primaries. The local replica is always asked first. A read at R=1 uses the preference
+ * order.
+ */
 export function readOrder({ replicas, random }: ReadTargetDeps, plan: KeyPlan): readonly string[] {
   const { primaries, r, options } = plan
   if (options.spread) return rotatedPrimaries(plan, random.next())

@@ -15,7 +15,7 @@ import type { Expectation, ReadAnswer } from '../replicas/replica-answers.ts'
 /** The requests that a fast read has sent. */
 export type SentReads = Pick<AdoptableRequests<ReadAnswer>, 'hasAsked' | 'adopt'>
 
-/** The round counts as begun with the batch, and keeps the fast read's choice of replicas. */
+/** Sets up the round that continues a fast read. It keeps the batch's start time and the replicas already chosen. */
 export function roundAfterFastRead(sent: SentReads, { startedAt, view }: RequestBatch): SetUpRound {
   return ({ clock, hedgeMs, replicas }, { primaries, self, r, deadlineAt }) => {
     const asked = primaries.filter((primary) => primary === self || sent.hasAsked(primary))
@@ -45,7 +45,10 @@ function adopting(sent: SentReads, replicas: ReadableReplicas): ReadableReplicas
   }
 }
 
-/** An answer of `same` refers to the local copy that the fast read saw. It is useless if that copy has changed since. */
+/**
+ * Whether the round can use an answer to the fast read. An answer of `same` refers to the local copy that the fast read
+ * saw. It is useless if that copy has changed since.
+ */
 function isAdoptable(answer: ReadAnswer, expect: Expectation | null): boolean {
   if (answer.type !== 'answered' || !answer.same) return true
   return expect !== null && sameVersions(answer.keyState ?? EMPTY_KEY_STATE, expect.keyState ?? EMPTY_KEY_STATE)

@@ -109,7 +109,10 @@ function tallyWriteBack(
   return back
 }
 
-/** A primary with a full disk stays behind for long, so the primaries that were not read take its place. */
+/**
+ * If a full disk has left too few holders for a strict result, writes back to the primaries that were not read. A full
+ * primary stays behind for a long time, so waiting for it would not help.
+ */
 export async function writeBackPastFullDisks(
   deps: WriteBackDeps,
   plan: KeyPlan,
@@ -132,9 +135,10 @@ export async function writeBackPastFullDisks(
 }
 
 /**
- * During a membership change, other coordinators may read from the other ring layout's primaries, so enough of those
- * must also hold a strict result. Writes to as few as needed, this node first, and to the rest if one fails or is slow.
- * Most reads send nothing, because streaming delivers whatever predates the change.
+ * Writes the result back to the other ring layout. During a membership change, other coordinators may read from the
+ * other ring layout's primaries, so enough of those must also hold a strict result. Writes to as few as needed, this
+ * node first, and to the rest if one fails or is slow. Most reads send nothing, because streaming delivers whatever
+ * predates the change.
  */
 export function writeBackToOthers(
   deps: WriteBackDeps,
@@ -169,7 +173,10 @@ function countHolding(answers: ReadonlyMap<string, WriteAnswer>): number {
   return [...answers.values()].filter((answer) => answer.type === 'written' && answer.refused.length === 0).length
 }
 
-/** A replica whose disk is full may not reply until it has space again, so the wait needs a limit. */
+/**
+ * Sends repairs until `isEnough` holds or `writeBackUntil` passes. The wait needs that limit, because a replica with a
+ * full disk may not reply until it has space again.
+ */
 function repairUntil(
   deps: WriteBackDeps,
   plan: KeyPlan,

@@ -31,7 +31,7 @@ export function readKind(deps: SendingDeps, caller: Caller, singles: SingleReque
   }
 }
 
-/** Only a batch can ask for votes. A read that cannot join one is not sent, and leaves the fast path. */
+/** Paxos reads, which only a batch can carry. A read that cannot join one is not sent, and leaves the fast path. */
 export function voteKind(deps: SendingDeps, caller: Caller): ReadKind {
   return {
     needs: 'batchExtension',

@@ -11,7 +11,7 @@ import { expectedDigest, type OutgoingWrite, type ReplicaRead } from './replica-
 
 const scratch = new ByteWriter()
 
-/** `isExtended` says whether the member supports `batchExtension`. */
+/** Builds a batch of reads. `isExtended` says whether the member supports `batchExtension`. */
 export function readBatchOf(
   reads: readonly ReplicaRead[],
   configVersion: ConfigVersion,

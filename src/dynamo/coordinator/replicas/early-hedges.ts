@@ -13,7 +13,7 @@ const BURST_MAX = 256
 export const NOT_WAITING = -1
 
 export interface Waiter {
-  /** Its index among the waiters, which only `EarlyHedges` changes. A Set would cost each request much more. */
+  /** The index in the list of waiters, which only `EarlyHedges` changes. A Set would cost each request much more. */
   waiterIndex: number
   onSilence(): void
 }
@@ -60,7 +60,7 @@ export class EarlyHedges {
     waiter.waiterIndex = NOT_WAITING
   }
 
-  /** Call it when a member has fallen silent. */
+  /** Notifies all waiters. Call when a member has become silent. */
   wake(): void {
     for (const waiter of [...this.#waiters]) if (waiter.waiterIndex !== NOT_WAITING) waiter.onSilence()
   }

@@ -4,7 +4,7 @@
 // same turn of the event loop share a frame (`replica-batches.ts`).
 //
 // Invariant: `evaluate` runs after each event and never during one, although an answer may arrive while its request is
-// still being sent. An answer that arrives after the round has ended is passed to `onReply`, but `evaluate` does not run.
+// still being sent. An answer that arrives after the round has ended goes to `onReply`, but `evaluate` does not run.
 
 import { invariant } from '../../../errors.ts'
 import type { Clock, Timer } from '../../../support/ports/clock.ts'
@@ -22,7 +22,7 @@ export interface Timed {
 
 export class FanOut implements Waiter {
   waiterIndex: number = NOT_WAITING
-  /** Without it, rounds wait for a silent member as for any other. */
+  /** If set, rounds may hedge as soon as a member is silent, instead of waiting for the hedge delay. */
   readonly hedges: EarlyHedges | undefined
   readonly clock: Clock
   /** In monotonic time. */
@@ -33,7 +33,10 @@ export class FanOut implements Waiter {
   #running = 0
   #timer: Timer | null = null
 
-  /** Either time may be `Infinity`. Without a deadline, every request must be answered within a budget of its own. */
+  /**
+   * `deadlineAt` and `hedgeMs` may be `Infinity`. Without a deadline, every request must be answered within a budget of
+   * its own.
+   */
   constructor(
     clock: Clock,
     deadlineAt: number,
@@ -52,12 +55,12 @@ export class FanOut implements Waiter {
     return Math.max(0, this.deadlineAt - this.clock.monotonic())
   }
 
-  /** At most half of the remaining time, so that a stalled replica leaves time to ask another. */
+  /** The hedge delay, capped at half of the remaining time, so that a stalled replica leaves time to ask another. */
   hedgeDelayMs(now: number = this.clock.monotonic()): number {
     return Math.min(this.#hedgeMs, Math.max(0, this.deadlineAt - now) / 2)
   }
 
-  /** All rounds of a fan-out must be started before its hedge delay has passed. */
+  /** Starts a round. All rounds of a fan-out must be started before its hedge delay has passed. */
   run(round: Timed): void {
     this.#rounds.push(round)
     this.#running++
@@ -123,13 +126,16 @@ export class SharedFanOuts {
   }
 }
 
-/** `Role` is the data that a round keeps with each request, such as the primary that a fallback stands in for. */
+/**
+ * The base class of rounds: counts open requests, and calls `evaluate` after each event. `Role` is the data that a
+ * round keeps with each request, such as the primary that a fallback stands in for.
+ */
 export abstract class QuorumRound<Answer, Role = void> implements Timed {
   /** The number of requests that have not been answered. */
   protected open = 0
   protected isOver = false
   protected fanOut!: FanOut
-  /** How many events are being handled, one inside the other. Only the outermost is followed by `evaluate`. */
+  /** The nesting depth of event handlers. `evaluate` runs only after the outermost one. */
   #depth = 0
   #timers: Timer[] | null = null
 
@@ -137,8 +143,9 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
   protected abstract start(): void
   /** Sends one request. Its answer must be passed to `receive` once, which may happen synchronously. */
   protected abstract send(member: string, role: Role): void
+  /** Records a member's answer, or the failure of its request. */
   protected abstract onReply(member: string, role: Role, answer: Answer): void
-  /** Called when the hedge delay has passed, so the replicas that were asked count as slow. */
+  /** Called when the hedge delay has passed, so the replicas that have not answered are overdue. */
   protected abstract hedge(): void
   /** Called when the deadline has passed. */
   protected abstract expire(): void
@@ -191,7 +198,7 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
     this.#leave()
   }
 
-  /** `evaluate` decides what a silent member means for the round. */
+  /** Runs `evaluate`, which may ask another replica in place of the silent one. */
   onSilence(): void {
     this.#depth++
     this.#leave()

@@ -17,7 +17,10 @@ export interface Forwardable<Reply> {
   readonly deadlineAt: number
   /** `none`: the request stores nothing. `idempotent`: a second primary can tell whether the first applied it. */
   readonly effect: 'none' | 'idempotent' | 'not-idempotent'
-  /** If it returns hedges, the request fails over to the next primary when `member` falls silent. It must be repeatable. */
+  /**
+   * Returns the hedge budget if the request may fail over to the next primary when `member` stops responding. Only a
+   * repeatable request may do so.
+   */
   hedgesAt?(member: string): EarlyHedges | undefined
   /** Starts a pass, and returns the primaries in the order in which to ask them. */
   startPass(): readonly string[]
@@ -45,13 +48,15 @@ export interface Forwarded<Reply> {
 
 const PAUSE_MS = 25
 /**
- * The slots of all of a node's forwarders together stay below a link's `inboundMax`, because a paused link would also
- * delay the votes and writes of these requests.
+ * The default limit on forwarded requests in flight. The limits of all of a node's forwarders together stay below a
+ * link's `inboundMax`, because a paused link would also delay the votes and writes of these requests.
  */
 const FORWARDED_MAX = 1024
 const REPLY_MS_MAX = 100
 
-/** A primary gives up a little earlier than its caller, so that the caller learns whether anything was applied. */
+/**
+ * The primary's time budget: a little less than its caller's, so that the caller learns whether anything was applied.
+ */
 export function primaryBudgetMs(budgetMs: number): number {
   return budgetMs - Math.min(REPLY_MS_MAX, budgetMs / 10)
 }
@@ -175,7 +180,7 @@ function isRequestFailure(answer: { readonly type: string }): answer is RequestF
   return answer.type === 'failed' || answer.type === 'unreachable' || answer.type === 'refused'
 }
 
-/** The label of a lost request in an error's list of replica answers. */
+/** The label of a failed request in an error's list of replica answers. */
 export function labelOf(failure: RequestFailure): string {
   return failure.type === 'refused' ? `refused:${failure.reason}` : failure.type
 }

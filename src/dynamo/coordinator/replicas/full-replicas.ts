@@ -1,6 +1,6 @@
 // Remembers which members have no room for values. A write that one replica stores and another refuses has an unknown
 // outcome. So if a quorum needs a member that was full, that member is asked before the others, and they are asked only
-// if it accepts. The knowledge may be outdated without harm: it only decides the order.
+// if it accepts. An outdated entry is harmless, because it only changes the order of the requests.
 
 import type { RefusalReason } from '../../../support/protocol/messages.ts'
 

@@ -1,5 +1,5 @@
-// The simplest round (`fan-out.ts`): asks replicas until their answers suffice. It knows nothing about the question:
-// the caller sends it, and says when the answers are enough.
+// The simplest round (`fan-out.ts`): asks replicas until their answers suffice. It knows nothing about the request: the
+// caller sends it, and says when the answers are enough.
 //
 // Write-back, leases and Paxos use it. A client's write has its own round (`write/write-round.ts`).
 //
@@ -15,20 +15,20 @@ export interface QuorumCall<Answer> {
   /** These members are asked if the answers of `first` do not suffice, or take longer than `hedgeMs`. */
   readonly reserve?: readonly string[]
   readonly hedgeMs: number
-  /** With it, the reserve is also asked as soon as a member of `first` is silent. */
+  /** If set, the reserve is also asked as soon as a member of `first` is silent. */
   readonly hedges?: EarlyHedges
-  /** In monotonic time. Without it, every `ask` must be answered within its own budget. */
+  /** The deadline, in monotonic time. If omitted, every `ask` must be answered within its own budget. */
   readonly deadlineAt?: number
-  /** `done` runs once, possibly synchronously. */
+  /** Sends the request to one member. `done` runs once, possibly synchronously. */
   readonly ask: (member: string, done: (answer: Answer) => void) => void
   /**
-   * Judges the answers so far. After `doubtful` a long wait is not worth it, so the remaining replicas get only
-   * `hedgeMs` more. Without a judge, the call waits for all.
+   * Decides whether the answers so far are `enough`. `doubtful` means that a long wait is not worthwhile, so the
+   * remaining replicas get only `hedgeMs` more. If omitted, the call waits for all answers.
    */
   readonly evaluate?: (answers: ReadonlyMap<string, Answer>) => 'enough' | 'doubtful' | 'open'
-  /** After `doubtful`, the call does not wait for these members at all. */
+  /** Whether the member is slow. After `doubtful`, the call does not wait for slow members at all. */
   readonly isSlow?: (member: string) => boolean
-  /** While the call waits for others, a member that gave such an answer is asked again after each `hedgeMs`. */
+  /** Whether to ask the member again after `hedgeMs`, if the call is then still waiting for others. */
   readonly asksAgain?: (answer: Answer, member: string) => boolean
 }
 

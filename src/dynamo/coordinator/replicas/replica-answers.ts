@@ -85,7 +85,10 @@ export interface Expectation {
   digest: string | null
 }
 
-/** After `failed`, the replica may or may not have received the request. After `unreachable`, nothing was sent. */
+/**
+ * Why a request has no result. After `failed`, the replica may or may not have received the request. After
+ * `unreachable`, nothing was sent.
+ */
 export type RequestFailure = { readonly type: 'failed' } | { readonly type: 'unreachable' } | Refused
 
 export const FAILED: RequestFailure = { type: 'failed' }

@@ -13,7 +13,7 @@ import { FAILED, type RequestFailure } from './replica-answers.ts'
 
 export interface Batching {
   readonly schedule: Schedule
-  /** Fewer requests than this are sent alone. */
+  /** The smallest batch. Fewer requests are sent one by one. */
   readonly keysMin: number
   readonly featureLevels: Pick<FeatureSupport, 'supports'>
   readonly monotonic: () => number
@@ -33,7 +33,7 @@ export interface BatchKind<Payload, Answer> {
   /** Overrides `Batching.keysMin`. */
   readonly keysMin?: number
   sendAlone(member: string, request: Queued<Payload, Answer>): void
-  /** `done` gets an answer for each question, or null where that one must be sent alone. */
+  /** Sends a batch. `done` gets an answer for each payload, or null for one that must be sent again alone. */
   sendAll(
     member: string,
     payloads: readonly Payload[],
@@ -44,7 +44,7 @@ export interface BatchKind<Payload, Answer> {
 
 /** A batch uses the latest deadline of its requests, so a deadline may differ from the first by at most this. */
 const DEADLINES_APART_MS_MAX = 50
-/** A larger request gains nothing from a batch. */
+/** The largest request that is batched. A larger one would gain nothing. */
 const REQUEST_BYTES_MAX = 16 << 10
 /** A batch of this size takes no more requests, so that the link need not send it in parts. */
 const BATCH_BYTES_MAX = 64 << 10
@@ -73,7 +73,10 @@ export class ReplicaBatches<Payload, Answer> {
     return this.#batches[0]?.member
   }
 
-  /** Only requests of the same `group`, such as a bucket, travel together. `bytes` is the request's rough size. */
+  /**
+   * Queues a request. Only requests of the same `group`, such as a bucket, travel together. `bytes` is the request's
+   * rough size.
+   */
   add(member: string, group: string, bytes: number, request: Queued<Payload, Answer>): void {
     if (bytes > REQUEST_BYTES_MAX) return this.#kind.sendAlone(member, request)
     const { deadlineAt } = request

@@ -62,7 +62,10 @@ export class Acknowledgements {
     else this.note({ type: 'sent', replica: member })
   }
 
-  /** `mayLackWrite` says that the acknowledgement does not prove that the primary has the write. */
+  /**
+   * Records a primary's acknowledgement. `mayLackWrite` says that the acknowledgement does not prove that the primary
+   * has the write.
+   */
   noteWritten(primary: string, answer: Written, mayLackWrite: boolean): void {
     if (this.#tally !== null || mayLackWrite)
       this.note({ type: 'acknowledged', replica: primary, durable: answer.durable && !mayLackWrite })
@@ -75,7 +78,7 @@ export class Acknowledgements {
     this.#hinted = [...this.#hinted, answer]
   }
 
-  /** From now on, the verdict does not count on further answers. */
+  /** Closes the tally, so that the verdict no longer waits for outstanding answers. */
   close(): void {
     this.note({ type: 'deadline' })
   }

@@ -33,8 +33,8 @@ export function countSuperseded(keyState: KeyState, visible: readonly Version[],
 function isCovered(version: Version, keyState: KeyState, { seen, tokenTombstones }: CausalContext): boolean {
   // A context that has seen a value covers its later touches too.
   if (seen.has(version.dot) || seen.has(originOf(version))) return true
-  // In `lww`, the attempt that the context names may have lost to another attempt. Then only the idempotency token
-  // shows that both are the same write.
+  // In `lww`, the attempt that the context names may have been superseded by another attempt. Then only the idempotency
+  // token shows that both are the same write.
   return (
     isObsoleteAttempt(version, tokenTombstones) || isTouchOfAttempt(version, keyState.tokenTombstones, tokenTombstones)
   )

@@ -24,14 +24,14 @@ import { isNotApplied } from '../write-result.ts'
 import { write, type WritingDeps } from './quorum-write.ts'
 
 export interface ExpiryRecorderDeps extends WritingDeps {
-  /** Whether other nodes support this node's clock (`cluster/clocks/clock-watch.ts`). */
+  /** Whether other nodes have confirmed this node's time (`cluster/clocks/clock-watch.ts`). */
   readonly isClockConfirmed: () => boolean
 }
 
 export class ExpiryRecorder {
   readonly #deps: ExpiryRecorderDeps
   readonly #reach: QuorumReachability
-  /** Concurrent reads that found the same state share one tombstone. */
+  /** The tombstone writes in progress. Concurrent reads that found the same state share one. */
   readonly #inFlight = new Map<string, Promise<KeyState | null>>()
 
   constructor(deps: ExpiryRecorderDeps, reach: QuorumReachability) {
@@ -39,12 +39,15 @@ export class ExpiryRecorder {
     this.#reach = reach
   }
 
-  /** Returns the read as it may be reported. It is no longer strict if the tombstone did not reach a quorum in time. */
+  /**
+   * Writes a tombstone for the expired versions of a strict read, and returns the result to report. That result is no
+   * longer strict if the tombstone did not reach a quorum in time.
+   */
   record(plan: KeyPlan, read: ReadResult): ReadResult | Promise<ReadResult> {
     if (read.guarantee !== 'strict') return read
     const expired = expiredIn(read)
     if (expired.length === 0) return read
-    // The primaries of a strict read agree on the expiry, but this node may be the only one.
+    // The primaries of a strict read agree on the expiry, but this node may be the only such primary.
     if (!this.#deps.isClockConfirmed()) return { ...read, guarantee: 'eventual' }
     // A tombstone would destroy a value that lease reads may still be served, so the expiry is not final yet.
     const staleSinceMs = read.asOfMs - plan.settings.staleWhileRevalidateSeconds * 1000
@@ -106,7 +109,7 @@ export class ExpiryRecorder {
   }
 }
 
-/** All attempts of an idempotent write expire together, with the earliest. */
+/** The read's expired versions. All attempts of an idempotent write expire together, with the earliest. */
 function expiredIn({ keyState, asOfMs }: ReadResult): readonly Version[] {
   const isExpired = (version: Version): boolean =>
     version.content !== null && !isLive(version, asOfMs) && !isMarker(version)

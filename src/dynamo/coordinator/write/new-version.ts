@@ -1,5 +1,5 @@
 // Turns a client's PUT or DELETE into a version and writes it: allocates the dot, chooses the timestamp and the expiry,
-// and in `lww` buckets reissues a write that lost to a greater timestamp (see `timestamps.ts`).
+// and in `lww` buckets reissues a write that was superseded by a greater timestamp (see `timestamps.ts`).
 
 import { areDuplicateAttempts, isRetryOf, tokenTombstonesOf, tokenUseOf } from '../../../core/causality/attempts.ts'
 import { type CausalContext, EMPTY_CONTEXT } from '../../../core/causality/context-token.ts'
@@ -47,15 +47,15 @@ export interface WrittenVersion extends QuorumWriteResult {
   readonly attempt: WriteAttempt
   readonly context: CausalContext
   /**
-   * The write must not be reported as strict, whichever replicas acknowledged it: it may have lost to an earlier strict
-   * write, or may not supersede every version that it should.
+   * The write must not be reported as strict, whichever replicas acknowledged it: an earlier strict write may have a
+   * greater timestamp, or this write may not supersede every version that it should.
    */
   readonly isUnproven: boolean
 }
 
 /** The last instant that a `Date` can represent. */
 const EXPIRES_AT_MAX_MS = 8_640_000_000_000_000
-/** A write that took longer than this is reissued only if it lost to a timestamp in the future. */
+/** A write that took longer than this is reissued only if a timestamp in the future superseded it. */
 const REISSUE_MS_MAX = 1000
 
 export function writeNewVersion(
@@ -77,8 +77,8 @@ export function writeNewVersion(
 }
 
 /**
- * `context` is the draft's, with its timestamp adjusted for `lww` or for clock skew. `skew` is null unless that
- * timestamp was in the future.
+ * Creates the version and writes it to a quorum. `context` is the draft's, with its timestamp adjusted for `lww` or for
+ * clock skew. `skew` is null unless that timestamp was in the future.
  */
 function allocateAndWrite(
   deps: TimestampDeps,
@@ -103,7 +103,7 @@ function allocateAndWrite(
   return write(deps, reach, started, attempt).then(({ result, effectivePlan, hadLiveValue }) => {
     const written = { result, effectivePlan, hadLiveValue, attempt, context, isUnproven: mayLackVersion(read, skew) }
 
-    // 3. In `lww`, make sure that it has not lost to an earlier write.
+    // 3. In `lww`, make sure that no earlier write has a greater timestamp.
     if (orderOfWrite(settings, written, read, skew) !== 'may-be-superseded') return written
     return reissueIfSuperseded(deps, reach, { ...started, plan: effectivePlan }, draft, written, sentAt)
   })
@@ -148,19 +148,19 @@ function allocate(
   return { version, keyState, intent: 'client', predecessor }
 }
 
-/** The write's arrival time, unless that is not later than what it supersedes. */
+/** The write's timestamp: its arrival time, or a later time if needed to follow the versions that it supersedes. */
 function timestampOf(deps: TimestampDeps, { arrivedAt, token }: VersionDraft, context: CausalContext): HybridTime {
   const { clock, clockBoundMs, hybrid } = deps
   const isLater = arrivedAt >= timestampAfter(Math.max(context.timestamp, token?.contextTimestamp ?? 0))
   return isLater ? arrivedAt : hybrid.tick(clock.now(), context.timestamp, clockBoundMs)
 }
 
-/** The lifetime counts from the clock, not from the timestamp, which may be far in the future. */
+/** The expiry time. The lifetime counts from the arrival, not from the timestamp, which may be far in the future. */
 function expiryOf({ arrivedAt, lifetimeMs }: VersionDraft): number | null {
   return lifetimeMs === null ? null : Math.min(EXPIRES_AT_MAX_MS, Math.ceil(msFromHybrid(arrivedAt) + lifetimeMs))
 }
 
-/** Null if the version never expires. */
+/** The lifetime that the request or its bucket gives a version, in milliseconds. Null if it never expires. */
 export function lifetimeOf(
   { random }: TimestampDeps,
   settings: KeyPlan['settings'],
@@ -173,8 +173,8 @@ export function lifetimeOf(
 
 /**
  * Replicates an earlier attempt of an idempotent write to a quorum. In `lww`, an attempt that is no longer the latest
- * version may have been overwritten, or may have lost to an earlier write without being reissued. No replica knows
- * which.
+ * version may have been overwritten, or may have been superseded by an earlier write's greater timestamp without being
+ * reissued. No replica knows which.
  */
 export async function writeAgain(
   deps: TimestampDeps,
@@ -190,7 +190,7 @@ export async function writeAgain(
   return { ...again, attempt, context, isUnproven: policyOf(started.plan.settings).ordersByTimestamp && !isLatest }
 }
 
-/** Reads what the `lww` write may have lost to, and if it did, writes it once more with a greater timestamp. */
+/** Checks whether a greater timestamp has superseded the `lww` write, and if so, writes it once more above that one. */
 async function reissueIfSuperseded(
   deps: TimestampDeps,
   reach: QuorumReachability,
@@ -243,7 +243,8 @@ function isSuperseded({ attempt: { version }, result }: WrittenVersion, known: K
 }
 
 /**
- * A token tombstone outlives the purge of its version, so it can be later than every version that the context has seen.
+ * The greatest timestamp in the context. A token tombstone outlives the purge of its version, so it can be later than
+ * every version that the context has seen.
  */
 function latestTimestampIn({ timestamp, tokenTombstones }: CausalContext): HybridTime {
   return tokenTombstones.reduce((latest, tombstone) => Math.max(latest, tombstone.timestamp), timestamp)

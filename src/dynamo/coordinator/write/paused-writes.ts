@@ -39,7 +39,7 @@ export interface Reread {
 
 /** The idempotent writes that a key remembers. */
 export interface Window {
-  /** In Unix milliseconds. */
+  /** The times of the writes, in Unix milliseconds. */
   readonly timesMs: readonly number[]
   readonly lengthMax: number
   /** Writes up to this time may have been forgotten, even if fewer than `lengthMax` are left. */
@@ -59,7 +59,10 @@ function isBrief(pauses: Pauses, { arrivedAt = Infinity, delayedSince }: RetryOp
   return delayedSince === undefined && pauses.pausedMs(arrivedAt) < BRIEF_PAUSE_MS_MAX
 }
 
-/** Returns null if the read fails or could miss a retry. Waits for links unless every write's pause was brief. */
+/**
+ * Reads the key again from at least a majority of its primaries. Returns null if the read fails or could miss a retry.
+ * Waits for links unless every write's pause was brief.
+ */
 export async function reread(
   deps: HeldUpDeps,
   reach: QuorumReachability,
@@ -120,7 +123,9 @@ export function mayRepeat(
   return needsProof && keyState.versions.every(({ timestamp }) => msFromHybrid(timestamp) >= sentMs)
 }
 
-/** Clients treat this as a node that is not ready, and send the write again as a new attempt. */
+/**
+ * The refusal of a delayed write. Clients treat it as a node that is not ready, and send the write as a new attempt.
+ */
 export function heldUpRefusal(plan: KeyPlan): Failure {
   const detail =
     'the write may have waited while a node was paused, and its key cannot show whether a retry was applied meanwhile; this attempt was not applied, so send it again if you still wait for it'

@@ -16,7 +16,7 @@ const BUSY_SHARE_MIN = 0.25
 const DRAIN_MS_MAX = 2000
 const PAUSES_MAX = 16
 
-/** In monotonic time. */
+/** One pause of this process, in monotonic time. Its backlog of requests is assumed to last until `drainedAt`. */
 interface Pause {
   readonly beganAt: number
   lengthMs: number
@@ -68,7 +68,7 @@ export class Pauses {
     return this.#pauses.reduce((sum, { drainedAt, lengthMs }) => sum + (drainedAt >= arrivedAt ? lengthMs : 0), 0)
   }
 
-  /** After a pause, requests may be read before the timer runs. */
+  /** Detects a pause that the timer has not seen yet, because requests may be read before the timer runs. */
   #catchUp(): void {
     const now = this.#clock.monotonic()
     if (now - this.#seenAt >= PAUSE_MS_MIN) this.#note(now)
@@ -83,7 +83,8 @@ export class Pauses {
     this.#seenCpuMs = cpuMs
     if (gapMs < PAUSE_MS_MIN) return
     const pauses = this.#pauses
-    // No backlog drains during a gap, so extend its time, but by less than the gap, so that a slow node finishes too.
+    // No backlog drains during a gap, so postpone `drainedAt`. Add less than the gap, or a slow node would never reach
+    // it.
     for (const pause of pauses) if (pause.drainedAt > beganAt) pause.drainedAt += gapMs - PAUSE_MS_MIN
     if (wasBusy) return
     this.#endedAt = now

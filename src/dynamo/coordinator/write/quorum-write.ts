@@ -58,13 +58,13 @@ export interface QuorumWriteResult {
   /** The plan under which the verdict was reached. */
   readonly effectivePlan: KeyPlan
   /**
-   * Whether a replica held a live value before this write. Null if that is unknown, because a primary's first reply was
-   * lost.
+   * Whether a replica held a live value before this write. Null if that is unknown, because a primary's first reply
+   * never arrived.
    */
   readonly hadLiveValue: boolean | null
 }
 
-/** Nearly every write needs one round. `#attemptAfter` has the reasons for another. */
+/** The limit on a write's rounds. Nearly every write needs one; `#attemptAfter` has the reasons for another. */
 const ROUNDS_MAX = 5
 /** The maximum number of retries after broken links. */
 const LINK_RETRIES_MAX = 2
@@ -79,12 +79,19 @@ export function write(
   return new Promise((resolve) => new QuorumWrite(deps, reach, started, attempt, resolve).nextRound())
 }
 
-/** The usual write goes through `nextRound`, `#runRound`, `onVerdict` and `#report`, once each. */
+/**
+ * The retry loop of one write. It uses callbacks, so that the usual write costs one promise and its verdict is checked
+ * as soon as it is reached. The steps are:
+ *
+ * 1. `nextRound` waits for links if too few replicas are reachable, and `#runRound` sends the write.
+ * 2. `onVerdict` calls `#report` if W is met and the cluster is unchanged. The usual write ends here.
+ * 3. Otherwise `#repeatOrGiveUp` goes back to step 1, or reports the failure.
+ */
 class QuorumWrite implements RoundOwner {
   readonly explanation: Explanation | null
   readonly #deps: WritingDeps
   readonly #reach: QuorumReachability
-  /** Null once the caller has its result. */
+  /** Resolves the caller's promise. Null once the caller has its result. */
   #resolve: ((result: Eventually<QuorumWriteResult>) => void) | null
   readonly #endProgress: () => void
   #plan: KeyPlan
@@ -125,7 +132,10 @@ class QuorumWrite implements RoundOwner {
     }
   }
 
-  /** If too few replicas are reachable even after the wait, a first round sends nothing, to leave no partial write. */
+  /**
+   * Waits for links, then runs the round. If too few replicas are reachable even after the wait, a first round sends
+   * nothing, to leave no partial write.
+   */
   async #runRoundAfter(linksComingUp: Promise<void>): Promise<void> {
     await linksComingUp
     if (this.#round > 1 || this.#reach.canWrite(this.#plan)) this.#runRound()
@@ -173,7 +183,7 @@ class QuorumWrite implements RoundOwner {
     this.nextRound()
   }
 
-  /** What to send in another round, or null if that would end like this one. */
+  /** Returns what to send in another round, or null if another round would not help. */
   async #attemptAfter(result: WriteRoundResult, nextPlan: KeyPlan, isCurrent: boolean): Promise<WriteAttempt | null> {
     const attempt = this.#attempt
 
@@ -229,7 +239,10 @@ function outgoingOf({ name, settings, options }: KeyPlan, attempt: WriteAttempt)
   return { name, keyState, intent, durable, trace, relaxesLimits, ignoresContext, predecessor, encoded: undefined }
 }
 
-/** In a memory-only bucket, a replica that acknowledged early in a slow round may since have crashed. */
+/**
+ * Rules out a strict receipt if the round took too long. In a memory-only bucket, a replica that acknowledged early in
+ * a slow round may since have crashed.
+ */
 function doubtedIfSlow(result: WriteRoundResult, elapsedMs: number): WriteRoundResult {
   if (elapsedMs <= VOLATILE_QUORUM_MS_MAX) return result
   return { ...result, doubted: result.written.map(({ member }) => member) }
@@ -271,7 +284,7 @@ function isRefusedAs(reasons: ReadonlySet<RefusalReason>, { verdict, tally }: Wr
 
 /** Refusals that mean the replica may no longer be a primary for the key. */
 const MISDIRECTED: ReadonlySet<RefusalReason> = new Set(['not-home', 'stale-members'])
-/** The key state has a write of an actor that is being retired or is retired, so its writes are final. */
+/** The refusal of a key state with a write of a retiring or retired actor, whose set of writes is final. */
 const TOO_LATE: ReadonlySet<RefusalReason> = new Set(['too-late'])
 
 /** Whether this resends a write of a retired actor. Every primary has seen all writes of such an actor. */

@@ -36,7 +36,7 @@ export interface TimestampDeps extends ReadingDeps, WritingDeps {
 
 const NOTHING_KNOWN: KnownKeyState = { keyState: EMPTY_KEY_STATE, evictedUpTo: 0 }
 
-/** The timestamp that a write must follow to win on all of those replicas. */
+/** The greatest timestamp that the replicas hold or may have evicted. A write must exceed it to win on all of them. */
 export function latestKnown({ keyState, evictedUpTo }: KnownKeyState): HybridTime {
   return Math.max(greatestTimestamp(keyState.versions), evictedUpTo)
 }
@@ -113,17 +113,16 @@ export interface OrderCheck extends KnownKeyState {
   readonly isConclusive: boolean
 }
 
-/**
- * Whether a write round proves by itself that its `lww` write lost to no earlier write. True for nearly every write.
- */
+/** Whether the round alone proves that no earlier write supersedes its `lww` write. True for nearly every write. */
 export function isProvenLatest(plan: KeyPlan, { written }: WriteRoundResult): boolean {
   if (written.some(({ refused }) => refused.length > 0)) return false
   return written.every(knowsEarlierWrites) || witnessesOf(plan, written).size >= witnessesNeeded(plan)
 }
 
 /**
- * Finds what an `lww` write lost to. Asks the replicas that rejected it. A bootstrapping or resyncing replica accepts a
- * write without knowing the earlier ones, so the remaining primaries are asked too if too few others have answered.
+ * Finds the versions that may supersede an `lww` write, by reading the replicas that rejected it. A bootstrapping or
+ * resyncing replica accepts a write without knowing the earlier ones, so the remaining primaries are asked too if too
+ * few others have answered.
  */
 export async function checkOrder(
   deps: TimestampDeps,
@@ -160,7 +159,8 @@ function witnessesOf(plan: KeyPlan, written: WriteRoundResult['written']): Set<s
 }
 
 /**
- * Any set of this many primaries includes one that holds each strict write. The number is capped at the write's own W.
+ * How many primaries must confirm the order of a write. Any set of this many primaries includes one that holds each
+ * strict write. The number is capped at the write's own W.
  */
 function witnessesNeeded({ n, w, bucketR, bucketW }: KeyPlan): number {
   return Math.min(w, n - strictPrimariesNeeded(n, bucketR, bucketW) + 1)

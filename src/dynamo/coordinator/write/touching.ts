@@ -48,7 +48,7 @@ export class Touching {
     this.#expiries = expiries
   }
 
-  /** The plan must not be sloppy. */
+  /** Runs a touch. The plan must not be sloppy. */
   async touch(started: StartedRequest, options: TouchOptions, arrivedAt: HybridTime): Promise<TouchOutcome> {
     const outcome = await this.#withRetries(started, options, arrivedAt)
     return started.explanation ? { ...outcome, explain: started.explanation.entries } : outcome

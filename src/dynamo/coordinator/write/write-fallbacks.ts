@@ -43,7 +43,10 @@ export class WriteFallbacks {
     this.#byPrimary.set(primary, fallback)
   }
 
-  /** Fallbacks may be scarce, so until the verdict they go only to a set of primaries that would lack its quorum. */
+  /**
+   * While the partition moves, asks fallbacks only for the primaries of a ring layout that would otherwise lack its
+   * quorum. Fallbacks may be scarce, so the other primaries wait until the verdict.
+   */
   assignForMovingQuorums(): void {
     for (;;) {
       const primary = neediestOf(this.#round.answers.tally, this.#unassigned)
@@ -53,7 +56,7 @@ export class WriteFallbacks {
     }
   }
 
-  /** Call once W is met. */
+  /** Asks fallbacks for the primaries that still have none. Call once W is met. */
   assignRestIfMoving(): void {
     for (const primary of this.#unassigned) this.#askNext(primary)
   }

@@ -48,15 +48,15 @@ export interface RoundOwner {
  * - `awaiting-w`: the caller waits until W is met, or cannot be met any more.
  * - `awaiting-undoubted`: W is met, but only with a doubted replica, which is one that cannot count towards a strict
  *   receipt, as when it is resyncing. The other primaries get one hedge delay to answer.
- * - `met`, `lost`: the caller has the verdict. The round collects the remaining answers, to know who needs a hint.
- *   What is `lost` is the quorum: some replicas may still hold the write.
+ * - `met`, `failed`: the caller has the verdict. The round collects the remaining answers, to know who needs a hint.
+ *   After `failed`, some replicas may still hold the write.
  */
 type WriteState = 'awaiting-w' | 'awaiting-undoubted' | 'met' | 'failed'
 
 /** The primary that a fallback stands in for, or null in a request to a primary. */
 type HintFor = string | null
 
-/** How often a write tries again to enter the full send queue of a primary. */
+/** The interval at which a write is retried while the send queue to a primary is full. */
 const RESEND_MS = 50
 
 /** Refusals of the write itself, for which no fallback is asked. `storage-full` is not one: a fallback may have room. */
@@ -73,7 +73,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   readonly #plan: WritePlan
   readonly #write: OutgoingWrite
   readonly #owner: RoundOwner
-  /** One request serves all primaries. */
+  /** The request that is sent to every primary. */
   readonly #request: PendingWrite
   readonly #answers: Acknowledgements
   /** Whether a full replica would refuse the write. */
@@ -175,8 +175,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
       case 'met':
         return answers.mayReplaceDoubted() ? this.#awaitUndoubted() : this.#report()
       case 'failed':
-        // The first refusals may already lose the quorum, but a 4xx promises "not applied", which only the last answer
-        // can prove.
+        // The first refusals may already rule out W, but a 4xx promises "not applied", which only the last answer can
+        // prove.
         if (this.open > 0 && mayProveNotApplied(answers.tally)) return
         return this.#report()
       case 'pending':
@@ -251,8 +251,8 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   /**
-   * While the caller waits, a fallback that does not answer within one hedge delay is replaced. If no fallback accepts
-   * the hint, this node stores it.
+   * Builds the request for a fallback. While the caller waits, a fallback that does not answer within one hedge delay
+   * is replaced. If no fallback accepts the hint, this node stores it.
    */
   #requestToFallback(fallback: string, primary: string): PendingWrite {
     const { sloppy, overdue, fallbacks } = this.#plan
@@ -285,7 +285,10 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
 
   // ── beyond the paper: doubted replicas, full send queues and full disks ──────────────────────────────────────────
 
-  /** The retry of a retired actor's write may carry no versions, so a bootstrapping replica acknowledges it without one. */
+  /**
+   * Whether the replica may have acknowledged a write that it does not hold. The retry of a retired actor's write may
+   * carry no versions, so a bootstrapping replica acknowledges it without one.
+   */
   #mayLackWrite({ bootstrapping }: Written): boolean {
     return bootstrapping && this.#write.keyState === EMPTY_KEY_STATE
   }
@@ -303,8 +306,9 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   /**
-   * Writes that have met their quorum elsewhere can fill the send queue of a stalled primary. That primary is only
-   * slow, so its request stays open while the caller waits. Admission control bounds the memory of such writes.
+   * Retries a write that did not fit into the primary's send queue. Writes that have met their quorum elsewhere can
+   * fill the send queue of a stalled primary. That primary is only slow, so its request stays open while the caller
+   * waits. Admission control bounds the memory of such writes.
    */
   #resendLater(primary: string): void {
     this.open++

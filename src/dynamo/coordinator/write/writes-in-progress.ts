@@ -19,7 +19,7 @@ export class WritesInProgress {
     return this.#count
   }
 
-  /** Pass the result to `end`. */
+  /** Counts a write as in progress. Pass the result to `end`. */
   begin({ actor }: Dot): Cohort {
     this.#counts.set(actor, (this.#counts.get(actor) ?? 0) + 1)
     this.#count++
