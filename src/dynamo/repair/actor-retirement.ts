@@ -94,7 +94,7 @@ export class ActorRetirement {
 
   #retire({ epochBounds, ring, self }: ClusterView): void {
     const { storage, replica } = this.#deps
-    const closed = retiredBy(this.#syncedIn)
+    const closed = retiredBy(this.#syncedEpoch)
     const last = closed < epochBounds.retired ? closed : epochBounds.retired
     if (last === NONE_RETIRED) return
     for (const partition of storage.partitions()) {
@@ -104,7 +104,7 @@ export class ActorRetirement {
     }
   }
 
-  get #syncedIn(): ActorEpoch {
+  get #syncedEpoch(): ActorEpoch {
     return Number(this.#deps.storage.catalogText(SYNCED) ?? 0)
   }
 

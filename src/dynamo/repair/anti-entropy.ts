@@ -9,7 +9,13 @@ import type { FinishedRound } from '../replica/resync-state.ts'
 import type { Shortage } from '../storage/storage-space.ts'
 import { DigestComparison, type DigestComparisonDeps } from './digest-comparison.ts'
 import { Skips } from './page-merge.ts'
-import { PartitionSync, type PartitionSyncDeps, type AntiEntropyRound, type TreeWalk } from './partition-sync.ts'
+import {
+  PartitionSync,
+  type PartitionSyncDeps,
+  type AntiEntropyRound,
+  type RoundCoverage,
+  type TreeWalk,
+} from './partition-sync.ts'
 import { requireClusterView, SyncRequests, type SyncRequestsDeps } from './sync-requests.ts'
 import { RepairThrottle } from './throttle.ts'
 
@@ -22,14 +28,14 @@ export interface RoundOutcome extends FinishedRound {
 }
 
 /** The backoff after a round that skipped records for lack of disk space or memory. */
-interface WaitForSpace {
+interface SpaceBackoff {
   readonly shortage: Shortage
   /** The monotonic time until which the next round is postponed, unless there is room earlier. */
   readonly until: number
 }
 
 /** The backoff as a multiple of the round's duration. A round on a full node fetches records only to skip them. */
-const FULL_WAIT_RATIO = 4
+const BACKOFF_RATIO = 4
 /**
  * How many partitions are synced at once. Each sync waits for the network and for both disks, and holds one page of
  * records in memory.
@@ -48,12 +54,13 @@ export class AntiEntropy {
    * For each peer, the `syncDigest` of the last successful round in which neither side was bootstrapping. Used for
    * actor retirement.
    */
-  readonly #syncedIn = new Map<string, string>()
+  readonly #syncedDigests = new Map<string, string>()
+  /** For each peer, the start time of the last successful round in which it withheld nothing. */
   readonly #syncedAt = new Map<string, number>()
   /** What the latest round has skipped for lack of room. */
   #skips = new Skips()
   /** The backoff for each peer whose last round skipped records. */
-  readonly #waitsForSpace = new Map<string, WaitForSpace>()
+  readonly #backoffs = new Map<string, SpaceBackoff>()
 
   constructor(deps: AntiEntropyDeps) {
     this.#deps = deps
@@ -63,7 +70,7 @@ export class AntiEntropy {
 
   /** The resource (disk or memory) whose shortage makes this node skip its peers' records, or null if there is none. */
   get shortage(): Shortage | null {
-    const waiting = this.#waitsForSpace.entries().find(([peer]) => this.#deps.peers.reachable(peer))
+    const waiting = this.#backoffs.entries().find(([peer]) => this.#deps.peers.reachable(peer))
     return this.#skips.shortage ?? waiting?.[1].shortage ?? null
   }
 
@@ -80,23 +87,13 @@ export class AntiEntropy {
    * runs one round at a time.
    */
   async round(peer: string): Promise<RoundOutcome> {
-    const { bootstrap, rebuildTracker, clock, replica } = this.#deps
+    const { rebuildTracker, clock, replica } = this.#deps
     rebuildTracker.resetIfRestarted()
     const { syncDigest, membersDigest } = requireClusterView(this.#deps)
     const startedAt = clock.monotonic()
     this.#refuseIfWaitingForSpace(peer, startedAt)
 
-    this.#throttle.notePeerLoad(0)
-    this.#skips = new Skips()
-    const round: AntiEntropyRound = {
-      requests: new SyncRequests(this.#deps, this.#throttle, peer),
-      throttle: this.#throttle,
-      skips: this.#skips,
-      hasMetBootstrap: bootstrap.isActive,
-      hasPulledAll: true,
-      invalidated: 0,
-      noteWalk: (partition, walk) => this.treeWalks.set(partition, walk),
-    }
+    const round = this.#beginRound(peer)
     const partitions = await this.#comparison.partitionsToSync(round.requests)
     const repairedBefore = replica.sync.repaired
     let keysMerged: number
@@ -110,29 +107,54 @@ export class AntiEntropy {
     const { shortage } = round.skips
     if (shortage !== null) {
       const now = clock.monotonic()
-      this.#waitsForSpace.set(peer, { shortage, until: now + FULL_WAIT_RATIO * (now - startedAt) })
+      this.#backoffs.set(peer, { shortage, until: now + BACKOFF_RATIO * (now - startedAt) })
       // Only a round that lacked memory can still count towards a membership change. Moving partitions takes disk space
       // even on a node that gives them up, so a full disk blocks the whole change.
       if (shortage === 'memory') await rebuildTracker.noteCompared(peer, round.skips.partitions)
       throw noRoomError(shortage)
     }
 
-    this.#waitsForSpace.delete(peer)
-    if (round.hasPulledAll) this.#syncedAt.set(peer, startedAt)
-    const isWhole = !round.hasMetBootstrap
-    if (isWhole && requireClusterView(this.#deps).syncDigest === syncDigest) this.#syncedIn.set(peer, syncDigest)
-    // A removed member hands nothing over, so a member that stays must have pulled all its records. The removed
-    // member withholds some for as long as it is rebuilding.
+    const { coverage } = round
+    this.#recordSuccess(peer, coverage, startedAt, syncDigest)
+    if (this.#countsForRebuild(peer, coverage)) await rebuildTracker.noteCompared(peer)
+    return { differing: partitions.length, keysMerged, startedAt, membersDigest, isComplete: coverage === 'complete' }
+  }
+
+  #beginRound(peer: string): AntiEntropyRound {
+    this.#throttle.notePeerLoad(0)
+    this.#skips = new Skips()
+    return {
+      requests: new SyncRequests(this.#deps, this.#throttle, peer),
+      throttle: this.#throttle,
+      skips: this.#skips,
+      coverage: this.#deps.bootstrap.isActive ? 'bootstrapping' : 'complete',
+      invalidated: 0,
+      noteWalk: (partition, walk) => this.treeWalks.set(partition, walk),
+    }
+  }
+
+  /** Records what a successful round has proved. `syncDigest` is the digest with which the round began. */
+  #recordSuccess(peer: string, coverage: RoundCoverage, startedAt: number, syncDigest: string): void {
+    this.#backoffs.delete(peer)
+    if (coverage !== 'partial') this.#syncedAt.set(peer, startedAt)
+    if (coverage === 'complete' && requireClusterView(this.#deps).syncDigest === syncDigest)
+      this.#syncedDigests.set(peer, syncDigest)
+  }
+
+  /**
+   * Whether a successful round counts towards a rebuild or a membership change. A partial round with a member that is
+   * being removed does not: that member hands nothing over, so a member that stays must pull all its records.
+   */
+  #countsForRebuild(peer: string, coverage: RoundCoverage): boolean {
     const { participants, self } = requireClusterView(this.#deps)
     const isPeerBeingRemoved = participants.includes(self) && !participants.includes(peer)
-    if (round.hasPulledAll || !isPeerBeingRemoved) await rebuildTracker.noteCompared(peer)
-    return { differing: partitions.length, keysMerged, startedAt, membersDigest, isWhole }
+    return coverage !== 'partial' || !isPeerBeingRemoved
   }
 
   #refuseIfWaitingForSpace(peer: string, now: number): void {
-    for (const [member, { shortage }] of this.#waitsForSpace)
-      if (!this.#isStillShort(shortage)) this.#waitsForSpace.delete(member)
-    const wait = this.#waitsForSpace.get(peer)
+    for (const [member, { shortage }] of this.#backoffs)
+      if (!this.#isStillShort(shortage)) this.#backoffs.delete(member)
+    const wait = this.#backoffs.get(peer)
     if (wait !== undefined && now < wait.until) throw noRoomError(wait.shortage)
   }
 
@@ -157,7 +179,7 @@ export class AntiEntropy {
    */
   hasSyncedWithAll(syncDigest: string): boolean {
     const { ring, self } = requireClusterView(this.#deps)
-    return ring.members.every((member) => member === self || this.#syncedIn.get(member) === syncDigest)
+    return ring.members.every((member) => member === self || this.#syncedDigests.get(member) === syncDigest)
   }
 
   /** Syncs the partitions, a few at a time. After a failure, rejects once all running syncs have ended. */

@@ -3,7 +3,7 @@
 
 import type { ProgressReply } from '../../support/protocol/status-messages.ts'
 
-type Pace = NonNullable<ProgressReply['pace']>
+type TransferRate = NonNullable<ProgressReply['pace']>
 
 interface Sample {
   readonly atMs: number
@@ -62,7 +62,7 @@ export class BootstrapProgress {
    * Returns the transfer rate and the estimated time left, or undefined if no time has passed since the first sample.
    * `open` is the number of partitions that have not arrived.
    */
-  pace(nowMs: number, open: number): Pace | undefined {
+  pace(nowMs: number, open: number): TransferRate | undefined {
     const [first] = this.#samples
     if (first === undefined || nowMs <= first.atMs) return undefined
     const seconds = (nowMs - first.atMs) / 1000

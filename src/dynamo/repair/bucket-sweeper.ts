@@ -7,7 +7,7 @@
 import { EVERY_HASH } from '../../core/ring/key-hash.ts'
 import { invariant } from '../../errors.ts'
 import { sleep } from '../../support/ports/clock.ts'
-import { SIFTED } from '../storage/memtable/memtable.ts'
+import { SKIPPED_PER_YIELD } from '../storage/memtable/memtable.ts'
 import type { SetAside } from './set-aside.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { CLEANUP_SHARE_MIN, RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
@@ -39,15 +39,15 @@ export class BucketSweeper {
 
   async #removeAll(signal: AbortSignal): Promise<void> {
     const { storage, clock } = this.#deps
-    const turns = new TimeSlicer(clock)
+    const slicer = new TimeSlicer(clock)
     const throttle = new RepairThrottle(this.#deps, CLEANUP_SHARE_MIN)
     for (const work of this.#sweep()) {
-      if (!turns.isOver(work)) continue
-      throttle.noteWork(turns.sliceMs)
+      if (!slicer.isOver(work)) continue
+      throttle.noteWork(slicer.sliceMs)
       await throttle.next(signal)
       if (storage.lastLsn - storage.syncedLsn > UNSYNCED_MAX) await storage.synced(storage.lastLsn)
       await storage.space.reclaimed()
-      await turns.next(signal)
+      await slicer.next(signal)
       if (signal.aborted) return
     }
     storage.space.reclaimDisk()
@@ -70,9 +70,9 @@ export class BucketSweeper {
           invariant(deleted.has(entry.bucket), 'only the records of deleted buckets are swept')
           replica.maintenance.remove(partition, entry)
         }
-        yield entry === null ? SIFTED * WORK.passedOver : WORK.swept
+        yield entry === null ? SKIPPED_PER_YIELD * WORK.passedOver : WORK.swept
       }
-      yield WORK.partition + (storage.memtable.count(partition) % SIFTED) * WORK.passedOver
+      yield WORK.partition + (storage.memtable.count(partition) % SKIPPED_PER_YIELD) * WORK.passedOver
     }
   }
 

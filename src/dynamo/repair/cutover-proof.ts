@@ -1,4 +1,5 @@
-// Gathers the proof that this node may acknowledge a cutover (core/membership/cutover-rules.ts), and then acknowledges it.
+// Gathers the proof that this node may acknowledge a cutover (core/membership/cutover-rules.ts), and then acknowledges
+// it.
 //
 // A successor has a copy of a partition once its durable clock covers this node's. Under steady writes it might never
 // cover the latest clock, so this node compares with the one that it had when it first asked. Later writes need W among
@@ -90,7 +91,7 @@ export class CutoverProof {
   async #findAwaited(cutover: Cutover): Promise<readonly string[]> {
     const { storage, bootstrap, peers } = this.#deps
     // The clocks do not show all that this node will hold after its rebuild.
-    if (bootstrap.isOfStorage) return [cutover.self]
+    if (bootstrap.isWholeStorage) return [cutover.self]
     const held = storage.partitions().filter((partition) => storage.memtable.count(partition) > 0)
     for (const partition of held)
       for (const successor of successorsOf(cutover, partition)) this.#addTarget(successor, partition)
@@ -104,7 +105,7 @@ export class CutoverProof {
       ...cutover,
       held,
       hasCopy: (successor, partition) => this.#targets.get(successor)?.get(partition) === 'covered',
-      isIntact: (member) => (member === cutover.self ? !bootstrap.isOfStorage : intact.includes(member)),
+      isIntact: (member) => (member === cutover.self ? !bootstrap.isWholeStorage : intact.includes(member)),
     })
   }
 

@@ -19,7 +19,7 @@ import type { CacheBucket } from '../replica/eviction/cache-bucket.ts'
 import type { Evictor } from '../replica/eviction/evictor.ts'
 import { type EvictionMark, hasReceived } from '../replica/eviction/marks.ts'
 import type { Replica } from '../replica/replica.ts'
-import { SIFTED } from '../storage/memtable/memtable.ts'
+import { SKIPPED_PER_YIELD } from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
@@ -109,7 +109,7 @@ export class EvictedWrites {
   async #invalidate(bucket: CacheBucket, mark: EvictionMark): Promise<number> {
     const partition = this.#partition
     const sent = this.#sent.get(bucket.name)
-    const turns = new TimeSlicer(this.#deps.clock)
+    const slicer = new TimeSlicer(this.#deps.clock)
     // Adopt the mark first, so that no outdated version can be stored where the scan has already passed.
     bucket.marks.adopt(partition, mark)
     const isOfBucket = (_buffer: Buffer, _at: number, _bytes: number, name: string): boolean => name === bucket.name
@@ -123,8 +123,8 @@ export class EvictedWrites {
           bucket.drop(partition, entry, 'invalidated', record)
         }
       }
-      if (!turns.isOver(entry ? WORK.pruned : SIFTED * WORK.passedOver)) continue
-      await turns.next()
+      if (!slicer.isOver(entry ? WORK.pruned : SKIPPED_PER_YIELD * WORK.passedOver)) continue
+      await slicer.next()
       this.#assertStillOwned()
     }
     return dropped

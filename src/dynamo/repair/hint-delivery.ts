@@ -36,7 +36,7 @@ interface Pass {
 }
 
 /** The bytes delivered per call if the target is this node, which needs no grant. */
-const OWN_BYTES = 1 << 20
+const LOCAL_GRANT_BYTES = 1 << 20
 /** The position before the first hint of a queue. */
 const QUEUE_START = 0
 
@@ -58,7 +58,7 @@ export class HintDelivery {
     const pendingBytes = storage.hints.stats().perTarget.find((entry) => entry.target === target)?.bytes ?? 0
     if (pendingBytes === 0 || !this.#isReachable(target)) return false
 
-    let grantedBytes = Math.min(pendingBytes, OWN_BYTES)
+    let grantedBytes = Math.min(pendingBytes, LOCAL_GRANT_BYTES)
     if (target !== self) {
       const answer = await peers.request(target, { type: 'handoff', pendingBytes }, { budgetMs }).catch(reportIfBug)
       grantedBytes = answer?.reply.type === 'handoff' ? answer.reply.bytesGranted : 0

@@ -60,12 +60,12 @@ export class HintTrimming {
   async pass(signal: AbortSignal): Promise<void> {
     const { storage, clock, reachable, markBeforeMs } = this.#deps
     if (storage.hints.targets().every(reachable)) return
-    const turns = new TimeSlicer(clock)
+    const slicer = new TimeSlicer(clock)
     const comparing: Promise<void>[] = []
     const left = { count: COMPARISONS.countMax, bytes: COMPARISONS.bytesMax }
     const beforeMs = markBeforeMs()
     for (const hint of storage.hints.all()) {
-      if (turns.isOver(WORK.record)) await turns.next(signal)
+      if (slicer.isOver(WORK.record)) await slicer.next(signal)
       if (comparing.length === COMPARISONS.atOnce) await Promise.all(comparing.splice(0))
       const view = this.#deps.clusterView()
       if (signal.aborted || view === null) break

@@ -44,7 +44,7 @@ export class Skips {
    * The first partition in which a tombstone did not fit on disk. Once it is set, no other partition may use the disk
    * reserve.
    */
-  firstShort: PartitionId | null = null
+  reservedFor: PartitionId | null = null
   /** The resource that the skipped records needed. It is `disk` if both were short. */
   shortage: Shortage | null = null
 
@@ -68,29 +68,29 @@ export async function mergePage(deps: PageMergeDeps, inProgress: SyncInProgress,
   const { space, memtable } = deps.storage
   const sync = { ...inProgress, tombstoneBytes: space.isFull ? tombstoneBytesOf(memtable) : 0 }
   const { partition, throttle } = sync
-  const turns = new TimeSlicer(deps.clock)
+  const slicer = new TimeSlicer(deps.clock)
   const nextSlice = async (): Promise<void> => {
-    throttle.noteWork(turns.sliceMs)
-    await turns.next()
+    throttle.noteWork(slicer.sliceMs)
+    await slicer.next()
     sync.assertStillOwned()
   }
   sync.assertStillOwned()
 
   for (const { bucket, key, keyState } of page.records) {
-    if (turns.isOver(WORK.merged)) await nextSlice()
+    if (slicer.isOver(WORK.merged)) await nextSlice()
     const name = { partition, bucket, key }
     const outcome = sync.belongs(name) ? mergeKeyState(deps, sync, name, decodeKeyState(keyState)) : 'done'
     if (outcome !== 'skipped') sync.noteReceived(name, key.length + keyState.length, false)
   }
 
   for (const packed of page.packed ? unpackRecords(page.packed) : []) {
-    if (turns.isOver(WORK.copied)) await nextSlice()
+    if (slicer.isOver(WORK.copied)) await nextSlice()
     const name = { partition, bucket: packed.bucket, key: packed.key }
     const outcome = sync.belongs(name) ? mergePacked(deps, sync, name, packed) : 'done'
     if (outcome !== 'skipped') sync.noteReceived(name, packed.key.length + packed.bytes.length, true)
   }
 
-  throttle.noteWork(turns.sliceMs)
+  throttle.noteWork(slicer.sliceMs)
 }
 
 function mergePacked(deps: PageMergeDeps, sync: PageInProgress, name: KeyName, packed: PackedRecord): Outcome {
@@ -104,12 +104,12 @@ function mergePacked(deps: PageMergeDeps, sync: PageInProgress, name: KeyName, p
 
 function mergeKeyState({ replica }: PageMergeDeps, sync: PageInProgress, name: KeyName, arriving: KeyState): Outcome {
   const { partition, skips, tombstoneBytes } = sync
-  const isReserveOpen = skips.firstShort === null || skips.firstShort === partition
+  const isReserveOpen = skips.reservedFor === null || skips.reservedFor === partition
   const mayUseReserve = isReserveOpen && !bringsValue(arriving)
   const room = { mayUseReserve, tombstoneBytes }
   const merged = replica.sync.merge(name, arriving, sync.peerClock, sync.conflictOf(name.bucket), room)
   if (typeof merged !== 'string') return 'done'
-  if (merged === 'disk' && mayUseReserve) skips.firstShort = partition
+  if (merged === 'disk' && mayUseReserve) skips.reservedFor = partition
   skips.add(partition, merged)
   return 'skipped'
 }

@@ -1,6 +1,6 @@
 // Cleans up after a membership change: drops partitions for which this node is no longer a primary replica, and
-// redirects hints whose target is no longer one. `cutover-proof.ts` has proved before the commit that the new replicas hold
-// those partitions.
+// redirects hints whose target is no longer one. `cutover-proof.ts` has proved before the commit that the new replicas
+// hold those partitions.
 //
 // Invariant: once the drop of a partition has begun, the partition serves no request until the drop ends, even if the
 // ring assigns it to this node again. Its clock claims writes whose records are already gone.
@@ -41,9 +41,9 @@ export class PartitionHandoff {
     const viewAtStart = clusterView()
     // A node that has left keeps its data, which the operator may still want to read.
     if (!viewAtStart || viewAtStart.storageOf(viewAtStart.self) === undefined) return
-    const turns = new TimeSlicer(this.#deps.clock)
+    const slicer = new TimeSlicer(this.#deps.clock)
     for (const target of storage.hints.targets())
-      if (!viewAtStart.participants.includes(target)) await this.#forwardAll(target, viewAtStart, turns, signal)
+      if (!viewAtStart.participants.includes(target)) await this.#forwardAll(target, viewAtStart, slicer, signal)
     // Check the ring again just before each drop. A partition that returns to this node before then is still intact.
     const isStray = (partition: PartitionId): boolean => {
       if (bootstrap.leaving.has(partition)) return true
@@ -69,14 +69,14 @@ export class PartitionHandoff {
   }
 
   /** Redirects all hints for a target that is no longer a member, or is being removed. */
-  async #forwardAll(target: string, clusterView: ClusterView, turns: TimeSlicer, signal: AbortSignal): Promise<void> {
+  async #forwardAll(target: string, clusterView: ClusterView, slicer: TimeSlicer, signal: AbortSignal): Promise<void> {
     const { storage } = this.#deps
     for (;;) {
       const page = storage.hints.next(target, HINT_BYTES)
       if (page.length === 0) return
       for (const hint of page) {
         if (!forward(storage, clusterView, hint)) return
-        if (turns.isOver(WORK.merged)) await turns.next(signal)
+        if (slicer.isOver(WORK.merged)) await slicer.next(signal)
         if (signal.aborted) return
       }
     }
@@ -85,26 +85,26 @@ export class PartitionHandoff {
   async #drop(partition: PartitionId, throttle: RepairThrottle, signal: AbortSignal): Promise<void> {
     const { storage, indexes, bootstrap } = this.#deps
     if (!bootstrap.leaving.has(partition)) await bootstrap.leave(partition)
-    const turns = new TimeSlicer(this.#deps.clock)
+    const slicer = new TimeSlicer(this.#deps.clock)
     for (const { bucket, key } of storage.memtable.scan(partition, null)) {
       invariant(bootstrap.leaving.has(partition), 'a partition loses its records only while it is marked as leaving')
       storage.putRecord(partition, bucket, key, null, [])
-      if (turns.isOver(WORK.removed)) {
-        throttle.noteWork(turns.sliceMs)
+      if (slicer.isOver(WORK.removed)) {
+        throttle.noteWork(slicer.sliceMs)
         await throttle.next(signal)
         await storage.space.reclaimed()
-        await turns.next(signal)
+        await slicer.next(signal)
       }
       if (signal.aborted) return
     }
     storage.forgetClock(partition)
     indexes.forget(partition)
     bootstrap.left(partition)
-    throttle.noteWork(turns.sliceMs)
+    throttle.noteWork(slicer.sliceMs)
     await throttle.next(signal)
     await storage.space.reclaimed()
     // Without a disk, nothing else yields between small partitions.
-    await turns.next(signal)
+    await slicer.next(signal)
   }
 }
 

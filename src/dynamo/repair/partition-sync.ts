@@ -28,7 +28,7 @@ import { EvictedWrites } from './evicted-writes.ts'
 import { mergePage, type Skips, type SyncInProgress } from './page-merge.ts'
 import type { RebuildTracker } from './rebuild-tracker.ts'
 import type { RootChoice } from './root-choice.ts'
-import { type PageQuery, peerLostError, requireClusterView, type SyncRequests } from './sync-requests.ts'
+import { type PageQuery, peerLostDataError, requireClusterView, type SyncRequests } from './sync-requests.ts'
 import type { SyncServiceDeps } from './sync-service.ts'
 import { buildTree, type RepairThrottle, TimeSlicer, WORK } from './throttle.ts'
 
@@ -38,16 +38,21 @@ export interface PartitionSyncDeps extends SyncServiceDeps {
   readonly roots: RootChoice
 }
 
+/**
+ * How much of the peer's data a round has covered. During a round it only moves down this list.
+ * - `complete`: neither side was bootstrapping.
+ * - `bootstrapping`: this node was bootstrapping, and perhaps the peer too, but the peer withheld nothing.
+ * - `partial`: the peer withheld the records of a partition that is bootstrapping there and complete here.
+ */
+export type RoundCoverage = 'complete' | 'bootstrapping' | 'partial'
+
 /** The state that the partition syncs of one round share. */
 export interface AntiEntropyRound {
   readonly requests: SyncRequests
   readonly throttle: RepairThrottle
   /** What the round has skipped for lack of room. */
   readonly skips: Skips
-  /** Whether the round has found a partition bootstrapping on either side. */
-  hasMetBootstrap: boolean
-  /** False once the peer has withheld the records of a partition, because it is bootstrapping there. */
-  hasPulledAll: boolean
+  coverage: RoundCoverage
   /** The number of cache records that were dropped because the peer may have evicted a later write. */
   invalidated: number
   /** Receives each walk that has repaired a complete replica. */
@@ -179,13 +184,13 @@ export class PartitionSync {
 
   /** Merges the records of a bootstrapping peer, without using or joining its clock. */
   async #syncWithBootstrappingPeer(query: PageQuery, first: SyncReply): Promise<void> {
-    this.#round.hasMetBootstrap = true
     // Tombstone GC must no longer rely on a clock that the peer reported earlier.
     this.#deps.reported.retract(this.#partition, this.#round.requests.peer)
     if (!this.#wasBootstrapping) {
-      this.#round.hasPulledAll = false
+      this.#round.coverage = 'partial'
       return
     }
+    if (this.#round.coverage === 'complete') this.#round.coverage = 'bootstrapping'
 
     // This replica is bootstrapping too. It merges the peer's records even if complete replicas exist, because the peer
     // may hold the only copy of a write that it accepted while bootstrapping.
@@ -246,7 +251,7 @@ export class PartitionSync {
     // Reconcile the peer's records in those leaves.
     const query = { partition, clock: await replica.sync.durableClock(partition), leaves: step.leaves }
     let page = await requests.page(query)
-    if (page.bootstrapping || page.clock === null) throw peerLostError(requests.peer)
+    if (page.bootstrapping || page.clock === null) throw peerLostDataError(requests.peer)
     const theirs = decodeDotSet(page.clock)
     const sent = new Set<string>()
     let repaired = this.#reconcilePage(page, theirs, sent)
@@ -257,18 +262,18 @@ export class PartitionSync {
 
     // Reconcile the local records in those leaves that the peer did not send.
     const leaves = new Set(step.leaves)
-    const turns = new TimeSlicer(clock)
+    const slicer = new TimeSlicer(clock)
     for (const entry of storage.memtable.scan(partition, null)) {
-      if (turns.isOver(WORK.record)) {
-        throttle.noteWork(turns.sliceMs)
-        await turns.next()
+      if (slicer.isOver(WORK.record)) {
+        throttle.noteWork(slicer.sliceMs)
+        await slicer.next()
         this.#assertStillOwned()
       }
       if (!leaves.has(indexes.leafOf(entry.hash)) || sent.has(idOf(entry))) continue
       const name = { partition, bucket: entry.bucket, key: entry.key }
       if (this.#belongs(name) && this.#reconcile(name, EMPTY_KEY_STATE, theirs)) repaired++
     }
-    throttle.noteWork(turns.sliceMs)
+    throttle.noteWork(slicer.sliceMs)
     const walk = { peer: requests.peer, differing, digests, records: sent.size, repaired }
     if (repaired > 0 && !this.#wasBootstrapping) this.#round.noteWalk(partition, walk)
     // A lost version is not restored while the local clock is ahead, so such a walk must be repeated.

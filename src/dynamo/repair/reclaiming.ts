@@ -20,20 +20,20 @@ export interface ReclaimingDeps extends SyncServiceDeps {
 
 export async function reclaim(deps: ReclaimingDeps, signal: AbortSignal): Promise<void> {
   const { clock, storage, replica, isClockConfirmed } = deps
-  const turns = new TimeSlicer(clock)
+  const slicer = new TimeSlicer(clock)
   const pause = async (): Promise<void> => {
-    await turns.next(signal)
+    await slicer.next(signal)
     if (storage.lastLsn - storage.syncedLsn > UNSYNCED_MAX) await storage.synced(storage.lastLsn)
     await storage.space.reclaimed()
   }
   const { evictor } = replica
-  while (!signal.aborted && evictor.shrink()) if (turns.isOver(WORK.record)) await pause()
+  while (!signal.aborted && evictor.shrink()) if (slicer.isOver(WORK.record)) await pause()
   const throttle = new CleanupThrottle(deps)
   for (const bucket of Array.from(evictor.buckets)) {
     if (!isClockConfirmed()) return
     for (const work of sweep(bucket, clock.now())) {
-      if (!turns.isOver(work * WORK.passedOver)) continue
-      await throttle.afterSlice(turns.sliceMs, signal)
+      if (!slicer.isOver(work * WORK.passedOver)) continue
+      await throttle.afterSlice(slicer.sliceMs, signal)
       await pause()
       if (signal.aborted) return
     }

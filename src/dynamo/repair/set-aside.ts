@@ -17,7 +17,7 @@ import { lineOf, valuesOf } from '../../support/export-record.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { Disk, DiskFile } from '../../support/ports/disk.ts'
 import { TEMPORARY } from '../storage/format/file-header.ts'
-import { SIFTED } from '../storage/memtable/memtable.ts'
+import { SKIPPED_PER_YIELD } from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
 
@@ -126,7 +126,7 @@ export class SetAside {
   }
 
   async #write(file: DiskFile, stored: string, signal: AbortSignal): Promise<Counts> {
-    const turns = new TimeSlicer(this.#deps.clock)
+    const slicer = new TimeSlicer(this.#deps.clock)
     let keys = 0
     let unreadable = 0
     let text = ''
@@ -137,7 +137,7 @@ export class SetAside {
       if (chunk.length > 0) await file.append([chunk])
     }
     for (const name of this.#keysOf(stored)) {
-      if (turns.isOver(name ? WORK.merged : SIFTED * WORK.passedOver)) await turns.next(signal)
+      if (slicer.isOver(name ? WORK.merged : SKIPPED_PER_YIELD * WORK.passedOver)) await slicer.next(signal)
       if (signal.aborted) throw new QuorateError('closed', 'the node is stopping')
       if (name === null) continue
       const versions = await this.#versionsOf(name)

@@ -88,11 +88,11 @@ export class SourceCheck {
   async ask(peer: string): Promise<void> {
     const { peers, buckets, lossGossip, budgetMs } = this.#deps
     this.#wasRebuilding.delete(peer)
-    const [answer, silent] = await Promise.all([
+    const [answer, unanswered] = await Promise.all([
       peers.request(peer, { type: 'probe', member: peer }, { budgetMs }).catch(reportIfBug),
       buckets.exchangeTables([peer]),
     ])
-    if (answer?.reply.type !== 'probe' || silent.length > 0) return
+    if (answer?.reply.type !== 'probe' || unanswered.length > 0) return
     const isRebuilding = answer.reply.bootstrapping
     this.#wasRebuilding.set(peer, isRebuilding)
     if (!isRebuilding && lossGossip.damaged.get(peer) === answer.storage) lossGossip.damaged.delete(peer)
@@ -141,10 +141,10 @@ export class SourceCheck {
     const { clusterView, storage } = this.#deps
     const { ring, self, participants } = clusterView()
     if (!storage.durable || !participants.includes(self)) return []
-    const givenUp = ring.members.filter((member) => !this.#isAwaited(member))
+    const removedByForce = ring.members.filter((member) => !this.#isAwaited(member))
     const isLost = (partition: PartitionId): boolean =>
-      this.#holdersOf(partition).every((peer) => givenUp.includes(peer))
-    return givenUp.map((member) => this.#find('removal', member, isLost))
+      this.#holdersOf(partition).every((peer) => removedByForce.includes(peer))
+    return removedByForce.map((member) => this.#find('removal', member, isLost))
   }
 
   /**

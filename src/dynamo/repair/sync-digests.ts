@@ -37,14 +37,14 @@ export async function entriesFor(
   entryFor: (partition: PartitionId, clock: DotSet, tree: MerkleTree) => string,
 ): Promise<Entries> {
   const { ring, self } = clusterView
-  const turns = new TimeSlicer(time)
+  const slicer = new TimeSlicer(time)
   const shared = storage
     .partitions()
     .filter((partition) => ring.isPrimary(partition, self) && ring.isPrimary(partition, peer))
   const entries = new Map<PartitionId, string>()
   for (const partition of shared) {
-    if (turns.isOver(WORK.partition)) await turns.next()
-    if (!indexes.prepare(partition, 0)) await buildTree(indexes, partition, turns)
+    if (slicer.isOver(WORK.partition)) await slicer.next()
+    if (!indexes.prepare(partition, 0)) await buildTree(indexes, partition, slicer)
     const clock = storage.clockOf(partition)
     if (clock.isEmpty && storage.memtable.count(partition) === 0) continue
     entries.set(partition, entryFor(partition, clock, indexes.tree(partition)))

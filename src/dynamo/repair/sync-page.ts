@@ -20,7 +20,12 @@ import type { PartitionId } from '../../core/ring/partition.ts'
 import { invariant, reportIfBug } from '../../errors.ts'
 import type { Clock } from '../../support/ports/clock.ts'
 import type { SyncReply, SyncRequest } from '../../support/protocol/repair-messages.ts'
-import { type MemtableEntry, type RecordTest, type ScanPosition, SIFTED } from '../storage/memtable/memtable.ts'
+import {
+  type MemtableEntry,
+  type RecordTest,
+  type ScanPosition,
+  SKIPPED_PER_YIELD,
+} from '../storage/memtable/memtable.ts'
 import type { Storage } from '../storage/storage.ts'
 import { hasStableContext, isPackable, PackedPage } from './packed-records.ts'
 import { TimeSlicer, WORK } from './throttle.ts'
@@ -82,7 +87,7 @@ class PageReader {
 
   async read(): Promise<Page> {
     const { storage, clock, noteWork } = this.#deps
-    const turns = new TimeSlicer(clock)
+    const slicer = new TimeSlicer(clock)
     const cursor = this.#request.cursor && decodeCursor(this.#request.cursor)
     const after = cursor?.after ?? null
     const stable = this.#stableFor(cursor)
@@ -94,15 +99,15 @@ class PageReader {
         next = encodeCursor({ after: entry, stable })
         break
       }
-      const work = this.#packingWork + (entry === null ? WORK.passedOver * SIFTED : WORK.record)
+      const work = this.#packingWork + (entry === null ? WORK.passedOver * SKIPPED_PER_YIELD : WORK.record)
       this.#packingWork = 0
-      if (turns.isOver(work)) {
-        noteWork(turns.sliceMs)
-        await turns.next()
+      if (slicer.isOver(work)) {
+        noteWork(slicer.sliceMs)
+        await slicer.next()
         this.#beginSlice(stable)
       }
     }
-    noteWork(turns.sliceMs)
+    noteWork(slicer.sliceMs)
     const records = await Promise.all(this.#records.map((one) => Promise.resolve(one)))
     if (this.#packed.bytes === 0) return { records, next }
     const { bootstrapping, leaves } = this.#request
@@ -178,9 +183,9 @@ class PageReader {
   #addFromDisk({ bucket, key, bytes }: MemtableEntry, record: KeyRecord, clock: DotSet): void {
     const { storage, clusterView } = this.#deps
     const held = keyStateOf(record, clock)
-    const recourse = clusterView()?.ring.pending ? 'exhaustive' : 'best-effort'
+    const damagePolicy = clusterView()?.ring.pending ? 'exhaustive' : 'best-effort'
     const name = { partition: this.#partition, bucket, key }
-    const loading = storage.load(name, decodeRecord(kept(bytes)).versions, recourse)
+    const loading = storage.load(name, decodeRecord(kept(bytes)).versions, damagePolicy)
     const loaded = loading.then((versions) => ({ bucket, key, keyState: encodeKeyState({ ...held, versions }) }))
     loaded.catch(reportIfBug)
     this.#records.push(loaded)

@@ -98,7 +98,7 @@ export class SyncRequests {
    */
   async nextPageOfCompletePeer(query: PageQuery, cursor: Uint8Array): Promise<SyncReply> {
     const page = await this.page(query, cursor)
-    if (page.bootstrapping) throw peerLostError(this.peer)
+    if (page.bootstrapping) throw peerLostDataError(this.peer)
     return page
   }
 }
@@ -109,6 +109,6 @@ export function requireClusterView(deps: Pick<SyncServiceDeps, 'clusterView'>): 
   return clusterView
 }
 
-export function peerLostError(peer: string): QuorateError {
+export function peerLostDataError(peer: string): QuorateError {
   return new QuorateError('refused', `${peer} has lost its data during the sync and is bootstrapping`)
 }

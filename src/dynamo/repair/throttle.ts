@@ -22,7 +22,7 @@ export const WORK = {
 }
 
 /** The work in one slice. */
-const TURN = 256
+const SLICE_WORK = 256
 /**
  * The work in a slice while clients are being served, per millisecond of the pause before it. A long pause means a busy
  * event loop, where a longer slice adds little to a request and is needed to keep up with the writes.
@@ -34,8 +34,8 @@ const IDLE_AFTER_MS = 1000
 const TIMER_MS = 1
 
 /** Builds a partition's Merkle tree in time slices. It yields, so the caller must recheck its state afterwards. */
-export async function buildTree(indexes: PartitionIndexes, partition: PartitionId, turns: TimeSlicer): Promise<void> {
-  while (!indexes.prepare(partition, TREE_STEP)) if (turns.isOver(WORK.record * TREE_STEP)) await turns.next()
+export async function buildTree(indexes: PartitionIndexes, partition: PartitionId, slicer: TimeSlicer): Promise<void> {
+  while (!indexes.prepare(partition, TREE_STEP)) if (slicer.isOver(WORK.record * TREE_STEP)) await slicer.next()
 }
 
 const TREE_STEP = 32
@@ -48,7 +48,7 @@ export class TimeSlicer {
   readonly #clock: Clock
   readonly #replica: Pick<Replica, 'served'> | undefined
   readonly #throttle: SliceThrottle | undefined
-  #left = TURN
+  #left = SLICE_WORK
   #served: number | undefined
   #servedAt = -Infinity
   #begunAt: number
@@ -93,7 +93,7 @@ export class TimeSlicer {
     if (this.#served !== this.#replica?.served) this.#servedAt = now
     this.#served = this.#replica?.served
     const isIdle = now - this.#servedAt > IDLE_AFTER_MS
-    this.#left = isIdle ? TURN : Math.min(TURN, WORK_PER_PAUSED_MS * Math.max(TIMER_MS, now - from))
+    this.#left = isIdle ? SLICE_WORK : Math.min(SLICE_WORK, WORK_PER_PAUSED_MS * Math.max(TIMER_MS, now - from))
   }
 }
 

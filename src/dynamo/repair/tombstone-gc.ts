@@ -54,7 +54,7 @@ interface PartitionPass {
    * The value of `reports` for `due-leaves.ts`. It changes whenever a record that was waiting for the other primaries
    * may be pruned further.
    */
-  readonly news: string
+  readonly reports: string
   readonly isLost: boolean
   readonly criteria: Omit<PruneCriteria, 'mode'>
   /** The stricter bounds for buckets whose policy has `purgesAfterPull`. */
@@ -103,11 +103,11 @@ export class TombstoneGc {
   async #pass(signal: AbortSignal): Promise<void> {
     const { storage, replica, hintHorizon } = this.#deps
     await hintHorizon?.refresh()
-    const turns = new TimeSlicer(this.#deps.clock, replica, new CleanupThrottle(this.#deps))
+    const slicer = new TimeSlicer(this.#deps.clock, replica, new CleanupThrottle(this.#deps))
     const partitions = storage.partitions()
     for (let at = 0; at < partitions.length && !signal.aborted; at += PARTITIONS_PER_SYNC) {
-      await this.#pruneGroup(partitions.slice(at, at + PARTITIONS_PER_SYNC), turns, signal)
-      if (turns.isOver(WORK.record * PARTITIONS_PER_SYNC)) await turns.next(signal)
+      await this.#pruneGroup(partitions.slice(at, at + PARTITIONS_PER_SYNC), slicer, signal)
+      if (slicer.isOver(WORK.record * PARTITIONS_PER_SYNC)) await slicer.next(signal)
     }
   }
 
@@ -116,7 +116,7 @@ export class TombstoneGc {
    * clock only grows while the members stay the same, so an older copy makes fewer dots stable and can only postpone a
    * purge.
    */
-  async #pruneGroup(partitions: readonly PartitionId[], turns: TimeSlicer, signal: AbortSignal): Promise<void> {
+  async #pruneGroup(partitions: readonly PartitionId[], slicer: TimeSlicer, signal: AbortSignal): Promise<void> {
     const { storage, clusterView, isClockConfirmed } = this.#deps
     const copiedIn = clusterView()
     if (!copiedIn || !isClockConfirmed()) return
@@ -127,13 +127,13 @@ export class TombstoneGc {
     if (!storage.isSynced(storage.lastLsn)) {
       await storage.synced(storage.lastLsn)
       // Yield, so that the client writes of the same WAL batch are acknowledged first.
-      await turns.resume(signal)
+      await slicer.resume(signal)
     }
     for (const [partition, own] of clocks) {
-      if (turns.isOver(WORK.partition)) await turns.next(signal)
+      if (slicer.isOver(WORK.partition)) await slicer.next(signal)
       const current = clusterView()
       if (current && !this.#isOutdated(partition, membersDigest, signal))
-        await this.#prunePartition(partition, own, current, turns, signal)
+        await this.#prunePartition(partition, own, current, slicer, signal)
     }
   }
 
@@ -155,14 +155,14 @@ export class TombstoneGc {
     partition: PartitionId,
     own: DotSet,
     clusterView: ClusterView,
-    turns: TimeSlicer,
+    slicer: TimeSlicer,
     signal: AbortSignal,
   ): Promise<void> {
     const { storage, isClockConfirmed } = this.#deps
     if (!isClockConfirmed()) return
     const pass = this.#beginPass(partition, own, clusterView)
-    const { due, news } = pass
-    const leaves = due.due(pass.criteria.purgeBeforeMs, news)
+    const { due, reports } = pass
+    const leaves = due.due(pass.criteria.purgeBeforeMs, reports)
     const scansWhole = storage.memtable.count(partition) <= RECORDS_PER_SCAN * leaves.length
     const ranges = scansWhole ? [ALL_LEAVES] : leaves.map((leaf) => ({ first: leaf, last: leaf }))
 
@@ -171,8 +171,8 @@ export class TombstoneGc {
       due.reset(first, last, Infinity)
       for (const work of this.#scan(partition, first, last, pass)) {
         // A purge is logged too, and must not take the room of the checkpoint that would free its record.
-        if (!turns.isOver(work) && storage.space.hasRoomForPurges) continue
-        await turns.next(signal)
+        if (!slicer.isOver(work) && storage.space.hasRoomForPurges) continue
+        await slicer.next(signal)
         await storage.space.reclaimed()
         pass.rules.clear()
         if (this.#isOutdated(partition, clusterView.membersDigest, signal)) {
@@ -182,7 +182,7 @@ export class TombstoneGc {
         }
       }
     }
-    due.completePass(news)
+    due.completePass(reports)
   }
 
   /** Works out, from the clocks that the other primaries have reported and from the time, what may be pruned. */
@@ -203,7 +203,7 @@ export class TombstoneGc {
     return {
       due,
       isLost,
-      news: `${isLost} ${mayMark} ${pulled.untilMs} ${stableSets.join()}`,
+      reports: `${isLost} ${mayMark} ${pulled.untilMs} ${stableSets.join()}`,
       criteria: {
         stable,
         purgeBeforeMs: nowMs - skewMs,

@@ -18,7 +18,7 @@ const LEAVING = 'leaving/'
 
 export class BootstrapState {
   readonly #storage: Storage
-  #isOfStorage: boolean
+  #isWholeStorage: boolean
   /** Identifies this bootstrap. A sync that was requested before it began must not complete a partition. */
   #syncId: string
   readonly #done = new Set<PartitionId>()
@@ -45,7 +45,7 @@ export class BootstrapState {
     this.#storage = storage
     this.#clusterView = clusterView
     const marker = storage.catalog(ALL)
-    this.#isOfStorage = marker !== undefined
+    this.#isWholeStorage = marker !== undefined
     this.#syncId = marker === undefined ? '' : Buffer.from(marker).toString('latin1')
     for (const name of storage.catalogNames(DONE)) this.#done.add(Number(name.slice(DONE.length)))
     for (const name of storage.catalogNames(LEAVING)) this.leaving.add(Number(name.slice(LEAVING.length)))
@@ -76,7 +76,7 @@ export class BootstrapState {
 
   /** Marks every partition as bootstrapping, and resolves when that is durable. */
   async begin(syncId: string): Promise<void> {
-    this.#isOfStorage = true
+    this.#isWholeStorage = true
     this.#syncId = syncId
     this.#done.clear()
     for (const name of this.#storage.catalogNames(DONE)) this.#storage.setCatalog(name, null)
@@ -95,13 +95,13 @@ export class BootstrapState {
   }
 
   /** Whether the whole storage is bootstrapping, as opposed to only the partitions gained in a membership change. */
-  get isOfStorage(): boolean {
-    return this.#isOfStorage
+  get isWholeStorage(): boolean {
+    return this.#isWholeStorage
   }
 
   get isActive(): boolean {
     const streamingDigest = this.#streamingDigest
-    return this.#isOfStorage || (streamingDigest !== '' && streamingDigest !== this.#hasAllDataOf)
+    return this.#isWholeStorage || (streamingDigest !== '' && streamingDigest !== this.#hasAllDataOf)
   }
 
   isBootstrapping(partition: PartitionId): boolean {
@@ -110,7 +110,7 @@ export class BootstrapState {
 
   /** Whether an earlier storage of this node may have held state of the partition that has not been rebuilt yet. */
   hasLostState(partition: PartitionId): boolean {
-    return this.#isOfStorage && !this.#done.has(partition)
+    return this.#isWholeStorage && !this.#done.has(partition)
   }
 
   #isArriving(partition: PartitionId): boolean {
@@ -127,7 +127,7 @@ export class BootstrapState {
   noteTransition(): void {
     // A storage that lost data may have known about the transition before, so none of its records is sure to predate
     // it.
-    this.#lastBeforeMove = this.#isOfStorage ? -1 : this.#storage.lastLsn
+    this.#lastBeforeMove = this.#isWholeStorage ? -1 : this.#storage.lastLsn
   }
 
   /**
@@ -159,8 +159,8 @@ export class BootstrapState {
   /** Removes the markers, once every partition for which this node is a primary is complete. */
   async finish(): Promise<void> {
     this.#hasAllDataOf = this.#streamingDigest
-    if (!this.#isOfStorage) return
-    this.#isOfStorage = false
+    if (!this.#isWholeStorage) return
+    this.#isWholeStorage = false
     const lsn = this.#storage.setCatalog(ALL, null)
     for (const name of this.#storage.catalogNames(DONE)) this.#storage.setCatalog(name, null)
     this.#done.clear()

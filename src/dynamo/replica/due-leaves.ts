@@ -1,7 +1,8 @@
 // Tracks when each Merkle leaf of a partition next needs pruning, so that tombstone GC does not scan millions of
 // records to find a few. The state is in memory only, so after a restart every leaf is due.
 //
-// `news` is an opaque summary of the clocks that the other primaries have reported; it changes when they report more.
+// `reports` is an opaque summary of the clocks that the other primaries have reported; it changes when they report
+// more.
 //
 // Invariant: a leaf is due no later than any of its records, and is marked as waiting if any of its records waits for
 // such a report.
@@ -16,7 +17,7 @@ export class DueLeaves {
   /** When each leaf is due, in milliseconds of the hybrid clock. `Infinity` means never. */
   readonly #atMs = new Float64Array(LEAVES).fill(IMMEDIATELY)
   readonly #isWaiting = new Uint8Array(LEAVES)
-  #lastSeen = ''
+  #lastReports = ''
 
   /** Makes the leaf due no later than `atMs`. A negative time means immediately. */
   note(leaf: number, atMs: number): void {
@@ -28,12 +29,12 @@ export class DueLeaves {
     this.#isWaiting[leaf] = 1
   }
 
-  /** The leaves that were due before `nowMs`, or are waiting and `news` has changed since the last pass. */
-  due(nowMs: number, news: string): number[] {
-    const hasNews = news !== this.#lastSeen
+  /** The leaves that were due before `nowMs`, or are waiting and `reports` has changed since the last pass. */
+  due(nowMs: number, reports: string): number[] {
+    const hasNewReports = reports !== this.#lastReports
     const leaves: number[] = []
     for (let leaf = 0; leaf < LEAVES; leaf++)
-      if ((this.#atMs[leaf] as number) < nowMs || (hasNews && this.#isWaiting[leaf] !== 0)) leaves.push(leaf)
+      if ((this.#atMs[leaf] as number) < nowMs || (hasNewReports && this.#isWaiting[leaf] !== 0)) leaves.push(leaf)
     return leaves
   }
 
@@ -50,8 +51,8 @@ export class DueLeaves {
     this.#isWaiting.fill(0, first, last + 1)
   }
 
-  /** Records that a pass has scanned all leaves that were due under `news`. */
-  completePass(news: string): void {
-    this.#lastSeen = news
+  /** Records that a pass has scanned all leaves that were due under `reports`. */
+  completePass(reports: string): void {
+    this.#lastReports = reports
   }
 }

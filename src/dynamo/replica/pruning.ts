@@ -96,13 +96,13 @@ function assertProvedSafe({ versions }: KeyRecord, { stable, floor }: PruneCrite
 
 /** Whether time permits the purge of one of the record's versions. `purge` also requires its context to be stable. */
 function mayPurge(version: Version, record: KeyRecord, criteria: PruneCriteria): boolean {
-  if (!hasRunOut(version, criteria)) return false
+  if (!isPastTimeLimits(version, criteria)) return false
   // A version's removals apply to its siblings, so it must stay for as long as they do.
-  return !hasRemovals(version) || record.versions.every((sibling) => hasRunOut(sibling, criteria))
+  return !hasRemovals(version) || record.versions.every((sibling) => isPastTimeLimits(sibling, criteria))
 }
 
 /** Whether both time limits of the criteria have passed for a version. */
-function hasRunOut(version: Version, criteria: PruneCriteria): boolean {
+function isPastTimeLimits(version: Version, criteria: PruneCriteria): boolean {
   const isDue = dueAtMsOf(version, criteria) < criteria.purgeBeforeMs
   if (!isDue) return false
   // Another replica may receive a sibling at any time during which removals are retained.

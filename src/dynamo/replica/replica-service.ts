@@ -105,23 +105,23 @@ export class ReplicaService {
   }
 
   /**
-   * Applies a write as a primary replica. `asker` is the requesting member. If that is another primary for the key, it
-   * has its own context, so none is returned.
+   * Applies a write as a primary replica. `requester` is the requesting member. If that is another primary for the key,
+   * it has its own context, so none is returned.
    */
   write(
-    asker: string,
+    requester: string,
     name: KeyName,
     keyState: KeyState,
     configVersion: ConfigVersion,
     options: AdmissionOptions & Pick<WriteOptions, 'mergedAway'>,
   ): WriteResult | Promise<WriteResult> {
     const admitted = this.#admit(name, configVersion)
-    return admitted.type === 'refused' ? admitted : this.#write(admitted, asker, name, keyState, options)
+    return admitted.type === 'refused' ? admitted : this.#write(admitted, requester, name, keyState, options)
   }
 
   #write(
     admitted: Admitted,
-    asker: string,
+    requester: string,
     name: KeyName,
     keyState: KeyState,
     options: AdmissionOptions & Pick<WriteOptions, 'mergedAway' | 'momentOfBatch'>,
@@ -142,8 +142,8 @@ export class ReplicaService {
       mode: settings.conflict,
       mergedAway,
       relaxesLimits: options.relaxesLimits,
-      returnContext: !ignoresContext && (asker === clusterView.self || !primaries.includes(asker)),
-      isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(asker),
+      returnContext: !ignoresContext && (requester === clusterView.self || !primaries.includes(requester)),
+      isFinalHandoff: intent === 'handoff' && clusterView.ring.isGoing(requester),
       momentOfBatch,
     })
     if (this.#mayMissRollover() && keyState.versions.length > 0)
@@ -158,7 +158,7 @@ export class ReplicaService {
    * storage applies none of them: its fsync may stall, which would delay the refusals.
    */
   writeAll(
-    asker: string,
+    requester: string,
     writes: readonly { readonly name: KeyName; readonly keyState: KeyState; readonly ignoresContext?: boolean }[],
     configVersion: ConfigVersion,
     { durable, budgetMs = Infinity }: Omit<AdmissionOptions, 'intent'>,
@@ -171,7 +171,7 @@ export class ReplicaService {
     const results = writes.map(({ name, keyState, ignoresContext }) => {
       try {
         if (this.#whyNotKey(admitted, name) !== null) return null
-        const result = this.#write(admitted, asker, name, keyState, options, ignoresContext)
+        const result = this.#write(admitted, requester, name, keyState, options, ignoresContext)
         return 'stored' in result ? result : null
       } catch (error) {
         // Nothing changed for this key. Throwing would refuse the whole batch, including the keys already written.

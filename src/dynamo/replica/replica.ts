@@ -285,8 +285,8 @@ export class Replica {
     const { keyState } = localRead
     if (!keyState) return synced
     if (load.expectDigest && load.expectDigest === keyStateDigest(keyState)) return synced
-    const recourse = load.ownCopyOnly ? 'none' : 'conclusive'
-    const loading = this.#storage.load(name, keyState.versions, recourse)
+    const damagePolicy = load.ownCopyOnly ? 'none' : 'conclusive'
+    const loading = this.#storage.load(name, keyState.versions, damagePolicy)
     return Promise.all([loading, synced]).then(([versions]) => ({ ...localRead, keyState: { ...keyState, versions } }))
   }
 

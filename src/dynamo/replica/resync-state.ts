@@ -30,7 +30,7 @@ export interface FinishedRound {
   readonly startedAt: number
   readonly membersDigest: string
   /** Whether the round synced every shared partition, with neither side bootstrapping. */
-  readonly isWhole: boolean
+  readonly isComplete: boolean
 }
 
 export class ResyncState {
@@ -68,7 +68,7 @@ export class ResyncState {
 
   noteRound(peer: string, round: FinishedRound): void {
     if (!this.#isActive || round.startedAt < this.#deps.startedAt + VOLATILE_QUORUM_MS_MAX) return
-    if (!this.#roundWith(peer)?.isWhole) this.#rounds.set(peer, round)
+    if (!this.#roundWith(peer)?.isComplete) this.#rounds.set(peer, round)
     this.finishIfSynced()
   }
 
@@ -87,6 +87,6 @@ export class ResyncState {
 
   #awaitedAmong(members: readonly string[]): string[] {
     const { self, participants } = this.#deps.clusterView()
-    return members.filter((one) => one !== self && participants.includes(one) && !this.#roundWith(one)?.isWhole)
+    return members.filter((one) => one !== self && participants.includes(one) && !this.#roundWith(one)?.isComplete)
   }
 }

@@ -73,7 +73,8 @@ export function reasonToRefuse(
   const latest = Math.max(hybridFromMs(wallMs + limits.clockBoundMs), time, timestampAfter(stored))
   if (hasTimestampAfter(keyState, latest)) return 'clock-ahead'
 
-  for (const version of keyState.versions) if (before && isOfAnotherBody(version, before)) return 'idempotency-mismatch'
+  for (const version of keyState.versions)
+    if (before && hasIdempotencyMismatch(version, before)) return 'idempotency-mismatch'
 
   const after = merged.record?.versions ?? NO_VERSIONS
   return exceedsSiblingLimits(limits, had, after, nowMs, relaxesLimits) ? 'too-many-siblings' : null
@@ -161,7 +162,7 @@ function bytesOf(versions: readonly Version[]): number {
 const NO_VERSIONS: readonly Version[] = []
 
 /** Whether a stored attempt or a token tombstone used the same idempotency key with a different body. */
-function isOfAnotherBody(version: Version, { versions, tokenTombstones }: KeyRecord): boolean {
+function hasIdempotencyMismatch(version: Version, { versions, tokenTombstones }: KeyRecord): boolean {
   const used = tokenUseOf(version)
   if (used === null) return false
   const attempts = [...versions.map(tokenUseOf), ...tokenTombstones]

@@ -40,7 +40,7 @@ export interface Written extends PriorState {
   readonly resyncing?: boolean | undefined
 }
 
-interface Facts {
+interface MergedWrite {
   readonly before: KeyRecord | undefined
   readonly merged: Merged
   readonly keyState: KeyState
@@ -51,7 +51,7 @@ interface Facts {
 }
 
 export function writtenOf(
-  { before, merged, keyState, clock, nowMs, bootstrapping }: Facts,
+  { before, merged, keyState, clock, nowMs, bootstrapping }: MergedWrite,
   { durable, returnContext }: { readonly durable: boolean; readonly returnContext: boolean },
 ): Written {
   const context = returnContext && !bootstrapping ? contextForWriter(merged, keyState, clock) : null
@@ -85,7 +85,7 @@ export function priorStateOf({
   merged,
   keyState,
   nowMs,
-}: Pick<Facts, 'before' | 'merged' | 'keyState' | 'nowMs'>): PriorState {
+}: Pick<MergedWrite, 'before' | 'merged' | 'keyState' | 'nowMs'>): PriorState {
   return {
     hadLiveValue: before !== undefined && hasOtherLiveVersion(before, keyState, nowMs),
     siblings: liveOf(merged.record?.versions ?? NO_VERSIONS, nowMs).length,

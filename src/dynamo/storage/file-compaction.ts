@@ -95,7 +95,7 @@ export class FileCompaction {
       if (isNoSpace(error)) return false
       throw error
     }
-    while (checkpoints.isRewriting && !checkpoints.starved && !this.isBlocked)
+    while (checkpoints.isRewriting && !checkpoints.isOutOfSpace && !this.isBlocked)
       await this.#pause(checkpoints.bytesToRewrite, signal)
     return !checkpoints.isRewriting
   }

@@ -58,7 +58,7 @@ export class MissingFiles {
   /** What prevents the storage from restoring files that the next start needs, or null if nothing does. */
   get obstacle(): WriteObstacle | null {
     const { watch, wal, checkpoints } = this.#options
-    const lacksSpace = this.#isRewriting && (this.#lacksSpaceForSegment || wal.isOutOfSpace || checkpoints.starved)
+    const lacksSpace = this.#isRewriting && (this.#lacksSpaceForSegment || wal.isOutOfSpace || checkpoints.isOutOfSpace)
     return watch.obstacle ?? (lacksSpace ? NO_SPACE : null)
   }
 

@@ -93,7 +93,7 @@ export class StorageSpace {
    * Whether the disk can take a record or hint that holds `bytes` of values in place of `heldBytes`, which is null if
    * it frees nothing. Values in files count for neither. A delete that frees something needs no room.
    */
-  fitsOnDisk(bytes: number, heldBytes: number | null, isRemoval: boolean, isSynced: boolean = false): boolean {
+  fitsOnDisk(bytes: number, heldBytes: number | null, isRemoval: boolean, isFromSync: boolean = false): boolean {
     const disk = this.#disk
     if (disk === null) return true
     if (this.isQueueFull) return false
@@ -110,7 +110,7 @@ export class StorageSpace {
       return false
     }
     if (freesSomething && bytes < REMOVAL_BYTES_MAX) return true
-    return disk.hasRoomForRemoval(bytes, isSynced)
+    return disk.hasRoomForRemoval(bytes, isFromSync)
   }
 
   /** Whether checkpoints need all that is left of the reserve. */
@@ -122,8 +122,8 @@ export class StorageSpace {
   /** Whether any of the reserve is left besides the part that is kept for checkpoints. */
   get hasRoomForPurges(): boolean {
     // The removals of a sync may use the largest share of the reserve.
-    const isSynced = true
-    return this.#disk?.hasRoomForRemoval(0, isSynced) ?? true
+    const isFromSync = true
+    return this.#disk?.hasRoomForRemoval(0, isFromSync) ?? true
   }
 
   /** A promise that writers should await while the checkpoints of a nearly full disk are behind. Otherwise null. */

@@ -82,13 +82,13 @@ export class StorageState implements EntryTarget {
   }
 
   /**
-   * Records, during recovery, a WAL gap that ends at `last`. `isReportedBy` says whether a partition's clock matches
-   * its records at this point; only those clocks are copied.
+   * Records, during recovery, a WAL gap that ends at `last`. `isClockConsistent` says whether a partition's clock
+   * matches its records at this point; only those clocks are copied.
    */
-  noteLoss(last: Lsn, isReportedBy: (partition: PartitionId) => boolean): void {
+  noteLoss(last: Lsn, isClockConsistent: (partition: PartitionId) => boolean): void {
     this.#atLoss.note(last, () => {
-      const reported = this.#clocks.ids().filter(isReportedBy)
-      return new Map(reported.map((partition) => [partition, this.clockOf(partition).clone()]))
+      const consistent = this.#clocks.ids().filter(isClockConsistent)
+      return new Map(consistent.map((partition) => [partition, this.clockOf(partition).clone()]))
     })
   }
 

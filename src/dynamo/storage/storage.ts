@@ -45,7 +45,7 @@ import { Capacity } from './space/capacity.ts'
 import { type FileWriters, PENDING_BYTES_MAX, StorageSpace } from './storage-space.ts'
 import { StorageState } from './storage-state.ts'
 import { StorageStatus } from './storage-status.ts'
-import type { Recourse } from './values/value-reader.ts'
+import type { DamagePolicy } from './values/value-reader.ts'
 import { DEFAULT_VALUE_LIMITS, type ValueLimits, ValueStore } from './values/value-store.ts'
 
 export type { Lsn } from './format/entries.ts'
@@ -125,7 +125,7 @@ const WAL_SHARE_MAX = 1 / 16
  * Shares of the memory budget. Hints stay in memory, so a node with values on disk limits them to `withValuesOnDisk`.
  * Up to `sampled`, hints count among the process's other buffers.
  */
-const HINT_SHARE = { beside: 1 / 16, sampled: 1 / 8 }
+const HINT_SHARE = { withValuesOnDisk: 1 / 16, sampled: 1 / 8 }
 
 const UNUSED_CATALOG_NAME = 'no-op'
 
@@ -178,7 +178,7 @@ export class Storage {
       isExhausted: () => state.memtable.addressesUsed >= 1,
       wal: () => this.#wal ?? NO_WAL,
       pendingBytesMax,
-      isStarved: () => this.#checkpoints?.starved === true,
+      isCheckpointOutOfSpace: () => this.#checkpoints?.isOutOfSpace === true,
       // Stale files may need a checkpoint to free them even though nothing is being written.
       onChecked: () => this.#checkpoints?.consider(),
     })
@@ -251,7 +251,7 @@ export class Storage {
     const memory = memoryBudget(options, state)
     const storage: Storage = new Storage(options, keys.identity, state, report, memory, budget)
     try {
-      await budget.ask()
+      await budget.queryFreeSpace()
       let { repeat } = recovered
       // A full disk has no space to spare for a second copy of the last batch, so the first is made durable instead.
       if (repeat && repeatAt && options.disk.rewrite && !budget.hasRoomForRemoval(repeat.length)) {
@@ -347,7 +347,7 @@ export class Storage {
     })
     this.values = values
     memory.canSpill = () => values.spiller.makesRoom
-    state.hints.cap = () => (state.memtable.references.count > 0 ? bytesMax * HINT_SHARE.beside : Infinity)
+    state.hints.cap = () => (state.memtable.references.count > 0 ? bytesMax * HINT_SHARE.withValuesOnDisk : Infinity)
     return values
   }
 
@@ -546,8 +546,8 @@ export class Storage {
    * Loads the values of a stored record's versions from disk; one that cannot be loaded is marked as lost. Call it in
    * the same event loop turn in which the record was read.
    */
-  load(name: KeyName, versions: readonly Version[], recourse: Recourse): Promise<readonly Version[]> {
-    return this.values?.reader.load(name, versions, recourse) ?? Promise.resolve(versions)
+  load(name: KeyName, versions: readonly Version[], damagePolicy: DamagePolicy): Promise<readonly Version[]> {
+    return this.values?.reader.load(name, versions, damagePolicy) ?? Promise.resolve(versions)
   }
 
   /**

@@ -14,7 +14,7 @@ import {
   type MemtableEntry,
   type RecordTest,
   type ScanPosition,
-  SIFTED,
+  SKIPPED_PER_YIELD,
 } from '../../dynamo/storage/memtable/memtable.ts'
 import type { MarkedRecord } from '../../support/protocol/snapshot-messages.ts'
 import { heldIn } from '../atomic/acceptor.ts'
@@ -106,7 +106,7 @@ export class MarkedState {
         end = marked
         break
       }
-      if (examined < SIFTED) continue
+      if (examined < SKIPPED_PER_YIELD) continue
       yield examined
       examined = 0
     }

@@ -61,7 +61,7 @@ export function buildAtomicPlane(
     others: () => clusterViewCache.table?.names.filter((name) => name !== clusterView().self) ?? [],
     featureLevels,
     clusterView,
-    isRebuilding: () => bootstrap.isOfStorage,
+    isRebuilding: () => bootstrap.isWholeStorage,
     budgetMs: FLOOR_BUDGET_MS,
   })
   buckets.promises.onRollover((bucket, ended) => revisionFloors.noteRollover(bucket, ended))

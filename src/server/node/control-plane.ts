@@ -98,7 +98,7 @@ export function buildControlPlane(options: NodeOptions, lifecycle: LifecycleStat
   setAside.onSaved(({ text, ...fields }) => logger.warn(fields, `this node ${text}`))
   peers.reachability.onNews(() => exchange.gossip.spreadRumors())
   registerClusterHandlers(requests, built, {
-    isRebuilding: () => bootstrap.isOfStorage,
+    isRebuilding: () => bootstrap.isWholeStorage,
     isResyncing: () => below.resync.isActive,
   })
   const lossGossip = buildLossGossip(base, peers, requests)
@@ -244,7 +244,7 @@ function buildMembership(
     onForeignTable: (peer, theirs) => lostCluster.stopIfFragmentOf(peer, theirs),
     onNewStorage: () => {
       // A node whose damage has hidden the members is rebuilding already.
-      if (storage.durable && !bootstrap.isOfStorage) below.losses.noteNewDisk()
+      if (storage.durable && !bootstrap.isWholeStorage) below.losses.noteNewDisk()
       return bootstrap.begin(rebuildIdOf(identity))
     },
     resetIdentity: async () => {
@@ -277,7 +277,7 @@ function buildBucketParts(base: Base, { links, featureLevels }: PeerParts, membe
     self,
     identity,
     clusterView: clusterViewCache.current,
-    isRebuilding: () => bootstrap.isOfStorage,
+    isRebuilding: () => bootstrap.isWholeStorage,
     defaults,
     intents,
     budgetMs,
@@ -302,7 +302,7 @@ function buildTableExchange(
   const missedRollovers = new MissedRollovers({
     ...tableDeps,
     featureLevels,
-    isRebuilding: () => bootstrap.isOfStorage,
+    isRebuilding: () => bootstrap.isWholeStorage,
   })
   const pushPull = new PushPullSync({ ...tableDeps, onBucketTable: (member) => missedRollovers.noteTable(member) })
   const gossip = new Gossip({

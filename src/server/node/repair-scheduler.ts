@@ -165,7 +165,7 @@ export class RepairScheduler {
     background.every('bootstrap', timings.heartbeatMs, async () => {
       beatsWithJoiningNodes = clusterView().ring.hasJoiningNodes ? beatsWithJoiningNodes + 1 : 0
       const mayMoreJoin =
-        beatsWithJoiningNodes > 0 && beatsWithJoiningNodes <= JOINING_NODES_BEATS && !bootstrap.isOfStorage
+        beatsWithJoiningNodes > 0 && beatsWithJoiningNodes <= JOINING_NODES_BEATS && !bootstrap.isWholeStorage
       const isDue = bootstrap.isActive ? !mayMoreJoin : this.#isResyncDue
       if (isDue) await this.#roundWithAll()
     })
@@ -179,7 +179,7 @@ export class RepairScheduler {
 
   #followLosses(): void {
     const { options, bootstrap, losses, lossGossip, clusterView } = this.#deps
-    if (!bootstrap.isOfStorage) {
+    if (!bootstrap.isWholeStorage) {
       losses.noteRebuilt()
       losses.settleReadWhole(clusterView())
     }

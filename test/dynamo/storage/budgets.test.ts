@@ -221,7 +221,7 @@ describe('disk', () => {
     const state = { now: 0, pending: 0 }
     const clock: Clock = { now: () => 0, monotonic: () => state.now, after: () => ({ cancel: () => {} }) }
     const budget = new DiskBudget({ disk, clock, bytesMax, rangeBytes: () => 0, pendingBytes: () => state.pending })
-    await budget.ask()
+    await budget.queryFreeSpace()
     const file = await disk.open('a', 'create')
     return { crash, disk, state, budget, file }
   }
@@ -239,10 +239,10 @@ describe('disk', () => {
     state.pending = 0
     expect(budget.refresh(state.now)).toBe('full')
     await file.truncate(780)
-    await budget.ask()
+    await budget.queryFreeSpace()
     expect(budget.refresh(state.now)).toBe('full')
     await file.truncate(770)
-    await budget.ask()
+    await budget.queryFreeSpace()
     expect(budget.refresh(state.now)).toBe('has-room')
     expect(budget.metrics).toMatchObject({ usedBytes: 770, reserveBytes: 150 })
   })
@@ -268,7 +268,7 @@ describe('disk', () => {
     state.now += 1000
     for (let i = 0; i < 100; i++) budget.refresh(state.now)
     expect(asked).toBe(1)
-    await budget.ask()
+    await budget.queryFreeSpace()
     await disk.remove('a')
     budget.refresh(state.now)
     expect(asked).toBe(2)
@@ -277,7 +277,7 @@ describe('disk', () => {
   test('imposes no limit when the file system does not report its space', async () => {
     const { crash, state, budget } = await budgetOf(10, null)
     crash.space = () => Promise.reject(new Error('ENOSYS'))
-    await budget.ask()
+    await budget.queryFreeSpace()
     expect([budget.refresh(state.now) === 'full', budget.size, budget.metrics.freeBytes]).toEqual([false, Infinity, 0])
   })
 

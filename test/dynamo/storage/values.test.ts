@@ -45,8 +45,8 @@ async function open(disk: CrashDisk, place: string, options = {}) {
       return storage.putRecord(PARTITION, 'b', `${key}`, splitRecord({ ...EMPTY_RECORD, versions }), dots)
     },
     remove: (key: number) => storage.putRecord(PARTITION, 'b', `${key}`, null, []),
-    async get(key: number, recourse = 'none') {
-      const versions = await storage.load(nameOf(key), versionsOf(key), recourse)
+    async get(key: number, damagePolicy = 'none') {
+      const versions = await storage.load(nameOf(key), versionsOf(key), damagePolicy)
       return versions.map((version) => (isReferenced(version) ? 'lost' : Buffer.from(version.content.bytes).toString()))
     },
     onDisk: (count: number) => eventually(() => expect(storage.status.valueStats.values).toBe(count)),

@@ -70,7 +70,7 @@ export class CacheBucket {
     })
     this.#sweep = new ExpirySweep(memtable, name, (partition, entry, record) => {
       this.drop(partition, entry, 'expired', record)
-      this.policy.weed(this.keys)
+      this.policy.dropStale(this.keys)
     })
     if (this.keys === 0) return
     for (const partition of memtable.partitions()) {
@@ -132,7 +132,7 @@ export class CacheBucket {
       this.policy.use(hash)
     } else {
       this.policy.add(hash)
-      this.policy.weed(this.keys)
+      this.policy.dropStale(this.keys)
     }
   }
 

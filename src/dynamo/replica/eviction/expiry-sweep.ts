@@ -9,7 +9,7 @@ import { decodeRecord } from '../../../core/causality/record-encoding.ts'
 import { expiryOf } from '../../../core/causality/steady-record.ts'
 import { EVERY_HASH } from '../../../core/ring/key-hash.ts'
 import type { PartitionId } from '../../../core/ring/partition.ts'
-import { type Memtable, type MemtableEntry, SIFTED } from '../../storage/memtable/memtable.ts'
+import { type Memtable, type MemtableEntry, SKIPPED_PER_YIELD } from '../../storage/memtable/memtable.ts'
 
 /** A tombstone stays at least this long unless memory is needed: the longest lease, and a margin for clock skew. */
 const TOMBSTONE_KEPT_MS = 65_000
@@ -93,9 +93,9 @@ export class ExpirySweep {
         if (atMs <= this.#removableByMs) this.#remove(partition, entry, record)
         else nextMs = Math.min(nextMs, atMs)
       }
-      yield entry === null ? SIFTED : DECODING_COST
+      yield entry === null ? SKIPPED_PER_YIELD : DECODING_COST
     }
     this.note(partition, nextMs)
-    yield DECODING_COST + (this.#memtable.count(partition) % SIFTED)
+    yield DECODING_COST + (this.#memtable.count(partition) % SKIPPED_PER_YIELD)
   }
 }

@@ -34,12 +34,12 @@ const NEAR_MISS_SHARE = 0.1
  * The most keys that one `nextVictim` call may requeue because they were used. It bounds the work when nearly all keys
  * are in use.
  */
-const SPARED_MAX = 256
+const REQUEUED_MAX = 256
 /** The most entries that one `nextVictim` call may visit, including those of removed keys. */
 const VISITED_MAX = 4096
 /** Stale entries are removed while the queues are this much longer than the number of keys. */
 const SLACK = { share: 1.25, entries: 64 }
-const WEEDED_PER_STEP = 8
+const CHECKED_PER_STEP = 8
 
 export class S3Fifo {
   readonly #tags: Tags
@@ -51,7 +51,7 @@ export class S3Fifo {
   #smallShare = SMALL_SHARE.first
   #ticket = 0
   /** How many entries of each queue the current pass of `dropStale` still has to visit. */
-  readonly #toWeed = { small: 0, main: 0 }
+  readonly #toCheck = { small: 0, main: 0 }
 
   constructor(tags: Tags) {
     this.#tags = tags
@@ -89,7 +89,7 @@ export class S3Fifo {
 
   /** Returns the hash of a key that the caller must evict, or −1 if this call found none. */
   nextVictim(): number {
-    for (let visited = 0, spared = 0; visited < VISITED_MAX && this.length > 0; visited++) {
+    for (let visited = 0, requeued = 0; visited < VISITED_MAX && this.length > 0; visited++) {
       const { length } = this
       const isSmall = this.#main.length === 0 || this.#small.length > Math.max(1, this.#smallShare * length)
       const queue = isSmall ? this.#small : this.#main
@@ -97,7 +97,7 @@ export class S3Fifo {
       queue.shift()
       const tag = this.#tags.get(hash)
       if (tag >> USE_BITS !== ticket) continue
-      if ((tag & USES_MAX) === 0 || spared++ === SPARED_MAX) {
+      if ((tag & USES_MAX) === 0 || requeued++ === REQUEUED_MAX) {
         if (isSmall) this.#ghosts.add(hash, length)
         const justLeft = isSmall ? this.#justLeftSmall : this.#justLeftMain
         justLeft.add(hash, NEAR_MISS_SHARE * length)
@@ -113,15 +113,15 @@ export class S3Fifo {
    * Drops a few queue entries whose key was removed, given the number of `keys` that exist. A whole pass rotates each
    * queue once, which restores its order. Returns false if there is nothing to do.
    */
-  weed(keys: number): boolean {
-    const toWeed = this.#toWeed
-    if (toWeed.small + toWeed.main === 0) {
+  dropStale(keys: number): boolean {
+    const toCheck = this.#toCheck
+    if (toCheck.small + toCheck.main === 0) {
       if (this.length <= SLACK.share * keys + SLACK.entries) return false
-      toWeed.small = this.#small.length
-      toWeed.main = this.#main.length
+      toCheck.small = this.#small.length
+      toCheck.main = this.#main.length
     }
-    toWeed.small = this.#rotate(this.#small, toWeed.small)
-    toWeed.main = this.#rotate(this.#main, toWeed.main)
+    toCheck.small = this.#rotate(this.#small, toCheck.small)
+    toCheck.main = this.#rotate(this.#main, toCheck.main)
     return true
   }
 
@@ -130,7 +130,7 @@ export class S3Fifo {
    * visited.
    */
   #rotate(queue: HashQueue, left: number): number {
-    const count = Math.min(left, queue.length, WEEDED_PER_STEP)
+    const count = Math.min(left, queue.length, CHECKED_PER_STEP)
     for (let i = 0; i < count; i++) {
       const { hash, ticket } = queue
       queue.shift()

@@ -12,7 +12,7 @@ import { HEADER_BYTES, headerFault, type HeaderRead } from '../format/file-heade
 import type { StorageState } from '../storage-state.ts'
 import {
   type Coverage,
-  FACTS,
+  CATALOG_UNIT,
   firstBatchOf,
   type Layer,
   layerAt,
@@ -35,7 +35,7 @@ export interface LoadedCheckpoints {
    * Whether every unit came from an intact checkpoint. If not, all of the WAL is replayed, since any of it may hold
    * missing data.
    */
-  readonly isWhole: boolean
+  readonly isIntact: boolean
   /** The first WAL batch that must be replayed, or 0 if unknown. */
   readonly batch: number
   /** The names of the files that supply at least one unit. */
@@ -67,7 +67,7 @@ export interface LoaderWork {
 interface Source extends Coverage {
   /** Applied in order: either one intact file, or the intact parts of several. */
   readonly files: readonly CheckpointFile[]
-  readonly isWhole: boolean
+  readonly isIntact: boolean
 }
 
 /**
@@ -117,12 +117,12 @@ async function loadOnce(
     if (faults.length > 0) found(file, faults)
     work.progress(file.bytes, state)
   }
-  const isWhole = layers.every(({ by }) => by.isWhole)
+  const isIntact = layers.every(({ by }) => by.isIntact)
   const sourceOf = (partition: PartitionId): Source => layerAt(layers, unitOf(partition)).by
   const lsnOf = (partition: PartitionId): Lsn => sourceOf(partition).lsn
   const throughOf = (partition: PartitionId): Lsn =>
     Math.max(0, ...sourceOf(partition).files.map((file) => throughs.get(file) ?? Infinity))
-  return { state, layers, isWhole, batch: firstBatchOf(layers), effective, lsnOf, throughOf, reaches, lastLsn }
+  return { state, layers, isIntact, batch: firstBatchOf(layers), effective, lsnOf, throughOf, reaches, lastLsn }
 }
 
 /**
@@ -130,19 +130,19 @@ async function loadOnce(
  * state. Elsewhere its intact blocks are applied on top of the older files.
  */
 function sourcesOf({ files, walFrom }: LoaderWork, faulty: ReadonlySet<CheckpointFile>): Layer<Source>[] {
-  let layers = layersOf<Source>({ ...NOTHING, files: [], isWhole: true }, [])
+  let layers = layersOf<Source>({ ...NOTHING, files: [], isIntact: true }, [])
   for (const file of files) {
     const { from, to, lsn, batch } = file.header ?? { ...NOTHING, batch: 0 }
     if (!faulty.has(file)) {
-      layers = layered(layers, { from, to, lsn, batch, files: [file], isWhole: true })
+      layers = layered(layers, { from, to, lsn, batch, files: [file], isIntact: true })
       continue
     }
     for (const { by, ...layer } of layers) {
       const part = { from: Math.max(from, layer.from), to: Math.min(to, layer.to) }
-      if (part.from >= part.to || (by.isWhole && by.batch >= walFrom)) continue
+      if (part.from >= part.to || (by.isIntact && by.batch >= walFrom)) continue
       // The WAL may hold what the corrupt file lost, so replay must skip nothing for these units.
-      const since = { lsn: 1, batch: by.isWhole ? batch : Math.min(batch, by.batch) }
-      layers = layered(layers, { ...part, ...since, files: [...by.files, file], isWhole: false })
+      const since = { lsn: 1, batch: by.isIntact ? batch : Math.min(batch, by.batch) }
+      layers = layered(layers, { ...part, ...since, files: [...by.files, file], isIntact: false })
     }
   }
   return layers
@@ -192,7 +192,7 @@ class UnitFilter implements EntryTarget {
 }
 
 function unitOfEntry(entry: Entry): Unit {
-  return entry.type === 'clock' ? unitOf(entry.partition) : FACTS
+  return entry.type === 'clock' ? unitOf(entry.partition) : CATALOG_UNIT
 }
 
 /** The target of WAL replay. Skips the changes that their unit's checkpoint already contains. */
@@ -223,6 +223,6 @@ export class ReplayFilter implements EntryTarget {
 
   /** Returns the LSN up to which the catalog entry contains every change. */
   catalogLsnOf(name: string): Lsn {
-    return this.#catalogLsns.get(name) ?? layerAt(this.#layers, FACTS).by.lsn - 1
+    return this.#catalogLsns.get(name) ?? layerAt(this.#layers, CATALOG_UNIT).by.lsn - 1
   }
 }

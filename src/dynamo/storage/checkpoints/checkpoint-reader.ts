@@ -9,7 +9,7 @@ import type { CheckpointCounts, CheckpointFooter, Entry, Lsn } from '../format/e
 import { EntryReader, type EntryTarget } from '../format/entry-reader.ts'
 import { HEADER_BYTES, UNREADABLE } from '../format/file-header.ts'
 import { type DiskFrame, DiskFrameReader, type Gap } from '../format/frame-reader.ts'
-import { type Coverage, FACTS, type Unit, unitOf } from './units.ts'
+import { type Coverage, CATALOG_UNIT, type Unit, unitOf } from './units.ts'
 
 export type Fault = Gap & { readonly what: string }
 
@@ -38,7 +38,7 @@ export async function readCheckpoint(
   await frames.read(
     HEADER_BYTES,
     (frame) => {
-      const what = verifier.take(frame)
+      const what = verifier.applyBlock(frame)
       if (what !== null) faults.push({ offset: frame.offset, bytes: frame.bytes, what })
     },
     (gap) => faults.push({ ...gap, what: 'no intact block' }),
@@ -76,7 +76,7 @@ class CheckpointVerifier implements EntryTarget {
   }
 
   /** Applies a block. Returns a description of its fault, or null if it has none. */
-  take(frame: DiskFrame): string | null {
+  applyBlock(frame: DiskFrame): string | null {
     const wanted = this.#sequence
     this.#sequence = frame.sequence + 1
     this.#chainBefore = this.#chain
@@ -104,11 +104,11 @@ class CheckpointVerifier implements EntryTarget {
         this.#counts.clocks++
         break
       case 'catalog':
-        this.#within(FACTS)
+        this.#within(CATALOG_UNIT)
         this.#counts.catalog++
         break
       case 'hint':
-        this.#within(FACTS)
+        this.#within(CATALOG_UNIT)
         this.#counts.hints++
         break
       case 'footer':

@@ -9,14 +9,14 @@ import type { Disk } from '../../../support/ports/disk.ts'
 import type { Logger } from '../../../support/telemetry/log.ts'
 import { writeCheckpoint } from './checkpoint-writer.ts'
 import { CheckpointFiles, type HeldCheckpoint } from './checkpoint-files.ts'
-import { CheckpointPace } from './checkpoint-pace.ts'
-import { DEPTH, type DiskBudget } from '../space/disk-budget.ts'
+import { CheckpointThrottle } from './checkpoint-throttle.ts'
+import { RESERVE_SHARE, type DiskBudget } from '../space/disk-budget.ts'
 import type { StoredFile } from '../directory/inventory.ts'
 import type { WriteAheadLog } from '../wal/wal.ts'
 import { isNoSpace, NoSpaceError } from '../space/no-space.ts'
 import type { WalStart } from '../wal/segments.ts'
 import type { StorageState } from '../storage-state.ts'
-import { type Coverage, FACTS, type Layer, layerAt, NOTHING, type Unit, UNITS_END, unitOf } from './units.ts'
+import { type Coverage, CATALOG_UNIT, type Layer, layerAt, NOTHING, type Unit, UNITS_END, unitOf } from './units.ts'
 
 /**
  * The WAL's target size as a fraction of the checkpoints' size. Each WAL byte costs 1 / `WAL_SHARE` bytes of checkpoint
@@ -31,7 +31,7 @@ const WAL_WITH_VALUES = { shareOfValues: 1 / 4, shareOfMemory: 1 / 2 }
 /** The segment size as a fraction of the WAL's target size. WAL space is freed one segment at a time. */
 const SEGMENT_SHARE = 1 / 8
 /** A range's size as a fraction of the live data, with bounds. A range is on disk twice while it is replaced. */
-const RANGE = { share: 1 / 32, bytesMin: 256 << 10, bytesMost: 16 << 20 }
+const RANGE = { share: 1 / 32, bytesMin: 256 << 10, bytesMax: 16 << 20 }
 /**
  * Checkpoints that exceed the live data by this factor are rewritten. The WAL's size would not trigger that, since a
  * few bytes of WAL can remove many bytes of data.
@@ -51,7 +51,7 @@ const ENTRY_BYTES = 16
 const SPARE_SEGMENTS_MAX = 64
 
 /** The bounds of the exponential backoff after a checkpoint fails with ENOSPC. */
-const STARVED_RETRY_MS = { min: 1000, max: 30_000 }
+const NO_SPACE_RETRY_MS = { min: 1000, max: 30_000 }
 
 /**
  * The minimum size that a WAL sync counts as during `rewriteAll`. Otherwise a stream of small writes would throttle the
@@ -72,24 +72,24 @@ export interface CheckpointsOptions {
   readonly checkpointBytesMin: number
   readonly memoryBytesMax: number
   readonly budget: DiskBudget
-  /** Called when `starved` may have changed. */
+  /** Called when `isOutOfSpace` may have changed. */
   readonly onSpace: () => void
 }
 
 export class CheckpointScheduler {
   readonly #options: CheckpointsOptions
   readonly #files: CheckpointFiles
-  readonly #pace: CheckpointPace
+  readonly #throttle: CheckpointThrottle
   #running: Promise<void> | null = null
   #caughtUp: Promise<void> | null = null
   #stopping = false
-  #starved = false
+  #isOutOfSpace = false
   /** Rejected when the WAL runs out of space, which aborts the checkpoint in progress. */
   #walNeedsSpace: PromiseWithResolvers<never> | null = null
   /** The WAL's last LSN at the last ENOSPC, and the WAL size above which the next attempt skips the backoff. */
-  #starvedLsn = 0
+  #outOfSpaceLsn = 0
   #retryBytes = 0
-  #retryMs = STARVED_RETRY_MS.min
+  #retryMs = NO_SPACE_RETRY_MS.min
   #published = 0
   /** `reclaim` asked for the changes up to this LSN to be checkpointed. */
   #reclaimLsn: number | null = null
@@ -115,7 +115,7 @@ export class CheckpointScheduler {
     const { disk, wal, files, corruptedFiles: corrupted } = options
     this.#options = options
     this.#files = new CheckpointFiles({ disk, wal, files, corrupted })
-    this.#pace = new CheckpointPace(wal)
+    this.#throttle = new CheckpointThrottle(wal)
     this.#metadataBytes = options.state.bytesBesideRecords
     this.#peakBytes = this.bytes
   }
@@ -125,13 +125,13 @@ export class CheckpointScheduler {
   }
 
   /** Whether the last attempt failed with ENOSPC. The WAL will soon run out of space too. */
-  get starved(): boolean {
-    return this.#starved
+  get isOutOfSpace(): boolean {
+    return this.#isOutOfSpace
   }
 
   /** Whether a checkpoint is running or waits for space. */
   get isBusy(): boolean {
-    return this.#running !== null || this.#starved
+    return this.#running !== null || this.#isOutOfSpace
   }
 
   /**
@@ -179,7 +179,7 @@ export class CheckpointScheduler {
     }
     // The boundaries of ranges shift, so a replaced file may stay until the next range is written too.
     const rewritten = 2 * this.rangeBytes + Math.max(this.#largest.bytes, state.hints.bytes)
-    const reservedForCheckpoints = budget.reserveBytes * (1 - DEPTH.syncedRemovals)
+    const reservedForCheckpoints = budget.reserveBytes * (1 - RESERVE_SHARE.syncedRemovals)
     this.#owedBytes = this.#unsavedBytes + Math.max(0, rewritten - reservedForCheckpoints)
     this.#peakBytes = Math.max(this.#peakBytes, this.#liveBytes)
   }
@@ -234,7 +234,7 @@ export class CheckpointScheduler {
   /** Called after every WAL sync with the number of bytes synced. */
   synced(bytes: number): void {
     const earning = this.isRewriting ? Math.max(bytes, REWRITE_SYNC_BYTES_MIN) : bytes
-    if (this.#running) this.#pace.synced(earning, this.walBytes / this.#walBytesMax - 1)
+    if (this.#running) this.#throttle.synced(earning, this.walBytes / this.#walBytesMax - 1)
     this.consider(bytes)
   }
 
@@ -248,7 +248,7 @@ export class CheckpointScheduler {
       this.#staleLsn = wal.lastLsn
       this.#retryBytes = 0
     }
-    const isRequested = this.isRewriting && !this.#starved
+    const isRequested = this.isRewriting && !this.#isOutOfSpace
     if (isRequested || (this.#isDue && this.#canFree)) this.#begin()
   }
 
@@ -288,7 +288,7 @@ export class CheckpointScheduler {
 
   get #isDue(): boolean {
     const { walBytes, bytes } = this
-    if (this.#starved) return this.#isWorthRetrying
+    if (this.#isOutOfSpace) return this.#isWorthRetrying
     if (walBytes > this.#walBytesMax || this.#isReclaiming) return true
     const isMostlyStale = bytes > STALE_SHARE * this.#liveBytes + this.#options.checkpointBytesMin
     if (isMostlyStale) return true
@@ -300,7 +300,7 @@ export class CheckpointScheduler {
   /** After ENOSPC, whether enough has changed for another attempt before the backoff ends. */
   get #isWorthRetrying(): boolean {
     if (this.walBytes > this.#retryBytes) return true
-    return this.#options.wal.lastLsn > this.#starvedLsn && this.#shrunk() !== null
+    return this.#options.wal.lastLsn > this.#outOfSpaceLsn && this.#shrunk() !== null
   }
 
   /**
@@ -326,7 +326,7 @@ export class CheckpointScheduler {
   #shrunk(): Coverage | null {
     const { state, budget, wal } = this.#options
     const hasShrunk = ({ from, to, lsn, bytes }: HeldCheckpoint): boolean => {
-      let live = this.#metadataBytes + (from === FACTS ? state.hints.bytes : 0)
+      let live = this.#metadataBytes + (from === CATALOG_UNIT ? state.hints.bytes : 0)
       for (const partition of state.memtable.partitions())
         if (unitOf(partition) >= from && unitOf(partition) < to) live += this.#bytesOf(partition)
       return lsn <= wal.lastLsn && live * STALE_SHARE < bytes && live < budget.freeBytes
@@ -359,7 +359,7 @@ export class CheckpointScheduler {
   /** Abandons the checkpoint in progress and starts no more. */
   async stop(): Promise<void> {
     this.#stopping = true
-    this.#pace.wake()
+    this.#throttle.wake()
     await this.#running
   }
 
@@ -371,12 +371,12 @@ export class CheckpointScheduler {
     const running = this.#walNeedsSpace
     this.#walNeedsSpace = null
     running?.reject(new NoSpaceError('the WAL needs the remaining disk space'))
-    this.#pace.wake()
+    this.#throttle.wake()
   }
 
   /** Wakes a paced checkpoint after the WAL has failed, since no further sync will. */
   failed(): void {
-    this.#pace.wake()
+    this.#throttle.wake()
   }
 
   async #takeOldest(): Promise<void> {
@@ -397,7 +397,7 @@ export class CheckpointScheduler {
     await this.#files.clear()
     if (this.#rewriteFrom && !this.#files.hasSegmentBelow(this.#rewriteFrom.segment)) this.#rewriteFrom = null
     // Until the file system has reported the removals, the replaced files would count as well as the new one.
-    await budget.ask()
+    await budget.queryFreeSpace()
   }
 
   async #takeAll(): Promise<void> {
@@ -405,7 +405,7 @@ export class CheckpointScheduler {
     await this.#options.wal.rotate()
     this.#files.discardAll()
     try {
-      for (let from = FACTS; from < UNITS_END; from = this.#firstUncovered()) await this.#take(from)
+      for (let from = CATALOG_UNIT; from < UNITS_END; from = this.#firstUncovered()) await this.#take(from)
     } catch (error) {
       // A partial set of checkpoints cannot replace the corrupt files, and the next attempt needs its space.
       await this.#files.withdraw()
@@ -437,11 +437,11 @@ export class CheckpointScheduler {
       coverage,
       lastLsn: () => wal.lastLsn,
       syncWal: () => race([wal.synced(wal.lastLsn), space.promise]),
-      pace: (written) => {
+      throttle: (written) => {
         this.#writtenBytes += written
-        return this.#pace.spent(written, isOver)
+        return this.#throttle.spent(written, isOver)
       },
-      blockBytes: () => this.#pace.blockBytes,
+      blockBytes: () => this.#throttle.blockBytes,
       abandoned: isOver,
     })
     if (bytes === null) {
@@ -465,7 +465,7 @@ export class CheckpointScheduler {
   get rangeBytes(): number {
     const { checkpointBytesMin, budget } = this.#options
     const bytesMin = Math.min(RANGE.bytesMin, checkpointBytesMin / 4, budget.size * RANGE.share)
-    return Math.min(RANGE.bytesMost, Math.max(bytesMin, this.#liveBytes * RANGE.share))
+    return Math.min(RANGE.bytesMax, Math.max(bytesMin, this.#liveBytes * RANGE.share))
   }
 
   /**
@@ -475,8 +475,8 @@ export class CheckpointScheduler {
   #endOf(from: Unit): Unit {
     const { memtable, hints } = this.#options.state
     const wanted = this.rangeBytes
-    let bytes = from === FACTS ? hints.bytes : 0
-    let to: Unit | null = bytes >= wanted ? FACTS + 1 : null
+    let bytes = from === CATALOG_UNIT ? hints.bytes : 0
+    let to: Unit | null = bytes >= wanted ? CATALOG_UNIT + 1 : null
     let rest = 0
     for (const partition of memtable.partitions()) {
       if (unitOf(partition) < from) continue
@@ -498,16 +498,16 @@ export class CheckpointScheduler {
         this.#writtenBytes = 0
         this.#measure(Infinity)
       })
-      this.#starved = false
+      this.#isOutOfSpace = false
       this.#retryBytes = 0
-      this.#retryMs = STARVED_RETRY_MS.min
+      this.#retryMs = NO_SPACE_RETRY_MS.min
       this.#options.onSpace()
     } catch (error) {
       if (error instanceof QuorateError) throw error
       // ENOSPC is not fatal: the WAL is unaffected, and the files that the checkpoint would have replaced stay.
       if (isNoSpace(error)) {
-        this.#starved = true
-        this.#starvedLsn = wal.lastLsn
+        this.#isOutOfSpace = true
+        this.#outOfSpaceLsn = wal.lastLsn
         this.#options.onSpace()
         this.#tryAgain()
         this.#retryBytes = this.walBytes + this.#options.checkpointBytesMin
@@ -521,9 +521,9 @@ export class CheckpointScheduler {
   /** Retries on a timer. Writes are refused while space is short, so no WAL sync would trigger another attempt. */
   #tryAgain(): void {
     const delayMs = this.#retryMs
-    this.#retryMs = Math.min(2 * delayMs, STARVED_RETRY_MS.max)
+    this.#retryMs = Math.min(2 * delayMs, NO_SPACE_RETRY_MS.max)
     this.#options.clock.after(delayMs, () => {
-      if (this.#stopping || !this.#starved || this.#options.wal.failed) return
+      if (this.#stopping || !this.#isOutOfSpace || this.#options.wal.failed) return
       if (this.#running || this.#options.wal.isOutOfSpace) this.#tryAgain()
       else this.#begin()
     })

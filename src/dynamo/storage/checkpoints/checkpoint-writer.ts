@@ -24,7 +24,7 @@ import { checkpointName, encodeHeader, type StorageKeys, TEMPORARY } from '../fo
 import { FRAME_HEADER_BYTES, FrameBuilder, saltChecksum } from '../format/frames.ts'
 import type { RecordTest } from '../memtable/memtable.ts'
 import type { StorageState } from '../storage-state.ts'
-import { type Coverage, FACTS, unitOf } from './units.ts'
+import { type Coverage, CATALOG_UNIT, unitOf } from './units.ts'
 
 const BLOCK_BYTES_EXPECTED = 128 << 10
 /** The file is synced at this interval, so that a WAL sync never waits behind a large flush. */
@@ -41,7 +41,7 @@ export interface CheckpointWork {
   /** Makes all changes so far durable. */
   readonly syncWal: () => Promise<void>
   /** Called after writing `bytes`. Resolves when more may be written. */
-  readonly pace: (bytes: number) => Promise<void>
+  readonly throttle: (bytes: number) => Promise<void>
   /** How many bytes to encode without yielding to the event loop. */
   readonly blockBytes: () => number
   /** Whether to give up, because the storage is closing or the WAL needs the disk space. */
@@ -96,7 +96,7 @@ async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolea
   await file.append([encodeHeader({ kind: 'checkpoint', ...keys, ...work.coverage, number, repeats: false })])
   const blocks = new Blocks(work, file)
   const { frame } = blocks
-  if (from === FACTS) {
+  if (from === CATALOG_UNIT) {
     for (const [name, bytes] of state.catalog) {
       encodeCatalogEntry(frame, name, bytes)
       blocks.count('catalog')
@@ -111,7 +111,7 @@ async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolea
   for (const partition of state.partitions()) {
     if (unitOf(partition) < from || unitOf(partition) >= to) continue
     // Copy a record straight from the arena. One that has a tail or would fill the block is left to the loop below.
-    const isLeftOver: RecordTest = (buffer, at, bytes, bucket, keyAt, _hash, hasTail) => {
+    const needsEncoding: RecordTest = (buffer, at, bytes, bucket, keyAt, _hash, hasTail) => {
       if (hasTail || !blocks.fits(at + bytes - keyAt)) return true
       beginRecordEntry(frame, 0, partition, bucket)
       frame.writer.range(buffer, keyAt, at)
@@ -119,7 +119,7 @@ async function writeBlocks(work: CheckpointWork, file: DiskFile): Promise<boolea
       blocks.count('records')
       return false
     }
-    for (const entry of state.memtable.scanMatching(partition, EVERY_HASH, isLeftOver)) {
+    for (const entry of state.memtable.scanMatching(partition, EVERY_HASH, needsEncoding)) {
       if (entry === null) continue
       encodeRecordEntry(frame, partition, entry.bucket, entry.key, entry.bytes, NO_DOTS)
       blocks.count('records')
@@ -187,7 +187,7 @@ class Blocks {
       this.#unsynced = 0
       await this.#file.sync()
     }
-    await this.#work.pace(bytes)
+    await this.#work.throttle(bytes)
     this.#blockBytes = this.#work.blockBytes()
     return !this.#work.abandoned()
   }

@@ -1,5 +1,6 @@
-// A checkpoint covers a range of units. Unit 0 (`FACTS`) is the catalog and the hints, and unit 1 + id is the partition
-// with that id. Layers map each unit to its effective checkpoint, which determines how far back the WAL is needed.
+// A checkpoint covers a range of units. Unit 0 (`CATALOG_UNIT`) is the catalog and the hints, and unit 1 + id is the
+// partition with that id. Layers map each unit to its effective checkpoint, which determines how far back the WAL is
+// needed.
 // Invariant: the layers always tile all units, and the checkpoint layered last over a unit is the effective one.
 
 import type { PartitionId } from '../../../core/ring/partition.ts'
@@ -7,7 +8,7 @@ import type { Lsn } from '../format/entries.ts'
 
 export type Unit = number
 
-export const FACTS: Unit = 0
+export const CATALOG_UNIT: Unit = 0
 /** The exclusive upper bound of all units. */
 export const UNITS_END: Unit = 0xffff_ffff
 
@@ -28,7 +29,7 @@ export interface Coverage {
 }
 
 /** The coverage of units that have no checkpoint, which need the WAL from its beginning. */
-export const NOTHING: Coverage = { from: FACTS, to: UNITS_END, lsn: 1, batch: 1 }
+export const NOTHING: Coverage = { from: CATALOG_UNIT, to: UNITS_END, lsn: 1, batch: 1 }
 
 /** A run of consecutive units whose effective checkpoint is `by`. */
 export interface Layer<T extends Coverage> {
@@ -50,7 +51,7 @@ export function layered<T extends Coverage>(over: readonly Layer<T>[], by: T): L
 }
 
 export function layersOf<T extends Coverage>(bottom: T, files: readonly T[]): Layer<T>[] {
-  let layers: Layer<T>[] = [{ from: FACTS, to: UNITS_END, by: bottom }]
+  let layers: Layer<T>[] = [{ from: CATALOG_UNIT, to: UNITS_END, by: bottom }]
   for (const file of files) layers = layered(layers, file)
   return layers
 }

@@ -59,7 +59,7 @@ export class DiskFrameReader {
    * Reports every frame and gap from the offset `from` on. It takes callbacks instead of returning an async iterator: a
    * WAL can hold millions of frames, and an iterator step costs as much as a frame.
    */
-  async read(from: number, take: (frame: DiskFrame) => void, skipped: (gap: Gap) => void): Promise<void> {
+  async read(from: number, onFrame: (frame: DiskFrame) => void, onGap: (gap: Gap) => void): Promise<void> {
     let at = Math.min(from, this.#end)
     let gapFrom = -1
     this.#windowAt = at
@@ -73,13 +73,13 @@ export class DiskFrameReader {
           if (gapFrom < 0) gapFrom = at
           at = await this.#nextMagic(at + 1)
         } else {
-          if (gapFrom >= 0) skipped({ offset: gapFrom, bytes: at - gapFrom })
+          if (gapFrom >= 0) onGap({ offset: gapFrom, bytes: at - gapFrom })
           gapFrom = -1
-          take(frame)
+          onFrame(frame)
           at += frame.bytes
         }
       }
-      if (gapFrom >= 0) skipped({ offset: gapFrom, bytes: this.#end - gapFrom })
+      if (gapFrom >= 0) onGap({ offset: gapFrom, bytes: this.#end - gapFrom })
     } finally {
       // Wait for the read-ahead, so that the caller can close the file.
       await this.#ahead

@@ -10,13 +10,13 @@
 
 /** A page with more entries is split when it is next rebuilt, which bounds the work of an insertion. */
 const ENTRIES_MAX = 3072
-/** Load factors: a page is rebuilt when it reaches `max`, and is at `made` afterwards. */
-const LOAD = { max: 0.86, made: 0.62 }
+/** Load factors: a page is rebuilt when it reaches `max`, and is at `rebuilt` afterwards. */
+const LOAD = { max: 0.86, rebuilt: 0.62 }
 /** Extra hash range to allocate when entries arrive in ascending order, as they do while a checkpoint is loaded. */
 const AHEAD = 1.5
 const HOME_SLOTS_MIN = 8
 /** Overflow slots after the last home slot. */
-const SPILL = 8
+const OVERFLOW_SLOTS = 8
 
 /** The memory that a page takes besides its slots: its own object and that of the typed array. */
 const PAGE_OVERHEAD_BYTES = 320
@@ -48,7 +48,7 @@ export class IndexPage {
 
   constructor(from: number) {
     this.from = from
-    this.#slots = new Uint32Array(2 * (HOME_SLOTS_MIN + SPILL))
+    this.#slots = new Uint32Array(2 * (HOME_SLOTS_MIN + OVERFLOW_SLOTS))
   }
 
   get count(): number {
@@ -165,11 +165,11 @@ export class IndexPage {
 
   /** Whether so few entries are left that the page should be rebuilt smaller. */
   get isSparse(): boolean {
-    return this.#homeSlots > HOME_SLOTS_MIN && this.#count < LOAD.made * 0.5 * this.#homeSlots
+    return this.#homeSlots > HOME_SLOTS_MIN && this.#count < LOAD.rebuilt * 0.5 * this.#homeSlots
   }
 
   /** Rebuilds the page with free slots for `hash` and more. Returns one page, or two if one would be too large. */
-  remade(hash: number): IndexPage[] {
+  rebuilt(hash: number): IndexPage[] {
     const occupied = this.#occupiedSlots()
     const count = occupied.length
     const hashAt = (entry: number): number => this.hash(occupied[entry] as number)
@@ -198,13 +198,13 @@ export class IndexPage {
     if (count === 0) return page
     const low = this.hash(occupied[0] as number)
     const high = this.hash(occupied[count - 1] as number)
-    page.#homeSlots = Math.max(HOME_SLOTS_MIN, Math.ceil((ahead * count) / LOAD.made))
+    page.#homeSlots = Math.max(HOME_SLOTS_MIN, Math.ceil((ahead * count) / LOAD.rebuilt))
     page.#low = low
     page.#scale = page.#homeSlots / (ahead * (high - low + 1))
     // Find the last slot needed. Clustered hashes displace each other, in the worst case far past the last home slot.
     let last = -1
     for (const slot of occupied) last = Math.max(last + 1, page.#homeSlot(this.hash(slot)))
-    page.#slots = new Uint32Array(2 * (Math.max(page.#homeSlots, last + 1) + SPILL))
+    page.#slots = new Uint32Array(2 * (Math.max(page.#homeSlots, last + 1) + OVERFLOW_SLOTS))
     page.#count = count
     page.#soleLabel = this.#label(occupied[0] as number)
     const isMixed = this.#labels !== null && occupied.some((slot) => this.#label(slot) !== page.#soleLabel)

@@ -62,8 +62,9 @@ export interface Memtable {
   scan(partition: PartitionId, after: ScanPosition | null): IterableIterator<MemtableEntry>
   /**
    * Like `scan`, but yields only the records in `range` that `isWanted` accepts. The test runs on raw bytes, because
-   * building an entry costs ten times as much. Yields null after every `SIFTED` skipped records, so that the caller can
-   * yield to the event loop. With `after`, the scan starts after that position instead of at the start of `range`.
+   * building an entry costs ten times as much. Yields null after every `SKIPPED_PER_YIELD` skipped records, so that the
+   * caller can yield to the event loop. With `after`, the scan starts after that position instead of at the start of
+   * `range`.
    */
   scanMatching(
     partition: PartitionId,
@@ -108,7 +109,7 @@ export type RecordTest = (
 ) => boolean
 
 /** How many records `scanMatching` skips before it yields null. */
-export const SIFTED = 512
+export const SKIPPED_PER_YIELD = 512
 
 export class Entry implements MemtableEntry {
   readonly bucket: string

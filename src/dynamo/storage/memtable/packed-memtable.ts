@@ -35,7 +35,7 @@ import {
   type MemtableEntry,
   type RecordTest,
   type ScanPosition,
-  SIFTED,
+  SKIPPED_PER_YIELD,
   type Usage,
 } from './memtable.ts'
 import { PartitionTable } from './partition-table.ts'
@@ -261,7 +261,7 @@ export class PackedMemtable implements Memtable {
         }
         number = table.numberOf(position?.hash.hi ?? from)
         const page = table.pages[number] as IndexPage
-        slot = position === null ? page.seek(from) : this.#firstBehind(page, position)
+        slot = position === null ? page.seek(from) : this.#firstSlotAfter(page, position)
         moves = this.#moves
       }
       let page = table.pages[number] as IndexPage
@@ -278,7 +278,7 @@ export class PackedMemtable implements Memtable {
       const isPassedOver = isWanted !== null && !this.#isWanted(ref, page.hash(slot), isWanted)
       if (isPassedOver) {
         passedOver++
-        if (passedOver < SIFTED) continue
+        if (passedOver < SKIPPED_PER_YIELD) continue
         // Yield null now and then, so that the caller can pause.
         passedOver = 0
       }
@@ -301,7 +301,7 @@ export class PackedMemtable implements Memtable {
     return new Entry(this.#buckets.name(bucket), key, null, this.#record(buffer), this.#lsnOf(ref, buffer))
   }
 
-  #firstBehind(page: IndexPage, position: ScanPosition): number {
+  #firstSlotAfter(page: IndexPage, position: ScanPosition): number {
     const { hi } = position.hash
     let slot = page.seek(hi)
     while (page.ref(slot) !== NO_REF && page.hash(slot) === hi) {
@@ -369,12 +369,12 @@ export class PackedMemtable implements Memtable {
     given: R | Split,
     lsn: Lsn,
   ): R | Split {
-    const record = given instanceof Split ? this.#constant(given) : given
+    const record = given instanceof Split ? this.#withImmutableTail(given) : given
     this.#put(partition, bucket, key, record, lsn)
     return record
   }
 
-  #constant(record: Split): Split {
+  #withImmutableTail(record: Split): Split {
     const tail = keptTail(record.tail, !this.#arena.isOwn(record.tail.buffer))
     return tail === record.tail ? record : new Split(record.head, tail)
   }
@@ -413,8 +413,8 @@ export class PackedMemtable implements Memtable {
     if (record.length >= this.#largeBytes) this.#arena.mark(ref, number)
 
     // Update the counts and the index, and release what the old item held.
-    this.#refer(number, refsBefore, -1)
-    this.#refer(number, refs, 1)
+    this.#countReferences(number, refsBefore, -1)
+    this.#countReferences(number, refs, 1)
     const tailBytesBefore = this.#release(tailBefore)
     const grown = bytes + (tail?.length ?? 0) - (bytesBefore + tailBytesBefore)
     if (isInPlace && grown === 0) return
@@ -431,7 +431,7 @@ export class PackedMemtable implements Memtable {
     return (buffer[this.#head.recordAt] as number) & HAS_REFS ? refsOf(this.#record(buffer)) : NO_REFS
   }
 
-  #refer(bucket: number, refs: readonly ValueRef[], sign: 1 | -1): void {
+  #countReferences(bucket: number, refs: readonly ValueRef[], sign: 1 | -1): void {
     if (refs.length > 0) this.#buckets.addOnDisk(bucket, this.references.change(refs, sign))
   }
 
@@ -465,14 +465,14 @@ export class PackedMemtable implements Memtable {
     let table = this.#tables.get(partition)
     if (table === undefined) table = this.#tables.set(partition, new PartitionTable())
     else this.#indexBytes -= table.indexBytes
-    table.insert(hash.hi, this.#smallerOfHash(table, ref), ref, labelOf(bucket))
+    table.insert(hash.hi, this.#rankAmongEqualHashes(table, ref), ref, labelOf(bucket))
     this.#buckets.markPartition(bucket, partition)
     this.#indexBytes += table.indexBytes
     this.#moves++
   }
 
   /** The number of entries with the same hash that sort before this item. */
-  #smallerOfHash(table: PartitionTable, ref: Ref): number {
+  #rankAmongEqualHashes(table: PartitionTable, ref: Ref): number {
     const { hi } = this.#lastLookup.hash
     const page = table.pageOf(hi)
     const first = page.seek(hi)
@@ -490,7 +490,7 @@ export class PackedMemtable implements Memtable {
     if (ref === NO_REF) return false
     const bytes = this.#sizeOf(ref)
     const { tail } = this.#head
-    this.#refer(this.#head.bucket, this.#refsOf(ref), -1)
+    this.#countReferences(this.#head.bucket, this.#refsOf(ref), -1)
     const table = this.#tables.get(partition) as PartitionTable
     this.#indexBytes -= table.indexBytes
     table.remove(this.#page as IndexPage, this.#slot)

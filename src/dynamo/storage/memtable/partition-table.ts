@@ -42,15 +42,15 @@ export class PartitionTable {
     return low
   }
 
-  /** Inserts an entry. `behind` is the number of entries with the same hash that sort before the new one. */
-  insert(hash: number, behind: number, ref: number, label: number): void {
+  /** Inserts an entry. `rank` is the number of entries with the same hash that sort before the new one. */
+  insert(hash: number, rank: number, ref: number, label: number): void {
     for (;;) {
       const page = this.pageOf(hash)
       const bytesBefore = page.bytes
-      const isInserted = page.insert(page.seek(hash) + behind, hash, ref, label)
+      const isInserted = page.insert(page.seek(hash) + rank, hash, ref, label)
       this.#indexBytes += page.bytes - bytesBefore
       if (isInserted) break
-      this.#remake(page, hash)
+      this.#rebuild(page, hash)
     }
     this.#count++
   }
@@ -59,7 +59,7 @@ export class PartitionTable {
     page.remove(slot)
     this.#count--
     if (page.count > 0 || page === this.#pages[0]) {
-      if (page.isSparse) this.#remake(page, page.from)
+      if (page.isSparse) this.#rebuild(page, page.from)
       return
     }
     // Drop the empty page. The previous page now covers its hashes.
@@ -67,14 +67,14 @@ export class PartitionTable {
   }
 
   /** Replaces the page with one or two that have space for an entry with this hash. */
-  #remake(page: IndexPage, hash: number): void {
-    this.#replace(page, page.remade(hash))
+  #rebuild(page: IndexPage, hash: number): void {
+    this.#replace(page, page.rebuilt(hash))
   }
 
-  #replace(page: IndexPage, remade: readonly IndexPage[]): void {
-    this.#pages.splice(this.#pages.indexOf(page), 1, ...remade)
+  #replace(page: IndexPage, rebuilt: readonly IndexPage[]): void {
+    this.#pages.splice(this.#pages.indexOf(page), 1, ...rebuilt)
     this.#only = this.#pages.length === 1 ? (this.#pages[0] as IndexPage) : null
     this.#indexBytes -= page.bytes
-    for (const { bytes } of remade) this.#indexBytes += bytes
+    for (const { bytes } of rebuilt) this.#indexBytes += bytes
   }
 }

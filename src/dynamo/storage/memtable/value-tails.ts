@@ -1,12 +1,12 @@
 // A numbered table of tails. A tail is the large value at the end of a record, kept outside the arena in the immutable
 // buffer in which it arrived.
-// Invariants: a tail keeps its number until it is removed, and it pins at most `AROUND_BYTES_MAX` more memory than its
+// Invariants: a tail keeps its number until it is removed, and it pins at most `EXTRA_BYTES_MAX` more memory than its
 // length.
 
 import { ownedBytes } from '../../../owned.ts'
 
 /** How much larger than the tail its buffer may be, to allow for the rest of the message that carried it. */
-const AROUND_BYTES_MAX = 16 << 10
+const EXTRA_BYTES_MAX = 16 << 10
 
 export class Tails {
   readonly #tails: (Uint8Array | null)[] = []
@@ -69,7 +69,7 @@ export class Tails {
 }
 
 /** Returns the tail itself if it is immutable and its buffer holds little else, and a copy otherwise. */
-export function keptTail(tail: Uint8Array, isConstant: boolean): Uint8Array {
-  if (isConstant && tail.buffer.byteLength <= tail.length + AROUND_BYTES_MAX) return tail
+export function keptTail(tail: Uint8Array, isImmutable: boolean): Uint8Array {
+  if (isImmutable && tail.buffer.byteLength <= tail.length + EXTRA_BYTES_MAX) return tail
   return ownedBytes(tail)
 }

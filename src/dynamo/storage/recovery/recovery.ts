@@ -160,7 +160,7 @@ class Recovery {
       progress: (bytes, state) => this.#progress.read(bytes, state),
     })
     const { state } = loaded
-    const from = loaded.isWhole ? firstNeeded(places, loaded.batch) : 0
+    const from = loaded.isIntact ? firstNeeded(places, loaded.batch) : 0
     const { wal, catalog } = await this.#readWal(ownFiles('segment', from), unusedSegment, loaded, keys, manifest)
     const newestUsed = places.at(-1)?.number ?? 0
     const copy = inventory.names.includes(MANIFEST) ? await readCatalogCopy(this.#work, keys, newestUsed) : null
@@ -233,18 +233,18 @@ class Recovery {
     keys: StorageKeys,
     manifest: FileHeader | null,
   ): Promise<{ readonly wal: WalReader; readonly catalog: CatalogReplay }> {
-    const { state, layers, batch, isWhole } = loaded
+    const { state, layers, batch, isIntact } = loaded
     const segments = files.filter((file) => file !== unusedSegment)
     // The first segment may start before the first needed batch. The WAL must be contiguous from the start of that
     // segment.
-    const first = segments[0]?.header?.batch ?? (isWhole ? batch : 0)
+    const first = segments[0]?.header?.batch ?? (isIntact ? batch : 0)
     const lsns = layers.map(({ by }) => by.lsn)
     const start = {
       nextBatch: Math.min(batch, first),
       nextLsn: Math.max(...lsns),
       replayLsn: Math.min(...lsns),
       // With a corrupt checkpoint, some records may come from an older checkpoint that the WAL does not reach back to.
-      mayHaveGapBeforeFirstBatch: !isWhole,
+      mayHaveGapBeforeFirstBatch: !isIntact,
     }
     const target = new ReplayFilter(state, layers)
     let lastLostLsn = 0
@@ -259,7 +259,7 @@ class Recovery {
     const gap = await this.#readSegments(segments, wal, state)
     if (unusedSegment) await this.#readUnusedSegment(unusedSegment, wal, state)
     const corruptions = this.#corrupted.length
-    this.#judgeEnd(segments, wal, manifest, gap, loaded.reaches)
+    this.#checkEnd(segments, wal, manifest, gap, loaded.reaches)
     const { replayLsn, mayHaveGapBeforeFirstBatch } = wal.position
     if (this.#corrupted.length > corruptions || mayHaveGapBeforeFirstBatch) onLoss(replayLsn, Infinity)
     return { wal, catalog: { lsnOf: (name) => target.catalogLsnOf(name), lastLostLsn } }
@@ -301,7 +301,7 @@ class Recovery {
   /**
    * Checks whether the WAL has lost its end, and finds a torn tail. `files` are the segments that were replayed.
    */
-  #judgeEnd(
+  #checkEnd(
     files: readonly StoredFile[],
     wal: WalReader,
     manifest: FileHeader | null,

@@ -50,7 +50,7 @@ export interface CapacityOptions {
   readonly disk: DiskBudget | null
   readonly wal: () => { readonly pendingBytes: number; readonly isOutOfSpace: boolean }
   readonly pendingBytesMax: number
-  readonly isStarved: () => boolean
+  readonly isCheckpointOutOfSpace: () => boolean
   /** Called before each periodic check. */
   readonly onChecked: () => void
 }
@@ -70,7 +70,7 @@ export class Capacity {
    * Returns whether the storage is full. Called before every client write, and whenever the answer may have changed.
    */
   check(): boolean {
-    const { memory, disk, clock, isExhausted, isStarved } = this.#options
+    const { memory, disk, clock, isExhausted, isCheckpointOutOfSpace } = this.#options
     const wal = this.#options.wal()
     const now = clock.monotonic()
     const isFull =
@@ -79,21 +79,21 @@ export class Capacity {
       disk?.refresh(now) === 'full' ||
       wal.pendingBytes > this.#options.pendingBytesMax ||
       wal.isOutOfSpace ||
-      isStarved()
+      isCheckpointOutOfSpace()
     if (isFull) this.#checkAgain()
     if (isFull !== this.#loggedFull) this.#report(isFull)
     return isFull
   }
 
   get exceeded(): ExceededQuotas {
-    const { memory, disk, clock, isExhausted, isStarved } = this.#options
+    const { memory, disk, clock, isExhausted, isCheckpointOutOfSpace } = this.#options
     const wal = this.#options.wal()
     const now = clock.monotonic()
     return {
       memory: memory.refresh(now) === 'full' || isExhausted(),
       disk: disk?.refresh(now) === 'full',
       log: wal.isOutOfSpace,
-      checkpoint: isStarved(),
+      checkpoint: isCheckpointOutOfSpace(),
       pace: wal.pendingBytes > this.#options.pendingBytesMax,
     }
   }

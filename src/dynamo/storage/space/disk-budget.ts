@@ -1,16 +1,16 @@
 // Checks whether the data directory may grow, given its budget and the file system's free space. Freeing space takes
 // space: a delete is logged, and a file is rewritten before it is removed. So a reserve is kept below both limits, and
-// each kind of writer may use only a certain share of it (`DEPTH`). The storage stays full until half a reserve more is
-// free (hysteresis). A file system that does not report its space imposes no limit.
+// each kind of writer may use only a certain share of it (`RESERVE_SHARE`). The storage stays full until half a reserve
+// more is free (hysteresis). A file system that does not report its space imposes no limit.
 
 import { reportIfBug } from '../../../errors.ts'
 import type { Clock } from '../../../support/ports/clock.ts'
 import type { MeteredDisk } from './metered-disk.ts'
 
 /** The interval between queries of the file system's free space. */
-const ASK_MS = 1000
+const QUERY_INTERVAL_MS = 1000
 /** The reserve covers deletes, repair, the end of the WAL, and checkpoints that coexist with the files they replace. */
-const RESERVE = { bytesMin: 32 << 20, ranges: 3, shareMost: 0.15 }
+const RESERVE = { bytesMin: 32 << 20, ranges: 3, shareMax: 0.15 }
 const HYSTERESIS = 0.5
 /**
  * The share of the reserve that each kind of writer may use. Client writes use none. `copies` of acknowledged writes
@@ -18,14 +18,14 @@ const HYSTERESIS = 0.5
  * more. `syncedRemovals`, those from an anti-entropy sync, use the most, because tombstones are purged only after a
  * sync has ended. The rest is for deletes, checkpoints, compaction and a restart.
  */
-export const DEPTH = { copies: 1 / 8, removals: 3 / 8, syncedRemovals: 5 / 8 } as const
+export const RESERVE_SHARE = { copies: 1 / 8, removals: 3 / 8, syncedRemovals: 5 / 8 } as const
 /** New data is on disk up to three times: in the WAL, in a checkpoint, and in the checkpoint that replaces it. */
 const COPIES_MAX = 3
 /**
  * Other programs write to the file system too, so it is also queried after this share of its free space has been
  * written.
  */
-const ASK_SHARE = 1 / 64
+const QUERY_SHARE = 1 / 64
 const NEIGHBOURS_MAX = 4
 
 /**
@@ -33,7 +33,7 @@ const NEIGHBOURS_MAX = 4
  * one checkpoint.
  */
 export function reserveOf(bytes: number, rangeBytes: number): number {
-  return Math.min(bytes * RESERVE.shareMost, Math.max(RESERVE.bytesMin, RESERVE.ranges * rangeBytes))
+  return Math.min(bytes * RESERVE.shareMax, Math.max(RESERVE.bytesMin, RESERVE.ranges * rangeBytes))
 }
 
 export interface DiskMetrics {
@@ -66,12 +66,12 @@ export class DiskBudget {
   readonly #options: DiskBudgetOptions
   #space: { readonly free: number; readonly total: number } | null = null
   /** The time of the last query, and the bytes used at that time. */
-  #askedAt = -Infinity
-  #usedThen = 0
+  #queriedAt = -Infinity
+  #usedAtQuery = 0
   /** The file system's other contents, as a multiple of the directory. They may belong to other nodes, whose checkpoints need space too. */
   #neighbours = 0
   #removals = 0
-  #asking: Promise<void> | null = null
+  #query: Promise<void> | null = null
   #isFull = false
   /** The size of the last value that was refused while the disk is full. */
   #refusedBytes = 0
@@ -83,9 +83,10 @@ export class DiskBudget {
   /** Starts a query of the free space if one is due, and returns whether the disk is full. `now` is monotonic time. */
   refresh(now: number): 'full' | 'has-room' {
     const { disk } = this.#options
-    const isOutdated = disk.usedBytes - this.#usedThen > (this.#space?.free ?? Infinity) * ASK_SHARE
+    const isOutdated = disk.usedBytes - this.#usedAtQuery > (this.#space?.free ?? Infinity) * QUERY_SHARE
     // Query again right after a removal, which may have freed enough space.
-    if (isOutdated || disk.removals !== this.#removals || now - this.#askedAt >= ASK_MS) void this.ask()
+    if (isOutdated || disk.removals !== this.#removals || now - this.#queriedAt >= QUERY_INTERVAL_MS)
+      void this.queryFreeSpace()
     const { spareBytes } = this
     if (spareBytes < 0) this.#isFull = true
     else if (this.#isFull && spareBytes >= this.reserveBytes * HYSTERESIS && this.roomBytes >= this.#refusedBytes) {
@@ -117,18 +118,18 @@ export class DiskBudget {
 
   /** The most new data that may be stored now, whoever writes it. */
   get roomBytes(): number {
-    return (this.spareBytes + this.reserveBytes * DEPTH.copies) / COPIES_MAX
+    return (this.spareBytes + this.reserveBytes * RESERVE_SHARE.copies) / COPIES_MAX
   }
 
   /** Whether a removal may log this much. The budget does not count, so that a directory above it can shrink. */
-  hasRoomForRemoval(bytes: number, isSynced: boolean = false): boolean {
+  hasRoomForRemoval(bytes: number, isFromSync: boolean = false): boolean {
     const left = this.#freeAmong(this.#options.sharers) - this.#committedBytes - bytes
-    const depth = isSynced ? DEPTH.syncedRemovals : DEPTH.removals
-    return left >= this.reserveBytes * (1 - depth)
+    const usableShare = isFromSync ? RESERVE_SHARE.syncedRemovals : RESERVE_SHARE.removals
+    return left >= this.reserveBytes * (1 - usableShare)
   }
 
   #freeAmong(sharers = 1): number {
-    return (this.#space?.free ?? Infinity) / sharers - Math.max(0, this.#options.disk.usedBytes - this.#usedThen)
+    return (this.#space?.free ?? Infinity) / sharers - Math.max(0, this.#options.disk.usedBytes - this.#usedAtQuery)
   }
 
   /**
@@ -146,21 +147,21 @@ export class DiskBudget {
   }
 
   /** Queries the file system. Concurrent calls share one query. */
-  ask(): Promise<void> {
-    return (this.#asking ??= this.#ask().finally(() => {
-      this.#asking = null
+  queryFreeSpace(): Promise<void> {
+    return (this.#query ??= this.#queryFreeSpace().finally(() => {
+      this.#query = null
     }))
   }
 
-  async #ask(): Promise<void> {
+  async #queryFreeSpace(): Promise<void> {
     const { disk, clock, sharers = 1 } = this.#options
-    this.#askedAt = clock.monotonic()
+    this.#queriedAt = clock.monotonic()
     this.#removals = disk.removals
     try {
       if (this.#isFull) await disk.noticeRemovals()
       const used = disk.usedBytes
       this.#space = await disk.space()
-      this.#usedThen = used
+      this.#usedAtQuery = used
       const others = (finite(this.#space.total) - finite(this.#space.free)) / sharers - used
       this.#neighbours = others > 0 ? Math.min(NEIGHBOURS_MAX, others / used) : 0
     } catch (error) {

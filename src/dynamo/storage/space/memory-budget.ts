@@ -9,7 +9,7 @@ const HYSTERESIS = 0.05
  * Headroom for overhead that grows between samples. The need does not depend on the budget, but a small budget cannot
  * spare it all.
  */
-const SLACK = { bytes: 20 << 20, shareLeast: 0.05, shareMost: 1 / 8 }
+const SLACK = { bytes: 20 << 20, shareMin: 0.05, shareMax: 1 / 8 }
 /** The minimum interval between samples. */
 const SAMPLE_MS = 1000
 /**
@@ -26,7 +26,7 @@ const FALL_MS = 30_000
 const DATA_RESERVE = { bytes: 16 << 20, share: 1 / 8 }
 
 /** How far data may exceed its target while it moves to disk. `HYSTERESIS` of the budget applies if it is larger. */
-const ALLOWANCE = { bytes: 16 << 20, shareMost: 1 / 12 }
+const ALLOWANCE = { bytes: 16 << 20, shareMax: 1 / 12 }
 
 /** Repair may take this share of the allowance beyond the size at which clients' writes are refused. */
 const REPAIR_SHARE = 1 / 2
@@ -91,11 +91,11 @@ export class MemoryBudget {
   readonly #headroom: number
   readonly #dataReserve: number
   /** Above this resident size, a collection is forced instead of waiting for V8 to run one. */
-  readonly #near: number
+  readonly #collectAboveBytes: number
   #sampledAt = -Infinity
   #sample: ProcessMemory = { resident: 0, buffers: 0, heap: 0 }
   /** The data size at the last sample. */
-  #dataThen = 0
+  #dataAtSample = 0
   #overhead = 0
   /** Resident memory that is not heap, buffers or `#kept`. */
   #native = 0
@@ -109,17 +109,17 @@ export class MemoryBudget {
   #dataMin = Infinity
   #collectedAt = -Infinity
   #collectMs = COLLECT_MS.min
-  /** Whether resident memory has been below `#near` at some time since the last forced collection. */
-  #wasWithin = true
+  /** Whether resident memory has been below `#collectAboveBytes` at some time since the last forced collection. */
+  #wasBelowThreshold = true
   /** Whether the next sample replaces the estimate of the overhead. */
   #restartsEstimate = false
 
   constructor(options: MemoryBudgetOptions) {
     const { bytesMax, processMemory } = options
     this.#options = options
-    const slack = Math.min(bytesMax * SLACK.shareMost, Math.max(bytesMax * SLACK.shareLeast, SLACK.bytes))
+    const slack = Math.min(bytesMax * SLACK.shareMax, Math.max(bytesMax * SLACK.shareMin, SLACK.bytes))
     this.#limit = processMemory === null ? bytesMax : bytesMax - slack
-    this.#near = bytesMax - slack / 2
+    this.#collectAboveBytes = bytesMax - slack / 2
     this.#headroom = this.#limit - bytesMax * HYSTERESIS
     this.#dataReserve = Math.min(bytesMax, Math.max(DATA_RESERVE.bytes, bytesMax * DATA_RESERVE.share))
   }
@@ -149,7 +149,7 @@ export class MemoryBudget {
     const { bytesMax } = this.#options
     return Math.max(
       bytesMax * HYSTERESIS,
-      this.isSampled ? Math.min(ALLOWANCE.bytes, bytesMax * ALLOWANCE.shareMost) : 0,
+      this.isSampled ? Math.min(ALLOWANCE.bytes, bytesMax * ALLOWANCE.shareMax) : 0,
     )
   }
 
@@ -195,7 +195,7 @@ export class MemoryBudget {
   /** The data and the overhead. Data that has shrunk since the last sample counts until the next one. */
   #usedBytes(data: number): number {
     if (!this.isSampled) return data
-    return this.#sample.buffers + Math.max(0, data - this.#dataThen) + this.#overhead
+    return this.#sample.buffers + Math.max(0, data - this.#dataAtSample) + this.#overhead
   }
 
   #updateIsFull(data: number): void {
@@ -218,10 +218,10 @@ export class MemoryBudget {
       this.#dataMax = 0
       this.#fullSince = now
     }
-    const isNearBudget = this.#sample.resident > this.#near
+    const isNearBudget = this.#sample.resident > this.#collectAboveBytes
     // If the overhead leaves less than the reserve, a collection helps only briefly, and it discards compiled code.
-    const isCramped = this.#overhead + this.#dataReserve > this.#limit && this.canSpill()
-    if (!isNearBudget && !isCramped) this.#wasWithin = true
+    const isOverheadTooLarge = this.#overhead + this.#dataReserve > this.#limit && this.canSpill()
+    if (!isNearBudget && !isOverheadTooLarge) this.#wasBelowThreshold = true
     const hasReleasedMuch = this.#dataMax - data >= this.#options.bytesMax * HYSTERESIS
     const isFullForLong = now - this.#fullSince >= Math.max(FULL_MS, 2 * (this.#collectedAt - this.#fullSince))
     if (isNearBudget || hasReleasedMuch || isFullForLong) this.#collectGarbage(now, hasReleasedMuch)
@@ -230,8 +230,8 @@ export class MemoryBudget {
   #collectGarbage(now: number, hasReleasedMuch: boolean): void {
     const { collectGarbage } = this.#options
     if (collectGarbage === null || now - this.#collectedAt < this.#collectMs) return
-    this.#collectMs = this.#wasWithin ? COLLECT_MS.min : Math.min(2 * this.#collectMs, COLLECT_MS.max)
-    this.#wasWithin = false
+    this.#collectMs = this.#wasBelowThreshold ? COLLECT_MS.min : Math.min(2 * this.#collectMs, COLLECT_MS.max)
+    this.#wasBelowThreshold = false
     this.#collectedAt = now
     collectGarbage()
     // After data has released much memory, earlier peaks no longer apply, so restart the estimate. Otherwise keep it,
@@ -259,7 +259,7 @@ export class MemoryBudget {
     const other = Math.min(Math.max(0, sample.buffers - data), this.#options.bytesMax * OTHER_BUFFERS.shareMax)
     this.#otherBuffers += (other - this.#otherBuffers) * OTHER_BUFFERS.weight
     this.#sample = sample
-    this.#dataThen = data
+    this.#dataAtSample = data
     this.#sampledAt = now
     this.#options.onSample?.(now, sample)
   }

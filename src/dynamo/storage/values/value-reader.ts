@@ -32,7 +32,7 @@ export type Fetched = Uint8Array | 'lost' | 'replaced' | 'unknown' | 'expired'
  * `exhaustive` rejects with `storage-damaged` unless all of them answer. `conclusive` also rejects if one holds a later
  * version, which a read should return instead.
  */
-export type Recourse = 'none' | 'best-effort' | 'exhaustive' | 'conclusive'
+export type DamagePolicy = 'none' | 'best-effort' | 'exhaustive' | 'conclusive'
 
 export class ValueReader {
   reads = 0
@@ -87,27 +87,27 @@ export class ValueReader {
   }
 
   /** Loads the versions' values, or marks them as lost. Call it in the event loop turn in which they were decoded. */
-  load(name: KeyName, versions: readonly Version[], recourse: Recourse): Promise<Version[]> {
-    return Promise.all(versions.map((version) => this.#load(name, version, recourse)))
+  load(name: KeyName, versions: readonly Version[], damagePolicy: DamagePolicy): Promise<Version[]> {
+    return Promise.all(versions.map((version) => this.#load(name, version, damagePolicy)))
   }
 
-  async #load(name: KeyName, version: Version, recourse: Recourse): Promise<Version> {
+  async #load(name: KeyName, version: Version, damagePolicy: DamagePolicy): Promise<Version> {
     const ref = refOf(version)
     if (ref === null) return version
     this.reads++
     const local = await this.read(ref)
     if (local !== null) return withValue(version, local)
-    const fetched = recourse === 'none' ? 'lost' : await this.fetchCopy({ name, dot: version.dot, ref })
+    const fetched = damagePolicy === 'none' ? 'lost' : await this.fetchCopy({ name, dot: version.dot, ref })
     if (typeof fetched !== 'string') return withValue(version, fetched)
     if (fetched === 'expired') return expiryMarkerOf(version)
-    if (!mayReturnAsLost(fetched, recourse))
+    if (!mayReturnAsLost(fetched, damagePolicy))
       throw new QuorateError('storage-damaged', 'a value is damaged, and no other replica has supplied it')
     return withValue(version, { ...ref, file: NO_FILE, offset: 0 })
   }
 }
 
-function mayReturnAsLost(fetched: 'lost' | 'replaced' | 'unknown', recourse: Recourse): boolean {
-  switch (recourse) {
+function mayReturnAsLost(fetched: 'lost' | 'replaced' | 'unknown', damagePolicy: DamagePolicy): boolean {
+  switch (damagePolicy) {
     case 'none':
     case 'best-effort':
       return true

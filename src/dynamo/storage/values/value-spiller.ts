@@ -130,15 +130,15 @@ export class ValueSpiller {
     return this.#moves.reduce((sum, { bytes }) => sum + bytes.length, 0) < this.#options.diskSpareBytes()
   }
 
-  #bucketsToSpill(isPressed: boolean): Set<string> {
+  #bucketsToSpill(hasMemoryPressure: boolean): Set<string> {
     const { state, placeOf } = this.#options
-    const isDue = (place: ValueDestination): boolean => place === 'disk' || (isPressed && place === 'auto')
+    const isDue = (place: ValueDestination): boolean => place === 'disk' || (hasMemoryPressure && place === 'auto')
     return new Set(state.memtable.buckets().filter((bucket) => isDue(placeOf(bucket))))
   }
 
   #collect(): void {
     const { state, mover, valueBytesMin } = this.#options
-    const isPressed = this.roomBytes() < 0
+    const hasMemoryPressure = this.roomBytes() < 0
     let bytes = 0
     let staged = 0
     const stage = (value: Uint8Array): Uint8Array => {
@@ -150,7 +150,7 @@ export class ValueSpiller {
       staged += value.length
       return copy
     }
-    this.#hasBacklog = state.memtable.visitLarge(this.#bucketsToSpill(isPressed), (partition, entry) => {
+    this.#hasBacklog = state.memtable.visitLarge(this.#bucketsToSpill(hasMemoryPressure), (partition, entry) => {
       const tail = entry.bytes instanceof Split ? entry.bytes.tail : null
       for (const version of decodeRecord(entry.bytes).versions) {
         const value = isAt(version, null) ? version.content?.bytes : undefined
@@ -163,6 +163,6 @@ export class ValueSpiller {
       }
       return mover.fillsAppend(this.#moves.length, bytes)
     })
-    this.#isDrained = isPressed && !this.#hasBacklog
+    this.#isDrained = hasMemoryPressure && !this.#hasBacklog
   }
 }

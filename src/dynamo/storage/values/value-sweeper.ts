@@ -108,7 +108,7 @@ export class ValueSweeper {
     try {
       do {
         await files.removeDead(wal)
-        if (files.all.size > 0) await disk.ask()
+        if (files.all.size > 0) await disk.queryFreeSpace()
         if (this.erasure) this.#follow(this.erasure)
       } while (!signal.aborted && (await this.#pass(signal)))
     } catch (error) {

@@ -1,12 +1,12 @@
 // Adaptive group commit: whether the next WAL batch should wait for more entries. Syncing a batch costs about as much
 // as coordinating a whole write, however few entries it holds, so under load a short wait pays off.
-// Invariant: a lone write never waits, and no wait lasts beyond `WITHIN_MS` after the previous batch began.
+// Invariant: a lone write never waits, and no wait lasts beyond `WAIT_MS_MAX` after the previous batch began.
 
 import type { Clock } from '../../../support/ports/clock.ts'
 
 /** A batch with fewer entries does not indicate load. */
 const ENTRIES_MIN = 4
-const WITHIN_MS = 3
+const WAIT_MS_MAX = 3
 
 function none(): void {}
 
@@ -15,9 +15,9 @@ export class GroupCommit {
   /** The previous batch's entry count and start time. */
   #lastEntries = 0
   #lastBegun = 0
-  /** The wait ends when the next batch has this many entries, or when `#enough` is called. */
+  /** The wait ends when the next batch has this many entries, or when `#endWait` is called. */
   #wanted = Infinity
-  #enough: () => void = none
+  #endWait: () => void = none
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -30,7 +30,7 @@ export class GroupCommit {
 
   /** Reports how many entries the next batch now holds. */
   holds(entries: number): void {
-    if (entries >= this.#wanted) this.#enough()
+    if (entries >= this.#wanted) this.#endWait()
   }
 
   /**
@@ -39,21 +39,21 @@ export class GroupCommit {
    */
   isWorthWaiting(entries: number): boolean {
     if (this.#lastEntries < ENTRIES_MIN || entries >= this.#lastEntries) return false
-    return this.#clock.monotonic() < this.#lastBegun + WITHIN_MS
+    return this.#clock.monotonic() < this.#lastBegun + WAIT_MS_MAX
   }
 
   /** Resolves when the next batch is as large as the previous one, or at the deadline. */
   wait(): Promise<void> {
     return new Promise((resolve) => {
-      this.#enough = (): void => {
+      this.#endWait = (): void => {
         timer.cancel()
         this.#wanted = Infinity
-        this.#enough = none
+        this.#endWait = none
         resolve()
       }
       this.#wanted = this.#lastEntries
-      const leftMs = this.#lastBegun + WITHIN_MS - this.#clock.monotonic()
-      const timer = this.#clock.after(Math.max(0, leftMs), () => this.#enough())
+      const leftMs = this.#lastBegun + WAIT_MS_MAX - this.#clock.monotonic()
+      const timer = this.#clock.after(Math.max(0, leftMs), () => this.#endWait())
     })
   }
 }

@@ -93,7 +93,7 @@ export class WriteAheadLog {
   #closed = false
   #outOfSpace: PromiseWithResolvers<void> | null = null
   /** Extra bytes allowed in the active segment, because there was no space to create the next one. */
-  #grace = 0
+  #extraSegmentBytes = 0
   /** The frame of a synced batch, kept for reuse. */
   #spare: FrameBuilder | null = null
   readonly #groupCommit: GroupCommit
@@ -424,7 +424,7 @@ export class WriteAheadLog {
     try {
       await this.#segments.switchTo(start, await createSegment(disk, keys, start, null, this.#catalogCopy))
       this.#segmentKeys = keys
-      this.#grace = 0
+      this.#extraSegmentBytes = 0
       rotation?.resolve(start)
       if (this.#rotation === rotation) this.#rotation = null
     } catch (error) {
@@ -432,13 +432,13 @@ export class WriteAheadLog {
       rotation?.reject(error)
       if (this.#rotation === rotation) this.#rotation = null
       // Let the active segment grow instead, since an append is likelier to fit than a new file.
-      this.#grace = this.#segments.currentBytes
+      this.#extraSegmentBytes = this.#segments.currentBytes
     }
   }
 
   /** The size at which the next segment is due. */
   get #segmentBytes(): number {
-    return this.#options.segmentBytes() + this.#grace
+    return this.#options.segmentBytes() + this.#extraSegmentBytes
   }
 
   /** Fails the WAL permanently after a write error, and rejects everything that waits for it. */

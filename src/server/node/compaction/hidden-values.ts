@@ -16,7 +16,7 @@ import { NOT_FINALIZED } from '../../../core/membership/cluster-view.ts'
 import { EVERY_HASH } from '../../../core/ring/key-hash.ts'
 import type { KeyName, PartitionId } from '../../../core/ring/partition.ts'
 import { TimeSlicer, WORK } from '../../../dynamo/repair/throttle.ts'
-import { type MemtableEntry, type RecordTest, SIFTED } from '../../../dynamo/storage/memtable/memtable.ts'
+import { type MemtableEntry, type RecordTest, SKIPPED_PER_YIELD } from '../../../dynamo/storage/memtable/memtable.ts'
 import { QuorateError, reportIfBug } from '../../../errors.ts'
 import { heldIn } from '../../../extensions/atomic/acceptor.ts'
 import { sleep } from '../../../support/ports/clock.ts'
@@ -77,7 +77,7 @@ export class HiddenValues {
       const foundBefore = this.#found
       for (const entry of storage.memtable.scanMatching(partition, EVERY_HASH, this.#isWorthDecoding)) {
         if (entry !== null) this.#visit(partition, entry)
-        const isOver = turns.isOver(entry === null ? SIFTED * WORK.passedOver : WORK.merged)
+        const isOver = turns.isOver(entry === null ? SKIPPED_PER_YIELD * WORK.passedOver : WORK.merged)
         if (isOver || this.#writes.length >= CONCURRENT_WRITES_MAX) await this.#pause(turns)
       }
       if (this.#found > foundBefore) unfinished.push(partition)

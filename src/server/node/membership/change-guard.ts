@@ -100,7 +100,7 @@ export async function pollConditions(
   { name: self, timings }: NodeOptions,
   table: MemberTable,
 ): Promise<Map<string, MemberCondition>> {
-  const own = { storage: identity, bootstrapping: bootstrap.isOfStorage, resyncing: resync.isActive }
+  const own = { storage: identity, bootstrapping: bootstrap.isWholeStorage, resyncing: resync.isActive }
   const conditionOf = async (member: string): Promise<MemberCondition> => {
     if (member !== self && !links.reachable(member)) return 'away'
     const reply = member === self ? own : await poll(links, member, { type: 'probe', member }, timings.failureTimeoutMs)

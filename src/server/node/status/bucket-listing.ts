@@ -27,7 +27,7 @@ export function bucketsHeldHere({ storage, buckets, bootstrap }: BucketListingDe
   const stored = new Set([...storage.memtable.buckets(), ...storage.hints.buckets()])
   const held = [...stored].filter((name) => isUnconfigured(buckets, name))
   const names = held.sort(compareText).slice(0, UNCONFIGURED_LISTED_MAX + 1)
-  return { type: 'buckets', names, bootstrapping: bootstrap.isOfStorage }
+  return { type: 'buckets', names, bootstrapping: bootstrap.isWholeStorage }
 }
 
 /** A member that has lost settings counts as bootstrapping, so that no peer takes its table for intact. */

@@ -15,7 +15,7 @@ type SizeDeps = StorageLayer & ControlPlane
 /** A member that has lost data reports no partitions, because its count would pull the estimate down. */
 export function sizeHere(deps: SizeDeps, bucket: string, nowMs: number): SizeReply {
   const { bootstrap, resync, buckets } = deps
-  if (bootstrap.isOfStorage || (resync.isActive && buckets.stateOf(bucket).settings.durability === 'memory'))
+  if (bootstrap.isWholeStorage || (resync.isActive && buckets.stateOf(bucket).settings.durability === 'memory'))
     return { type: 'size', keys: 0, bytes: 0, partitions: 0 }
   const { keys, bytes, partitions } = estimateHeld(deps, bucket, nowMs)
   return { type: 'size', keys, bytes, partitions }

@@ -27,7 +27,7 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
     if (!ringMembers.has(name)) return 'joining'
     if (transitions.leaving.includes(name)) return 'leaving'
     if (name !== self.name) return 'alive'
-    return bootstrap.isOfStorage ? 'filling' : 'self'
+    return bootstrap.isWholeStorage ? 'filling' : 'self'
   }
   const hosts = hostsOf(table.members)
   const members = table.members.map((member): MemberStatus => {

@@ -61,7 +61,7 @@ export class FirstQuorum {
  * cut. A membership change does not count, since it involves all nodes.
  */
 export async function whyIncomplete({ links, bootstrap, resync, buckets }: Components): Promise<string | null> {
-  const isRebuilding = bootstrap.isOfStorage
+  const isRebuilding = bootstrap.isWholeStorage
   const isResyncing = resync.isActive && buckets.distinctSettings.some(({ durability }) => durability === 'memory')
   if (!isRebuilding && !isResyncing) return null
   const peers = await Promise.all(

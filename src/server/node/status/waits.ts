@@ -40,7 +40,7 @@ export function waitsOf(parts: StorageLayer & ControlPlane & { readonly cutoverP
     ...membership.held.refused.flatMap((change) =>
       describeHeld(change, removals, (name) => name === self || links.reachable(name)),
     ),
-    ...wait(`The rebuild of ${self}`, bootstrap.isOfStorage ? participants : [], risky),
+    ...wait(`The rebuild of ${self}`, bootstrap.isWholeStorage ? participants : [], risky),
     ...wait(`The resync of ${self}`, needsResync ? resync.awaited : [], risky),
     ...parts.refusedJoin.warnings,
     ...links.clones.warnings,

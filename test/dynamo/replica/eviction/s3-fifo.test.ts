@@ -21,7 +21,7 @@ class Cache {
     const isNew = !this.memtable.has(PARTITION, 'b', key)
     this.memtable.put(PARTITION, 'b', key, Buffer.alloc(bytes), ++this.lsn)
     if (isNew) this.policy.add(hashOf(key))
-    this.policy.weed(this.memtable.totalKeys)
+    this.policy.dropStale(this.memtable.totalKeys)
   }
 
   /** Returns the evicted keys. */

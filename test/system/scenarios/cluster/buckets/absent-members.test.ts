@@ -237,7 +237,7 @@ test('a member that is rebuilding counts towards strict writes once the others k
   r1.disk.wipe()
   await scenario.restart(r1)
   await cluster.time.runFor(5000)
-  expect(componentsOf(r1).bootstrap.isOfStorage).toBe(true)
+  expect(componentsOf(r1).bootstrap.isWholeStorage).toBe(true)
   const outcome = await scenario.put(r0, 'v', { sloppy: false })
   expect(outcome).toMatchObject({ type: 'stored', receipt: { guarantee: 'strict' } })
 })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { CheckpointPace } from '../../../src/dynamo/storage/checkpoints/checkpoint-pace.ts'
+import { CheckpointThrottle } from '../../../src/dynamo/storage/checkpoints/checkpoint-throttle.ts'
 
 const MIB = 1 << 20
 
@@ -13,7 +13,7 @@ async function isDone(promise: Promise<void>): Promise<boolean> {
 describe('the checkpoint rate', () => {
   it('is unlimited while the WAL is idle, and proportional to WAL writes while it is busy', async () => {
     const wal = { isBusy: false }
-    const pace = new CheckpointPace(wal)
+    const pace = new CheckpointThrottle(wal)
     expect(await isDone(pace.spent(50 * MIB, () => false))).toBe(true)
     wal.isBusy = true
     const spent = pace.spent(MIB, () => false)
@@ -24,7 +24,7 @@ describe('the checkpoint rate', () => {
   })
 
   it('rises when the WAL exceeds its target size', async () => {
-    const pace = new CheckpointPace({ isBusy: true })
+    const pace = new CheckpointThrottle({ isBusy: true })
     await pace.spent(256 << 10, () => false)
     expect(pace.blockBytes).toBe(64 << 10)
     const spent = pace.spent(MIB, () => false)
@@ -34,7 +34,7 @@ describe('the checkpoint rate', () => {
   })
 
   it('stops holding back a writer that has been abandoned', async () => {
-    const pace = new CheckpointPace({ isBusy: true })
+    const pace = new CheckpointThrottle({ isBusy: true })
     let isOver = false
     const spent = pace.spent(50 * MIB, () => isOver)
     expect(await isDone(spent)).toBe(false)

@@ -17,18 +17,18 @@ const BLOCK_BYTES = { min: 64 << 10, max: 256 << 10 }
 /** The burst size: bytes that may be written before any are earned. It covers the whole of a small file. */
 const CREDIT_MAX = 256 << 10
 
-export interface PacedWal {
+export interface ThrottledWal {
   /** Whether a batch is in flight or queued, so that another sync will follow. */
   readonly isBusy: boolean
 }
 
-export class CheckpointPace {
-  readonly #wal: PacedWal
+export class CheckpointThrottle {
+  readonly #wal: ThrottledWal
   #credit = CREDIT_MAX
   #urgency = 0
   #woken: PromiseWithResolvers<void> | null = null
 
-  constructor(wal: PacedWal) {
+  constructor(wal: ThrottledWal) {
     this.#wal = wal
   }
 
