@@ -2,7 +2,7 @@
 
 import { addAbortListener } from 'node:events'
 
-/** One listener per signal, because many calls may share a signal and Node warns about more than ten listeners. */
+/** The callbacks of each signal. They share one listener, because Node warns about more than ten on a signal. */
 const listenersBySignal = new WeakMap<AbortSignal, Set<() => void>>()
 
 /** Returns a function that stops listening. */

@@ -90,7 +90,7 @@ function checkLevel(name: string, level: unknown): void {
   throw invalid(`${name} must be a number of replicas or one of: one, quorum, all (got ${shown(level)})`, 'bad-quorum')
 }
 
-/** Returns NaN for anything that is not a duration. */
+/** Converts a duration to milliseconds. Returns NaN for anything that is not a duration. */
 export function millisecondsOf(duration: unknown, bareUnitMs: number): number {
   if (typeof duration === 'number') return duration * bareUnitMs
   if (typeof duration !== 'string') return Number.NaN
@@ -103,7 +103,7 @@ export function timeoutMsOf(timeout: Duration): number {
   throw invalid(`timeout must be a positive number of milliseconds, or a duration such as "2s" (got ${shown(timeout)})`)
 }
 
-/** Null means no expiry. */
+/** Converts a TTL to milliseconds. Null means no expiry. */
 export function ttlMsOf(ttl: Duration | null): number | null {
   if (ttl === null || ttl === 'none') return null
   const ms = millisecondsOf(ttl, 1000)
@@ -129,7 +129,10 @@ export function lockTtlMsOf(ttl: Duration): number {
   )
 }
 
-/** Other lock libraries count in milliseconds, and a lock seldom has to outlast its holder by this many seconds. */
+/**
+ * A TTL without a unit gets a warning from this value on. Other lock libraries count in milliseconds, and a lock seldom
+ * has to outlast its holder by this many seconds.
+ */
 const LOCK_TTL_SUSPECT_MIN = 1000
 
 /** Returns a warning if the TTL is a number without a unit that was probably meant as milliseconds. */
@@ -140,7 +143,7 @@ export function lockTtlWarning(ttl: Duration): string | null {
   return `a lock's ttl of ${seconds} means seconds, so a holder that dies blocks others for about ${span}; write "${seconds}ms" for milliseconds, or "${seconds}s"`
 }
 
-/** Like a timeout, but it may be 0. */
+/** Like `timeoutMsOf`, but allows 0. */
 export function waitMsOf(timeout: Duration): number {
   return millisecondsOf(timeout, 1) === 0 ? 0 : timeoutMsOf(timeout)
 }

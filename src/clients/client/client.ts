@@ -84,7 +84,9 @@ export async function connect(urls: Urls, options: ClientOptions & Pick<WaitOpti
   return new ClusterClient(session)
 }
 
-/** `connect` goes on trying, because an application may be started together with its node. */
+/**
+ * Warns if no local node is running. `connect` keeps trying, because an application may start together with its node.
+ */
 function warnIfNoCluster({ topology, timeoutMs }: Session): void {
   const advice = noClusterAdvice(topology.endpoints)
   if (advice === null) return
@@ -98,8 +100,8 @@ export function createClient(urls: Urls, options: ClientOptions = {}): Client {
 }
 
 /**
- * For the command line, which has checked its options. It passes `ca` beside its dispatcher, so that the client follows
- * members to HTTPS.
+ * Creates a client without checking the options, for the command line. That passes both `ca` and a dispatcher, so that
+ * the client switches to HTTPS when members do.
  */
 export function createUncheckedClient(urls: Urls, options: ClientOptions): Client {
   return new ClusterClient(new Session(baseUrlsOf(urls), options))
@@ -174,7 +176,7 @@ class ClusterClient implements Client {
   async #open<T>(opener: Opener, name: string, options: AnyOpenOptions<T>): Promise<Bucket<T>> {
     const opening = new BucketOpening(this.#session, opener, name, options)
     const beforeClear = (wait: WaitOptions): Promise<void> | null => opening.beforeClear(wait)
-    // The handle checks its options, so a mistake in them creates no bucket.
+    // The constructor checks the options. It runs first, so that invalid options create no bucket.
     const handle = new BucketHandle(
       this.#session,
       this.#computations,
@@ -232,7 +234,7 @@ class ClusterClient implements Client {
     )
   }
 
-  /** Without discovery, the only given URL is used even while its breaker is open. */
+  /** Chooses any usable address. Without discovery, the only given URL is used even while its breaker is open. */
   async #anyNode(call: Call): Promise<Endpoint> {
     const { discovers, seeds } = this.#session.topology
     return !discovers && seeds.length === 1 && seeds[0] !== undefined ? seeds[0] : anyEndpoint(this.#session, call)
@@ -256,7 +258,7 @@ class ClusterClient implements Client {
   }
 
   close(): Promise<void> {
-    // Releasing a lock runs the listeners of its signal at once, so it waits a microtask until the session is closed.
+    // Wait one microtask until the session is closed, because releasing a lock runs its signal's listeners at once.
     const closeLocks = (): Promise<void> => Promise.resolve().then(() => this.#locks.close())
     return this.#session.close(() => Promise.all([this.#computations.close(), closeLocks()]))
   }

@@ -20,37 +20,38 @@ export interface Operation {
   readonly op: 'get' | 'put' | 'delete' | 'touch' | 'increment' | 'update' | 'renew' | 'release'
   readonly bucket: string
   readonly key: string
-  /** A token, or `latest`. A retry may change it. */
+  /** A context token, or `latest`. A retry may change it. */
   context?: string | undefined
   readonly r?: Level | undefined
   readonly w?: Level | undefined
   readonly sloppy?: boolean | undefined
-  /** The node refuses the operation in a bucket of another mode. */
+  /** The expected bucket mode. The node refuses the operation in a bucket of another mode. */
   readonly expectConflict?: Mode | undefined
   readonly content?: Content | undefined
-  /** Null: no expiry. Undefined: the bucket's default. */
+  /** The time to live. Null: no expiry. Undefined: the bucket's default. */
   ttlMs?: number | null | undefined
   expiresAtMs?: number | undefined
   /** Whether `expiresAtMs` was read from a node, and so is not on the client's clock. */
   readonly isExpiryKept?: boolean | undefined
-  /** In an atomic bucket, a write without one gets its own before its first attempt. */
+  /** The key that makes retries count once. In an atomic bucket, it is generated before the first attempt if absent. */
   idempotencyKey?: string | undefined
-  /** It gets its own idempotency key in a bucket of any mode. */
+  /** If set, an idempotency key is generated in a bucket of any mode. */
   needsIdempotencyKey?: boolean | undefined
   /** On a retry under an idempotency key: the time since the first attempt. See also `routing/hedged-writes.ts`. */
   retryAgeMs?: number | undefined
   /** On a first attempt that may be hedged: the only generation of the bucket in which it may apply. */
   hedgeGeneration?: number | undefined
-  /** A write that may take effect twice, and so needs no idempotency key. */
+  /** Whether the write can safely take effect twice, and so needs no idempotency key. */
   readonly isRepeatable?: boolean | undefined
   /**
-   * The operation copies a value exactly. Its content type and metadata, and those of its result, are header values with one
-   * byte in each character, and a batch sends its expiry unchanged. A batch can only carry metadata that is valid UTF-8.
+   * If set, the operation copies a value exactly. Its content type and metadata, and those of its result, are header
+   * values with one byte in each character, and a batch sends its expiry unchanged. A batch can only carry metadata
+   * that is valid UTF-8.
    */
   readonly isCopy?: boolean
   /** The digits of an increment's amount. */
   readonly by?: string
-  /** How many calls' writes this one stands for. Only a batch can say so. */
+  /** The number of calls that this write combines. Only a batch can carry this field. */
   readonly combines?: number | undefined
   readonly ifMatch?: string | undefined
   readonly ifNoneMatch?: '*' | undefined
@@ -67,7 +68,7 @@ export interface Operation {
 export interface LeaseResult {
   readonly token: string | undefined
   readonly isNegative: boolean
-  /** A miss while another caller holds the lease. */
+  /** Whether the read missed while another caller holds the lease. */
   readonly isPending: boolean
 }
 
@@ -75,12 +76,12 @@ export type StoredSibling = Sibling<Uint8Array>
 
 export interface Success {
   readonly ok: true
-  /** As for a single request. It is 404 if a get or a touch found no value. */
+  /** The HTTP status that a single request would have. It is 404 if a get or a touch found no value. */
   readonly status: number
   readonly context: string | null
   readonly etag: string | null
   readonly version: string | null
-  /** Null outside atomic buckets. */
+  /** The key's revision. Null outside atomic buckets. */
   readonly revision: number | null
   /** The values that a get found. */
   readonly values: readonly StoredSibling[]
@@ -100,8 +101,8 @@ export interface Failure {
   readonly message: string
   readonly outcome: Outcome
   /**
-   * What a retry needs. `node`: this address does not serve now. `busy`: it sheds load. `cluster`: the node works, but
-   * its replicas did not. `request`: the same request would fail again.
+   * Where the fault lies, which decides how to retry. `node`: this address does not serve now. `busy`: it sheds load.
+   * `cluster`: the node works, but its replicas did not. `request`: the same request would fail again.
    */
   readonly fault: 'node' | 'busy' | 'cluster' | 'request'
   readonly status?: number
@@ -110,7 +111,7 @@ export interface Failure {
   /** The text of the receipt, if the failure has one. */
   readonly receipt?: string | undefined
   readonly cause?: unknown
-  /** The address is one of a node's other ports, so no retry there can succeed. */
+  /** Whether the address is a node's peer or Redis port, so that no retry there can succeed. */
   readonly isWrongPort?: boolean
 }
 

@@ -4,7 +4,7 @@ import { shown } from './arguments.ts'
 import type { Operation } from './operations.ts'
 import { isRecordKey, RECORD_PREFIX } from '../../support/prefix-scope.ts'
 
-/** A program may use any number of buckets. After this many warnings there are no more. */
+/** The most warnings that one client emits, because a program may use any number of buckets. */
 const WARNINGS_MAX = 1000
 
 export class Warnings {
@@ -25,7 +25,7 @@ export class Warnings {
     this.#warn('QUORATE_LOSSY_VALUE', bucket, `cannot hold the value for ${shown(key)} exactly: ${loss}; ${advice}`)
   }
 
-  /** A count of seconds since 1970, read as milliseconds, is a time in that year. */
+  /** Warns about an expiry in 1970, which is the result of passing seconds instead of milliseconds. */
   checkExpiry(bucket: string, key: string, expiresAtMs: number): void {
     if (new Date(expiresAtMs).getUTCFullYear() !== 1970) return
     const effect = `lets ${shown(key)} expire at once, because its expiresAt of ${expiresAtMs} is a time in 1970`
@@ -50,7 +50,7 @@ export class Warnings {
     this.#warn('QUORATE_HINTS_PENDING', bucket, `${effect}; call it again when all members are up`)
   }
 
-  /** `keeper` is the option or the call that has left the settings alone. */
+  /** Warns that an existing bucket has kept its settings. `keeper` names the option or call that kept them. */
   settingsKept(bucket: string, differences: readonly string[], keeper: string): void {
     if (differences.length === 0) return
     const call = keeper === 'keepExisting' ? 'createBucket without keepExisting' : 'createBucket'

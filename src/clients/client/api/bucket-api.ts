@@ -36,19 +36,23 @@ import type {
 
 export interface Lock extends AsyncDisposable {
   readonly key: string
-  /** Greater than that of every earlier holder. The protected resource should refuse a lower one than it has seen. */
+  /**
+   * A number that is greater than that of every earlier holder. The protected resource should refuse a lower one than
+   * it has seen.
+   */
   readonly fencingToken: number
   /** Aborts, with a `LockLostError`, when the lock is released, or before it can have passed to another holder. */
   readonly signal: AbortSignal
-  /** Returns whether the lock was held until now. It never affects another holder. */
+  /** Releases the lock. Returns whether the lock was held until now. It never affects another holder. */
   release(): Promise<boolean>
 }
 
 /** The keys of a bucket during one run of a transaction's function. Reads see the run's own writes. */
 export interface Transaction<T> {
-  // The first signature keeps the type of a variable from choosing `V`. The last serves `keys.map(tx.get)` and `ReturnType`.
+  // Returns the key's value. The first overload keeps TypeScript from inferring `V` from the variable that gets the
+  // result. The last overload is for `keys.map(tx.get)` and `ReturnType`.
   get(key: string): Promise<T | undefined>
-  /** Names the type of this key's value, in a bucket that holds several. It is not checked at run time. */
+  /** Returns the value as type `V`, for a bucket that holds several types. The type is not checked at run time. */
   get<V>(key: string): Promise<V | undefined>
   get(key: string): Promise<T | undefined>
   /** Returns the values in the order of the keys. */
@@ -61,12 +65,15 @@ export interface Transaction<T> {
   increment(key: string, by?: number | bigint, options?: TransactionIncrementOptions): void
 }
 
-/** Except for transactions, calls for one key through one client take effect in the order in which they were made. */
+/**
+ * A handle on one bucket. Except for transactions, calls for one key through one client take effect in the order in
+ * which they were made.
+ */
 export interface Bucket<T> {
   readonly name: string
   /** Returns the value, merged if the key has siblings. */
   get(key: string, options?: GetOptions): Promise<T | undefined>
-  /** Names the type of this key's value, as `Transaction.get` does. It is not checked at run time. */
+  /** Returns the value as type `V`, as `Transaction.get` does. The type is not checked at run time. */
   get<V>(key: string, options?: GetOptions): Promise<V | undefined>
   get(key: string, options?: GetOptions): Promise<T | undefined>
   /** Returns an entry also for a key without a value, because its context and receipt still matter. */
@@ -92,7 +99,7 @@ export interface Bucket<T> {
   set(key: string, value: T, options?: SetOptions): Promise<WriteResult>
   /** Sets each key, not atomically. An entry's own options override the common ones. */
   setMany(entries: Iterable<SetEntry<T>>, options?: SetOptions): Promise<WriteResult[]>
-  // With this signature alone, the compiler would not infer tuples in `keys.map(…)` if `T` is unknown.
+  // Also accepts an object. The overload above is needed to infer tuples in `keys.map(…)` if `T` is unknown.
   setMany(entries: Iterable<SetEntry<T>> | Readonly<Record<string, T>>, options?: SetOptions): Promise<WriteResult[]>
   /**
    * Reads and merges the key, and writes what `change` returns in place of exactly what was read. Returns the new
@@ -113,7 +120,7 @@ export interface Bucket<T> {
   create(key: string, value: T, options?: ValueOptions): Promise<boolean>
   /** Waits until this caller alone holds the key, in an atomic bucket. The lock renews itself and is not reentrant. */
   lock(key: string, options?: LockOptions): Promise<Lock>
-  /** Returns whether there was a value. */
+  /** Deletes the key, and returns whether it had a value. */
   delete(key: string, options?: DeleteOptions): Promise<boolean>
   /** Deletes each key, not atomically. Returns whether each had a value, in the order of the keys. */
   deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<boolean[]>

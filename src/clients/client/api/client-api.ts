@@ -35,8 +35,9 @@ type Text = { readonly codec: 'text' }
 type Bytes = { readonly codec: 'bytes' }
 
 /**
- * `atomic`, `siblings`, `lww`, `cache`, `counters`, `sets` and `maps` each read a bucket's settings, and create the bucket
- * unless it can be used as it is. They reject with `wrong-bucket-mode` if it has another mode.
+ * A client of one cluster. `atomic`, `siblings`, `lww`, `cache`, `counters`, `sets` and `maps` each read a bucket's
+ * settings, and create the bucket unless it can be used as it is. They reject with `wrong-bucket-mode` if it has
+ * another mode.
  */
 export interface Client extends AsyncDisposable {
   /** Opens a bucket with exact conditions and increments, locks and transactions. It creates the bucket if necessary. */

@@ -67,13 +67,16 @@ export interface SetBucket extends AnyBucket<string[]>, Pick<Bucket<string[]>, '
 /** Holds objects, which merge field by field. A key has only the fields that were set, so declare the others optional. */
 export interface MapBucket<T> extends AnyBucket<T>, Pick<Bucket<T>, 'setFields' | 'removeFields' | 'changes'> {}
 
-/** An atomic key always needs a majority and has no siblings, so quorums and contexts have no effect on it. */
+/**
+ * The options of a call in an atomic bucket. An atomic key always needs a majority and has no siblings, so quorums and
+ * contexts have no effect on it.
+ */
 export type AtomicOptions<Options> = Omit<Options, 'r' | 'w' | 'sloppy' | 'context'>
 
-/** Every operation on a key is linearizable. */
+/** A bucket in which every operation on a key is linearizable. */
 export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'watch' | 'changes'> {
   get(key: string, options?: WaitOptions): Promise<T | undefined>
-  /** Names the type of this key's value, as `Transaction.get` does. It is not checked at run time. */
+  /** Returns the value as type `V`, as `Transaction.get` does. The type is not checked at run time. */
   get<V>(key: string, options?: WaitOptions): Promise<V | undefined>
   get(key: string, options?: WaitOptions): Promise<T | undefined>
   /** Returns an entry also for a key without a value. Its `etag` is the condition for a compare-and-set. */
@@ -91,7 +94,7 @@ export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'wat
     entries: Iterable<SetEntry<T, AtomicOptions<SetOptions>>>,
     options?: AtomicOptions<SetOptions>,
   ): Promise<WriteResult[]>
-  // With this signature alone, the compiler would not infer tuples in `keys.map(…)` if `T` is unknown.
+  // Also accepts an object. The overload above is needed to infer tuples in `keys.map(…)` if `T` is unknown.
   setMany(
     entries: Iterable<SetEntry<T, AtomicOptions<SetOptions>>> | Readonly<Record<string, T>>,
     options?: AtomicOptions<SetOptions>,
@@ -111,7 +114,7 @@ export interface AtomicBucket<T> extends Pick<Bucket<T>, 'name' | 'clear' | 'wat
   create(key: string, value: T, options?: AtomicOptions<ValueOptions>): Promise<boolean>
   /** Waits until this caller alone holds the key. The lock renews itself and is not reentrant. */
   lock(key: string, options?: AtomicOptions<LockOptions>): Promise<Lock>
-  /** Returns whether there was a value. */
+  /** Deletes the key, and returns whether it had a value. */
   delete(key: string, options?: AtomicOptions<DeleteOptions>): Promise<boolean>
   /** Deletes each key on its own. Returns whether each had a value, in the order of the keys. */
   deleteMany(keys: Iterable<string>, options?: WaitOptions): Promise<boolean[]>
@@ -141,12 +144,15 @@ type CacheSetting = 'maxBytes' | 'staleWhileRevalidateSeconds' | 'negativeTtlSec
 /** The settings of a bucket that is not a cache, apart from its mode. */
 export type ModeSettings = Omit<BucketChanges, 'conflict' | 'eviction' | 'preset' | CacheSetting>
 
-/** They override those of the preset `cache`. */
+/** The settings of a cache. They override those of the preset `cache`. */
 export type CacheSettings = Omit<BucketChanges, 'conflict' | 'eviction' | 'preset' | 'changesSeconds'>
 
 export type AtomicSettings = Omit<ModeSettings, 'r' | 'w' | 'sloppy' | 'durability' | 'localCacheMs'>
 
-/** `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the handle's calls. `timeout` and `signal` also limit the opening. */
+/**
+ * The options for opening a bucket. `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the handle's calls.
+ * `timeout` and `signal` also limit the opening.
+ */
 export interface OpenOptions<Settings = ModeSettings> extends CallOptions, Pick<BucketOptions<unknown>, 'ttl'> {
   /** The settings with which the bucket is created. A configured bucket keeps its own. */
   readonly settings?: Settings | undefined

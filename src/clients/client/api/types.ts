@@ -8,15 +8,19 @@ export type Duration = number | string
 
 export interface ClientOptions {
   /**
-   * Sent as `Authorization: Bearer`, without the white space around it. A function is called before the first request,
-   * and again after a 401, once for all waiting calls. They go on if it returns another token.
+   * The access token, sent as `Authorization: Bearer`, without the white space around it. A function is called before
+   * the first request, and again after a 401, once for all waiting calls. Those calls continue if the function returns
+   * a different token.
    */
   readonly token?: string | (() => string | PromiseLike<string>) | undefined
   /** PEM certificates to trust for `https` URLs, instead of Node's own. */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
   /** A host name to accept in a node's certificate, besides the hosts of the given URLs. */
   readonly tlsName?: string | undefined
-  /** Carries the requests instead of `node:http`. The caller closes it, and gives it the TLS options instead of `ca` and `tlsName`. */
+  /**
+   * An undici dispatcher that sends the requests instead of `node:http`. The caller closes it, and sets the TLS options
+   * on it instead of using `ca` and `tlsName`.
+   */
   readonly dispatcher?: Dispatcher | undefined
   /** The default time limit of a call, retries included. A number is milliseconds. Default: 10 s. */
   readonly timeout?: Duration | undefined
@@ -48,19 +52,22 @@ export interface CallOptions extends WaitOptions {
 }
 
 export interface GetOptions extends CallOptions {
-  /** The result must include this context, for example one from another process. Null asks for nothing. */
+  /** A context that the result must include, for example one from another process. Null requires no context. */
   readonly context?: string | null | undefined
 }
 
 /** What is stored beside a value. */
 export interface ValueOptions extends CallOptions {
-  /** A number is seconds. Null or `none` stores the value without expiry, whatever the bucket's default. */
+  /**
+   * The time to live. A number is seconds. Null or `none` stores the value without expiry, whatever the bucket's
+   * default.
+   */
   readonly ttl?: Duration | null | undefined
-  /** A date or milliseconds since 1970, instead of `ttl`. Null means no expiry. */
+  /** The expiry as a date or milliseconds since 1970, instead of `ttl`. Null means no expiry. */
   readonly expiresAt?: Date | number | null | undefined
-  /** Names are case-insensitive and are read back in lower case. */
+  /** Metadata to store with the value. Names are case-insensitive and are read back in lower case. */
   readonly meta?: Readonly<Record<string, string>> | undefined
-  /** Default: the codec's. */
+  /** The value's media type. Default: the codec's. */
   readonly contentType?: string | undefined
   /** Labels bytes that are already encoded. The client does not compress or decompress. */
   readonly contentEncoding?: string | undefined
@@ -97,7 +104,10 @@ export interface RemoveOptions extends ChangeOptions {
   readonly context?: string | undefined
 }
 
-/** `timeout` limits each request to the cluster. `signal` also ends the wait for a computation. */
+/**
+ * The options of `getOrCompute`. `timeout` limits each request to the cluster. `signal` also ends the wait for a
+ * computation.
+ */
 export interface ComputeOptions extends ValueOptions {
   /**
    * How long others wait if this process dies while it computes. The client renews the lease meanwhile. A number is seconds.
@@ -116,7 +126,10 @@ export interface SetOptions extends ValueOptions {
   readonly context?: string | null | undefined
   /** Makes all writes with this key within 24 hours count as one. It costs a read and some space on the replicas. */
   readonly idempotencyKey?: string | undefined
-  /** An entry's `etag`, `*` for any value, or null for no value. Exact in an atomic bucket, and best effort elsewhere. */
+  /**
+   * Write only if the key matches: an entry's `etag`, `*` for any value, or null for no value. Exact in an atomic
+   * bucket, and best effort elsewhere.
+   */
   readonly ifMatch?: string | null | undefined
   /** Write only if the key has no value. Exact in an atomic bucket, and best effort elsewhere. */
   readonly ifNoneMatch?: '*' | undefined
@@ -154,7 +167,7 @@ export interface ListOptions extends CallOptions {
   readonly end?: string | undefined
 }
 
-/** `timeout` applies to each page of keys. `r` and `w` can only raise the quorums. */
+/** The options of `deletePrefix`. `timeout` applies to each page of keys. `r` and `w` can only raise the quorums. */
 export interface DeletePrefixOptions extends Omit<CallOptions, 'sloppy'> {
   /** Only counts the keys. */
   readonly dryRun?: boolean | undefined
@@ -203,9 +216,9 @@ export interface ChangesOptions extends FollowOptions {
 }
 
 export interface Codec<T> {
-  /** Default: `application/octet-stream`. */
+  /** The media type of encoded values. Default: `application/octet-stream`. */
   readonly contentType?: string | undefined
-  /** A string is stored as UTF-8. */
+  /** Converts a value to bytes. A string is stored as UTF-8. */
   encode(value: T): Uint8Array | string
   decode(bytes: Uint8Array, stored: Omit<Sibling<unknown>, 'value'>): T
 }
@@ -215,11 +228,11 @@ export type CodecName = 'json' | 'text' | 'bytes' | 'msgpack'
 /** Resolves concurrent values. It gets two or more distinct values, oldest first. */
 export type Merge<T> = (values: T[]) => T
 
-/** `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the bucket's calls. */
+/** The options of a handle. `r`, `w`, `sloppy`, `timeout` and `ttl` are defaults for the bucket's calls. */
 export interface BucketOptions<T> extends Omit<CallOptions, 'signal'> {
-  /** Default: `json`. */
+  /** How values are converted to bytes. Default: `json`. */
   readonly codec?: CodecName | Codec<T> | undefined
-  /** Default: the newest value wins. */
+  /** Resolves siblings to one value. Default: the newest value wins. */
   readonly merge?: Merge<T> | undefined
   /** Writes fail with `wrong-bucket-mode`, and change nothing, unless the bucket has this mode. */
   readonly expectConflict?: BucketSettings['conflict'] | undefined
@@ -247,7 +260,7 @@ export interface Receipt {
 export interface Sibling<T> {
   readonly value: T
   readonly version: string
-  /** When it was written. A key's only value may have this rounded down to the second. */
+  /** When the value was written. If it is the key's only value, the time may be rounded down to the second. */
   readonly timestamp: Date
   readonly contentType: string
   readonly contentEncoding: string | null
@@ -261,15 +274,15 @@ export interface Entry<T> {
   readonly value: T | undefined
   /** The distinct stored values, oldest first. Empty if the key has none. */
   readonly siblings: readonly Sibling<T>[]
-  /** Covers exactly these siblings; pass it to `set` or `delete` to replace them. */
+  /** The context that covers exactly these siblings; pass it to `set` or `delete` to replace them. */
   readonly context: string | null
-  /** Without quotes. */
+  /** The entity tag, without quotes. */
   readonly etag: string | null
   /** In an atomic bucket, a number that grows with every write of the key. Null elsewhere, and without a value. */
   readonly revision: number | null
   /** When the last sibling expires. */
   readonly expiresAt: Date | null
-  /** The newest sibling's. */
+  /** The metadata of the newest sibling. */
   readonly meta: Readonly<Record<string, string>>
   readonly receipt: Receipt
 }
@@ -280,9 +293,9 @@ export interface ListedEntry<T> extends Omit<Entry<T>, 'value' | 'receipt' | 'et
 }
 
 export interface Page<T> {
-  /** As many as the limit, except on the last page. */
+  /** The page's entries. Only the last page has fewer than `limit`. */
   readonly entries: ListedEntry<T>[]
-  /** Continues after this page, through any client. Null on the last page, which may be empty. */
+  /** The cursor of the next page, valid in any client. Null on the last page, which may be empty. */
   readonly cursor: string | null
 }
 
@@ -293,19 +306,19 @@ export type Change<T> =
 
 export interface ChangePage<T> {
   readonly changes: readonly Change<T>[]
-  /** Continues after this page, through any node. An empty page has a newer one too. */
+  /** The cursor of the next page, valid on any node. An empty page also advances it. */
   readonly cursor: string
   /** False once the consumer has caught up. */
   readonly more: boolean
 }
 
 export interface WriteResult {
-  /** Covers this write and what it replaced. */
+  /** The context that covers this write and what it replaced. */
   readonly context: string | null
   readonly version: string | null
-  /** Without quotes. Null if the key has several values. */
+  /** The entity tag, without quotes. Null if the key has several values. */
   readonly etag: string | null
-  /** Null outside atomic buckets. */
+  /** The key's new revision. Null outside atomic buckets. */
   readonly revision: number | null
   /** Whether the key had no value. */
   readonly created: boolean
@@ -391,7 +404,7 @@ export interface RequestOptions {
   /** How header values are sent and read. With `latin1`, each character is one byte. Default: `utf8`. */
   readonly headerEncoding?: 'utf8' | 'latin1' | undefined
   readonly body?: Uint8Array | string | undefined
-  /** A number is milliseconds; 0 means no limit. */
+  /** The time limit. A number is milliseconds; 0 means no limit. */
   readonly timeout?: Duration | undefined
   readonly signal?: AbortSignal | undefined
 }

@@ -20,7 +20,7 @@ import type {
 
 const WAIT = ['timeout', 'signal']
 
-/** Returns null if the bucket can be cleared at once. */
+/** Prepares a bucket for being cleared. Returns null if there is nothing to prepare. */
 export type BeforeClear = (options: WaitOptions) => Promise<void> | null
 
 export async function createBucket(
@@ -45,7 +45,7 @@ export async function createBucket(
     try {
       if (existing === undefined) return await put(call)
     } catch (error) {
-      // Another client came first.
+      // Another client has created the bucket first.
       if (!isConflict(error, 'precondition-failed')) throw error
       existing = await session.json(call, () => ({ method: 'GET', path }))
     }
@@ -87,7 +87,7 @@ export async function deleteBucket(session: Session, name: string, given: Delete
   try {
     await ask(session, `deleting bucket ${shown(name)}`, request, options)
   } catch (error) {
-    // A bucket that may still exist keeps its expected mode.
+    // The bucket may still exist, so forget its contexts but keep the mode that writes expect.
     session.contexts.clear(name)
     throw error
   }
@@ -120,7 +120,7 @@ export async function clearBucket(
 
 function splitQuery(given: DeleteBucketOptions): { readonly query: string; readonly options: WaitOptions } {
   checkOptions(given, ['withoutAbsent', ...WAIT])
-  // A pattern, a set of keys or a listing has no enumerable properties, so it would pass for empty options.
+  // A pattern, a set of keys or a listing has no enumerable properties, so it would be mistaken for empty options.
   if (given instanceof RegExp || Symbol.iterator in given || Symbol.asyncIterator in given)
     throw invalid('clear and deleteBucket drop all keys, and take no keys or pattern; use deleteMany or deletePrefix')
   const { withoutAbsent = false, ...options } = given

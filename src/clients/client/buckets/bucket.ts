@@ -221,7 +221,7 @@ export class BucketHandle<T> implements Bucket<T> {
         return result
       })
     } catch (error) {
-      // `not-applied` must be true of the whole call.
+      // The call is `not-applied` only if none of its writes can have been applied.
       throw hasWritten && error instanceof QuorateError ? Object.assign(error, { outcome: 'unknown' }) : error
     }
   }
@@ -256,7 +256,8 @@ export class BucketHandle<T> implements Bucket<T> {
         }
       })
     }
-    // An entry, and what the user's codec gets, have fields that only a node can fill in, so they cannot be predicted.
+    // An update is not combined if its function takes the entry, or if the handle has a custom codec. Both see fields
+    // that only a node can fill in, which the client cannot predict.
     const mayCombine =
       typeof this.#defaults.codec !== 'object' && !mayTakeSecondArgument(Function.prototype.toString.call(change))
     const operation = { ...put, isExpiryKept: options.keepTtl }
@@ -455,7 +456,7 @@ export class BucketHandle<T> implements Bucket<T> {
     }
   }
 
-  /** Returns the cursor after the last entry. */
+  /** Yields the entries, and returns the cursor after the last one. */
   async *#entries(listing: PageOptions): AsyncGenerator<ListedEntry<T>, string | null> {
     const { r, timeout, signal } = listing
     let wanted = listing.limit ?? Infinity
@@ -555,7 +556,10 @@ export class BucketHandle<T> implements Bucket<T> {
     return this.#enqueue(op, operation, options, null, perform, combinable)
   }
 
-  /** Only an atomic key can hold both what a codec wrote and a sum. */
+  /**
+   * Throws if an increment would misread a value that the codec wrote. Only an atomic key can hold both such a value
+   * and a sum.
+   */
   async #checkIncrement(call: Call, key: string): Promise<void> {
     const { settings } = this.#session
     await settings.prepare(this.name, call)
@@ -674,7 +678,10 @@ function sharing({ op, r, w, sloppy }: Operation): string {
   return (r ?? w ?? sloppy) === undefined ? op : `${op} ${r} ${w} ${sloppy}`
 }
 
-/** An entry without a value has a null `etag`, so a null `ifMatch` requires that the key still has none. */
+/**
+ * Converts a write's condition. An entry without a value has a null `etag`, so a null `ifMatch` requires that the key
+ * still has none.
+ */
 function conditionOf({ ifMatch, ifNoneMatch }: SetOptions): Pick<Operation, 'ifMatch' | 'ifNoneMatch'> {
   if (ifNoneMatch !== undefined && ifNoneMatch !== '*')
     throw invalid(`ifNoneMatch must be "*" (got ${shown(ifNoneMatch)})`)

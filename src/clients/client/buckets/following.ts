@@ -1,5 +1,5 @@
-// Follows a key or a bucket's feed by long polls. An ETag or a cursor means the same on every node, so each poll fails over
-// on its own. A poll has its own connection and bypasses the sender, so it takes no room from other calls.
+// Follows a key or a bucket's feed by long polls. An ETag or a cursor means the same on every node, so each poll fails
+// over on its own. `keys/long-poll.ts` sends the polls.
 
 import { onAbort } from '../abort.ts'
 import { checkName, invalid, millisecondsOf, shown, shownKey } from '../arguments.ts'
@@ -13,13 +13,13 @@ import { nodeTimeoutMs, sendSingle } from '../requests/single-request.ts'
 import { clearTimeout, setTimeout } from '../time.ts'
 import type { ChangesOptions, FollowOptions } from '../api/types.ts'
 
-/** The default is below the idle timeout of common proxies. */
+/** How long a poll waits at a node. The default is below the idle timeout of common proxies. */
 const WAIT_MS = { usual: 20_000, max: 60_000 }
 const RETRY_MS = 1000
 
 /**
- * A generator queues `return` and `throw` behind a pending `next`, which an idle watch never resolves. Here they first
- * abort the controller that `start` gets.
+ * Wraps a generator so that `return` and `throw` first abort the controller that `start` gets. Otherwise they would
+ * queue behind a pending `next`, which never resolves in an idle watch.
  */
 export function endable<T>(start: (ended: AbortController) => AsyncGenerator<T>): AsyncGenerator<T> {
   const ended = new AbortController()
@@ -100,7 +100,7 @@ export function followKey(
   )
 }
 
-/** A key without an item is deleted. */
+/** One page of a change feed. A key without an item is deleted. */
 interface FeedPage extends ListedPage {
   readonly cursor: string
   readonly more: boolean
@@ -129,7 +129,8 @@ export function followFeed(
     const items = itemsOf(changes)
     for (const { key, deleted, context } of changes) {
       if (deleted === true || items.has(String(key))) continue
-      // Its siblings were too large for the page. The read must not be older than the item.
+      // The key's siblings were too large for the page, so read them separately. The read must not be older than the
+      // item.
       const since = typeof context === 'string' ? { context } : { r: 'all' as const }
       const found = await sendSingle(endpoint, { op: 'get', bucket, key: String(key), ...since }, timeoutMs, signal)
       if (!found.ok) return found

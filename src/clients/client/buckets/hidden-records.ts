@@ -7,11 +7,14 @@ import type { Session } from '../session/session.ts'
 import { isRecordKey } from '../../../support/prefix-scope.ts'
 import type { WaitOptions } from '../api/types.ts'
 
-/** It serves one listing or feed. */
+/** Filters the keys of one listing or feed. */
 export class HiddenRecords {
   readonly #session: Session
   readonly #bucket: string
-  /** Null until a key under the records' prefix appears. Cached settings may be those of a deleted bucket. */
+  /**
+   * Whether the bucket is atomic. Null until a key under the records' prefix appears. A node is asked then, because
+   * cached settings may belong to a deleted bucket.
+   */
   #isAtomic: boolean | null = null
 
   constructor(session: Session, bucket: string) {

@@ -26,16 +26,19 @@ export interface ListedItem {
 
 export interface ListedPage {
   readonly keys: readonly string[]
-  /** Lacks the keys whose values the node did not include. */
+  /** The values by key. A key is missing if the node did not include its values. */
   readonly items: ReadonlyMap<string, ListedItem>
-  /** Null on the last page. */
+  /** The cursor of the next page. Null on the last page. */
   readonly cursor: string | null
 }
 
 /** Where a page begins. A cursor is a position, and stays valid when the range changes. */
 type Position = Pick<ListOptions, 'start' | 'end'> & { readonly cursor: string | undefined }
 
-/** `wanted` returns how many more keys the caller needs. No page has more, so its cursor skips none. */
+/**
+ * Yields the pages of a listing. `wanted` returns how many more keys the caller needs. No page exceeds that number, so
+ * its cursor skips no key.
+ */
 export async function* pages(
   session: Session,
   bucket: string,
@@ -59,7 +62,7 @@ export async function* pages(
       keys = await records.visibleKeys(page.keys, options)
       const firstUnwanted = keys[wanted()]
       if (firstUnwanted === undefined || limit <= wanted()) break
-      // Only a node can make the cursor before that key.
+      // The page has too many keys. Only a node can make a cursor, so ask again for a page that ends before that key.
       limit = Math.min(limit - 1, page.keys.indexOf(firstUnwanted))
     }
     if (!isInOrder(page.keys))
@@ -153,7 +156,7 @@ export function itemsOf(listed: unknown): Map<string, ListedItem> {
   return items
 }
 
-/** A page may have a thousand keys, and the caller must not get the rest of them after an abort. */
+/** Yields the items, and throws once the signal aborts, even in the middle of a page of a thousand keys. */
 export function* untilAborted<T>(items: readonly T[], signal: AbortSignal | undefined): Generator<T> {
   for (const item of items) {
     if (signal?.aborted) throw new AbortError('aborted', 'the listing was aborted', { cause: signal.reason })

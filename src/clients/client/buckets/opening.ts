@@ -1,8 +1,8 @@
-// Opens a bucket in one mode, for `db.atomic` and its kin. Creating a bucket needs the `admin` scope, which an application's
-// token often lacks, so a bucket is created only if it cannot be used as it is.
+// Opens a bucket in one mode, for `db.atomic` and the similar calls. Creating a bucket needs the `admin` scope, which
+// an application's token often lacks, so a bucket is created only if it cannot be used as it is.
 //
-// The settings alone do not tell that. They show `siblings` for a bucket that is configured so, for one whose first write
-// has fixed that mode, and for a name that is still free. The listings of buckets tell these three apart.
+// The settings alone do not show whether it can. They show `siblings` for a bucket that is configured so, for one whose
+// first write has fixed that mode, and for a name that is still free. The listings of buckets tell these three apart.
 
 import { beforeWrite, checkOptions, invalid, shown } from '../arguments.ts'
 import type { Call } from '../routing/call.ts'
@@ -43,12 +43,15 @@ const KINDS: Readonly<Record<Opener, Kind>> = {
 
 /** What the cluster knows of a bucket. */
 type Found =
-  /** It can be used as it is, whether it is configured or not. */
+  /** The bucket can be used as it is, whether it is configured or not. */
   | { readonly state: 'suitable'; readonly settings: Fields }
   | { readonly state: 'configured'; readonly settings: Fields }
-  /** It is not configured, but its mode is fixed: by its keys, or by a reservation for Redis. */
+  /** The bucket is not configured, but its mode is fixed: by its keys, or by a reservation for Redis. */
   | { readonly state: 'fixed'; readonly settings: Fields }
-  /** It has neither settings nor keys. `settings` are those that a first write gives it, if that may create it. */
+  /**
+   * The bucket has neither settings nor keys. `settings` are those that it gets on its first write, or null if a write
+   * cannot create it.
+   */
   | { readonly state: 'free'; readonly settings: Fields | null }
 
 export class BucketOpening<T> {
@@ -86,7 +89,10 @@ export class BucketOpening<T> {
     })
   }
 
-  /** A write that expects a mode does not create a bucket that has been cleared, so such a bucket is created first. */
+  /**
+   * Creates the bucket if that was left to its first write. After a clear, a write that expects a mode would no longer
+   * create it.
+   */
   beforeClear(wait: WaitOptions): Promise<void> | null {
     if (!this.#isLeftToFirstWrite) return null
     const describe = (): string => `clearing bucket ${shown(this.#name)}`
@@ -98,7 +104,7 @@ export class BucketOpening<T> {
     })
   }
 
-  /** Returns the bucket's settings. */
+  /** Creates the bucket if necessary, and returns its settings. */
   async #open(call: Call): Promise<Fields> {
     for (let retries = 0; ; retries++) {
       const found = await this.#find(call)
@@ -128,7 +134,7 @@ export class BucketOpening<T> {
     const request = { method: 'GET', path: bucketPath(this.#name) } as const
     const { json: settings, headers } = await this.#session.reply(call, () => request)
     beforeWrite(() => checkSettingNames(this.#settings, settings))
-    // A node sends this header only while the mode is open, and only if a first write does not simply make `siblings`.
+    // A node sends this header only while the mode is not fixed, and only if new buckets do not simply get `siblings`.
     const newMode = headers['quorate-new-buckets']
     if (newMode === undefined && this.#suits(settings)) return { state: 'suitable', settings }
     const configured = await this.#listed(call, '/v1/buckets')
@@ -140,7 +146,7 @@ export class BucketOpening<T> {
       throw error
     })
     if (held !== null) return held
-    // A write that expects the mode creates no bucket that was deleted.
+    // A write that expects a mode does not recreate a deleted bucket, so the generation must be 0.
     const isCreatedByWrite = (newMode === 'lww' || newMode === 'atomic') && headers['quorate-generation'] === '0'
     return { state: 'free', settings: isCreatedByWrite ? { ...settings, conflict: newMode } : null }
   }
@@ -170,7 +176,7 @@ export class BucketOpening<T> {
     return this.#hasMode(settings) && unappliedSettings(this.#settings, settings).length === 0
   }
 
-  /** Mentions a missing eviction only where nothing else differs. */
+  /** Describes the mode for a message. It adds "without eviction" only if nothing else differs. */
   #modeOf(settings: Fields): string {
     const lacksOnlyEviction = settings['conflict'] === this.#kind.needs.conflict && settings['eviction'] !== true
     return modeText(settings) + (lacksOnlyEviction ? ' without eviction' : '')

@@ -49,7 +49,7 @@ export class PrefixDeletion {
   async run(): Promise<number> {
     this.#session.checkCall(this.#describe, true, this.#job.signal)
     try {
-      // As one group, so that `close` waits for all pages.
+      // Run as one group, so that `close` waits for all pages.
       await this.#session.inGroups([null], () => this.#onNodes())
       if (this.#hintsPending) this.#job.onHintsPending?.()
       return this.#deleted
@@ -70,7 +70,7 @@ export class PrefixDeletion {
     const progress = mayHaveDeleted
       ? `At least ${deleted} ${deleted === 1 ? 'key was' : 'keys were'} deleted; run it again to delete the rest.`
       : '0 keys were deleted.'
-    // What the message says of one request's fate is not true of the whole call.
+    // "Nothing was written" applies only to the request that failed, and not to the whole call.
     const message = `${error.message.replaceAll(NOTHING_WRITTEN, '')}\n${progress}`
     const stack = error.stack?.replace(error.message, () => message)
     return Object.assign(error, { message, stack, deleted, outcome: mayHaveDeleted ? 'unknown' : 'not-applied' })
@@ -105,7 +105,10 @@ export class PrefixDeletion {
     return page
   }
 
-  /** The deadline keeps a node that was frozen from deleting what is written after this call has returned. */
+  /**
+   * Builds the request for one page. The deadline keeps a node that was frozen from deleting what is written after this
+   * call has returned.
+   */
   #requestOf(cursor: string, endpoint: Endpoint, timeoutMs: number): HttpRequest {
     const { prefix, dryRun, r, w, expectConflict } = this.#job
     const headers = {
@@ -117,7 +120,10 @@ export class PrefixDeletion {
     return { method: 'DELETE', path: this.#path + queryText(query), headers }
   }
 
-  /** It starts from the first key, because a listing does not take the cursor of a delete. */
+  /**
+   * Lists and deletes the keys from the client, for older nodes. It restarts at the first key, because a listing does
+   * not accept the cursor of a delete.
+   */
   async #inClient(): Promise<void> {
     const { bucket, prefix, dryRun } = this.#job
     if (dryRun) this.#deleted = 0
@@ -158,7 +164,7 @@ export class PrefixDeletion {
     if (errors.length > 0) throw errors[0]
   }
 
-  /** A node without this route has no binary keys either. */
+  /** Whether the bucket is a Redis database. A node without this route has no binary keys either. */
   async #isRedis(): Promise<boolean> {
     try {
       const { databases } = await this.#get('/v1/redis')
@@ -193,12 +199,15 @@ function pageOf({ json: { deleted, cursor, hintsPending } }: JsonReply): PageRep
     : malformed('it has no count and cursor')
 }
 
-/** The first releases refuse an unknown header before they look for the route. */
+/**
+ * Whether the node is too old to delete by prefix. The first releases refuse an unknown header before they look for the
+ * route.
+ */
 function isFromOlderNode({ code, problem = {} }: Failure): boolean {
   return code === 'method-not-allowed' || (code === 'bad-header' && 'nearest' in problem)
 }
 
-/** As in `coordinator/listing/deletion-quorums.ts`. An atomic bucket always uses majorities. */
+/** Computes the same quorums as `coordinator/listing/deletion-quorums.ts`. An atomic bucket always uses majorities. */
 function quorumsOf(
   settings: Fields,
   { preferenceList, lowestW = settings['w'] }: Fields,

@@ -1,11 +1,12 @@
-// Bucket settings as callers write them. The client imports nothing of the server, so a test pins these tables to its own.
+// Bucket settings as callers write them. The client imports nothing of the server, so a test checks that these tables
+// match the server's.
 
 import { invalid, millisecondsOf, shown } from '../arguments.ts'
 import { ConflictError } from '../errors/errors.ts'
 import { type Fields, isRecord } from '../operations.ts'
 import type { BucketSettings } from '../api/types.ts'
 
-/** A node leaves some settings out of its answer while they have their defaults. */
+/** The default of each setting. A node leaves some settings out of its answer while they have their defaults. */
 export const DEFAULT_SETTINGS: Required<BucketSettings> & Fields = {
   n: 3,
   r: 'quorum',
@@ -72,7 +73,7 @@ export function checkSettingNames(settings: Fields, existing: Fields): void {
     )
 }
 
-/** Also refuses a fixed setting that differs from the bucket's. */
+/** Validates the settings, and throws if a fixed one differs from the existing bucket's. */
 export function checkAgainstExisting(bucket: string, settings: Fields, existing: Fields): void {
   checkSettingNames(settings, existing)
   const { preset } = settings
@@ -93,7 +94,7 @@ export function unappliedSettings({ preset, ...settings }: Fields, existing: Fie
     .map(([name, wanted]) => `${name} at ${shown(actual[name])} instead of ${shown(wanted)}`)
 }
 
-/** Gives a level or a size its number. `4G` and `4GiB` are binary, and `4GB` is decimal. */
+/** Converts the level `one` or a size to a number. `4G` and `4GiB` are binary, and `4GB` is decimal. */
 function comparable(value: unknown): unknown {
   if (value === 'one') return 1
   const size = typeof value === 'string' ? /^([\d.]+) ?(?:([kmgtp])(i?b?)|b|bytes?)$/.exec(value) : null

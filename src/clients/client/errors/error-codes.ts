@@ -1,4 +1,5 @@
-// The codes that an error can have. The client imports nothing of the server, so a test pins the nodes' codes to their table.
+// The codes that an error can have. The client imports nothing of the server, so a test checks that the nodes' codes
+// match the server's table.
 
 export const NODE_ERROR_CODES = [
   'bad-body',
@@ -100,5 +101,5 @@ export const CLIENT_ERROR_CODES = [
 
 export type KnownErrorCode = (typeof NODE_ERROR_CODES)[number] | (typeof CLIENT_ERROR_CODES)[number]
 
-/** An editor completes the known codes. A node of a later release may send others. */
+/** The code of an error. Editors suggest the known codes, but a node of a later release may send others. */
 export type ErrorCode = KnownErrorCode | (string & {})

@@ -27,7 +27,7 @@ export interface ErrorDetails {
 export class QuorateError extends Error {
   override readonly name: string = 'QuorateError'
   readonly code: ErrorCode
-  /** Undefined for a read. */
+  /** Whether the failed write may have been applied. Undefined for a read. */
   readonly outcome: Outcome | undefined
   /** The HTTP status, if a node refused the call. */
   readonly status: number | undefined

@@ -1,4 +1,4 @@
-// Explains failed TLS handshakes that no retry can cure. OpenSSL's messages say neither the cause nor the remedy.
+// Explains failed TLS handshakes that no retry can fix. OpenSSL's messages say neither the cause nor the remedy.
 
 export const UNTRUSTED: RegExp = /SELF_SIGNED|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^CERT_(UNTRUSTED|SIGNATURE_FAILURE)$/
 export const NOT_TLS: RegExp = /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/
@@ -8,7 +8,7 @@ export function isTlsFailure(code: string): boolean {
   return UNTRUSTED.test(code) || NOT_TLS.test(code) || INVALID.test(code)
 }
 
-/** Returns the message of any other failure as it is. */
+/** Returns an explanation of a TLS failure, and the unchanged message of any other failure. */
 export function explainTls(code: string, message: string): string {
   if (NOT_TLS.test(code)) return 'the address does not speak TLS; use http:// for a node without --tls-cert'
   if (UNTRUSTED.test(code))

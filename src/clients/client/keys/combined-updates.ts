@@ -1,5 +1,6 @@
-// Gives neighbouring `update`s of an atomic key one read and one compare-and-set. Their functions run in order, each on
-// the value that the one before it has returned, and the last value is sent as a combined write (`combined-writes.ts`).
+// Runs consecutive `update`s of an atomic key with one read and one compare-and-set. Their functions run in order, each
+// on the value that the one before it has returned, and the last value is sent as a combined write
+// (`combined-writes.ts`).
 //
 // A function that throws, waits, or returns what cannot be combined ends the group. Its call goes on alone, and keeps the
 // outcome of that run only if the group commits, because only then has the key had the value that it saw.
@@ -19,7 +20,7 @@ import { clock, nextTurn } from '../time.ts'
 import { unwritten } from '../values/stored-forms.ts'
 import { conditionOn } from './update.ts'
 
-/** A group starts no function later than this after its first. */
+/** The time after a group's first function in which it may start further ones. */
 const GROUP_MS_MAX = 20
 
 interface Group {
@@ -85,7 +86,10 @@ async function runFunctions(
   return { parts }
 }
 
-/** Returns null if the parts have failed, or must run again for another reason than a conflict. */
+/**
+ * Sends the group's compare-and-set. Returns null if its calls have failed, or must run again for a reason other than a
+ * conflict.
+ */
 async function commit(
   session: Session,
   parts: readonly Part[],

@@ -1,9 +1,11 @@
-// Sends neighbours in a key's queue as one write: the sum of their increments, all their elements or fields, or the last of
-// their values. A batch of separate writes could succeed in part, and the retry of one would then overtake a later one. One
-// write under one idempotency key takes effect whole and at most once, and each call's result follows from its result.
+// Sends consecutive calls in a key's queue as one write: the sum of their increments, all their elements or fields, or
+// the last of their values. A batch of separate writes could succeed in part, and the retry of one would then overtake
+// a later one. One write under one idempotency key takes effect whole and at most once, and each call's result follows
+// from its result.
 //
-// Any node can take a counter's sum or a set's elements. In atomic and map buckets the write says how many it `combines`, so
-// that each has a revision and none passes a limit unseen. `core/combined-writes.ts` has the nodes' side.
+// Any node can take a counter's sum or a set's elements. In atomic and map buckets the write says how many it
+// `combines`, so that each call gets a revision and no intermediate state exceeds a limit unnoticed.
+// `core/combined-writes.ts` has the nodes' side.
 //
 // Invariant: the calls of a combined write are sent on their own only if no copy of that write can be applied.
 
@@ -19,9 +21,15 @@ import type { Session } from '../session/session.ts'
 
 export const COMBINED_WRITES_MAX = 256
 export const COMBINED_UPDATE_BYTES_MAX: number = 32 << 10
-/** A value that expires sooner may be gone before the next call, which must then not see it. */
+/**
+ * The shortest TTL of a write that may be combined. A value that expires sooner may be gone before the next call, which
+ * must then not see it.
+ */
 const LIFE_MS_MIN = 1000
-/** A combined write is retried until its last call's deadline, so the deadlines may differ only by this share of a timeout. */
+/**
+ * How far apart the deadlines of combined calls may be, as a fraction of a timeout. The write is retried until the last
+ * of them.
+ */
 const DEADLINE_GAP_SHARE = 1 / 10
 
 /** A call in a group, with the write that it would send alone. */
@@ -46,7 +54,10 @@ export function writeCombiner(session: Session): Lead {
   }
 }
 
-/** A counter does not remember a refusal, so its calls could not be sent again after an overflow of their sum. */
+/**
+ * Whether the counter's last known value is far from the 64-bit limit. A counter does not remember a refusal, so if a
+ * combined increment overflowed, its calls could not be resent one by one.
+ */
 function isFarFromOverflow(previous: unknown): boolean {
   return isRecord(previous) && Math.abs(Number(previous['sum'])) < 2 ** 62
 }
@@ -87,7 +98,10 @@ export function atRevision(result: Success, offset: number): Success {
   return { ...result, revision, etag, version: etag, isDerived: true }
 }
 
-/** Each call gets a context that spares what later calls have added, so adds are combined only if the nodes accept those. */
+/**
+ * Combines changes of a set or map. Each call gets a narrowed context, which excludes what later calls have added, so
+ * additions are combined only if the nodes accept such contexts.
+ */
 async function combineChanges(session: Session, jobs: Iterable<Waiting>, mode: 'set' | 'map'): Promise<void> {
   const changes: ElementChange[] = []
   const addedByCall: (readonly string[])[] = []
@@ -118,7 +132,9 @@ async function combineChanges(session: Session, jobs: Iterable<Waiting>, mode: '
   for (const [at, { job }] of parts.entries()) job.resolve({ ...result, context: contexts[at] ?? null })
 }
 
-/** Returns null after a refusal that may be due to one of the calls. */
+/**
+ * Sends a combined change. Returns null after a refusal that a single call may have caused, so that each runs alone.
+ */
 async function sendChanges(session: Session, call: Call, operation: Operation): Promise<Success | null> {
   const { idempotencyKey, end } = session.writeNumbers.begin(operation.bucket, [operation.key])
   const update = { ...operation, idempotencyKey }
@@ -137,7 +153,7 @@ async function sendChanges(session: Session, call: Call, operation: Operation): 
   }
 }
 
-/** Keeps all copies of an update from applying, with one that changes nothing and uses up their idempotency key. */
+/** Prevents all copies of an update from applying, by sending an empty update under the same idempotency key. */
 async function cancel(session: Session, call: Call, update: Operation): Promise<'cancelled' | 'too-late'> {
   const content = updateContent({ verb: 'remove', json: '[]' })
   try {
@@ -174,14 +190,14 @@ function expiresSoon({ ttlMs, expiresAtMs = Infinity }: Operation): boolean {
   return (ttlMs ?? expiresAtMs - Date.now()) < LIFE_MS_MIN
 }
 
-/** Everything but the operand. A node that refuses the options of one write refuses those of all with the same text. */
+/** A write's options as text, without its operand. A node accepts or refuses equal options alike. */
 export function optionsOf(operation: Operation): string {
   const { op, r, w, sloppy, expectConflict, ttlMs, expiresAtMs, isExpiryKept, content } = operation
   const labels = content && JSON.stringify([content.contentType, content.contentEncoding, content.meta])
   return `${op} ${r} ${w} ${sloppy} ${expectConflict} ${ttlMs} ${expiresAtMs} ${isExpiryKept} ${labels}`
 }
 
-/** The last part's write, standing for all of them. */
+/** Builds the combined write from the last part's operation. */
 export function combined(parts: readonly Part[], mode: 'atomic' | 'counter' | 'set' | 'map'): Operation {
   const { operation } = parts.at(-1) as Part
   const combines = mode === 'atomic' || mode === 'map' ? parts.length : undefined
@@ -189,8 +205,8 @@ export function combined(parts: readonly Part[], mode: 'atomic' | 'counter' | 's
 }
 
 /**
- * Runs `send` under a call that lasts as long as that of any part. Returns null if the parts have failed, or must now run
- * alone, which `send` asks for with null.
+ * Runs `send` under a call that has the latest deadline of the parts. Returns null if the parts have failed, or must
+ * now run one by one. `send` requests the latter by returning null.
  */
 export async function sendFor<R>(
   session: Session,

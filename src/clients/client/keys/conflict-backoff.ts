@@ -6,28 +6,34 @@ import { TimeoutError } from '../errors/errors.ts'
 import { clock } from '../time.ts'
 
 export interface Backoff {
-  /** The bound after the first conflict, in tries. It doubles with each further one, up to `triesMax`. */
+  /**
+   * The longest wait after the first conflict, as a multiple of the try's duration. It doubles with each further
+   * conflict, up to `triesMax`.
+   */
   readonly triesMin: number
   readonly triesMax: number
   readonly msMax: number
 }
 
-/** For a try that costs the nodes little, or whose cost a group shares. */
+/** The backoff for a try that costs the nodes little, or whose cost a group shares. */
 export const SHORT_BACKOFF: Backoff = { triesMin: 1, triesMax: 8, msMax: 200 }
 /**
- * For a transaction that competes with other clients. A failed try costs about half as much as a commit, and holds locks
- * meanwhile.
+ * The backoff for a transaction that competes with other clients. A failed try costs about half as much as a commit,
+ * and holds locks meanwhile.
  */
 export const LONG_BACKOFF: Backoff = { triesMin: 8, triesMax: 16, msMax: 2000 }
-/** A call of this age waits for fewer tries than the younger ones, so that it does not starve. */
+/** From this age on, a call's backoff is capped at `OLD_TRIES_MAX`, so that newer calls cannot starve it. */
 const OLD_MS = 3000
 const OLD_TRIES_MAX = 2
-/** No try is planned for this last share of the timeout, because it may take longer than the one before it. */
+/** The fraction of the timeout that is kept in reserve, because a try may take longer than the previous one. */
 const RESERVE_SHARE = 1 / 10
-/** A call tries more often as its deadline comes closer. */
+/** The longest wait, as a fraction of the remaining time. A call thus retries more often near its deadline. */
 const TIME_LEFT_SHARE = 1 / 5
 
-/** Gives up while no write is in flight if the time is too short for another try, so that the outcome is known. */
+/**
+ * Waits before the next try. If there is no time for one, it throws now, while no write is in flight, so that the
+ * outcome is known.
+ */
 export async function afterConflict(
   call: Call,
   described: string,

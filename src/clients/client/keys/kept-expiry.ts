@@ -13,7 +13,7 @@ export function keptExpiry(expiresAt: Date | null): Expiry {
   return { ttlMs: undefined, expiresAtMs: expiresAt.getTime(), isExpiryKept: true }
 }
 
-/** Nodes of releases up to 0.7.0 do not send `invalid`. */
+/** Matches the refusal of an expiry by releases up to 0.7.0, which do not send the field `invalid`. */
 const OLDER_REFUSAL = /^(?:operation \d+: )?the expiry must be in the future/
 
 export function refusesExpiry({ code, problem }: Failure | QuorateError): boolean {

@@ -76,8 +76,9 @@ export async function read(session: Session, call: Call, operation: Operation, i
 }
 
 /**
- * A strict read includes every earlier strict result (G9), so it needs no context, which saves the node the work of
- * checking one. A read that turns out not to be strict is repeated with the context.
+ * Whether the read can be sent without the remembered context. A strict read includes every earlier strict result (G9),
+ * so it needs no context, which saves the node the work of checking one. A read that turns out not to be strict is
+ * repeated with the context.
  */
 function expectsStrict(session: Session, { bucket, r }: Operation, id: string): boolean {
   const settings = session.settings.known(bucket)
@@ -124,7 +125,10 @@ function isReadFailure({ code, problem }: Failure): boolean {
   return code === 'quorum-not-met' && problem?.['operation'] === 'read'
 }
 
-/** An increment or an update. Its idempotency key makes it safe to repeat, and it sends no remembered context. */
+/**
+ * Sends an increment, or a change of a set or map. Its idempotency key makes it safe to repeat, and it sends no
+ * remembered context.
+ */
 export async function change(session: Session, call: Call, operation: Operation): Promise<Success> {
   const { bucket, key } = operation
   const preparing = session.settings.prepare(bucket, call)
@@ -132,13 +136,13 @@ export async function change(session: Session, call: Call, operation: Operation)
   const result = await session.execute(call, operation, ({ code }) =>
     code === 'too-many-siblings' ? 'later' : undefined,
   )
-  // An earlier context does not include this write, and neither does its claim to be strict.
+  // Without a new context, forget the old one and its `isStrict` flag, because neither covers this write.
   if (result.context === null) session.contexts.forget(keyId(bucket, key))
   else remember(session, operation, keyId(bucket, key), result, true)
   return result
 }
 
-/** A put, delete or touch under exactly the operation's context. */
+/** Sends a put, delete or touch under exactly the operation's context. */
 export async function write(session: Session, call: Call, operation: Operation): Promise<Success> {
   const { op, bucket, key } = operation
   const id = keyId(bucket, key)
@@ -146,10 +150,11 @@ export async function write(session: Session, call: Call, operation: Operation):
   if (preparing !== null) await preparing
   const hadValue = session.contexts.get(id)?.hasValue === true
   const result = await session.execute(call, operation, (failure) => {
-    // After an unknown outcome, only the same write may be repeated. It fits once another writer has merged the key.
+    // After an unknown outcome, only the same write may be repeated. It succeeds once another writer has merged the
+    // key.
     if (failure.code === 'too-many-siblings' && (call.isInDoubt || operation.context === 'latest')) return 'later'
     if (!call.isInDoubt || operation.isExpiryKept !== true || !refusesExpiry(failure)) return undefined
-    // An earlier attempt may have come in time, so the write is repeated with the shortest life that a node accepts.
+    // The kept expiry has passed, but an earlier attempt may have been applied. Repeat it with the shortest TTL.
     operation.expiresAtMs = undefined
     operation.ttlMs = 1
     return 'again'
@@ -167,7 +172,7 @@ export async function requireAtomic(session: Session, call: Call, bucket: string
   if (preparing !== null) await preparing
   for (let asked = 1; session.settings.known(bucket)?.isAtomic !== true; asked++) {
     const { json, headers } = await session.reply(call, () => ({ method: 'GET', path: bucketPath(bucket) }))
-    // A write that expects the mode creates no bucket that was deleted.
+    // A write that expects a mode does not recreate a deleted bucket, so the generation must be 0.
     const becomesAtomic = headers['quorate-new-buckets'] === 'atomic' && headers['quorate-generation'] === '0'
     if (json['conflict'] === 'atomic' || becomesAtomic)
       return session.settings.learn(bucket, { ...json, conflict: 'atomic' })
@@ -181,7 +186,10 @@ export async function requireAtomic(session: Session, call: Call, bucket: string
   }
 }
 
-/** A node that is cut off does not know the buckets that the others have created since. */
+/**
+ * Whether any usable node reports the bucket as atomic. A partitioned node does not know the buckets that the others
+ * have created meanwhile.
+ */
 async function isAtomicAnywhere({ topology }: Session, call: Call, bucket: string): Promise<boolean> {
   const request = { method: 'GET', path: bucketPath(bucket) } as const
   const timeoutMs = Math.ceil(Math.min(PROBE_TIMEOUT_MS, call.timeoutMs / 4))
@@ -218,8 +226,8 @@ function notAtomic(verb: string, bucket: string, state: string, outcome: Outcome
 }
 
 /**
- * A request of `getOrCompute`. Its lease reads include this client's recent writes, so that a deleted value is not
- * returned, and later reads include its write. It may run outside the key's queue.
+ * Sends a request for `getOrCompute`, possibly outside the key's queue. A lease read includes this client's recent
+ * writes, so that it does not return a deleted value. Later reads include a lease write.
  */
 export async function leased(session: Session, call: Call, operation: Operation): Promise<Success> {
   const id = keyId(operation.bucket, operation.key)
@@ -240,8 +248,9 @@ export async function leased(session: Session, call: Call, operation: Operation)
 }
 
 /**
- * An eviction bucket may have dropped what a context names, and a read under it would then keep missing. So it gets only
- * the context of a write, and only while a replica or a node's local cache may still have the value before it.
+ * Returns the remembered context to send, if any. A bucket with eviction may have dropped what a context names, and a
+ * read under it would then keep missing. So such a bucket gets only the context of a write, and only while a replica or
+ * a node's local cache may still have the value before it.
  */
 function recall(session: Session, { bucket }: Operation, id: string): string | undefined {
   const settings = session.settings.known(bucket)

@@ -13,13 +13,13 @@ import type { WaitOptions } from '../api/types.ts'
 
 export interface PollOptions extends WaitOptions {
   readonly waitMs: number
-  /** The first failure ends the poll. */
+  /** If set, the poll is not retried after a failure. */
   readonly isSingle?: boolean
 }
 
 export interface Poll<T> extends Pick<Attempts<T>, 'route'> {
   readonly describe: () => string
-  /** The node may wait for `waitMs`, and then has `timeoutMs` to answer. */
+  /** Sends one attempt. The node may wait for `waitMs`, and then has `timeoutMs` to answer. */
   send(endpoint: Endpoint, waitMs: number, timeoutMs: number, signal: AbortSignal): Promise<T | Failure>
 }
 

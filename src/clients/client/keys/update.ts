@@ -40,7 +40,7 @@ export async function update(
           session.warnings.lossyUpdate(put.bucket, mode === 'lww')
         if (mode !== 'atomic') return
         isAtomic = true
-        // The cached settings do not say yet that this write needs one.
+        // The cached settings do not show an atomic bucket yet, so request the idempotency key explicitly.
         next.needsIdempotencyKey = true
       }
       await write(session, call, { ...next, ...conditionOn(found) })

@@ -1,5 +1,6 @@
-// Runs `getOrCompute`. Concurrent calls for one key share a flight: its lease reads, its wait for another holder, and its
-// computation. A flight yields bytes, so that each caller decodes a value of its own.
+// Runs `getOrCompute`. Concurrent calls for one key share one execution, called a flight as in Go's singleflight: the
+// lease reads, the wait for another holder, and the computation. A flight yields bytes, so that each caller decodes a
+// value of its own.
 //
 // Invariant: a call shares no flight that began before a write of the key by this client. If it joins a computation
 // whose lease write is then refused, it starts over, because the write that voided the lease may have preceded the call.
@@ -30,7 +31,7 @@ export interface Computation {
   readonly put: Operation
   /** Runs the user's function and encodes its result. */
   readonly compute: () => Promise<Content | undefined>
-  /** For each request. */
+  /** The time limit of each request. */
   readonly timeoutMs: number | undefined
   readonly signal: AbortSignal | undefined
   readonly onError: ((error: unknown) => void) | undefined
@@ -50,9 +51,9 @@ interface Flight {
   readonly outcome: Promise<Outcome>
 }
 
-/** A request that waits at a node takes a connection, so further flights poll instead. */
+/** The most lease reads that wait at nodes at once. Each occupies a connection, so further flights poll instead. */
 const WAITING_REQUESTS_MAX = 32
-/** Such a request must not time out merely because it waits. */
+/** The minimum timeout of a lease read that waits at a node, so that the wait alone cannot time it out. */
 const WAITING_TIMEOUT_MS_MIN = 6000
 const POLL_MS = 50
 /** How long `close` waits for computations. */
@@ -61,7 +62,7 @@ const CLOSE_GRACE_MS = 3000
 export class Computations {
   readonly #session: Session
   readonly #flights = new Map<string, Flight>()
-  /** Flights and background refreshes. None rejects. */
+  /** The flights and background refreshes in progress. These promises never reject. */
   readonly #running = new Set<Promise<unknown>>()
   readonly #holders = new Set<LeaseHolder>()
   #waitingRequests = 0
@@ -74,8 +75,8 @@ export class Computations {
   async run(computation: Computation): Promise<readonly StoredSibling[]> {
     const { get, signal } = computation
     const id = keyId(get.bucket, get.key)
-    // A caller takes over after one failure of another's function, and shares the second, so an outage is not retried
-    // once for every caller in turn.
+    // If another caller's function throws, this caller tries once more. After a second failure it throws that error, so
+    // that callers do not each retry in turn during an outage.
     for (let failures = 0; ;) {
       if (signal?.aborted) throw aborted(get, signal)
       const joined = this.#flights.get(id)
@@ -101,7 +102,7 @@ export class Computations {
   async close(): Promise<void> {
     const late = deferred<boolean>()
     const timer = setTimeout(late.resolve, CLOSE_GRACE_MS, true)
-    // A flight may leave a background refresh behind.
+    // Wait in a loop, because a flight may start a background refresh before it ends.
     for (let isLate = false; this.#running.size > 0 && !isLate;)
       isLate = await Promise.race([Promise.all(this.#running).then(() => false), late.promise])
     clearTimeout(timer)
@@ -134,7 +135,7 @@ export class Computations {
       if (token !== undefined) this.#track(this.#refresh(computation, this.#hold(computation, token, leave)))
       return { type: 'value', values }
     }
-    // Without a token, this client may only read, and nobody else is computing the value.
+    // A miss without a lease token means that this client has only read access, and that nobody else is computing.
     const holder = token === undefined ? null : this.#hold(computation, token, leave)
     if (state.callers === 0) {
       leave()
@@ -195,7 +196,7 @@ export class Computations {
     }
   }
 
-  /** Only a flight's first read takes its turn among the key's calls. The lease orders the rest. */
+  /** Sends one request of a flight. Only the first read goes through the per-key queue; the lease orders the others. */
   async #send({ timeoutMs }: Computation, operation: Operation, isQueued = false): Promise<Success> {
     const session = this.#session
     if (this.#isClosed) throw new ClosedError('closed', `${describe(operation)} failed: the client is closed`)
@@ -209,7 +210,7 @@ export class Computations {
   }
 }
 
-/** A caller's signal ends only its own part in the flight. */
+/** Waits for the flight's outcome. The caller's signal ends only that caller's wait. */
 function follow({ state, outcome }: Flight, { get, signal }: Computation): Promise<Outcome> {
   state.callers++
   if (signal === undefined) return outcome

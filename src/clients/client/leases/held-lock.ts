@@ -17,7 +17,7 @@ const RENEWALS_PER_TTL = 3
 const CLOCK_SKEW_MS = 500
 const SKEW_SHARE_MAX = 0.25
 const DRIFT_SHARE = 0.01
-/** The pause after a failed renewal. */
+/** The pause after a failed renewal, as a fraction of the TTL. */
 const RETRY_SHARE = 0.05
 
 export interface Grant {
@@ -55,13 +55,16 @@ export class HeldLock implements Lock {
     this.#leasedAt = grant.sentAt
   }
 
-  /** Checks the clock too, because timers have not run yet right after a pause of the process. */
+  /** The lock's signal. Reading it checks the expiry, because timers have not fired yet right after a process pause. */
   get signal(): AbortSignal {
     this.#checkLease()
     return this.#controller.signal
   }
 
-  /** Renews first if the grant took long to arrive. Returns false if the lock was lost meanwhile. */
+  /**
+   * Starts the renewals, with an immediate one if the grant took long to arrive. Returns false if the lock was lost
+   * meanwhile.
+   */
   async start(signal: AbortSignal): Promise<boolean> {
     if (clock.now() >= this.#renewAt) {
       const sentAt = clock.now()
@@ -83,7 +86,10 @@ export class HeldLock implements Lock {
     return this.#released
   }
 
-  /** A lock that cannot be released expires, so that failure must not hide the result of the caller's block. */
+  /**
+   * Releases the lock, and ignores a failure. The lock expires anyway, and the error would hide the result of the
+   * caller's block.
+   */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release().catch((error: unknown) => {
       if (!(error instanceof QuorateError)) throw error
@@ -144,7 +150,10 @@ export class HeldLock implements Lock {
     this.#holder.runInAsyncScope(() => this.#controller.abort(reason))
   }
 
-  /** Returns whether the key still had this holder's value. It bypasses the key's queue, where other calls could delay it. */
+  /**
+   * Renews or releases the lock, and returns whether the key still had this holder's value. The request bypasses the
+   * per-key queue, where other calls could delay it.
+   */
   async #send(op: 'touch' | 'delete', timeout: number | undefined, signal: AbortSignal | undefined): Promise<boolean> {
     const { bucket, key, etag, ttlMs } = this.#grant
     const isRenewal = op === 'touch'

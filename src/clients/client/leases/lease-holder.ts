@@ -4,7 +4,7 @@ import { isConflict } from '../errors/errors.ts'
 import type { Content, Operation, Success } from '../operations.ts'
 import { clearInterval, clock, setInterval } from '../time.ts'
 
-/** A computation that takes longer than this may be stuck, so its lease is left to run out. */
+/** How long a lease is renewed. A computation that takes longer may be stuck, so its lease is left to expire. */
 const HOLD_MS_MAX = 60_000
 const RENEWALS_PER_LEASE = 3
 
@@ -57,7 +57,10 @@ export class LeaseHolder {
     return this.#tell('release', undefined)
   }
 
-  /** A failure costs at most a second computation, or a wait until the lease runs out. */
+  /**
+   * Renews or releases the lease. A failure is ignored, because it costs at most a second computation or a wait until
+   * the lease expires.
+   */
   async #tell(op: 'renew' | 'release', leaseMs: number | undefined): Promise<void> {
     const { bucket, key, leaseToken } = this.#put
     await this.#send({ op, bucket, key, leaseToken, leaseMs }).catch(() => null)

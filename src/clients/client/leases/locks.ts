@@ -20,7 +20,7 @@ import type { Duration } from '../api/types.ts'
 
 const POLL_MS_MIN = 10
 const POLL_MS_MAX = 250
-/** Short, because a node that freezes delays the waiter by this long. */
+/** How long a watch waits at a node. It is short, because a node that freezes delays the waiter by this long. */
 const WATCH_WAIT_MS = 2000
 const WATCH_RETRY_MS = 10_000
 
@@ -51,7 +51,10 @@ interface Waiter extends LockRequest {
 export class Locks {
   readonly #session: Session
   readonly #held = new Set<HeldLock>()
-  /** These outlast their callers while a write is in flight, so that a lock that is granted too late is released. */
+  /**
+   * The acquisitions in progress. One outlasts its caller while a write is in flight, so that a lock that is granted
+   * too late is released.
+   */
   readonly #acquiring = new Set<Promise<unknown>>()
   #isClosing = false
   #hasWarned = false
@@ -114,8 +117,8 @@ export class Locks {
   }
 
   /**
-   * A waiter without a limit of its own gives up once an outage has lasted for the time limit of a request. A request
-   * tries the cluster for that long itself, but it fails at once if the token function does.
+   * Whether to keep trying during an outage. A waiter without `waitMs` gives up after one request timeout. A request
+   * normally retries for that long by itself, but it fails at once if the token function fails.
    */
   #triesAgain({ waitMs, timeout }: Waiter, outage: QuorateError, failingSince: number): boolean {
     if (waitMs !== undefined) return waitMs > 0
@@ -160,7 +163,10 @@ export class Locks {
     return null
   }
 
-  /** Returns null if the watch fails. The read that takes its place reports any failure that matters. */
+  /**
+   * Waits for the key to change. Returns null if the watch fails; the caller then falls back to a read, which reports
+   * any lasting failure.
+   */
   async #watch(waiter: Waiter, after: string): Promise<Success | 'unchanged' | null> {
     const { bucket, key, timeout, gone: signal } = waiter
     try {
@@ -177,7 +183,7 @@ export class Locks {
     }
   }
 
-  /** Returns null, and releases the lock, if it cannot be handed to the caller. */
+  /** Starts to hold a granted lock. Returns null, and releases the lock, if it cannot be handed to the caller. */
   async #hold(call: Call, waiter: Waiter, grant: Grant): Promise<HeldLock | null> {
     const lock = new HeldLock(this.#session, grant, () => this.#held.delete(lock))
     const isWanted = (): boolean => call.stopped === null && !this.#isClosing
@@ -215,7 +221,7 @@ function holderName(value: string): string {
   return host === undefined ? `a value that is not a lock of this client: ${shown(value)}` : `process ${pid} on ${host}`
 }
 
-/** The name only tells waiters who holds a lock, so a lock does not need Deno's permission to read it. */
+/** The host name, or a placeholder if Deno denies access to it. The name only tells waiters who holds a lock. */
 function ownHost(): string {
   try {
     return hostname()

@@ -21,7 +21,10 @@ import {
 import { nodeTimeoutMs, parseReceipt, siblingsIn, unquoted } from './single-request.ts'
 
 const MESSAGE_PACK = 'application/msgpack'
-/** A node refuses an expiry in the past, so a caller's that is nearer than this, by either clock, is sent as a TTL. */
+/**
+ * A caller's `expiresAt` that is closer than this, on the client's or the node's clock, is sent as a TTL, because a
+ * node refuses an expiry in the past.
+ */
 const EXPIRY_AHEAD_MS_MIN = 2000
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true, int64AsType: 'number' })
@@ -93,7 +96,10 @@ export function resultsIn(
   }
 }
 
-/** A node of release 0.2.0 without msgpackr's native addon drops a leading U+FEFF from a string of over 64 bytes. */
+/**
+ * Whether a batch could drop a byte order mark from the operation. A node of release 0.2.0 without msgpackr's native
+ * addon drops a leading U+FEFF from a string of over 64 bytes.
+ */
 function mayLoseMark({ bucket, key, content, isCopy }: Operation): boolean {
   const isLongAndMarked = (text: string): boolean => text.startsWith('\ufeff') && Buffer.byteLength(text) > 64
   const meta = Object.values(content?.meta ?? NO_META)
@@ -137,7 +143,8 @@ function resultOf(fields: Fields, operation: Operation | undefined): Result | Al
   const { code, context, version, retryAfter } = fields
   const status = Number(fields['status'])
   if (code === 'result-too-large') return 'alone'
-  // The token was revoked while the batch ran. Only the 401 of a whole request renews it.
+  // The token was revoked while the batch ran. Resend the operation alone, because only the 401 of a whole request
+  // makes the client fetch a new token.
   if (code === 'unauthenticated') return 'alone'
   const text = typeof fields['receipt'] === 'string' ? fields['receipt'] : undefined
   if (!(status <= 300) && code !== 'not-found')

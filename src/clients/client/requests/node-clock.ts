@@ -20,12 +20,12 @@ export class NodeClock {
     return Math.ceil(this.#originMs + clock.now() + ms)
   }
 
-  /** The node's clock showed `nowMs` before this moment. */
+  /** Advances the estimate, given that the node's clock has already shown `nowMs`. */
   hasPassed(nowMs: number): void {
     this.#originMs = Math.max(this.#originMs, nowMs - clock.now())
   }
 
-  /** Takes the `Date` header of the response to a request that was sent at `sentAt`. */
+  /** Moves the estimate back if a response's `Date` header shows that it is ahead. The request was sent at `sentAt`. */
   noteDate(date: unknown, sentAt: number): void {
     if (date === this.#lastDate || typeof date !== 'string') return
     this.#lastDate = date

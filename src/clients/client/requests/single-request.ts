@@ -63,7 +63,10 @@ const NEEDS_BATCH: Failure = {
   fault: 'request',
 }
 
-/** A node gets less time than the client waits, so that its answer, which names the cause, arrives first. */
+/**
+ * The timeout to send to a node. It is shorter than the client's, so that the node's error, which names the cause,
+ * arrives first.
+ */
 export function nodeTimeoutMs(timeoutMs: number): number {
   return Math.min(NODE_TIMEOUT_MS_MAX, Math.ceil(timeoutMs * 0.85))
 }
@@ -172,7 +175,7 @@ function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): 
   return headers
 }
 
-/** A single request has no header for a time. */
+/** The operation's expiry as a TTL, because a single request has no header for an absolute time. */
 function ttlMsOf({ ttlMs, expiresAtMs, isExpiryKept }: Operation, endpoint: Channel): number | null | undefined {
   if (expiresAtMs === undefined) return ttlMs
   const nowMs = isExpiryKept === true ? endpoint.clock.after(0) : Date.now()
@@ -238,7 +241,7 @@ export function siblingsIn(item: Fields, isCopy = false): StoredSibling[] | null
   return values.every((value) => value !== null) ? values : null
 }
 
-/** Null if the node left the value out, or if the fields do not determine its metadata. */
+/** Decodes one sibling. Returns null if the node left the value out, or if the fields do not determine its metadata. */
 function siblingIn(item: Fields, isCopy: boolean): StoredSibling | null {
   const bytes = bytesOf(item)
   const meta = isRecord(item['meta']) ? (item['meta'] as Meta) : NO_META
@@ -277,7 +280,7 @@ function dateOf(time: unknown): Date | null {
 }
 
 const RECEIPTS_MAX = 256
-/** A cluster produces few distinct receipts. */
+/** Parsed receipts by their text. A cluster produces few distinct receipts. */
 const receipts = new Map<string, Receipt>()
 
 export function parseReceipt(text: string | undefined): Receipt | null {

@@ -1,4 +1,4 @@
-// The token of a client whose `token` option is a function, and the repetition of requests that it has failed.
+// Gets tokens from the function in the `token` option, and repeats the requests whose token a node has refused.
 //
 // A node refuses a token before it does anything, so even a write may be sent again after a 401. The repetition has the
 // same idempotency key and ends within the same time limit, so to the layers above it is one slow request.
@@ -22,9 +22,12 @@ const PATIENCE_MS_MAX = 10_000
 const WAIT_SHARE = 0.8
 /** If the function fails or repeats its token, requests that were in flight share that result for this long. */
 const SHARED_MS = 1000
-/** A request renews its token once. It may do so this often if the new tokens work and are then revoked too. */
+/** The most token renewals for one request, if each new token is accepted and then revoked. Otherwise it gets one. */
 const RENEWALS_MAX = 3
-/** Nodes load a changed auth file within a second, each at its own time, so some may not know a new token yet. */
+/**
+ * For how long, and at what interval, a refused new token is retried. Nodes load a changed auth file within a second,
+ * each at its own time, so some may not know a new token yet.
+ */
 const SPREAD = { withinMs: 3000, pauseMs: 200 }
 
 interface Token {
@@ -32,7 +35,7 @@ interface Token {
   /** The addresses whose latest response was a 401. */
   readonly refusedAt: Set<string>
   wasAccepted: boolean
-  /** When it replaced another token, and the addresses that have refused that one. */
+  /** When this token replaced the previous one, and the addresses that have refused the previous one. */
   readonly change: { readonly at: number; readonly knownAt: ReadonlySet<string> } | null
 }
 
@@ -44,7 +47,7 @@ interface Answer {
 
 type Exchange = (request: HttpRequest, authorization: string, timeoutMs: number) => Promise<HttpResponse | Failure>
 
-/** Null if `given` is not a token. One that was read from a file ends in a line break. */
+/** Trims a token, because one read from a file ends in a line break. Returns null if `given` is not a valid token. */
 export function trimmedToken(given: unknown): string | null {
   const token = typeof given === 'string' ? given.trim() : ''
   return /^[\x21-\x7e]+$/.test(token) ? token : null
@@ -61,7 +64,7 @@ export class TokenSource {
   readonly #sleepers = new Set<() => void>()
   #latest: Answer | null = null
   #lastToken: Token | null = null
-  /** Null unless an answer is awaited. */
+  /** When the token function was called. Null unless a call is pending. */
   #askedAt: number | null = null
   #isClosed = false
 
@@ -78,7 +81,10 @@ export class TokenSource {
     return this.#lastToken !== null
   }
 
-  /** Never rejects. `exchange` sends one request to `url`. */
+  /**
+   * Sends the request with a token, which it renews after a 401. It never rejects. `exchange` sends one request to
+   * `url`.
+   */
   async send(
     url: string,
     exchange: Exchange,
@@ -146,7 +152,7 @@ export class TokenSource {
     return this.#latest
   }
 
-  /** If several calls overlap, the result of the one that ends first is used. */
+  /** Calls the token function. If several calls overlap, the result of the one that ends first is used. */
   async #ask(): Promise<void> {
     const before = this.#latest
     const provide = this.#provide
@@ -168,7 +174,7 @@ export class TokenSource {
     return this.#lastToken
   }
 
-  /** An answer, `signal` or `close` ends the wait early. */
+  /** Sleeps until the given time. A result of the token function, `signal` or `close` ends the sleep early. */
   #sleep(until: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
@@ -188,7 +194,7 @@ export class TokenSource {
   }
 }
 
-/** Whether the token is new, and the node has not shown that it has read the change by refusing the previous one. */
+/** Whether the node may not have loaded the token yet: it is new, and the node has not refused the previous one. */
 function mayBeUnknownAt(url: string, { change }: Token): boolean {
   return change !== null && !change.knownAt.has(url) && clock.now() - change.at < SPREAD.withinMs
 }

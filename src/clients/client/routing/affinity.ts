@@ -9,7 +9,10 @@
 import type { Endpoint } from './endpoint.ts'
 
 const RANK_MS = 250
-/** Calls overflow at each multiple of this number. A larger batch saves little, and its callers wait longer. */
+/**
+ * Each time an address has this many more unanswered operations, further calls go to the next address. A larger batch
+ * saves little, and its callers wait longer.
+ */
 const OVERFLOW_OPERATIONS = 32
 
 export class Affinity {
@@ -27,7 +30,7 @@ export class Affinity {
     return best
   }
 
-  /** A rank is below 1, so it decides only between addresses that have overflowed equally often. */
+  /** The cost of an address; the lowest wins. The rank is below 1, so it only breaks ties between similar loads. */
   #costOf(endpoint: Endpoint): number {
     const rank = this.#ranks.get(endpoint) ?? Math.random()
     this.#ranks.set(endpoint, rank)

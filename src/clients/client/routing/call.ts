@@ -31,7 +31,7 @@ export interface CallSpec {
   readonly isWrite: boolean
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
-  /** Words a failure for the caller. Default: the node's own message. */
+  /** Returns the message for a failure. Default: the node's own message. */
   readonly explain?: (failure: Failure) => string
 }
 
@@ -39,13 +39,13 @@ export class Call {
   readonly timeoutMs: number
   /** On the `performance.now()` clock. */
   readonly deadline: number
-  /** Set once the caller has been told that the call timed out or was aborted. */
+  /** The error that the caller got when the call timed out or was aborted. Null until then. */
   stopped: QuorateError | null = null
   /** Whether an earlier attempt of a write may have been applied. */
   isInDoubt = false
   /** Whether a write has been sent and not answered. */
   isWriting = false
-  /** The call that sends this one's write together with others, and goes on if this one stops. */
+  /** The call that sends the combined write which includes this call's write. It continues if this call stops. */
   carrier: Call | null = null
   /** The address that the current attempt waits for. */
   waitingFor: Endpoint | null = null
@@ -75,7 +75,10 @@ export class Call {
     return this.#caller.runInAsyncScope(work)
   }
 
-  /** The timer also keeps the process alive while the call is in progress. */
+  /**
+   * Runs `work` under the call's timeout and signal. The timer also keeps the process alive while the call is in
+   * progress.
+   */
   run<T>(work: (call: Call) => Promise<T>, onEnd: () => void): Promise<T> {
     const { signal } = this.#spec
     return new Promise<T>((resolve, reject) => {
@@ -136,7 +139,7 @@ export class Call {
     if (failure.problem !== undefined) this.#lastAnswer = failure
   }
 
-  /** The error for a failure that no retry can cure. */
+  /** The error for a failure that no retry can fix. */
   refused(failure: Failure): QuorateError {
     const { code, status, problem, cause } = failure
     const withoutAnswer = lacksToken(failure) && failure.fault === 'request' ? AuthError : UnavailableError

@@ -20,7 +20,7 @@ import type { ClientOptions } from '../api/types.ts'
 
 const OPEN_MS_MIN = 50
 const OPEN_MS_MAX = 1000
-/** For an advertised address that has never answered, and is probably behind NAT. */
+/** The longest open time for an advertised address that has never answered, and is probably behind NAT. */
 const OPEN_MS_MAX_UNREACHED = 30_000
 /** How long a probe's result outlives the last connection. Some proxies close the connection after every response. */
 const PROBE_GRACE_MS = 100
@@ -38,13 +38,13 @@ export class Endpoint {
   /** Whether a node of the client's cluster has ever answered here. */
   wasReached = false
   lastFailure: Failure | null = null
-  /** When that was, on the `performance.now()` clock. */
+  /** The time of `lastFailure`, on the `performance.now()` clock. */
   failedAt = 0
   /** False if a probe found a release without `/v1/batch`. */
   hasBatches = true
-  /** Until then, operations are sent as single requests because a batch was answered with 404. */
+  /** Until this time, operations are sent as single requests because a batch was answered with 404. */
   unbatchedUntil = 0
-  /** Until then, operations are sent without their expected mode, because release 0.2.0 refuses it as unknown. */
+  /** Until this time, operations are sent without their expected mode, because release 0.2.0 refuses it as unknown. */
   modelessUntil = 0
   /** The operations that wait to be sent here, or for their result (`routing/sender.ts`). */
   unanswered = 0
@@ -60,7 +60,7 @@ export class Endpoint {
   #openUntil = 0
 
   /**
-   * A certificate for one of `otherHosts` is accepted here too, unless a dispatcher decides that. `probe` is that of
+   * A certificate for one of `otherHosts` is accepted here too, unless a dispatcher decides that. `probe` is passed to
    * `Silence`.
    */
   constructor(
@@ -116,7 +116,8 @@ export class Endpoint {
   ): Promise<HttpResponse | Failure> {
     const sent = authorization === null ? request : { ...request, headers: { authorization, ...request.headers } }
     const sentAt = clock.now()
-    // A request with a signal, such as a long poll, is meant to take long. Nor does one probe call for another.
+    // Silence detection skips requests with a signal, such as long polls, which are meant to take long. It also skips
+    // probes, so that one probe does not trigger another.
     const isWatched = signal === undefined && request.path !== '/healthz'
     if (isWatched) this.silence.expect(sentAt)
     const response = await this.#transport.exchange(sent, timeoutMs, signal)
@@ -130,7 +131,7 @@ export class Endpoint {
     return response
   }
 
-  /** A probe found a node of the client's cluster. Only a served call resets the count of failures. */
+  /** Records that a probe found the client's cluster here. Only a successful call resets the count of failures. */
   confirm(name: string | null, hasBatches: boolean): void {
     this.name = name
     this.hasBatches = hasBatches
@@ -157,7 +158,7 @@ export class Endpoint {
     this.#openUntil = Math.max(this.#openUntil, now + (failure.retryAfterMs ?? 0))
   }
 
-  /** Without `force`, requests in flight finish first. */
+  /** Closes the connections. Without `force`, requests in flight finish first. */
   close(force: boolean): Promise<void> {
     return this.#transport.close(force)
   }

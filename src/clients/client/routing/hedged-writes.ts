@@ -1,4 +1,5 @@
-// Keeps a write safe that is sent to a second node while a silent one (`silence.ts`) still has its first attempt.
+// Makes it safe to hedge a write, that is, to send it to a second node while a silent one (`silence.ts`) still has its
+// first attempt.
 //
 // An ordinary retry starts after the first attempt's deadline, which keeps that attempt from applying. A hedged write
 // starts earlier, so the key itself must refuse the first attempt. Only an atomic key can: it decides all attempts in one
@@ -18,7 +19,7 @@ interface KeyName {
   readonly key: string
 }
 
-/** With fewer replicas, every quorum includes the silent one. */
+/** The smallest N for which writes are hedged. With fewer replicas, every quorum includes the silent one. */
 const REPLICAS_MIN = 3
 const BUSY_MS = 60_000
 const BUSY_KEYS_MAX = 1000

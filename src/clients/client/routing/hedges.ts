@@ -7,7 +7,7 @@
 import type { Endpoint } from './endpoint.ts'
 
 const SHARE = 0.05
-/** As many as one group of `getMany`. */
+/** The most hedges in one burst. It equals the size of one group of `getMany`. */
 const BURST_MAX = 1000
 
 export class Hedges {

@@ -1,42 +1,46 @@
 // Finds the addresses that answer much later than the others, and notices when they have recovered.
 //
-// The time of a call proves little: its value may be large, a replica slow, or this process busy. So late calls only
-// start a trial, in which the address and another one get `/healthz` at the same moments. Whatever delays both cancels
-// out. No call is spent on finding out whether a slow address has recovered, and a prompt address gets no trial.
+// A call's latency is weak evidence: its value may be large, a replica slow, or this process busy. So late calls only
+// start a series of probes, in which the address and another one get `/healthz` at the same moments. Whatever delays
+// both cancels out. No call is spent on finding out whether a slow address has recovered, and an address that answers
+// promptly is not probed.
 
 import { clearTimeout, clock, setTimeout } from '../time.ts'
 
-/** A call is late beyond this multiple of the usual time, and a probe beyond that of the other probe, plus the margin. */
+/**
+ * A call is late after `CALL_FACTOR` times the usual latency, and a probe after `PROBE_FACTOR` times the latency of the
+ * other address. Both limits add `MARGIN_MS`.
+ */
 const CALL_FACTOR = 2
 const PROBE_FACTOR = 4
 const MARGIN_MS = 20
-/** Calls that are late by this much in total start a trial, and probes that are mark the address as slow. */
+/** The total lateness of calls that starts the probes, and the total lateness of probes that marks an address slow. */
 const LATE_MS_MAX = 200
-/** While calls are prompt, their lateness is forgiven at this fraction of the time that passes. */
+/** The rate at which the total lateness decays while calls are prompt, as a fraction of the elapsed time. */
 const DECAY = 0.2
 const SMOOTHING = 1 / 8
-/** A trial ends after this many prompt probes in a row. */
+/** Probing ends after this many prompt probes in a row. */
 const PROMPT_PROBES = 8
 /** The mean pause between probes, before and after the address is marked as slow. */
 const PAUSE_MS = 150
 const PAUSE_MS_WHILE_SLOW = 500
-/** A trial is suspended when no call has wanted the address for this long. */
+/** Probing is suspended when no call has wanted the address for this long. */
 const IDLE_MS = 10_000
 
 /** The response times of one address. */
 export class LatencyTracker {
-  /** Whether a trial has found the address slow. */
+  /** Whether probes have found the address slow. */
   isSlow = false
   isProbing = false
-  /** When a call last used the address, or passed it over. */
+  /** When a call last used the address, or skipped it as slow or silent. */
   wantedAt = 0
   #meanMs = 0
-  /** The lowest mean since a trial last found nothing wrong. */
+  /** The baseline latency: the lowest mean since probes last found the address healthy. */
   #usualMs = 0
   #lateMs = 0
   #notedAt = 0
 
-  /** Records a request for keys, and returns whether a trial is due. Overlapping requests count their delay once. */
+  /** Records a request's latency, and returns whether to start probing. Overlapping requests count their delay once. */
   note(sentAt: number, now: number): boolean {
     const sinceMs = now - this.#notedAt
     const overMs = now - sentAt - (MARGIN_MS + CALL_FACTOR * this.#usualMs)
@@ -47,7 +51,10 @@ export class LatencyTracker {
     return this.#lateMs >= LATE_MS_MAX
   }
 
-  /** `probeBoth` returns the response times of this address and of another, or null to suspend the trial. */
+  /**
+   * Probes the address until it is prompt or unused. `probeBoth` returns the response times of this address and of
+   * another, or null to suspend probing.
+   */
   async runProbes(probeBoth: () => readonly [Promise<number>, Promise<number>] | null): Promise<void> {
     this.isProbing = true
     let prompt = 0
@@ -59,7 +66,7 @@ export class LatencyTracker {
       const times = probeBoth()
       if (times === null) break
       const otherMs = await times[1]
-      // The decision does not wait for the end of a long stall.
+      // Mark the address as slow during a long stall, without waiting for the probe to return.
       const overdue = setTimeout(() => (this.isSlow = true), limitMs(otherMs) + LATE_MS_MAX).unref()
       const ownMs = await times[0]
       clearTimeout(overdue)

@@ -12,7 +12,7 @@ export interface Member {
   readonly name: string
   /** `host:port`, or null if the member advertises none. */
   readonly address: string | null
-  /** Release 0.1.0 does not say which members serve HTTPS. */
+  /** Whether the member serves HTTPS. Release 0.1.0 does not report that. */
   readonly hasTls: boolean
   readonly isSlow: boolean
 }
@@ -22,7 +22,7 @@ export interface ClusterReport {
   readonly self: string | null
   readonly hasBatches: boolean
   readonly members: readonly Member[]
-  /** Changes when partitions have moved. */
+  /** A summary of partition ownership, which changes when partitions have moved. */
   readonly layout: string
 }
 
@@ -48,7 +48,7 @@ export async function reportAt(endpoint: Endpoint, isAnonymous = false): Promise
 
 /**
  * Checks that an address leads to the cluster `id`. Unless the user gave the address, it does so without the token,
- * which must not reach a stranger.
+ * which must not reach an unrelated server.
  */
 export async function identify(endpoint: Endpoint, id: string): Promise<Identified | ClusterReport | Failure> {
   const request = { method: 'GET', path: '/healthz', isAnonymous: !endpoint.isSeed } as const
@@ -65,7 +65,10 @@ export async function identify(endpoint: Endpoint, id: string): Promise<Identifi
   return clusterFingerprint === undefined ? reportAt(endpoint, true) : OTHER_CLUSTER
 }
 
-/** The time until a response or a failure. A stranger may have taken over the address, so it gets no token. */
+/**
+ * Probes the address, and returns the time until a response or a failure. It sends no token, because an unrelated
+ * server may have taken over the address.
+ */
 export async function probeMs(endpoint: Endpoint): Promise<number> {
   const sentAt = clock.now()
   await endpoint.send({ method: 'GET', path: '/healthz', isAnonymous: true }, PROBE_TIMEOUT_MS)

@@ -16,7 +16,7 @@ const BACKOFF_MS_MAX = 1000
  */
 const ATTEMPT_MS_MIN = 100
 const ATTEMPT_MS_MAX = 5000
-/** Silence for less than this says nothing about a node, so its breaker stays closed. */
+/** The shortest timeout that opens a node's breaker. A shorter one says nothing about the node. */
 const SILENCE_MS_MIN = 20
 /** A call gives up this long before its deadline, so that its error arrives within its timeout. */
 const MARGIN_MS = 10
@@ -28,7 +28,7 @@ export interface Attempts<T> {
   readonly isHedged?: boolean
   /** Whether an atomic key will remember the result of the write, so that it may be hedged (`hedged-writes.ts`). */
   readonly mayHedgeWrite?: () => boolean
-  /** `claimedAgeMs` is the retry age that the first attempt of such a write must carry. */
+  /** Sends one attempt. `claimedAgeMs` is the retry age that a write's first attempt must carry if it may be hedged. */
   send(endpoint: Endpoint, timeoutMs: number, claimedAgeMs?: number): Promise<T | Failure>
   /**
    * Overrides what follows a failure. `again` repeats at once, after the request was changed; `later` repeats after a
@@ -115,7 +115,10 @@ export async function withRetries<T extends { readonly ok: true }>(
   }
 }
 
-/** Retries a write while its first attempt is open. The retries claim no extra age, so they are always awaited. */
+/**
+ * Retries a write while its first attempt is pending. Only that attempt claims an extra age and can safely be left
+ * behind, so the retries are always awaited.
+ */
 async function hedgeWrite<T>(call: Call, first: Promise<T | null>, retry: () => Promise<T>): Promise<T> {
   call.isWriting = false
   call.isInDoubt = true
@@ -160,7 +163,8 @@ export async function backOff(call: Call, waits: number, retryAfterMs: number): 
 /** Waits until a probe ends or a breaker lets one through. */
 async function untilUsable(topology: Topology, call: Call, now: number): Promise<void> {
   const { endpoints, probes, seeds } = topology
-  // A token function may have a better answer than before this call, so the call waits for one more probe if it can.
+  // The token function may return a valid token by now. So after a refusal that predates this call, wait for one more
+  // probe if there is time.
   const awaitsProbe = ({ failedAt, openUntil }: Endpoint): boolean =>
     topology.tokens !== null && failedAt < call.deadline - call.timeoutMs && openUntil < call.deadline - MARGIN_MS
   const refusal = seeds.find((seed) => seed.lastFailure?.fault === 'request' && !awaitsProbe(seed))?.lastFailure

@@ -1,7 +1,8 @@
 // Finds the primary replicas of a key, from the preference lists that `/v1/ring` reports.
 //
 // The key hash is XXH64(key, seed = XXH64(bucket)), and its top bits select the partition. The server's module for it
-// uses top-level await, which would keep `require` from loading the client, so a property test pins the two together.
+// uses top-level await, which would keep `require` from loading the client, so a property test checks that the two
+// implementations agree.
 
 import xxhash from 'xxhash-wasm'
 import type { Fields } from '../operations.ts'
@@ -25,7 +26,7 @@ export class Ring {
 
 let hasher: ReturnType<typeof xxhash> | undefined
 
-/** Null if `json` is not a ring. */
+/** Parses the response of `/v1/ring`. Returns null if `json` is not a ring. */
 export async function ringOf(json: Fields): Promise<Ring | null> {
   const { members, preferenceLists } = json
   if (!Array.isArray(members) || !Array.isArray(preferenceLists)) return null

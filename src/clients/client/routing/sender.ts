@@ -17,11 +17,14 @@ import { clearTimeout, clock, setImmediate, setTimeout } from '../time.ts'
 
 const BATCH_OPERATIONS_MAX = 1000
 const NODE_BATCH_BYTES_MAX = 8 << 20
-/** Half of a node's limit, because sizes are estimated. */
+/** The size limit of a batch. It is half of a node's limit, because sizes are estimated. */
 export const BATCH_BYTES_MAX: number = NODE_BATCH_BYTES_MAX / 2
-/** A larger value gains nothing from a batch, and would delay the operations beside it. */
+/** The largest operation that joins a batch. A larger one gains nothing, and would delay the others in the batch. */
 const BATCHED_BYTES_MAX = 256 << 10
-/** While a batch of `BUSY_BATCH` operations is in flight, fewer than `FULL_BATCH` wait for a round trip, up to `HOLD_MS_MAX`. */
+/**
+ * While a batch of at least `BUSY_BATCH` operations is in flight, new operations are held for one round trip, at most
+ * `HOLD_MS_MAX`, or until `FULL_BATCH` of them are waiting.
+ */
 const BUSY_BATCH = 8
 const FULL_BATCH = 128
 const HOLD_MS_MAX = 20
@@ -37,9 +40,9 @@ interface Pending {
   readonly timeoutMs: number
   readonly bytes: number
   readonly resolve: (result: Result) => void
-  /** Whether it shares no request with other operations. */
+  /** Whether the operation shares no request with other operations. */
   isAlone: boolean
-  /** Whether it is sent as a batch even if it is the only operation. */
+  /** Whether the operation must use the batch format even if it is sent alone. */
   needsBatch: boolean
 }
 
@@ -65,7 +68,7 @@ export class Sender {
       ? (operation.isExpiryKept === true || operation.combines !== undefined) && bytes <= NODE_BATCH_BYTES_MAX
       : (operation.expiresAtMs ?? operation.leaseMs ?? operation.combines) !== undefined
     return new Promise((resolve) => {
-      // Nothing needs to wait for a read whose caller has gone. A write keeps its key until the node has answered.
+      // A read ends as soon as its call stops. A write blocks its key's queue until the node has answered.
       if (operation.op === 'get') call.onStop = () => resolve(NOT_SENT)
       queue.add({ call, operation, timeoutMs, bytes, resolve, isAlone, needsBatch })
     })
@@ -161,7 +164,7 @@ class NodeQueue {
   }
 
   async #send(members: readonly Pending[], canBatch: boolean): Promise<void> {
-    // The call of a hedged read may have gone on to its write.
+    // Reads leave the flag alone, because the call of a hedged read may already be sending its write.
     for (const { call, operation } of members) if (operation.op !== 'get') call.isWriting = true
     const sentAt = clock.now()
     const sendsModes = sentAt >= this.#endpoint.modelessUntil

@@ -1,9 +1,10 @@
-// Notices within a few round trips that an address has fallen silent, as a frozen process or a host without power does.
-// Calls then pass it over as a slow one, and its trial (`latency-tracker.ts`) keeps probing it.
+// Notices within a few round trips that an address has stopped responding, as a frozen process or a host without power
+// does. Calls then skip it like a slow one, and `latency-tracker.ts` keeps probing it.
 //
-// A late response proves nothing, because it may wait for a disk or a lock. So an address that owes a response and has
-// sent none for a while gets a probe, which waits for neither. If that stays unanswered too, the address is silent until
-// any response comes. Both waits follow the measured response times, and each false alarm doubles them for a while.
+// A late response proves nothing, because it may wait for a disk or a lock. So an address that has a request pending
+// and has sent no response for a while gets a probe, which waits for neither. If that stays unanswered too, the address
+// is silent until any response comes. Both waits follow the measured response times, and each false alarm doubles them
+// for a while.
 //
 // The second wait is counted in steps of a timer, and the connections are read between any two. A pause of this process
 // therefore counts as one step, however long it is.
@@ -13,14 +14,14 @@ import { clock, setTimeout } from '../time.ts'
 const MARGIN_MS = 20
 const STEPS = 4
 const SMOOTHING = 1 / 8
-/** The round trip of a probe counts half after this time. */
+/** The half-life with which a probe's measured round trip decays. */
 const HALF_LIFE_MS = 2000
 
 export class Silence {
   isSilent = false
   /** When the address last fell silent. */
   beganAt: number = -Infinity
-  /** They are called when the address falls silent. */
+  /** The callbacks to run when the address becomes silent. */
   readonly listeners: Set<() => void> = new Set()
   readonly #probe: () => Promise<number> | null
   #meanMs: number | null = null
@@ -29,7 +30,7 @@ export class Silence {
   #probedAt = 0
   #owed = 0
   #askedAt = 0
-  /** When the last response came, or a request was sent while none was owed. */
+  /** When the last response came, or a request was sent while no other was pending. */
   #quietSince = 0
   #responses = 0
   #isWatching = false
@@ -76,7 +77,7 @@ export class Silence {
     this.#isWatching = true
     while (this.#owed > 0 && !this.isSilent) {
       const quietMs = this.#quietMs()
-      // The pause between probes doubles while one long request is all that the address owes.
+      // The pause between probes doubles while one long request is the only one pending.
       const leftMs = this.#quietSince + Math.max(quietMs, this.#quietSince - this.#askedAt) - clock.now()
       if (leftMs > 0) await pause(Math.min(leftMs, quietMs))
       else await this.#probeWithin(2 * quietMs)

@@ -32,7 +32,7 @@ import type { ClientOptions } from '../api/types.ts'
 
 const REFRESH_MS = 10_000
 const REFRESH_MS_AFTER_FAILURE = 1000
-/** While a member is reported as slow, or may be soon. */
+/** The refresh interval while a member is reported as slow, or may be soon. */
 const REFRESH_MS_WHILE_SLOW = 3000
 const REFRESH_MS_MIN = 250
 
@@ -52,7 +52,7 @@ export class Topology {
   readonly seeds: readonly Endpoint[]
   readonly hedges: Hedges = new Hedges()
   readonly hedgedWrites: HedgedWrites = new HedgedWrites()
-  /** Null unless the token is a function. */
+  /** The source of tokens. Null unless the `token` option is a function. */
   readonly tokens: TokenSource | null
   readonly #options: EndpointOptions
   readonly discovers: boolean
@@ -66,7 +66,10 @@ export class Topology {
   #clusterId: string | null = null
   #layout = ''
   #ringVersion = 0
-  /** By replication factor. An entry is kept while it is stale, because an old ring still routes most keys well. */
+  /**
+   * The rings by replication factor. An entry is kept while it is stale, because an old ring still routes most keys
+   * well.
+   */
   readonly #rings = new Map<number, { ring: Ring | null; isStale: boolean; loading: Promise<void> | null }>()
   readonly #probes = new Map<Endpoint, Promise<void>>()
   readonly #affinity = new Affinity()
@@ -89,7 +92,7 @@ export class Topology {
 
   #newEndpoint(url: string, isSeed: boolean, otherHosts: readonly string[]): Endpoint {
     const endpoint = new Endpoint(url, isSeed, this.#options, otherHosts, this.#probeQuiet)
-    // This listener is the first, so no call that leaves the address goes to an alias.
+    // This listener runs first, so that calls which fail over do not choose another address of the same member.
     endpoint.silence.listeners.add(() => {
       for (const alias of this.aliasesOf(endpoint)) {
         alias.silence.begin()
@@ -104,7 +107,7 @@ export class Topology {
     return this.#endpoints
   }
 
-  /** 0 until a node has reported the members. */
+  /** The number of members, or 0 until a node has reported them. */
   get memberCount(): number {
     return this.#members.length
   }
@@ -173,7 +176,7 @@ export class Topology {
   readonly #probeQuiet = (endpoint: Endpoint): Promise<number> | null =>
     endpoint.isUsable(clock.now()) && this.hasOther(endpoint, []) ? probeMs(endpoint) : null
 
-  /** Whether the address is slow or silent. Asking keeps its trial going. */
+  /** Whether the address is slow or silent. Calling this also keeps its latency probes running. */
   #passesOver(endpoint: Endpoint, now: number, ignoresSilence = false): boolean {
     const isSilent = endpoint.silence.isSilent && !ignoresSilence
     if (!endpoint.latency.isSlow && !isSilent) return this.#reportedSlow.has(endpoint.name)
@@ -182,7 +185,7 @@ export class Topology {
     return true
   }
 
-  /** Finds out whether the address is slow. */
+  /** Starts latency probes to find out whether the address is slow. */
   suspect(endpoint: Endpoint): void {
     if (endpoint.latency.isProbing || this.#endpoints.length === 1) return
     this.#refreshAt = Math.min(this.#refreshAt, clock.now() + REFRESH_MS_WHILE_SLOW)
@@ -202,7 +205,7 @@ export class Topology {
     return false
   }
 
-  /** Takes the ring version of a receipt. A newer one means that members or partitions have changed. */
+  /** Records the ring version of a receipt. A newer one means that members or partitions have changed. */
   noteRingVersion(version: number): void {
     if (version <= this.#ringVersion) return
     if (this.#ringVersion > 0) {
@@ -225,7 +228,7 @@ export class Topology {
         const ring = reply.ok ? await ringOf(reply.json).catch(() => null) : null
         known.ring = ring ?? known.ring
         known.loading = null
-        // The next report then differs, and marks the ring as stale again.
+        // Clearing the layout makes the next cluster report mark the ring as stale, so that the load is retried.
         if (ring === null) this.#layout = ''
       })()
     }
@@ -280,7 +283,10 @@ export class Topology {
     this.#index(now)
   }
 
-  /** Clients with the same URLs may each find another cluster first, so a given URL of a second cluster gets a warning. */
+  /**
+   * Rejects an address that leads to another cluster. A given URL also causes a warning, because clients with the same
+   * URLs may each find a different cluster first.
+   */
   #refuse(endpoint: Endpoint): void {
     endpoint.failed(OTHER_CLUSTER)
     if (!endpoint.isSeed || endpoint.wasReached || this.#hasWarned) return
@@ -290,9 +296,10 @@ export class Topology {
   }
 
   /**
-   * An advertised address leads to the node itself, so it has no path prefix. It takes the scheme of the URL that it was learned from, so a client that was given only HTTPS
-   * never drops TLS. A client with `ca` and a plain URL uses the scheme that each member serves: while a cluster moves
-   * to TLS, it needs the members that have not moved yet as well as those that have.
+   * The URL for a member's advertised address. An advertised address leads to the node itself, so it has no path
+   * prefix. It takes the scheme of the URL that it was learned from, so a client that was given only HTTPS never drops
+   * TLS. A client with `ca` and a plain URL uses the scheme that each member serves: while a cluster moves to TLS, it
+   * needs the members that have not moved yet as well as those that have.
    */
   #urlOf({ address, hasTls }: Member, via: Endpoint): string | null {
     const follows = this.#options.ca !== undefined && this.seeds.some(({ url }) => url.startsWith('http:'))

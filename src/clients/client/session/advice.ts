@@ -1,5 +1,5 @@
-// A node words its refusals for users of HTTP. This names the client's calls and options instead. An error's `problem` keeps
-// the node's own text, and a phrase that is not listed here stays as it is.
+// Rewrites a node's error messages, which name HTTP headers and routes, to name the client's calls and options. An
+// error's `problem` keeps the node's own text, and a phrase that is not listed here stays as it is.
 
 import type { Failure } from '../operations.ts'
 

@@ -2,10 +2,11 @@
 // later call, each call starts from the context that the previous one returned, and one client never conflicts with
 // itself.
 //
-// A busy key would be limited to one call per round trip, so neighbours in its queue share a request where the result is
-// the same: reads share one read, and of several replacing writes only the last is sent. The shared request starts after
-// all of them were made and ends before any of them returns, so the history stays linearizable if it was. Writes
-// that each have an effect of their own are combined instead: see `combined-writes.ts` and `combined-updates.ts`.
+// A busy key would be limited to one call per round trip, so consecutive calls in its queue share a request where the
+// result is the same: reads share one read, and of several replacing writes only the last is sent. The shared request
+// starts after all of them were made and ends before any of them returns, so the history stays linearizable if it was.
+// Writes that each have an effect of their own are combined instead: see `combined-writes.ts` and
+// `combined-updates.ts`.
 
 import type { Call } from '../routing/call.ts'
 import { isRecord, type Operation, type Success } from '../operations.ts'
@@ -15,7 +16,10 @@ import type { ElementChange } from '../values/data-types.ts'
 export interface Job<R> {
   readonly call: Call
   readonly isWrite: boolean
-  /** Neighbours with the same non-null value may share the last one's request. It is asked when their turn comes. */
+  /**
+   * Returns the job's sharing key when the job is about to run. Consecutive jobs with the same non-null key may share
+   * the last one's request.
+   */
   readonly shares: (() => string | null) | null
   combinable?: Combinable | undefined
   run(begun?: UpdateRun): Promise<R>
@@ -24,30 +28,33 @@ export interface Job<R> {
 export interface Combinable {
   readonly operation: Operation
   readonly lead: Lead
-  /** Set for an `update`, whose operation has no value yet. */
+  /** The function of an `update`, whose operation has no value yet. */
   readonly compute?: Compute
-  /** Set for a change of a set or map. */
+  /** The elements or fields, if the operation changes a set or map. */
   readonly change?: ElementChange | undefined
 }
 
 /**
- * Gets the operation of the job whose turn has come, the jobs from that one on, and the result of the job before. It may
- * settle some jobs at the head, and the others run as usual. An error fails only the first.
+ * Combines jobs at the head of a key's queue. It gets the first job's operation, the jobs from that one on, and the
+ * previous job's result. Jobs that it does not settle run as usual. An error fails only the first job.
  */
 export type Lead = (first: Operation, jobs: Iterable<Waiting>, previous: unknown) => Promise<void>
 
-/** Runs the function of an `update`, and returns its write. With `earlierWrites`, `found` predicts what those will leave. */
+/**
+ * Runs the function of an `update`, and returns its write. If `earlierWrites` is given, `found` is the predicted state
+ * after those writes.
+ */
 export type Compute = (call: Call, found: Success, earlierWrites?: Promise<void>) => Promise<Operation>
 
 export interface UpdateRun {
   readonly found: Success
-  /** Null if the function must run again. */
+  /** Resolves with the write that the function computed, or with null if the function must run again. */
   readonly next: Promise<Operation | null>
 }
 
 export interface Waiting extends Job<unknown> {
   isSettled: boolean
-  /** A run of its function that a group has started. */
+  /** The run of this job's `update` function that a group has already started. */
   begun?: UpdateRun
   resolve(result: unknown): void
   reject(error: unknown): void
@@ -62,7 +69,7 @@ interface Queue {
 const FAILED = Symbol('failed')
 
 export class KeyQueues {
-  /** A key has an entry while one of its jobs runs. */
+  /** The queues by key. A key has an entry while one of its jobs runs. */
   readonly #queues = new Map<string, Queue>()
   /** By key, the runs of the user's code that jobs are waiting for. */
   readonly #callbacks = new Map<string, Set<{ readonly earlierWrites: Promise<void> | undefined }>>()
@@ -88,9 +95,9 @@ export class KeyQueues {
   }
 
   /**
-   * Runs the user's code within the key's current job. Reads of the key wait only for `earlierWrites` meanwhile, because the
-   * code may wait for one, even for one that another caller has started, as with a shared loader.
-   * If the call stops, the queue moves on without the code's result.
+   * Runs the user's code within the key's current job. Reads of the key wait only for `earlierWrites` meanwhile,
+   * because the code may itself await a read of the key, even one that another caller has started, as with a shared
+   * loader. If the call stops, the queue moves on without the code's result.
    */
   async whileInCallback<T>(
     id: string,
@@ -174,7 +181,10 @@ function* liveJobs(jobs: readonly Waiting[], from: number): Generator<Waiting> {
   }
 }
 
-/** Runs the last job for all. If it fails, the cause may be its own, so the one before it takes over. */
+/**
+ * Runs the last job, and gives its result to the whole group. A failure may be specific to that job, so the job before
+ * it is tried next.
+ */
 async function runShared(group: Waiting[]): Promise<void> {
   for (let last = group.pop(); last !== undefined; last = group.pop()) {
     try {

@@ -25,7 +25,7 @@ const TIMEOUT_MS_DEFAULT = 10_000
 const CONTEXT_BYTES_DEFAULT = 16 << 20
 /** `getMany` and `setMany` run this many calls at a time, each group under its own timeout. */
 const GROUP_SIZE = 1000
-/** Nodes send a larger value to each other alone, so its write gains nothing from joining others. */
+/** The largest value that is routed by affinity. Nodes do not batch larger values, so those gain nothing from it. */
 const JOINED_BYTES_MAX = 16 << 10
 
 export class Session {
@@ -62,12 +62,15 @@ export class Session {
     this.settings.forget(bucket)
   }
 
-  /** The nodes' limit on a value, or null unless a write may say that it `combines` several. */
+  /** The nodes' size limit for a value in a combined write, or null if writes cannot be combined. */
   combinedValueBytesMax(bucket: string): number | null {
     return this.#batches ? this.settings.combinedValueBytesMax(bucket) : null
   }
 
-  /** Whether work that waits should keep trying: the cluster has failed, or a token function that has worked before. */
+  /**
+   * Whether an error is temporary, so that watches and lock waiters should keep trying: the cluster is unavailable, or
+   * a token function that worked before has failed.
+   */
   isOutage(error: unknown): error is QuorateError {
     const isOfToken = error instanceof AuthError && lacksToken(error)
     return isOfToken ? this.topology.tokens?.hasGivenToken === true : error instanceof UnavailableError
@@ -141,7 +144,8 @@ export class Session {
       op === 'get'
         ? null
         : new WriteAttempts(this.settings, this.writeNumbers, this.topology.hedgedWrites, call, operation)
-    // Other operations need a certain mode, so a deleted bucket refuses them anyway.
+    // Puts and deletes expect the mode that the client last saw, so that they cannot recreate a deleted bucket. Other
+    // writes need a certain mode, so a deleted bucket refuses them anyway.
     const followsMode = (op === 'put' || op === 'delete') && operation.expectConflict === undefined
     const send: Attempts<Success>['send'] = (endpoint, timeoutMs, claimedAgeMs) => {
       write?.prepare(claimedAgeMs)
@@ -166,7 +170,7 @@ export class Session {
           return write?.isFinal(failure) === true ? 'fail' : onFailure?.(failure)
         if (failure.problem?.['configured'] !== true) return 'fail'
         this.settings.noteMode(bucket, failure.problem['conflict'])
-        // An attempt in doubt was meant for the bucket that is gone.
+        // Do not retry a write in doubt: its earlier attempt was meant for the deleted bucket.
         return followsMode && !call.isInDoubt ? 'later' : 'fail'
       },
     }
@@ -207,7 +211,10 @@ export class Session {
     })
   }
 
-  /** `finishWork` runs first, and may still make calls through `continuing`. */
+  /**
+   * Closes the session once its calls have ended. `finishWork` runs first, and may still make calls through
+   * `continuing`.
+   */
   close(finishWork?: () => Promise<unknown>): Promise<void> {
     this.#closed ??= (async () => {
       this.closing.abort()
@@ -220,9 +227,11 @@ export class Session {
 }
 
 /**
- * Atomic writes, changes of data types and lease requests are cheapest if one node, the first primary replica, gets all
- * of a key's. Only buckets with eviction have leases, and their other calls do not join either: a replica keeps the keys
- * that are read through it, so a cache holds most if each key is read through one.
+ * Whether the operation may go to any primary replica, to share a batch with other calls (`routing/affinity.ts`).
+ *
+ * Atomic writes, changes of data types and lease requests may not, because they are cheapest on the key's first primary
+ * replica. Neither may any other call in a bucket with eviction, the only kind that has leases: a replica keeps the
+ * keys that are read through it, so a cache holds most if each key is read through one replica.
  */
 function mayJoin(operation: Operation, settings: KnownSettings | undefined): boolean {
   const { op, content } = operation
@@ -232,8 +241,9 @@ function mayJoin(operation: Operation, settings: KnownSettings | undefined): boo
 }
 
 /**
- * Silence may be a brief pause. If the quorum needs that replica anyway, another node could only make the result sloppy.
- * Without majorities, only a cache prefers a quick answer to one that follows the client's previous write.
+ * Whether the operation waits for a silent primary replica, which may only be pausing, instead of failing over. It
+ * waits if its quorum needs that replica anyway, because another node could only make the result sloppy. It also waits
+ * if R or W is below a majority, in order to see the client's previous write, except in a cache, which prefers speed.
  */
 function staysWithSilentPrimary(operation: Operation, settings: KnownSettings | undefined): boolean {
   if (settings === undefined || settings.isAtomic) return false
@@ -242,7 +252,7 @@ function staysWithSilentPrimary(operation: Operation, settings: KnownSettings | 
   return !settings.evicts && !usesMajorities(operation, settings)
 }
 
-/** Without majorities, a call sees the client's previous write only because both go through the same node. */
+/** Whether R and W are both majorities. If not, a call sees the client's previous write only through the same node. */
 function usesMajorities({ r, w }: Operation, settings: KnownSettings): boolean {
   return isMajority(r ?? settings.r, settings.n) && isMajority(w ?? settings.w, settings.n)
 }

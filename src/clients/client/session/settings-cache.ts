@@ -69,7 +69,10 @@ export class SettingsCache {
     cached.lookUpAt = 0
   }
 
-  /** Only a lookup tells, so this starts one if the settings came from elsewhere. */
+  /**
+   * The nodes' size limit for a value in a combined write, or null if writes cannot be combined. Only a lookup returns
+   * it, so this starts one if the settings came from another response.
+   */
   combinedValueBytesMax(bucket: string): number | null {
     const cached = this.#buckets.get(bucket)
     if (cached !== undefined && cached.combines === undefined) void this.#lookUp(bucket, cached)
@@ -81,7 +84,7 @@ export class SettingsCache {
     return this.combinedValueBytesMax(bucket) !== null && this.#buckets.get(bucket)?.narrows === true
   }
 
-  /** The generation to which a write that may be hedged is bound. Undefined unless all members enforce that. */
+  /** The bucket generation that a hedged write must name. Undefined unless all members check it. */
   hedgeGenerationOf(bucket: string): number | undefined {
     return this.#buckets.get(bucket)?.hedgeGeneration
   }
@@ -114,7 +117,7 @@ export class SettingsCache {
     if (json['conflict'] === 'atomic' && this.#topology.endpoints.length > 1) void this.#loadHeaders(bucket, cached)
   }
 
-  /** Asks one node now. Returns a failure only if another attempt or another token may cure it. */
+  /** Loads the settings from one node now. Returns a failure only if a retry or another token may fix it. */
   async load(bucket: string, endpoint: Endpoint, timeoutMs: number): Promise<Failure | null> {
     const reply = await ask(endpoint, bucket, timeoutMs)
     if (reply.ok) void this.learn(bucket, reply.json)

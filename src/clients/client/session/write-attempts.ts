@@ -1,5 +1,5 @@
-// What the client adds in atomic buckets, where a write must take effect at most once: a second attempt of a plain write
-// could undo what another client wrote after the first.
+// Prepares each attempt of a write, and decides whether a retry is safe. In an atomic bucket a write must take effect
+// at most once: a second attempt of a plain write could undo what another client wrote after the first.
 
 import type { Call } from '../routing/call.ts'
 import type { Endpoint } from '../routing/endpoint.ts'
@@ -48,7 +48,7 @@ export class WriteAttempts {
     return this.#operation.idempotencyKey === undefined && this.#operation.isRepeatable !== true
   }
 
-  /** Asks the node that is to get the next attempt. Returns a failure if it does not say. */
+  /** Loads the bucket's settings from the node that gets the next attempt. See `SettingsCache.load`. */
   loadSettings(endpoint: Endpoint, timeoutMs: number): Promise<Failure | null> {
     return this.#settings.load(this.#operation.bucket, endpoint, timeoutMs)
   }
@@ -56,7 +56,7 @@ export class WriteAttempts {
   /** Gives the operation its idempotency key and its age. Throws if another attempt would not be safe. */
   prepare(claimedAgeMs: number | undefined): void {
     const operation = this.#operation
-    // A bucket that only its first write makes atomic does not look atomic before that.
+    // A bucket that becomes atomic on its first write does not show that mode in its settings until then.
     const isAtomic = operation.expectConflict === 'atomic' || this.#settings.known(operation.bucket)?.isAtomic === true
     operation.hedgeGeneration =
       claimedAgeMs === undefined ? undefined : this.#settings.hedgeGenerationOf(operation.bucket)
@@ -72,7 +72,9 @@ export class WriteAttempts {
     else if (operation.idempotencyKey !== undefined) operation.retryAgeMs = Math.ceil(clock.now() - this.#firstAt)
   }
 
-  /** Call it after the last attempt. The key that this write was given is void from then on. */
+  /**
+   * Releases the idempotency key that `prepare` generated, which must not be sent again. Call after the last attempt.
+   */
   end(): void {
     if (this.#numbered === null) return
     this.#numbered.end()

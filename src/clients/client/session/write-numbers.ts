@@ -4,8 +4,8 @@
 //
 //   ~quorate.<client: 16 hex digits>.<number>.<floor>.<CRC-32 of all that comes before>     numbers in base 36
 //
-// A node of an older release takes this for any other idempotency key. The nodes' parser is in
-// `dynamo/coordinator/write/idempotency.ts`, and a test pins the two together.
+// A node of an older release treats this like any other idempotency key. The nodes' parser is in
+// `dynamo/coordinator/write/idempotency.ts`, and a test checks that the two agree.
 
 import { randomBytes } from 'node:crypto'
 import { crc32 } from 'node:zlib'
@@ -16,7 +16,7 @@ const PREFIX = '~quorate.'
 
 export interface NumberedWrite {
   readonly idempotencyKey: string
-  /** Call it once no further attempt will be sent, whatever the outcome. */
+  /** Ends the write. Call once no further attempt will be sent, whatever the outcome. */
   readonly end: () => void
 }
 
@@ -26,7 +26,7 @@ export class WriteNumbers {
   readonly #open = new Map<string, Set<number>>()
   #last = 0
 
-  /** A transaction gives all its keys, because any of them may be the one that remembers it. */
+  /** Assigns the next write number. A transaction passes all its keys, because any of them may store its result. */
   begin(bucket: string, keys: readonly string[]): NumberedWrite {
     const number = ++this.#last
     const ids = keys.map((key) => keyId(bucket, key))
@@ -49,7 +49,10 @@ export class WriteNumbers {
   }
 }
 
-/** Checks a user's own key, and keeps the nodes from taking it for a numbered one, even if it was copied from one. */
+/**
+ * Validates a user's idempotency key. One that has the form of a numbered key, such as a copy of one, is escaped so
+ * that nodes do not treat it as numbered.
+ */
 export function usersKeyOf(given: unknown): string | undefined {
   if (given === undefined) return undefined
   const key = tokenOf('idempotencyKey', given)

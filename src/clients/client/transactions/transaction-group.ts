@@ -1,12 +1,12 @@
 // Commits a client's contended transactions together. Of several that have read one key, only one can commit, and the
 // others cost the nodes as much as it does. Taking turns would avoid the waste, but still commit one per round trip.
 //
-// So they wait in a lane. Their functions run one after another on one set of reads, each seeing the writes before it, and
-// all reads and writes go out as one ordinary transaction. Every member's call is in progress when that commits, so the
-// order of their turns is strictly serializable.
+// So they wait in a queue, called a lane, and commit as the members of a group. Their functions run one after another
+// on one set of reads, each seeing the writes before it, and all reads and writes go out as one ordinary transaction.
+// Every member's call is in progress when that commits, so the order of their turns is strictly serializable.
 //
 // A function may have seen writes that never commit. So its caller learns neither its result nor its error before the
-// commit, and when a member leaves, the functions after it run again. A member that has any trouble in a group goes on
+// commit, and when a member leaves, the functions after it run again. A member that cannot finish in a group continues
 // alone, where only its own keys and its own function decide its outcome.
 
 import { shown } from '../arguments.ts'
@@ -20,28 +20,34 @@ import { type Lane, Lanes } from './transaction-lanes.ts'
 import { anchorOf, commit, type CommitVerdict } from './transaction-request.ts'
 import type { Draft, Start, TransactionBucket } from './transaction-run.ts'
 
-/** These are well within a node's default limits on one transaction. The bytes include the values that are read. */
+/**
+ * The limits of one group, well within a node's default limits on one transaction. The bytes include the values that
+ * are read.
+ */
 const KEYS_MAX = 64
 const WRITES_MAX = 500
 const BYTES_MAX = 512 << 10
-/** A group waits this long for one function, and starts none later than this after its first. */
+/** How long a group waits for one function. It is also the time after its first in which it may start further ones. */
 const TURN_MS_MAX = 100
-/** A call waits in a lane for this long, or for half of the time that it has left. Another member's key may be unavailable. */
+/**
+ * The longest wait in a lane, because another member's key may be unavailable. A call also waits for at most half of
+ * its remaining time.
+ */
 const WAIT_MS_MAX = 5000
-/** A group dissolves unless its anchor can be read within this time. */
+/** The time limit for reading a group's anchor key. After it, the members continue alone. */
 const ANCHOR_MS_MAX = 1000
 
-/** A draft has committed. After the others nothing was written, and the function must run again. */
+/** The result of joining a group: the committed draft, or why nothing was written and the function must run again. */
 type Verdict<R> = Draft<R> | 'conflict' | 'not-sent'
 type Reader = Pick<TransactionBucket<unknown>, 'name' | 'read'>
 
 /** A member's place in a lane. */
 interface Place {
-  /** An earlier run of its function, which predicts the keys and the size of the next. */
+  /** An earlier run of the member's function, which predicts the keys and the size of the next. */
   readonly expected: Draft
-  /** Runs its function. Returns null if that failed or took too long, and the member has left. */
+  /** Runs the member's function. Returns null if that failed or took too long, and the member has left. */
   takeTurn(start: Start): Promise<Turn | null>
-  /** Takes it out of the lane before its turn. It may join another. */
+  /** Removes the member from the lane before its turn. It may then join another lane. */
   release(): void
 }
 
@@ -57,7 +63,7 @@ interface Turn {
 
 const lanesBySession = new WeakMap<Session, Lanes<Place>>()
 
-/** One call of `transaction`, as far as groups are concerned. */
+/** One `transaction` call in its role as a member of groups. */
 export class Member<R> {
   readonly #session: Session
   readonly #call: Call
@@ -93,13 +99,15 @@ export class Member<R> {
     return this.#lanes.whileWriting(name, keys, () => commit(this.#session, this.#call, name, reads, writes))
   }
 
-  /** `draft` is from the function's last run alone. */
+  /** Whether the call is eligible for a group. `draft` is from the function's last run outside a group. */
   mayJoin(draft: Draft): boolean {
     if (this.#call.stopped !== null || this.#state === 'alone') return false
     return draft.writes.length > 0 && draft.reads.size > 0 && draft.ownMs < TURN_MS_MAX && new Group().hasRoomFor(draft)
   }
 
-  /** Rejects if the call's writes were sent, and no node gave a verdict on them. */
+  /**
+   * Waits in a lane, and runs in a group. Rejects if the call's writes were sent and no node reported their outcome.
+   */
   join(expected: Draft, hasMetConflict: boolean): Promise<Verdict<R>> {
     const call = this.#call
     this.#state = 'joined'
@@ -128,11 +136,12 @@ export class Member<R> {
       const takeTurn = async (start: Start): Promise<Turn | null> => {
         clearTimeout(timer)
         call.onStop = null
-        // An error here is not the function's own. If it is not due to the group, the run alone meets it again.
+        // The function's own errors are in the draft. Any other error that the group did not cause recurs when the call
+        // runs alone.
         const running = call.asCaller(() => this.#run(start)).catch(() => null)
         const draft = await within(TURN_MS_MAX, running)
         if (draft !== null) return { call, draft, committed: () => resolve(draft), runAgain: resolve, goAlone, fail }
-        // Two runs of one function never overlap.
+        // Wait for the late run to end, so that two runs of one function never overlap.
         void running.then(goAlone)
         return null
       }
@@ -155,13 +164,16 @@ export class Member<R> {
     lane.isMoving = false
   }
 
-  /** A key stays busy only while one member writes it and another reads it. Those who then read no busy key leave. */
+  /**
+   * Updates the busy keys after a commit. A key stays busy only while one member writes it and another reads it.
+   * Waiting members that no longer read a busy key leave the lane.
+   */
   #noteContention(lane: Lane<Place>, sent: readonly Turn[]): void {
     const { name } = this.#bucket
     const drafts = [...sent.map(({ draft }) => draft), ...Array.from(lane.waiting, ({ expected }) => expected)]
     const uses = usesOf(drafts)
     const contended = uses.filter(({ users, isRead, isWritten }) => users > 1 && isRead && isWritten)
-    // On a few busy keys, some have only one writer by chance. They stay busy until their time is up.
+    // Among several busy keys, one may have a single writer by chance. It stays busy until its entry expires.
     const quiet = uses.filter(({ isRead, isWritten }) => isRead && (!isWritten || contended.length === 0))
     this.#lanes.markBusy(
       name,
@@ -243,7 +255,7 @@ class Group {
 async function takeTurns(session: Session, bucket: Reader, lane: Lane<Place>): Promise<Turn[]> {
   const reads = new Map<string, Success>()
   await readAhead(session, bucket, lane, reads)
-  // The callers that the last group has answered often arrive during those reads.
+  // Read again for the members that joined meanwhile, which the callers of the previous group often do.
   await readAhead(session, bucket, lane, reads)
   const group = new Group()
   const turns: Turn[] = []
@@ -263,7 +275,10 @@ async function takeTurns(session: Session, bucket: Reader, lane: Lane<Place>): P
   return turns
 }
 
-/** Adds to `reads` the keys that the next group is expected to need. One that fails is left to the function that needs it. */
+/**
+ * Adds to `reads` the keys that the next group is expected to need. If a read fails, the function that needs the key
+ * repeats it.
+ */
 async function readAhead(
   session: Session,
   bucket: Reader,
@@ -278,7 +293,7 @@ async function readAhead(
   const keys = [...expected.reads.keys()].filter((key) => !reads.has(key))
   if (keys.length === 0) return
   const found = new Map<string, Success>()
-  // A short timeout would count a read that waits for a lock against its node, so a signal ends the reads instead.
+  // End the reads with a signal. A short timeout would count as a node failure when a read only waits for a lock.
   const abort = new AbortController()
   lane.reading = abort
   const reading = groupCall(session, bucket.name, session.timeoutMs, abort.signal, (call) =>
@@ -289,8 +304,8 @@ async function readAhead(
 }
 
 /**
- * A commit gets no verdict while its anchor is unavailable, so its members could not go on alone. If the anchor is a key that
- * only some of them write, and that none has read, it is therefore read first.
+ * Whether the group's anchor key is available. If it is not, the commit's outcome would stay unknown, and the members
+ * could not continue alone. So an anchor that no member has read, and only some write, is read first.
  */
 async function isAnchorUsable(session: Session, bucket: Reader, turns: readonly Turn[]): Promise<boolean> {
   const drafts = turns.map(({ draft }) => draft)
@@ -304,7 +319,7 @@ async function isAnchorUsable(session: Session, bucket: Reader, turns: readonly 
   return found !== null
 }
 
-/** Gives each member its verdict. `onAnswer` is called before those that were sent get theirs. */
+/** Commits the group, and tells each member the result. `onAnswer` runs before the members that were sent are told. */
 async function commitTurns(
   session: Session,
   bucket: string,
@@ -336,7 +351,7 @@ async function commitTurns(
   }
 }
 
-/** The commit has a call of its own, which lasts as long as that of any member. */
+/** Sends the group's commit under a call of its own, which has the latest deadline of the members. */
 function send(session: Session, bucket: string, turns: readonly Turn[]): Promise<CommitVerdict> {
   const group = new Group()
   const abort = new AbortController()
@@ -354,7 +369,7 @@ function send(session: Session, bucket: string, turns: readonly Turn[]): Promise
   )
 }
 
-/** The members' calls began before any `close`, which waits for them. */
+/** Makes a call for a group. It is allowed during `close`, which waits for the members' earlier calls. */
 function groupCall<T>(
   session: Session,
   bucket: string,
@@ -366,7 +381,7 @@ function groupCall<T>(
   return session.continuing(() => session.call(describe, true, { timeout, signal }, work))
 }
 
-/** Returns null if `promise` takes longer. */
+/** Resolves with the result of `promise`, or with null after `ms`. */
 function within<T>(ms: number, promise: Promise<T>): Promise<T | null> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => resolve(null), ms).unref()

@@ -12,19 +12,19 @@ import { clock } from '../time.ts'
 const BUSY_MS = 2000
 const BUSY_KEYS_MAX = 10_000
 
-/** A lane commits one group at a time. All its members use one bucket. */
+/** A queue of transactions in one bucket. It commits one group at a time. */
 export interface Lane<M> {
-  /** An older lane has a lower number. */
+  /** The sequence number. An older lane has a lower one. */
   readonly number: number
-  /** In order of arrival. */
+  /** The waiting members, in order of arrival. */
   readonly waiting: Set<M>
   isMoving: boolean
-  /** Ends the reads that the lane is making for those who wait. */
+  /** Aborts the lane's read-ahead for its waiting members. */
   reading?: AbortController
 }
 
 export class Lanes<M> {
-  /** In the order of `until`. */
+  /** The busy keys with their lanes, ordered by `until`. */
   readonly #busy = new Map<string, { lane: Lane<M>; readonly until: number }>()
   /** For each key, how many writes of it are in the commits in flight outside groups. */
   readonly #writing = new Map<string, number>()
@@ -49,7 +49,10 @@ export class Lanes<M> {
     return this.#busy.size > 0 && keys.some((key) => this.#busy.has(keyId(bucket, key)))
   }
 
-  /** Moves the busy ones among `keys` to the oldest of their lanes, so that lanes that share keys become one. */
+  /**
+   * Returns the oldest lane of the busy keys among `keys`, or a new lane. Those keys all move to it, so that lanes that
+   * share keys merge.
+   */
   laneFor(bucket: string, keys: readonly string[]): Lane<M> {
     this.#prune()
     const entries = keys.flatMap((key) => this.#busy.get(keyId(bucket, key)) ?? [])
@@ -59,7 +62,7 @@ export class Lanes<M> {
     return lane
   }
 
-  /** A key that is already busy keeps its lane. */
+  /** Marks the keys as busy. A key that is already busy keeps its lane. */
   markBusy(bucket: string, keys: readonly string[], lane: Lane<M>): void {
     const until = clock.now() + BUSY_MS
     for (const key of keys) {

@@ -13,7 +13,7 @@ import { isRecord, type Operation, type StoredSibling } from '../operations.ts'
 /** The least key that sorts after all records. */
 export const AFTER_RECORDS = '~quorate/transactions0'
 const RECORD_TTL_MS = 24 * 3_600_000
-/** As for the header. */
+/** The same limit as for the header Idempotency-Key. */
 const IDEMPOTENCY_KEY_CHARS_MAX = 64
 
 /** Checks the caller's idempotency key, and returns the key of its record. */
@@ -23,7 +23,10 @@ export function recordKeyOf(idempotencyKey: unknown): string {
   throw invalid(`idempotencyKey has at most ${IDEMPOTENCY_KEY_CHARS_MAX} characters (got ${token.length})`)
 }
 
-/** The record is JSON, so that other readers of the bucket can decode it. */
+/**
+ * Builds the write that stores a transaction's result. The record is JSON, so that other readers of the bucket can
+ * decode it.
+ */
 export function recordPut(bucket: string, key: string, result: unknown): Operation {
   try {
     const bytes = Buffer.from(JSON.stringify({ result: serialize(result).toString('base64') }))

@@ -1,9 +1,11 @@
-// Carries out one `POST /v1/transactions/{bucket}` in MessagePack. After an unknown outcome it repeats the request under
-// the same idempotency key until a node tells what became of it. A commit is such a request, with its reads as conditions.
+// Carries out one `POST /v1/transactions/{bucket}` in MessagePack. After an unknown outcome it repeats the request
+// under the same idempotency key until a node reports the outcome. A commit is such a request, with its reads as
+// conditions.
 //
-// A refusal is no verdict: a proxy may have sent the request twice, and the other copy may have committed or may still do so.
-// So before the functions of a refused commit run again, the client cancels it. It sends a transaction that cannot succeed,
-// under the same idempotency key and on the same anchor. The anchor remembers only the first of the two that it decides.
+// An error response does not prove that the transaction aborted: a proxy may have sent the request twice, and the other
+// copy may have committed or may still do so. So before the functions of a refused commit run again, the client cancels
+// it. It sends a transaction that cannot succeed, under the same idempotency key and on the same anchor. The anchor
+// remembers only the first of the two that it decides.
 
 import { shown } from '../arguments.ts'
 import { fieldsOf, packedRequest, resultsIn } from '../requests/batch-request.ts'
@@ -20,15 +22,18 @@ import { conditionOn } from '../keys/update.ts'
 
 export type Reads = ReadonlyMap<string, Success>
 
-/** After `conflict` and `refused`, no copy of the commit has been applied or ever will be. Only a group is `refused`. */
+/**
+ * The result of a commit. After `conflict` and `refused`, no copy of the commit has been applied or ever will be. Only
+ * a group is `refused`.
+ */
 export type CommitVerdict = 'committed' | 'conflict' | 'refused'
 
 interface TransactionRequest {
   readonly bucket: string
-  /** Only their keys and conditions count. */
+  /** The conditions to check. Only the key and the condition of each operation are used. */
   readonly checks: readonly Operation[]
   readonly operations: readonly Operation[]
-  /** Absent if the request only reads. */
+  /** The write's idempotency key and start time. Absent if the request only reads. */
   readonly write?: Write | undefined
   /** Whether a node's refusal ends the call even if a retry might succeed. A write in doubt is still repeated. */
   readonly failsFast?: boolean
@@ -41,7 +46,10 @@ interface Write {
   firstAt: number
 }
 
-/** The bucket remembers these under the idempotency key, so after one of them no earlier attempt can commit any more. */
+/**
+ * The error codes that are final. The anchor stores them under the idempotency key, so no earlier attempt can commit
+ * afterwards.
+ */
 const VERDICTS = ['precondition-failed', 'not-an-integer', 'integer-overflow']
 
 const NO_SUCH_ROUTE = {
@@ -50,7 +58,10 @@ const NO_SUCH_ROUTE = {
   message: 'a transaction needs a newer version of Quorate on every member',
 }
 
-/** There is a conflict if a key has changed or expired since it was read. A group does not wait for a refusal to end. */
+/**
+ * Commits the writes, or returns `conflict` if a key has changed or expired since it was read. A group's commit is not
+ * retried after a refusal.
+ */
 export async function commit(
   session: Session,
   call: Call,
@@ -73,7 +84,7 @@ export async function commit(
     } catch (error) {
       if (isConflict(error, 'precondition-failed')) return 'conflict'
       if (isGroup && isVerdict(error)) return 'refused'
-      // A bucket that only its first write will make atomic has no keys that could have changed.
+      // A bucket that becomes atomic on its first write is still empty, so no key can have changed.
       const isUnwritten = isConflict(error, 'wrong-bucket-mode') && error.problem?.['configured'] === false
       if (isUnwritten && writes.length === 0 && sorted.every(([, { status }]) => status === 404)) return 'committed'
       throw error
@@ -91,7 +102,10 @@ export async function commit(
   }
 }
 
-/** `too-late`: the commit has a verdict, which the anchor gives to a retry without needing the other keys. */
+/**
+ * Cancels a refused commit. Returns `too-late` if the commit is already decided; a retry then gets that outcome from
+ * the anchor, without needing the other keys.
+ */
 async function cancel(
   session: Session,
   call: Call,
@@ -124,7 +138,7 @@ export function anchorOf(keys: readonly string[]): string {
   return keys.toSorted()[0] ?? ''
 }
 
-/** Returns what the gets among `operations` found, if it fitted. */
+/** Sends a transaction, with retries. Returns the results that fitted into the response, by key. */
 export async function sendTransaction(
   session: Session,
   call: Call,
@@ -148,7 +162,7 @@ export async function sendTransaction(
           return at < checks.length ? { ...fields, op: 'check' } : fields
         })
         const request = packedRequest(endpoint, path, ops, timeoutMs, timeoutMs)
-        // A write that expects the mode does not create again a bucket that was deleted.
+        // Expecting the mode keeps the transaction from recreating a deleted bucket.
         const headers: Record<string, string> = { ...request.headers, 'quorate-expect-conflict': 'atomic' }
         if (isWrite) {
           headers['idempotency-key'] = write.idempotencyKey
@@ -169,7 +183,7 @@ export async function sendTransaction(
       onFailure(failure) {
         if (lacksToken(failure)) return undefined
         const { code, problem, fault, outcome } = failure
-        // What refuses even a cancellation, such as a missing scope, refuses every copy of its commit.
+        // If even the cancellation is refused, as for a missing scope, every copy of the commit is refused too.
         const refusesAll =
           isCancellation && fault === 'request' && code !== 'idempotency-mismatch' && outcome === 'not-applied'
         if (VERDICTS.includes(code) || refusesAll) call.isInDoubt = false
@@ -183,7 +197,7 @@ export async function sendTransaction(
   return found
 }
 
-/** The caller never sees the list of operations, so the message names a key instead of a position. */
+/** Rewrites a failure's message to name a key instead of a position, because the caller never sees the operations. */
 function explained(failure: Failure, operations: readonly Operation[]): Failure {
   if (failure.code === 'unknown-route') return { ...failure, ...NO_SUCH_ROUTE }
   const failed = operations[Number(failure.problem?.['index'])]

@@ -20,7 +20,7 @@ export interface TransactionBucket<T> {
   decode(key: string, stored: readonly StoredSibling[]): T | undefined
   put(key: string, value: T, options: TransactionSetOptions): Operation
   increment(key: string, by: number | bigint, options: TransactionIncrementOptions): Operation
-  /** Throws if the codec does not mean the stored value as digits. Null if it always does. */
+  /** Throws if an increment would misread the value that the codec stored. Null if this codec needs no check. */
   readonly checkIncrement: ((key: string, stored: readonly StoredSibling[]) => void) | null
 }
 
@@ -28,11 +28,11 @@ export interface TransactionBucket<T> {
 export interface Start {
   /** Stored keys that need not be read again. */
   readonly reads: Reads
-  /** The uncommitted writes of the functions before it in its group, in order. */
+  /** The uncommitted writes of earlier functions in the group, in order. */
   readonly writes: readonly Operation[]
 }
 
-/** What a run has done. Its caller may see the outcome only once the reads are known to hold. */
+/** The uncommitted result of one run. The caller may see the outcome only once the reads have been validated. */
 export interface Draft<R = unknown> {
   readonly outcome: PromiseSettledResult<R>
   /** The stored keys on which the outcome depends. */
@@ -49,7 +49,7 @@ interface KeyState {
   readonly expiry: Expiry
 }
 
-/** `recordKey` is null without an idempotency key. */
+/** Runs the transaction's function once. `recordKey` is null without an idempotency key. */
 export async function runFunction<T, R>(
   call: Call,
   bucket: TransactionBucket<T>,
@@ -86,9 +86,9 @@ class Run<T> {
   /** The keys whose put takes the expiry of the stored value, if there is one. */
   readonly #keepingExpiry = new Set<string>()
   #hasEnded = false
-  /** Whether the codec has asked for what only the commit of an earlier function's write will decide. */
+  /** Whether the codec has read a field that is unknown until an earlier function's write commits. */
   #needsEarlierCommit = false
-  /** The sum of the times that its reads took. */
+  /** The total duration of this run's reads. */
   readingMs = 0
 
   readonly tx: Transaction<T> = {
@@ -109,8 +109,8 @@ class Run<T> {
   }
 
   /**
-   * Waits for the reads that the function has left behind, because they share the call with the commit. A function that has
-   * thrown has no writes.
+   * Ends the run, and returns its reads and writes. It waits for pending reads, because they share the call with the
+   * commit. A function that has thrown has no writes.
    */
   async end(hasReturned: boolean): Promise<{ readonly reads: Reads; readonly writes: Operation[] }> {
     this.#hasEnded = true
@@ -133,7 +133,10 @@ class Run<T> {
     }
   }
 
-  /** Its reads do not become conditions of the commit, so that increments of one key still do not conflict. */
+  /**
+   * Runs `checkIncrement` on each incremented key. These reads do not become conditions of the commit, so that
+   * increments of one key still do not conflict.
+   */
   async #checkIncrements(): Promise<void> {
     const { checkIncrement } = this.#bucket
     if (checkIncrement === null) return
@@ -195,7 +198,7 @@ class Run<T> {
     return this.#bucket.decode(key, isUncommitted ? stored.map((sibling) => this.#watched(sibling)) : stored)
   }
 
-  /** Notes a use of the fields that the node assigns. */
+  /** Wraps an uncommitted sibling to detect reads of the fields that only a node can assign. */
   #watched(sibling: StoredSibling): StoredSibling {
     const watched = { ...sibling }
     for (const field of ['version', 'timestamp', 'expiresAt'] as const) {

@@ -20,10 +20,13 @@ import { Member } from './transaction-group.ts'
 import { type Reads, sendTransaction } from './transaction-request.ts'
 import { type Draft, runFunction, type Start, type TransactionBucket } from './transaction-run.ts'
 
-/** After this many, a call tries once alone, because a group of many keys may keep losing to other clients' small commits. */
+/**
+ * The number of tries in groups after which a call tries once alone, because a group with many keys may keep
+ * conflicting with other clients' small commits.
+ */
 const GROUP_TRIES_MAX = 4
 
-/** `recordKey` is null without an idempotency key. */
+/** Runs a transaction to its end. `recordKey` is null without an idempotency key. */
 export async function transact<T, R>(
   session: Session,
   call: Call,
@@ -74,7 +77,7 @@ function resultOf<R>({ outcome }: Draft<R>): R {
   return outcome.value
 }
 
-/** Leaves out the keys whose values do not fit in one response. */
+/** Reads the keys in one read-only transaction. The result omits the values that do not fit in one response. */
 async function readAtomically(session: Session, call: Call, bucket: string, keys: readonly string[]): Promise<Reads> {
   if (keys.length === 0) return new Map()
   const gets = keys.map((key): Operation => ({ op: 'get', bucket, key }))

@@ -1,5 +1,6 @@
-// Translates undici's errors. A broken connection gets the code and the message that `node:http` gives it, so that callers
-// see the same on both transports. An error of the dispatcher's own making gets its remedy, and is not retried.
+// Translates undici's errors. A broken connection gets the code and the message that `node:http` gives it, so that
+// callers see the same on both transports. An error that the dispatcher itself causes gets a message with advice, and
+// is not retried.
 
 import { messageOf } from '../errors/errors.ts'
 import { type Failure, PROXY_WANTS_CREDENTIALS } from '../operations.ts'
@@ -22,7 +23,7 @@ export function explainDispatchError(cause: UndiciError, hasResponseBegun: boole
   const proxyStatus = PROXY_REFUSAL.exec(messageOf(cause))?.[1]
   if (proxyStatus === '407') {
     const refused = { ...final('unexpected-response', PROXY_WANTS_CREDENTIALS), status: 407 }
-    // A refused tunnel may be that of the dispatcher's retry, and then says nothing about the request that it repeats.
+    // The refused tunnel may belong to a retry by the dispatcher, so the first attempt may still have been applied.
     const isTunnel = cause.message.startsWith('Proxy response')
     return isTunnel ? refused : { ...refused, outcome: 'not-applied' }
   }
@@ -38,7 +39,7 @@ export function explainDispatchError(cause: UndiciError, hasResponseBegun: boole
       return hasResponseBegun ? retried('ECONNRESET', CUT_OFF) : { error: cause }
     case 'UND_ERR_CONNECT_TIMEOUT':
       return retried('ETIMEDOUT', cause.message)
-    // The client's own requests have no such limit.
+    // The client disables this timeout for its own requests, so it comes from the request for a tunnel.
     case 'UND_ERR_HEADERS_TIMEOUT':
       return retried('ETIMEDOUT', 'the proxy did not answer the request for a tunnel (CONNECT) in time')
     case 'UND_ERR_PRX_CONN':

@@ -1,4 +1,5 @@
-// Keeps an HTTP/2 connection of a dispatcher sound when a request ends before its body is sent. Two things go wrong otherwise:
+// Keeps an HTTP/2 connection of a dispatcher usable when a request ends before its body is sent. Two things go wrong
+// otherwise:
 //
 // - undici 8 before 8.14 aborts a request by closing its stream without an error code, and then destroying it. Node delays such
 //   a reset until the body is sent, so it never sends it. Its session then produces frames for the destroyed stream in a loop
@@ -32,7 +33,7 @@ let starting: Starting | null = null
 let isSubscribed = false
 const sessionsWithUnsentBytes = new WeakSet<Http2Session>()
 
-/** Call it when a request starts. It returns a function that gives up the rest of its body, if that goes over HTTP/2. */
+/** Tracks the HTTP/2 stream, if any, of a request that is starting. Returns a function that cancels its unsent body. */
 export function expectStream(path: string): () => void {
   if (!isSubscribed) subscribe('http2.client.stream.created', (created) => onCreated(created as Created))
   isSubscribed = true

@@ -17,8 +17,8 @@ import { errorOf, type Exchange, type Sending, Transport } from './transport.ts'
 import type { Dispatcher } from '../api/types.ts'
 
 /**
- * How long a connection is taken to stay open after a response, if the dispatcher reports none. Another node hardly
- * starts at the same address within this time.
+ * How long a connection is taken to stay open after a response, if the dispatcher reports none. Another node is
+ * unlikely to start at the same address within this time.
  */
 const PRESUMED_OPEN_MS = 1000
 
@@ -28,7 +28,10 @@ export class DispatcherTransport extends Transport implements ConnectionWatcher 
   readonly #prefix: string
   readonly #onConnect: () => void
   readonly #stopWatching: () => void
-  /** Null until the dispatcher reports a connection to this origin, which a `ProxyAgent` or a `RetryAgent` never does. */
+  /**
+   * The open connections. Null until the dispatcher reports a connection to this origin, which a `ProxyAgent` or a
+   * `RetryAgent` never does.
+   */
   #connections: Set<unknown> | null = null
   /** The requests that have started and not ended. Each has a connection. */
   #running = 0
@@ -78,7 +81,7 @@ export class DispatcherTransport extends Transport implements ConnectionWatcher 
       origin: this.origin,
       path: this.#prefix + path,
       method,
-      // A dispatcher may add to the headers, and a caller may send them again.
+      // Copy the headers, because a dispatcher may add to them and a caller may send them again.
       headers: { ...headers },
       body: body ?? null,
       // The exchange has the time limit, and a long poll may outlast undici's.
@@ -103,7 +106,10 @@ interface Controller {
   abort(reason: Error): void
 }
 
-/** Has the callbacks of undici 7 and 8, and those of undici 6. Each version calls only one set. */
+/**
+ * The handler of one request. It has the callbacks of undici 7 and 8, and those of undici 6. Each version calls only
+ * one set.
+ */
 class Handler implements Sending {
   readonly #transport: DispatcherTransport
   readonly #exchange: Exchange
@@ -113,7 +119,7 @@ class Handler implements Sending {
   #controller: Controller | null = null
   #stopUpload: (() => void) | null = null
   #timesSent = 0
-  /** Zero until the response begins. */
+  /** The HTTP status, or 0 until the response begins. */
   #status = 0
   #headers: HttpResponse['headers'] = {}
 
@@ -128,7 +134,10 @@ class Handler implements Sending {
     return this.#controller !== null || this.#status !== 0
   }
 
-  /** A request that waits in the dispatcher cannot be withdrawn, so `onRequestStart` aborts it. */
+  /**
+   * Aborts a request that has started. A request that waits in the dispatcher cannot be withdrawn, so `onRequestStart`
+   * aborts it.
+   */
   cancel(reason: Error): void {
     if (this.#controller === null) return
     this.#transport.requestEnded(false)
@@ -145,7 +154,7 @@ class Handler implements Sending {
     this.#stopUpload = expectStream(this.#path)
   }
 
-  /** The retries of undici 6 report no second start, and show only here, when the request has been written again. */
+  /** Detects a retry by undici 6, which reports no second start, once the request has been written again. */
   onRequestSent(): void {
     this.#timesSent++
     if (this.#timesSent > 1 && this.#isWrite) this.#failAsRepeated()
@@ -202,7 +211,7 @@ class Handler implements Sending {
   }
 }
 
-/** `raw` has names and values in turn. */
+/** Converts a list of alternating names and values to headers. */
 function headersOf(raw: readonly (Buffer | string)[]): HttpResponse['headers'] {
   const headers = new Map<string, string>()
   for (let at = 0; at < raw.length; at += 2) {

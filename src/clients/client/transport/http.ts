@@ -15,9 +15,12 @@ export interface HttpRequest {
   /** Each character of a value is one byte; see `encodeHeader`. */
   readonly headers?: Record<string, string>
   readonly body?: Uint8Array | string | undefined
-  /** The client's token is not sent. */
+  /** If set, the request is sent without the client's token. */
   readonly isAnonymous?: boolean
-  /** For a long poll: what is sent instead after a wait for a token, which leaves too little time for the whole poll. */
+  /**
+   * For a long poll: returns the same request without its wait. It is used after waiting for a token, when too little
+   * time is left for the whole poll.
+   */
   readonly withoutWait?: (() => HttpRequest) | undefined
 }
 
@@ -28,7 +31,7 @@ export interface HttpResponse {
   readonly body: Buffer
 }
 
-/** A URL has an IPv6 address in brackets, and sockets and certificates have it without. */
+/** Removes the brackets that a URL puts around an IPv6 address. Sockets and certificates use the bare address. */
 export function hostOf(hostname: string): string {
   return hostname.replace(/^\[(.*)\]$/, '$1')
 }
@@ -51,7 +54,7 @@ export function headerOf({ headers }: Pick<HttpResponse, 'headers'>, name: strin
   return Array.isArray(value) ? value.join(', ') : value
 }
 
-/** Undefined if the body is not JSON. */
+/** Parses the body. Returns undefined if it is not JSON. */
 export function jsonOf({ body }: HttpResponse): unknown {
   try {
     return JSON.parse(body.toString())
@@ -79,7 +82,7 @@ export interface JsonReply {
   readonly headers: HttpResponse['headers']
 }
 
-/** Accepts 204, or 200 with a JSON object. */
+/** Converts a 204, or a 200 with a JSON object, to a reply, and anything else to a failure. */
 export function jsonReplyOf(response: HttpResponse | Failure): JsonReply | Failure {
   if (!response.ok) return response
   const json = response.status === 204 ? {} : response.status === 200 ? jsonOf(response) : undefined
@@ -89,12 +92,12 @@ export function jsonReplyOf(response: HttpResponse | Failure): JsonReply | Failu
 const NOT_ASCII = /[\x80-\uffff]/
 const NOT_LATIN_1 = /[\u0100-\uffff]/
 
-/** A header value is bytes, which Node represents as Latin-1 characters. The client writes text as UTF-8. */
+/** Encodes text as a UTF-8 header value. Node represents each byte of a header as one Latin-1 character. */
 export function encodeHeader(text: string): string {
   return NOT_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text
 }
 
-/** Bytes that are not valid UTF-8 are read as Latin-1. */
+/** Decodes a header value. Bytes that are not valid UTF-8 are read as Latin-1. */
 export function decodeHeader(value: string): string {
   // Early releases of undici 7 have decoded the bytes already.
   if (!NOT_ASCII.test(value) || NOT_LATIN_1.test(value)) return value

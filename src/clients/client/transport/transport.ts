@@ -1,5 +1,5 @@
-// What the two ways to reach an address share: `connection-pool.ts` and `dispatcher-transport.ts` send the request, and
-// this file gives it its time limit, buffers its response and ends it exactly once.
+// The base of both transports. `connection-pool.ts` and `dispatcher-transport.ts` send the request, and this file gives
+// it its time limit, buffers its response and ends it exactly once.
 //
 // Invariant: a failure is `not-applied` only if no byte of the request has left, and none will.
 
@@ -10,9 +10,15 @@ import { clearTimeout, setTimeout } from '../time.ts'
 import { explainTls } from '../errors/tls-failures.ts'
 
 export const CONNECT_TIMEOUT_MS = 5000
-/** Below the minute after which load balancers close an idle connection. A shorter `Keep-Alive` hint takes precedence. */
+/**
+ * How long an idle connection is kept. It is below the minute after which load balancers close an idle connection. A
+ * shorter `Keep-Alive` hint takes precedence.
+ */
 export const IDLE_MS_MAX = 50_000
-/** A stored content type can be as long as a batch, and Node's default of 16 KiB is less than even a PUT may send. */
+/**
+ * The size limit of a response's headers. A stored content type can be as long as a batch, and Node's default of 16 KiB
+ * is less than even a PUT may send.
+ */
 export const HEADER_BYTES_MAX: number = 9 << 20
 const RESPONSE_BYTES_MAX = 256 << 20
 
@@ -30,7 +36,7 @@ export abstract class Transport {
   /** Frees what the transport holds, once no request is in flight. */
   protected abstract release(): void
 
-  /** Never rejects. `signal` ends the request early. */
+  /** Sends a request, and resolves with its response or failure. It never rejects. `signal` ends the request early. */
   exchange(request: HttpRequest, timeoutMs: number, signal?: AbortSignal): Promise<HttpResponse | Failure> {
     return new Promise((resolve) => {
       const exchange: Exchange = new Exchange((result) => {
@@ -54,7 +60,7 @@ export abstract class Transport {
     })
   }
 
-  /** Without `force`, requests in flight finish first. */
+  /** Closes the transport. Without `force`, requests in flight finish first. */
   async close(force: boolean): Promise<void> {
     this.#isClosed = true
     if (!force && this.#exchanges.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))
@@ -67,7 +73,7 @@ export abstract class Transport {
 export interface Sending {
   /** Whether a node may have received the request. */
   readonly mayHaveLeft: boolean
-  /** Afterwards, a request that has not left never does. */
+  /** Aborts the request. If it has not been sent yet, it never will be. */
   cancel(reason: Error): void
 }
 
@@ -97,7 +103,10 @@ export class Exchange {
     this.#onEnd({ ok: true, status, headers, body: Buffer.concat(this.#chunks, this.#bytes) })
   }
 
-  /** `known` overrides the defaults, by which the address is at fault and the outcome follows from `sending`. */
+  /**
+   * Ends the exchange with a failure. Unless `known` overrides them, the fault is `node` and the outcome follows from
+   * `sending`.
+   */
   fail(error: NodeJS.ErrnoException, known: Partial<Pick<Failure, 'outcome' | 'fault' | 'status'>> = {}): void {
     if (this.hasEnded) return
     this.hasEnded = true

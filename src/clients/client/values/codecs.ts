@@ -27,10 +27,13 @@ const packr = new Packr({ useRecords: false, mapsAsObjects: true, copyBuffers: t
 const BINARY_TYPE = 'application/octet-stream'
 const UINT_8 = 0xcc
 
-/** Is told which part of a value will not be read back as it was given. */
+/** A callback that gets a description of a part of a value that the codec cannot store exactly. */
 export type OnLoss = (loss: string) => void
 
-/** Only a built-in codec gets `onLoss`, because an application's `encode` may give a second argument another meaning. */
+/**
+ * A codec that reports what it cannot store. Only a built-in codec gets `onLoss`, because an application's `encode` may
+ * give a second argument another meaning.
+ */
 export interface BuiltInCodec<T> extends Codec<T> {
   encode(value: T, onLoss?: OnLoss): Uint8Array | string
 }
@@ -77,7 +80,10 @@ export function encodeJson(value: unknown, onLoss?: OnLoss): string {
   return text
 }
 
-/** `part` is what `toJSON` has made of `holder[name]`. A property that is undefined is no loss, because it reads the same. */
+/**
+ * Describes what JSON loses of `holder[name]`, or returns null. `part` is that value after `toJSON`. An undefined
+ * property is no loss, because it reads back the same.
+ */
 function jsonLossOf(holder: Fields, name: string, part: unknown): string | null {
   if (typeof part === 'string' || typeof part === 'boolean' || Number.isFinite(part)) return null
   const isElement = Array.isArray(holder)
@@ -104,7 +110,10 @@ function decodeJson(bytes: Uint8Array, { contentType }: Labels): unknown {
   return digits === null ? JSON.parse(utf8.decode(bytes)) : integerIn(digits, contentType)
 }
 
-/** A sum beyond 2^53 is a bigint, as `increment` returns it. A large number that JSON.stringify wrote stays a number. */
+/**
+ * Parses an integer. A sum beyond 2^53 is a bigint, as `increment` returns it. A large number that JSON.stringify wrote
+ * stays a number.
+ */
 function integerIn(digits: string, contentType: string): number | bigint {
   const number = Number(digits)
   const isFromJson = contentType !== INCREMENT_TYPE && String(number) === digits
@@ -126,7 +135,10 @@ function encodeMessagePack(value: unknown, onLoss?: OnLoss): Uint8Array {
   return isOneCharacter(bytes) ? Uint8Array.of(UINT_8, ...bytes) : bytes
 }
 
-/** msgpackr writes one byte for each element of a typed array, nothing for a DataView, and undefined for a function. */
+/**
+ * Refuses or reports the parts of a value that MessagePack would lose. msgpackr writes one byte for each element of a
+ * typed array, nothing for a DataView, and undefined for a function.
+ */
 function checkParts(value: unknown, onLoss: OnLoss | undefined): void {
   if (typeof value === 'function') onLoss?.('a function in it is stored as undefined')
   if (typeof value !== 'object' || value === null) return
@@ -153,7 +165,7 @@ function decodeMessagePack(bytes: Uint8Array, labels: Labels): unknown {
   return unpack(packr, bytes)
 }
 
-/** `JSON.stringify` writes a Map or a Set as `{}`, which would lose its contents without an error. */
+/** Throws for a Map, a Set or a Promise, which `JSON.stringify` would silently write as `{}`. */
 function refuseLossy(value: unknown): void {
   if (value instanceof Map || value instanceof Set || value instanceof Promise)
     throw new TypeError(`JSON cannot represent a ${value.constructor.name}; convert it, or use a codec of your own`)

@@ -13,7 +13,7 @@ export function amountOf(by: unknown): string {
   throw invalid(`the amount of an increment must be a safe integer, or a bigint of 64 bits (got ${shown(by)})`)
 }
 
-/** A node sends an integer beyond 2^53 as digits, and it stays exact as a bigint. */
+/** Parses an integer in a response. A node sends an integer beyond 2^53 as digits, and it stays exact as a bigint. */
 export function integerOf(json: unknown): number | bigint | undefined {
   if (typeof json === 'number') return json
   return typeof json === 'string' && /^-?\d+$/.test(json) ? BigInt(json) : undefined
@@ -65,9 +65,7 @@ export function namesIn({ verb, json }: ElementChange): readonly string[] {
   return isRecord(operand) ? Object.keys(operand) : []
 }
 
-/**
- * Joins changes that each name something. A field may then appear twice: a node checks both values, and the last counts.
- */
+/** Merges non-empty changes into one. A field may then appear twice: a node checks both values, and the last counts. */
 export function joinedChange(verb: ElementChange['verb'], changes: readonly ElementChange[]): ElementChange {
   const items = changes.map(({ json }) => json.slice(1, -1)).join()
   return { verb, json: verb === 'set' ? `{${items}}` : `[${items}]` }

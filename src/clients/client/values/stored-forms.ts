@@ -1,4 +1,4 @@
-// Tells what kind of value some stored bytes are, so that a codec does not take them for one of its own.
+// Tells what kind of value some stored bytes are, so that a codec does not mistake them for one of its own.
 //
 // The bytes alone cannot tell: an increment stores 1 as the text "1", which is also the MessagePack for 49. Neither can
 // the content type alone, because a caller may label a value as it likes, an increment keeps the label, and the Redis
@@ -17,7 +17,7 @@ export const INCREMENT_TYPE = 'text/plain'
 
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/
 const INTEGER_BYTES_MAX = 20
-/** A form is what `curl -d` sends unless it is told otherwise. */
+/** The content types of text. They include the form type, which `curl -d` sends by default. */
 const TEXT_TYPE = /^(?:text\/|application\/(?:(?:[^;]*\+)?json|x-www-form-urlencoded)\s*(?:;|$))/i
 const MESSAGE_PACK_TYPE = /^[^;]*(?:msgpack|messagepack)/i
 
@@ -46,7 +46,10 @@ export function isOneCharacter(bytes: Uint8Array): boolean {
   return bytes.length === 1 && isPrintable(bytes)
 }
 
-/** The other encodings begin with a magic number that is not UTF-8, so no text can be mistaken for them. */
+/**
+ * The decompressors for encodings whose output may look like text. The other encodings begin with a magic number that
+ * is not UTF-8, so no text can be mistaken for them.
+ */
 const DECOMPRESSORS: Readonly<Record<string, readonly (typeof inflateSync)[]>> = {
   br: [brotliDecompressSync],
   deflate: [inflateSync, inflateRawSync],
@@ -72,7 +75,7 @@ export function unwritten({ bytes, contentType, contentEncoding, meta = NO_META 
   return { value: bytes, contentType, contentEncoding: storedEncodingOf(contentEncoding), meta: { ...meta }, ...notYet }
 }
 
-/** As a node normalizes it. */
+/** Normalizes a content encoding as a node does. */
 function storedEncodingOf(given: string = ''): string | null {
   const codings = given.split(',').map((coding) => coding.trim().toLowerCase())
   return codings.filter((coding) => coding !== '' && coding !== 'identity').join(', ') || null

@@ -20,7 +20,7 @@ export class Values<T> {
   readonly #warnings: Warnings
   readonly #merge: Merge<T> | undefined
   readonly #isOwnCodec: boolean
-  /** Whether the codec may store a value as bytes that a node would take for the digits of another number. */
+  /** Whether the codec may store a value as bytes that a node would mistake for the digits of another number. */
   readonly mayStoreFalseDigits: boolean
 
   constructor(bucket: string, { codec, merge }: BucketOptions<T>, warnings: Warnings) {
@@ -87,7 +87,9 @@ export class Values<T> {
     return { key, value, siblings, expiresAt, meta: newest?.meta ?? NO_META }
   }
 
-  /** Throws if a node would increment the stored bytes as a number that the codec does not mean by them. */
+  /**
+   * Throws if a node would increment the stored bytes as a number, although the codec decodes them to something else.
+   */
   checkIncrement(key: string, [stored]: readonly StoredSibling[]): void {
     const digits = stored === undefined ? null : digitsOf(stored.value)
     if (stored === undefined || digits === null || stored.contentType === INCREMENT_TYPE) return
@@ -105,7 +107,10 @@ export class Values<T> {
     })
   }
 
-  /** A codec for text may give digits a meaning of its own, such as cents, or build an object from them. */
+  /**
+   * Whether `value` is a plausible decoding of these digits. A codec for text may give digits a meaning of its own,
+   * such as cents, or build an object from them.
+   */
   #standsFor(value: T, digits: string): boolean {
     if (typeof value === 'object' && value !== null) return true
     if (String(value) === digits) return true
@@ -116,13 +121,19 @@ export class Values<T> {
     }
   }
 
-  /** A codec may change or keep its input, which other calls share and which may be a write that is not sent yet. */
+  /**
+   * Decodes a copy of the bytes, because a codec may change or keep its input. Other calls share the original, which
+   * may also belong to an unsent write.
+   */
   #decodeCopy(sibling: StoredSibling): T {
     const copy = this.#isOwnCodec ? ownedBytes(sibling.value) : Buffer.from(sibling.value)
     return this.#codec.decode(copy, sibling)
   }
 
-  /** A node writes sums and data types without the codec, which may not notice that they are not its own. */
+  /**
+   * Decodes with the application's codec, and throws if that misreads a sum, counter, set or map. Nodes write those
+   * without the codec.
+   */
   #decodeWithOwnCodec(sibling: StoredSibling): T {
     const value = this.#decodeCopy(sibling)
     const mayBeSum = sibling.contentType === INCREMENT_TYPE && this.#codec.contentType !== INCREMENT_TYPE
