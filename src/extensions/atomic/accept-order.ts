@@ -1,5 +1,5 @@
-// A full accept phase usually asks all acceptors at once. These are the two cases in which some must wait for the vote
-// of another. Each wraps the function that asks one acceptor.
+// Orders the requests of a full accept phase. It usually asks all acceptors at once, but in two cases some must wait
+// for another's vote. Each case wraps the function that asks one acceptor.
 
 import type { AcceptRequest } from '../../support/protocol/atomic-messages.ts'
 import { type Answer, isGranted, NOT_ASKED } from './acceptor-answers.ts'
@@ -7,16 +7,16 @@ import { type Answer, isGranted, NOT_ASKED } from './acceptor-answers.ts'
 export type Ask = (member: string, request: AcceptRequest, done: (answer: Answer) => void) => void
 
 /**
- * A proposal that skipped the prepare phase is valid only once another acceptor has voted for it. So this holds back the
- * proposer's own vote until then, and answers in its place if all others have failed to vote.
+ * Delays the proposer's own vote until a peer has voted, because a proposal that skipped the prepare phase is valid
+ * only then. If no peer votes, the proposer's answer is `NOT_ASKED`.
  */
 export class OwnVoteLast {
   readonly #self: string
   readonly #askPeer: Ask
   readonly #askSelf: Ask
-  /** The peers that have not been asked yet. */
+  /** The number of peers that have not been asked yet. */
   #unasked: number
-  /** The peers that have voted or may still vote. */
+  /** The number of peers that have voted or may still vote. */
   #possibleVotes: number
   #answerOwn: ((answer: Answer) => void) | null = null
 
@@ -38,7 +38,7 @@ export class OwnVoteLast {
       this.#answerOwn = done
       return
     }
-    // A peer that is asked again has been counted off once.
+    // A peer that is asked again was subtracted when it first failed, so count it again.
     if (this.#unasked > 0) this.#unasked--
     else this.#possibleVotes++
     this.#askPeer(member, request, (answer) => {

@@ -19,7 +19,10 @@ export function isOutvoted(answer: Answer | undefined): boolean {
   return answer !== undefined && 'isGranted' in answer && !answer.isGranted
 }
 
-/** Whether the acceptor was out of reach or starting, so that it may be back before a silent one answers. */
+/**
+ * Whether the acceptor was unreachable or starting. It is worth asking again, because it may be back before a silent
+ * acceptor answers.
+ */
 export function isAway(answer: Answer): boolean {
   return answer.type === 'refused' ? answer.reason === 'not-serving' : !('isGranted' in answer)
 }
@@ -29,7 +32,9 @@ export function mayHold(answer: Answer | undefined): boolean {
   return answer === undefined || answer.type === 'failed' || isGranted(answer)
 }
 
-/** Judges a phase that has no quorum yet. It is doubtful once an answer shows a competitor or a membership change. */
+/**
+ * Evaluates a phase that has no quorum yet. It is doubtful once an answer shows a competitor or a membership change.
+ */
 export function doubtOf(answers: ReadonlyMap<string, Answer>): 'doubtful' | 'open' {
   for (const answer of answers.values()) {
     if (isOutvoted(answer) || (answer.type === 'refused' && answer.reason === 'stale-members')) return 'doubtful'
@@ -37,7 +42,10 @@ export function doubtOf(answers: ReadonlyMap<string, Answer>): 'doubtful' | 'ope
   return 'open'
 }
 
-/** What the acceptors that granted a prepare hold. One that holds this node's `own` proposal does not send it. */
+/**
+ * What the acceptors that granted a prepare hold. An acceptor that holds this node's `own` proposal omits the register,
+ * so it is filled in here.
+ */
 export function reportsIn(answers: ReadonlyMap<string, Answer>, own: Held): ReadonlyMap<string, Held> {
   const reports = new Map<string, Held>()
   for (const [member, answer] of answers) {

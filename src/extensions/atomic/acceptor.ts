@@ -41,7 +41,10 @@ export interface AcceptorDeps {
   readonly run: () => number
 }
 
-/** The promise rejects if the disk fails or is too slow for the request's budget. The request may still have taken effect. */
+/**
+ * An acceptor's reply, or a promise of it. The promise rejects if the disk fails or is too slow for the request's
+ * budget. The request may still have taken effect.
+ */
 type Answered<Reply> = Reply | Refused | Promise<Reply>
 
 /** What this node holds for a key. */
@@ -89,7 +92,7 @@ export class Acceptor {
     if (reason !== null) return { type: 'refused', reason }
     const { storage, ballots, replica } = this.#deps
     const { partition, bucket, key, purpose, ballot, known } = request
-    // The sweeper gives way to clients, so its own requests must not count as theirs.
+    // The sweeper slows down under client load, so its own requests must not count as such load.
     if (purpose !== 'sweep') replica.noteServed()
     const held = heldIn(storage.memtable.peek(partition, bucket, key))
     let { lsn } = held
@@ -111,7 +114,7 @@ export class Acceptor {
       register,
       sweepStamp: purpose === 'stamped-read' ? this.#deps.run() + (this.#sweeps.get(partition) ?? 0) : undefined,
     }
-    // A register that cannot become durable is no vote, so only a salvage read uses it.
+    // A register that cannot become durable does not count as a vote, so only a salvage read uses it.
     if (storage.writeObstacle && held.register && !storage.isSynced(lsn)) return { ...reply, isVote: false }
     return replica.holds.whenReleased(bucket, this.#onceSynced(lsn, reply, budgetMs))
   }
@@ -126,7 +129,7 @@ export class Acceptor {
     return this.#deps.replica.holds.whenReleased(bucket, promised)
   }
 
-  /** Throws `MalformedBytes`. */
+  /** Votes on a proposal, and replies once the vote is durable. Throws `MalformedBytes` for an invalid proposal. */
   accept(request: AcceptRequest, budgetMs: number): Answered<AcceptReply> {
     const reply = this.#vote(request, request.addsData && this.#deps.storage.space.isFull)
     if (reply.type !== 'accept' || !reply.isGranted) return reply
@@ -158,7 +161,10 @@ export class Acceptor {
     return answer
   }
 
-  /** A reply that grants the request may be sent only once the WAL is synced. */
+  /**
+   * Stores the proposal if Paxos allows the vote. A reply that grants the request may be sent only once the WAL is
+   * synced.
+   */
   #vote(request: AcceptRequest, lacksSpace: boolean): AcceptReply | Refused {
     const { storage, ballots, service, replica } = this.#deps
     const { partition, bucket, key, ballot, after, register } = request
@@ -229,7 +235,7 @@ export class Acceptor {
 const NO_TOKENS = [] as const
 const NO_VERSIONS: readonly Version[] = []
 
-/** The register is a view on the entry's bytes. */
+/** Decodes the proposal in a memtable entry. The register is a view on the entry's bytes. */
 export function heldIn(entry: MemtableEntry | undefined): Stored {
   let ballot = NO_BALLOT
   let register: Uint8Array | null = null

@@ -113,7 +113,7 @@ export class AtomicCoordinator {
     return options.salvage ? this.#salvage(options) : this.#one('get', options)
   }
 
-  /** Shows the newest proposal within reach, which may be outdated, or may never be chosen. */
+  /** Returns the newest proposal of any reachable acceptor, which may be outdated, or may never be chosen. */
   async #salvage(options: GetOptions): Promise<GetOutcome> {
     const { router, hybrid, clock } = this.#deps
     const plan = startPlan(this.#deps, options)
@@ -183,7 +183,7 @@ export class AtomicCoordinator {
     else this.#start(plan, plan.name, call.options.steps, call, 0, (executed) => executed)
   }
 
-  /** `plan` may be that of another key with the same options. */
+  /** Sends the steps to the router as one command. `plan` may be that of another key with the same options. */
   #start<Outcome>(
     plan: KeyPlan,
     name: KeyName,
@@ -281,7 +281,10 @@ function needsProgramLevel({ op, condition }: Step): boolean {
 
 const NO_CONTENT: Content = { contentType: '', meta: NO_META, bytes: Buffer.alloc(0) }
 
-/** The fingerprint covers the operation and its operand. As in other buckets, it leaves out the TTL and the condition. */
+/**
+ * The idempotency token of a step. The fingerprint covers the operation and its operand. As in other buckets, it leaves
+ * out the TTL and the condition.
+ */
 function tokenOf({ bucket, key }: KeyName, { idempotencyKey }: RetryOptions, step: Step): CommandToken | null {
   if (idempotencyKey === undefined) return null
   const content = step.content ?? NO_CONTENT

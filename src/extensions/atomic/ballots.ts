@@ -9,7 +9,7 @@ import { Promises } from '../../core/atomic/promises.ts'
 import { hybridFromMs } from '../../core/causality/hybrid-clock.ts'
 import type { Lsn, Storage } from '../../dynamo/storage/storage.ts'
 
-/** The catalog key; the value is decimal text. */
+/** The catalog key of the ceiling, which is stored as decimal text. */
 const CEILING = 'ballot-ceiling'
 const CEILING_STEP: Ballot = hybridFromMs(10_000)
 

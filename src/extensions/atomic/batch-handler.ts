@@ -50,8 +50,8 @@ function resultsOf(requests: readonly AtomicRequest[], replies: readonly Reply[]
     const request = requests[at]
     if (request?.type === 'prepare' && reply.type === 'prepare' && reply.register) {
       bytes += reply.register.length
-      // A read that does not fit into the shared reply gets no result, as if it had been refused. A promise has been
-      // made by now, but it is always safe to deny one.
+      // A read that does not fit into the shared reply gets no result, as if it had been refused. A prepare has already
+      // been promised, but it is always safe to report it as not granted.
       if (bytes > BATCH_REPLY_BYTES_MAX)
         return isReadOnlyPrepare(request) ? null : { ...reply, isGranted: false, register: null }
     }

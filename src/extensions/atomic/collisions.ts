@@ -1,5 +1,5 @@
-// Remembers the keys whose rounds have met another proposer, for as long as they stay hot. The knowledge may be
-// outdated without harm: it only decides whether a write is forwarded.
+// Remembers the keys whose rounds have collided with another proposer's, for as long as they stay hot. An outdated
+// entry is harmless, because it only decides whether a write is forwarded.
 
 import type { Clock } from '../../support/ports/clock.ts'
 

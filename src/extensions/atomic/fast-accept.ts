@@ -48,7 +48,7 @@ export class FastAccept extends AdoptableRequests<Answer> {
     return this.#round.trace
   }
 
-  /** Marks all peers as asked before sending, because a synchronous answer may already trigger the handover. */
+  /** Marks all peers as asked before sending, because a synchronous answer may already trigger the full phase. */
   begin(): void {
     const round = this.#round
     for (const member of this.primaries) if (member !== round.self) this.noteAsked(member)

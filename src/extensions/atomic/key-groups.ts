@@ -3,9 +3,12 @@
 
 /** The expected size of the values of one group. */
 const GROUP_BYTES = 4 * 2 ** 20
-/** The values of a group cannot exceed this, however wrong the estimates are. */
+/** The hard limit on the values of one group, however wrong the estimates are. */
 const GROUP_BYTES_MAX = 64 * 2 ** 20
-/** Until a transaction has seen this many values, it assumes that the unknown ones have this share of the greatest size. */
+/**
+ * Until a transaction has seen `SAMPLES_MIN` values, it assumes that an unknown one has at least `ASSUMED_SHARE` of the
+ * maximum value size.
+ */
 const SAMPLES_MIN = 8
 const ASSUMED_SHARE = 1 / 4
 

@@ -39,7 +39,7 @@ export type OutcomeOf<Of extends Op> = Successes[Of] | Failure
 
 type Fields = Omit<KeyOperation, 'op'>
 
-/** `settings` give the TTL of a value that is written without one. */
+/** Converts an operation to a step. `settings` give the TTL of a value that is written without one. */
 export function stepOf(op: Op, fields: Fields, settings: BucketSettings, random: Random): Step {
   const { content = null, by = null, expiresAtMs = null } = fields
   const { condition, versions } = conditionOf(fields.precondition) ?? GET

@@ -1,13 +1,15 @@
-// Holds the commands for one key that wait for a transaction's lock. They wait outside the key's batches, or the command
-// that ends the lock would wait behind them. That command's batch also takes all reads and writes that wait, which need
-// no turn of their own, and then the next command that wants the lock. Another proposer may end the lock, or nobody
-// may, so the same commands are also tried at intervals.
+// Holds the commands for one key that wait for a transaction's lock. They wait outside the key's batches, or the
+// command that ends the lock would wait behind them. That command's batch also takes all waiting plain reads and
+// writes, and then the next command that wants the lock. Another proposer may end the lock, or nobody may, so the same
+// commands are also tried at intervals.
 //
-// Transactions get the lock in their order of arrival. With that rule alone, a queue that is as long as their timeout
-// would give every turn to one that has no time left to use it. So the queue measures how long a turn takes, refuses a
-// transaction whose turn would come too late, and skips one that can no longer finish or whose coordinator is gone.
+// Transactions get the lock in their order of arrival. A turn is the time from one holder to the next. With that rule
+// alone, a queue that is as long as their timeout would give every turn to one that has no time left to use it. So the
+// queue measures how long a turn takes, refuses a transaction whose turn would come too late, and skips one that can no
+// longer finish or whose coordinator is gone.
 //
-// Two kinds of lockers skip the queue: those whose check a commit makes stale, and a `try-lock` that only waits for a release.
+// Two kinds of lock requests skip the queue: those whose check a commit makes stale, and a `try-lock` that only waits
+// for a release.
 //
 // Invariant: a command in the queue is in no proposal that may be chosen, so it can be refused as not applied.
 
@@ -26,17 +28,20 @@ export interface Waiter extends Job {
   refuse(): void
 }
 
-/** A retry during a turn delays the holder's next command, so the interval is two turns, within these bounds. */
+/** The bounds of the retry interval. The interval is two turns, because a retry delays the holder's next command. */
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 200
-/** The length of a turn is the median of the latest ones, so that a single stall refuses nobody. */
+/** The number of recent turns whose median is the estimate. With a median, a single stall causes no refusals. */
 const TURN_SAMPLES_MAX = 15
 const TURN_SAMPLES_MIN = 3
-/** A transaction needs this many turns' time to use its own, since some turns take longer and its reply must travel. */
+/**
+ * The time, in turns, that a transaction needs once it gets the lock. Some turns take longer, and the reply must
+ * travel.
+ */
 const TURNS_NEEDED = 3
 /**
- * A transaction that holds other keys does not wait behind a lock of this age, which may stay for long. A lock that is
- * already so old when it is met first gets the second time, in which to be resolved.
+ * The age at which a lock counts as stalled. It may then stay for long, so transactions that hold other keys stop
+ * waiting for it. A lock that is already this old when the queue first sees it gets `RESOLUTION_MS` to be resolved.
  */
 const STALLED_MS = 1000
 const RESOLUTION_MS = 250
@@ -47,14 +52,14 @@ export class LockQueue {
   readonly #wake: () => void
   /** The commands that want the lock, in their order of arrival. */
   #lockers: Waiter[] = []
-  /** The commands that only need a place in the batch that ends the lock. */
+  /** The commands that do not want the lock. They run in the batch that ends it. */
   #riders: Waiter[] = []
   /** The jobs that `next` let through last. They may need several batches, and nothing overtakes them meanwhile. */
   #passed: readonly Waiter[] = []
   #timer: Timer | null = null
   /** Which waiters are tried next, even if no command ends the lock. */
   #due: 'nobody' | 'first' | 'all' = 'nobody'
-  /** The attempt that was last met, and when it was first met, in monotonic time. */
+  /** The attempt that was last seen holding the lock, and the monotonic time at which it was first seen. */
   #met = { attempt: NO_ATTEMPT, at: 0 }
   readonly #turnsMs: number[] = []
   /** The usual time from one holder to the next; 0 until it is known. */
@@ -74,7 +79,10 @@ export class LockQueue {
     return this.#lockers
   }
 
-  /** Returns false if the job must be answered instead. `lock` is null if the job's own batch has removed it. */
+  /**
+   * Queues the job, or returns false if it must be answered instead. `lock` is null if the job's own batch has removed
+   * it.
+   */
   add(job: Waiter, lock: Lock | null): boolean {
     const isNext = followsAtAnchor(job, lock)
     if (!isNext && !mayWait(job)) return false
@@ -90,12 +98,14 @@ export class LockQueue {
     return true
   }
 
-  /** Whatever made a command fail for lack of a quorum will fail those that wait too, or send them to another proposer. */
+  /** Makes all waiters due after a command has found no quorum. They will fail too, or move to another proposer. */
   noteFailure(): void {
     if (!this.isEmpty) this.#due = 'all'
   }
 
-  /** Takes the jobs that have arrived, and returns those to run now. `lock` is the key's, as far as it is known. */
+  /**
+   * Takes the jobs that have arrived, and returns those to run now. `lock` is the key's lock, as far as it is known.
+   */
   next(arrived: Waiter[], lock: Lock | null): Waiter[] {
     if (lock === null) this.#meet(NO_ATTEMPT)
     if (this.isEmpty) return arrived
@@ -118,7 +128,7 @@ export class LockQueue {
     return [...this.#passed]
   }
 
-  /** How long the queue has been meeting this lock, by the monotonic clock. */
+  /** The time since the queue first saw this lock, by the monotonic clock. */
   waitedMsFor({ attempt }: Lock): number {
     this.#meet(attempt)
     return this.#deps.clock.monotonic() - this.#met.at
@@ -143,7 +153,10 @@ export class LockQueue {
     job.isBlocked = true
   }
 
-  /** A job that has been tried returns to its place, ahead of those that arrived in the same instant. */
+  /**
+   * The job's position in the queue, by arrival time. A job that has been tried returns to its place, ahead of those
+   * that arrived in the same instant.
+   */
   #placeOf({ arrivedAt, isBlocked }: Waiter): number {
     const isAhead = (other: Waiter): boolean => (isBlocked ? other.arrivedAt < arrivedAt : other.arrivedAt <= arrivedAt)
     return this.#lockers.findLastIndex((other) => isAhead(other) || other.command.locking?.action === 'try-lock') + 1
@@ -181,7 +194,7 @@ export class LockQueue {
   #takeDue(): readonly Waiter[] {
     const { canAsk } = this.#deps
     this.#refuseLockers((job) => !canAsk(ownerOf(job)))
-    // If nobody has enough time, the first may as well try.
+    // Refuse the leading jobs that have too little time left. If that applies to all jobs, the first one tries anyway.
     const firstInTime = this.#lockers.findIndex((job) => this.#hasTimeAfter(job, 0))
     for (const late of this.#lockers.splice(0, Math.max(0, firstInTime))) late.refuse()
     const riders = this.#riders.filter((job) => !job.isOver)
@@ -193,7 +206,7 @@ export class LockQueue {
     return [...riders, ...lockers]
   }
 
-  /** Also forgets the jobs that have ended. */
+  /** Refuses the matching lock requests, and removes all that have ended. */
   #refuseLockers(isRefused: (job: Waiter) => boolean): void {
     for (const job of this.#lockers) if (!job.isOver && isRefused(job)) job.refuse()
     this.#lockers = this.#lockers.filter((job) => !job.isOver)
@@ -212,26 +225,33 @@ export class LockQueue {
     return waitedMs >= RESOLUTION_MS && Math.max(waitedMs, ageOf(lock, this.#deps.nowMs())) >= STALLED_MS
   }
 
-  /** An older coordinator would ask again at once. */
+  /** Whether the job's coordinator backs off after a refusal. One of an older release would ask again at once. */
   #pausesIfRefused(job: Waiter): boolean {
     return this.#deps.featureLevels.supports(ownerOf(job), 'contention')
   }
 }
 
-/** An optimistic job is forwarded instead, so that all commands wait in the first primary's queue. */
+/**
+ * Whether the job may wait here. An optimistic job is forwarded instead, so that all commands wait in the first
+ * primary's queue.
+ */
 function mayWait({ command: { locking, sharesReply }, isOptimistic }: Job): boolean {
   return !isOptimistic && !sharesReply && (locking === undefined || locking.action === 'lock')
 }
 
 /**
- * A `try-lock` comes from an attempt that holds its anchor. So a holder with the same anchor has ended, and only its
- * release is missing. Waiting for that cannot deadlock, provided that no other transaction gets the key in between.
+ * Whether the job is a `try-lock` that may wait at the head of the queue. A `try-lock` comes from an attempt that holds
+ * its anchor. So a holder with the same anchor has ended, and only its release is missing. Waiting for that cannot
+ * deadlock, provided that no other transaction gets the key in between.
  */
 function followsAtAnchor({ command: { locking, sharesReply } }: Job, lock: Lock | null): boolean {
   return locking?.action === 'try-lock' && !sharesReply && (lock === null || lock.anchor === locking.lock.anchor)
 }
 
-/** A retry runs once before it waits, because the key may remember its result. */
+/**
+ * Whether a new job must join the queue without being tried. A retry runs once before it waits, because the key may
+ * remember its result.
+ */
 function mustQueue(job: Job, lock: Lock | null): boolean {
   const { locking, ageMs } = job.command
   return mayWait(job) && (locking === undefined ? hidesValue(lock) : ageMs === 0)
@@ -241,7 +261,10 @@ function endsLock({ command: { locking } }: Job): boolean {
   return locking !== undefined && !takesLock(locking)
 }
 
-/** Nobody waits for such a release, and a round of its own would delay the next command of the lock's holder. */
+/**
+ * Whether the job only removes an earlier attempt's decision from its anchor. Nobody waits for such a release, and a
+ * round of its own would delay the next command of the lock's holder.
+ */
 function onlyDropsDecision({ command: { locking } }: Job, lock: Lock | null): boolean {
   if (locking?.action !== 'release' || locking.key !== locking.lock.anchor) return false
   return hidesValue(lock) && lock?.attempt !== locking.lock.attempt

@@ -20,9 +20,14 @@ export type LocksDeps = Pick<
   'clock' | 'clusterView' | 'nowMs' | 'canAsk' | 'replicas' | 'featureLevels' | 'acceptor'
 >
 
-/** The time for each command. It is not the client's, because locks are removed after the client has its answer. */
+/**
+ * The timeout of a release or a resolution. It is independent of the client's, because locks are removed after the
+ * client has its answer.
+ */
 const BUDGET_MS = 2000
-/** Nearly every lock is gone before it has this age. After that its coordinator is asked, and has a second to answer. */
+/**
+ * The age of a lock at which its coordinator is asked whether it is still running. Nearly all locks are gone by then.
+ */
 const ASK_AFTER_MS = 200
 const ASK_BUDGET_MS = 1000
 const NO_SIZES: ReadonlyMap<string, number> = new Map()
@@ -129,8 +134,9 @@ export class Locks {
   }
 
   /**
-   * The owner of an abandoned lock may have restarted or frozen while more of its attempts wait for the key. Each would
-   * get the lock in turn and have to be resolved, so the owner is asked about all of them at once.
+   * Refuses the owner's waiting attempts that are no longer running. The owner of an abandoned lock may have restarted
+   * or frozen while more of its attempts wait for the key. Each would get the lock in turn and have to be resolved, so
+   * the owner is asked about all of them at once.
    */
   async #dropAbandonedWaiters(name: KeyName, { owner }: Lock): Promise<void> {
     const waitersNow = (): readonly Waiter[] => this.#proposer.waitersFor(name)
@@ -159,7 +165,7 @@ export class Locks {
     this.#resolved++
     const record = results[0]?.content && decodeLock(results[0].content.bytes)
     if (record) await this.release(bucket, record, [...new Set([anchor, key, ...record.writes.keys()])])
-    // A lock that was met on the anchor itself may not be chosen yet, and may still be decided.
+    // A lock that was found on the anchor itself may not be chosen yet, and may still be decided.
     else if (key !== anchor) await this.release(bucket, lock, [key])
   }
 

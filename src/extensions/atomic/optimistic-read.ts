@@ -25,7 +25,7 @@ export interface OptimisticReadDeps extends Pick<ProposalBatchDeps, 'clock' | 'n
 }
 
 export interface WantedKeys {
-  /** At least one. */
+  /** The keys to read; at least one. */
   readonly keys: readonly string[]
   readonly groups: KeyGroups
   /** The limit on all values together. */
@@ -38,20 +38,23 @@ export interface OptimisticRead {
   readonly cells: Cells
   /** The time at which the keys had these states. No value had expired by then. */
   readonly nowMs: number
-  /** That of the first key. */
+  /** The acceptors' answers for the first key. */
   readonly tally: CommandTally
 }
 
 /** The observations of one pass, in the order of the keys. */
 type Pass = readonly Observation[]
 
-/** Each pass is compared with the one before it. */
+/** The most passes over the keys. Each is compared with the previous one. */
 const PASSES_MAX = 3
-/** The rest of the transaction's time is left for its locks. */
+/** The fraction of the remaining time that the read may use. The rest is for the fallback to locks. */
 const TIME_SHARE = 3 / 4
 const MISSING: Cell = { revision: 0, value: null }
 
-/** Returns null if a key is locked or keeps changing, if its acceptors disagree, or if an expiry must be written. */
+/**
+ * Reads the keys without locks. Returns null if a key is locked or keeps changing, if its acceptors disagree, or if an
+ * expiry must be written.
+ */
 export async function readOptimistically(
   deps: OptimisticReadDeps,
   plan: KeyPlan,

@@ -59,7 +59,7 @@ export interface PaxosRoundDeps {
   readonly acceptor: Acceptor
   readonly ballots: Ballots
   readonly replicas: Replicas
-  /** Whether the member is reachable and knows atomic buckets. */
+  /** Whether the member is reachable and supports atomic buckets. */
   readonly canAsk: (member: string) => boolean
   readonly featureLevels: FeatureSupport
   readonly dotAllocator: DotAllocator
@@ -70,7 +70,7 @@ export interface PaxosRoundDeps {
 
 export type Offer = Pick<AcceptRequest, 'ballot' | 'after' | 'addsData' | 'register'>
 
-/** `refused`: no acceptor has the proposal. `unknown`: a later round may adopt it. */
+/** The outcome of an accept phase. `refused`: no acceptor has the proposal. `unknown`: a later round may adopt it. */
 export type Fate = 'chosen' | 'refused' | 'unknown'
 
 type Phase = Omit<QuorumCall<Answer>, 'clock' | 'hedgeMs'> & Required<Pick<QuorumCall<Answer>, 'evaluate'>>
@@ -126,7 +126,8 @@ export class PaxosRound implements AcceptingRound {
     const own = stored ?? NOTHING_HELD
     const others = slowLast(acceptors, replicas.slow).filter((member) => member !== this.self && canAsk(member))
     const inReach = isAcceptor ? [this.self, ...others] : others
-    // A copy is no vote, and a membership change needs two majorities. Otherwise a bare majority can settle the read.
+    // A copied register does not count as a vote, and a membership change needs two majorities. Otherwise a bare
+    // majority can settle the read.
     const mayMajoritySuffice = primaries.others === null && own.isVote
     const needed = mayMajoritySuffice ? majorityOf(acceptors.length) : inReach.length
     const first = asksAll ? inReach : inReach.slice(0, needed)
@@ -156,8 +157,9 @@ export class PaxosRound implements AcceptingRound {
   }
 
   /**
-   * The vote of a key's only acceptor is chosen, and if it predates a membership change, streaming delivers it to the new
-   * acceptors. The read then needs no write, for which those may have no room. Returns null in every other case.
+   * Returns this node's proposal if it was chosen before a membership change. The vote of a key's only acceptor is
+   * chosen, and if it predates a membership change, streaming delivers it to the new acceptors. The read then needs no
+   * write, for which those may have no room. Returns null in every other case.
    */
   #chosenBeforeMove(own: Stored): Held | null {
     const { readers } = this.primaries
@@ -239,8 +241,8 @@ export class PaxosRound implements AcceptingRound {
   }
 
   /**
-   * With `after`, the proposal is valid only once another acceptor has voted for it, so this node votes after that one.
-   * Two other votes choose it without waiting for the local fsync.
+   * Runs the accept phase. With `after`, the proposal is valid only once another acceptor has voted for it, so this
+   * node votes after that one. Two other votes choose it without waiting for the local fsync.
    */
   accept(offer: Offer, done: (fate: Fate) => void): void {
     const { dotAllocator, inProgress, replicas, canAsk } = this.#deps
@@ -271,7 +273,9 @@ export class PaxosRound implements AcceptingRound {
     fast.begin()
   }
 
-  /** `fast` is the fast path that has handed over, whose requests are adopted instead of being sent again. */
+  /**
+   * Runs the full accept phase. If the fast path `fast` began it, its pending requests are reused instead of resent.
+   */
   async #acceptInFull(request: AcceptRequest, fast: FastAccept | null): Promise<Fate> {
     const { dotAllocator, replicas } = this.#deps
     const { acceptors, self } = this
@@ -290,7 +294,7 @@ export class PaxosRound implements AcceptingRound {
       evaluate: (answers) => (isChosen(answers) ? 'enough' : doubtOf(answers)),
       isSlow: (member) => (member === self ? ownVote?.isWaiting === true : replicas.slow.has(member)),
       asksAgain: (answer, member) => {
-        // An acceptor whose reply was lost may have voted, whatever it answers next.
+        // An acceptor whose reply never arrived may have voted, whatever it answers next.
         wasLost ||= answer.type === 'failed'
         return !isFull && member !== self && isAway(answer)
       },
@@ -303,7 +307,10 @@ export class PaxosRound implements AcceptingRound {
     return mayBeHeld ? 'unknown' : 'refused'
   }
 
-  /** The first question to an acceptor that the fast path has already asked gets the answer to that request. */
+  /**
+   * Returns a function that asks an acceptor. If the fast path has already asked it, the first call reuses that
+   * request.
+   */
   #askingOrAdopting(fast: FastAccept | null): Ask {
     const adoptable = new Set(this.acceptors.filter((member) => fast?.hasAsked(member)))
     return (member, request, done) => {
@@ -312,7 +319,9 @@ export class PaxosRound implements AcceptingRound {
     }
   }
 
-  /** `asked` is filled while the phase runs, or null if the phase asks every acceptor. */
+  /**
+   * Runs one phase as a quorum call. `asked` is filled while the phase runs, or null if the phase asks every acceptor.
+   */
   #phase(asked: readonly string[] | null, phase: Phase): Promise<ReadonlyMap<string, Answer>> {
     const { clock, hedgeMs, replicas } = this.#deps
     this.#asked = asked
@@ -438,8 +447,9 @@ export class PaxosRound implements AcceptingRound {
 }
 
 /**
- * A batch is answered only when all its requests are. So each kind has batches of its own, and the prepare of a client's
- * command is sent alone, since it may wait for an fsync that the other keys do not need.
+ * The kind of batch that a request may join, or null to send it alone. A batch is answered only when all its requests
+ * are. So each kind has batches of its own, and the prepare of a client's command is sent alone, since it may wait for
+ * an fsync that the other keys do not need.
  */
 function batchGroupOf(
   request: PrepareRequest | AcceptRequest,

@@ -39,17 +39,19 @@ export interface ProposalBatchDeps extends PaxosRoundDeps {
   readonly takeover: { at: number }
   /** Identifies this process among a register's writers. */
   readonly run: () => number
-  /** See `LockContext`. */
+  /** Whether every member can read a register with decisions. See `LockContext`. */
   readonly mayKeepDecisions: () => boolean
-  /** See `Proposing`. */
+  /** Whether the results that clients have received may be dropped. See `Proposing`. */
   readonly mayForgetResults: () => boolean
   /** The current time for expiry checks, in Unix milliseconds. */
   readonly nowMs: () => number
-  /** Whether the peers contradict that time. Every link brings a sample, so a node that reaches a peer knows. */
+  /**
+   * Whether the peers' clocks contradict `nowMs`. Every link brings a clock sample, so one reachable peer is enough.
+   */
   readonly isClockOff: () => boolean
-  /** Whether a peer supports that time. With `n=1`, a node has a quorum without any. */
+  /** Whether a peer's clock agrees with `nowMs`. With `n=1`, a node has a quorum without any peer. */
   readonly isClockConfirmed: () => boolean
-  /** Whether damage may have taken keys of the partition (`cluster/disks/loss-table.ts`). */
+  /** Whether the partition may have lost keys through damage (`cluster/disks/loss-table.ts`). */
   readonly isLost: (partition: PartitionId) => boolean
   /** Keeps the node from stopping until the work has ended, and reports its error. */
   readonly background: (work: Promise<void>) => void
@@ -77,8 +79,8 @@ interface Results {
 }
 
 /**
- * The timeout of a round. It is short, so that a lost message delays a key only briefly, and doubles after each round
- * that used at least half of it. A quick refusal does not show that a round needs longer.
+ * The timeout of a round. It is short, so that a dropped message delays a key only briefly, and doubles after each
+ * round that used at least half of it. A quick refusal does not show that a round needs longer.
  */
 const ROUND_MS = 1000
 const BACKOFF_MS_MAX = 64
@@ -112,7 +114,7 @@ export class ProposalBatch {
     return this.#round?.tally ?? null
   }
 
-  /** Nearly every batch ends with its first round, which awaits no promise of its own. `own` saves it a lookup. */
+  /** Starts the first round, which awaits no promise of its own and ends nearly every batch. `own` saves a lookup. */
   start(own: OwnCopy | null): void {
     const { revisionFloors } = this.#deps
     const { bucket } = this.#key.name
@@ -169,7 +171,7 @@ export class ProposalBatch {
     return this.#jobs.length > 0
   }
 
-  /** Assumes that this node holds the newest register, and so skips a phase where it can. */
+  /** Runs the first round. It assumes that this node holds the newest register, and so skips a phase where it can. */
   #firstRound(round: PaxosRound, { held, register }: OwnCopy): void {
     const { ballots, clock } = this.#deps
     const ballot = ballots.next(held.ballot, clock.now())
@@ -294,8 +296,8 @@ export class ProposalBatch {
   }
 
   /**
-   * The reads of the batch go on, because they may need no space. Writes that add no data go on once without
-   * the others, and those that remove a lock always do.
+   * Refuses writes because the acceptors are full. Reads continue, since they may need no space. Writes that add no
+   * data get one more round without the others, and commands that remove a lock are never refused.
    */
   #refuseWrites(): void {
     const { tally } = this

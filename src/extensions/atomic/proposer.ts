@@ -1,8 +1,9 @@
 // Queues the commands for each key, and proposes all that have arrived as one batch. The cost of a round is therefore
 // shared by all clients of a contended key, and this node never competes with itself.
 //
-// Commands with a program wait in the same queue, but run as a `SerialBatch`. Commands that meet a transaction's lock
-// move to a `LockQueue`. The keys of caches only borrow the queue: `cache/cache-commands.ts` runs their batches.
+// Commands with a program wait in the same queue, but run as a `SerialBatch`. Commands that are blocked by a
+// transaction's lock move to a `LockQueue`. The keys of caches use only the queue: `cache/cache-commands.ts` runs their
+// batches.
 //
 // Invariant: one batch at a time runs for a key, and every command is answered by its deadline.
 
@@ -29,7 +30,7 @@ export interface ProposerDeps extends ProposalBatchDeps {
 interface Lane extends BatchKey {
   waiting: Waiter[]
   batch: ProposalBatch | SerialBatch | null
-  /** Null until a job meets a lock. */
+  /** The jobs that wait for the key's lock. Null until a lock first blocks a job. */
   blocked: LockQueue | null
   readonly endWork: () => void
 }
@@ -51,7 +52,7 @@ export class Proposer {
     this.#deps = deps
   }
 
-  /** The listener is called after each batch that leaves a lock on a key whose commands have met one. */
+  /** Sets the listener that is called when a batch leaves a key locked, if a lock has blocked commands on that key. */
   onLockMet(listener: LockListener): void {
     this.#onLockMet = listener
   }
@@ -61,7 +62,7 @@ export class Proposer {
     return this.#lanes.get(idOf(name))?.blocked?.lockers ?? []
   }
 
-  /** See `Job` for `transitMs`. */
+  /** Queues a command, and resolves with its reply. See `Job` for `transitMs`. */
   propose(
     name: KeyName,
     command: Command,
@@ -75,7 +76,10 @@ export class Proposer {
     })
   }
 
-  /** Proposes a command whose key seems uncontended by `own`. `done` runs once, possibly synchronously. */
+  /**
+   * Proposes a command whose key seems uncontended according to this node's copy `own`. `done` runs once, possibly
+   * synchronously.
+   */
   proposeOptimistically(
     name: KeyName,
     command: Command,
@@ -130,7 +134,7 @@ export class Proposer {
     return job
   }
 
-  /** A job shares the latest timer if that fires just before its own deadline. */
+  /** Returns the timer for a job's deadline. It reuses the latest timer if that fires just before the deadline. */
   #timerFor(now: number, budgetMs: number): FanOut {
     const deadlineAt = now + budgetMs
     const latest = this.#fanOut
@@ -188,7 +192,7 @@ export class Proposer {
     return new ProposalBatch(deps, lane, jobs, done)
   }
 
-  /** A serial batch has the lane's turn, so its own read and write are proposed without queueing. */
+  /** The store for a serial batch. That batch already occupies the lane, so its read and write bypass the queue. */
   #storeOf(lane: Lane): CellStore {
     const deps = this.#deps
     return registerStore(async (steps, deadlineAt) => {
@@ -215,7 +219,7 @@ class QueuedJob implements Waiter, Timed {
   exposures = 0
   isBlocked = false
   isOver = false
-  /** Returns whether the job waits for the lock that it has met. Null for a job that never does. */
+  /** Moves the job to the lock queue, and returns whether it was accepted. Null for a job that never waits. */
   block: ((lane: Lane, job: Waiter) => boolean) | null = null
   readonly #lane: Lane
   readonly #fanOut: FanOut
@@ -260,7 +264,7 @@ class QueuedJob implements Waiter, Timed {
     if (this.isOver) return
     if (reply.verdict === 'no-quorum') this.#lane.blocked?.noteFailure()
     if (reply.verdict === 'locked' && this.block?.(this.#lane, this)) {
-      // The chosen proposal has defeated all earlier ones.
+      // None of the earlier proposals with this command can be chosen any more.
       this.exposures = 0
       return
     }

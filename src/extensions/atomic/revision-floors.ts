@@ -41,7 +41,10 @@ export interface FloorDeps {
  * decimal.
  */
 const CATALOG_PREFIX = 'generation-floor/'
-/** Likewise. The value is a generation whose floor is not known, and then the `n` of the generations that it depends on. */
+/**
+ * The prefix of a bucket's other catalog key. The value is a generation whose floor is not known, followed by the `n`
+ * of each generation that the floor depends on.
+ */
 const FACTORS_PREFIX = 'generation-factors/'
 
 export class RevisionFloors {
@@ -52,7 +55,7 @@ export class RevisionFloors {
     this.#deps = deps
   }
 
-  /** `stored` is a bucket's stored name. */
+  /** Whether this node knows the floor of the bucket generation with this stored name. */
   isKnown(stored: string): boolean {
     const { bucket, generation } = parseStoredName(stored)
     if (generation === 0) return true
@@ -100,7 +103,7 @@ export class RevisionFloors {
     return { highest, missed: others.filter((_, at) => answers[at]?.type !== 'floor') }
   }
 
-  /** Call only if this node knows the request's generation. */
+  /** Answers a peer's request for the floor. Call only if this node knows the request's generation. */
   async answer(from: string, { bucket, floor }: FloorRequest): Promise<FloorReply> {
     const { storage, ballots, featureLevels } = this.#deps
     if (floor !== null) this.#adopt(bucket, floor)

@@ -43,14 +43,15 @@ export interface RouterDeps
 }
 
 /**
- * A command that is in flight when a link closes has an unknown outcome. So a draining proposer keeps its links open
- * and refuses commands for a moment, and a node that it has refused tries the other primaries first for a while.
+ * How long a draining proposer lingers, and how long others avoid it. A command that is in flight when a link closes
+ * has an unknown outcome. So a draining proposer keeps its links open and refuses commands for a moment, and a node
+ * that it has refused tries the other primaries first for a while.
  */
 const LINGER_MS = 250
 const AVOID_MS = 2000
 /**
  * A key that another proposer has written within this time counts as contended. A slow round or a skewed clock can make
- * a hot key seem older, so after a collision the second time applies.
+ * a hot key seem older, so after a collision `CONTENDED_AFTER_COLLISION_MS` applies.
  */
 const CONTENDED_MS = 50
 const CONTENDED_AFTER_COLLISION_MS = 1000
@@ -77,11 +78,11 @@ export class Router {
   readonly #deps: RouterDeps
   readonly #proposer: Proposer
   /**
-   * A command keeps its forwarding slot while it waits for a lock. So the commands of a transaction that holds a lock
-   * never wait for such a slot: its owner may be waiting for them. This forwarder is for senders that hold nothing.
+   * The forwarder for commands whose sender holds no lock. A command keeps its slot while it waits for a lock, so lock
+   * holders need separate forwarders: they could otherwise deadlock with the commands that occupy the slots.
    */
   readonly #forwarder: Forwarder
-  /** For holders that wait for a further lock. */
+  /** The forwarder for lock holders that wait for a further lock. */
   readonly #locking: Forwarder
   readonly #tryLocking: Forwarder
   readonly #unlocking: Forwarder
@@ -169,7 +170,7 @@ export class Router {
       startPass: () => {
         view = clusterView()
         round = new PaxosRound(this.#deps, view, name, deadlineAt, trace)
-        // In a cache, only the proposer's queue keeps a key's commands apart, so a slow proposer keeps its keys.
+        // In a cache, only the proposer's queue serializes a key's commands, so a slow proposer is not skipped.
         if (isCache) return this.#inOrder(round.acceptors)
         return slowLast(this.#inOrder(slowLast(round.acceptors, replicas.declaredSlow)), replicas.hedges.silent)
       },
@@ -198,7 +199,7 @@ export class Router {
     })
     forwarded.then(
       async ({ reply, failures, mayApply, pending }) => {
-        // The silence may have been a false alarm, and the client must not go on while the command can still start.
+        // Wait for the silent proposers. One may still start the command, so the client must not be answered yet.
         if (pending.length > 0 && reply?.verdict !== 'done') reply = (await firstDone(pending)) ?? reply
         if (reply === null) receiver.resolve(failureOf(round, failures, mayApply))
         else receiver.resolve(mayApply || reply.verdict === 'no-quorum' ? { ...reply, mayApply } : reply)
@@ -207,7 +208,7 @@ export class Router {
     )
   }
 
-  /** A holder that finds no slot in which to wait for a lock only tries to take it. */
+  /** Turns a lock holder's `lock` into a `try-lock` if no forwarding slot is free. */
   #withoutWaitForSlot(locking: Locking): Locking {
     const lacksSlot = this.#forwarderOf(locking) === this.#locking && !this.#locking.hasFreeSlot
     return lacksSlot ? { ...locking, action: 'try-lock' } : locking
@@ -267,8 +268,8 @@ export class Router {
   }
 
   /**
-   * `sentAtMs` is the peer's wall time. The time since then reveals a network delay or a pause of this process, give or
-   * take the clock skew.
+   * Proposes a command that a peer has forwarded. `sentAtMs` is the peer's wall time. The time since then reveals a
+   * network delay or a pause of this process, give or take the clock skew.
    */
   serveForPeer(request: CommandRequest, budgetMs: number, sentAtMs: number): Promise<CommandReply> | Refused {
     const { clock, nowMs } = this.#deps
@@ -276,7 +277,10 @@ export class Router {
     return this.#serve(request, primaryBudgetMs(budgetMs), null, Math.max(0, nowMs() - sentAtMs))
   }
 
-  /** Null if the acceptors disagree or the value has expired. Either needs a round. */
+  /**
+   * Answers a read directly from the acceptors. Returns null if they disagree or the value has expired, both of which
+   * need a Paxos round.
+   */
   async #read(round: PaxosRound, command: Command, asksAll: boolean): Promise<CommandReply | null> {
     const chosen = await round.read(asksAll)
     if (chosen === null) return null
@@ -308,7 +312,7 @@ export class Router {
       const deadlineAt = sentAt + budgetMs
       let mayBeBatched = group !== null
       const done = (answer: CommandReply | RequestFailure): void => {
-        // Only a command that travels alone waits for a lock.
+        // A batched command does not wait for a lock, so send it again alone.
         const isLocked = answer.type === 'command' && answer.verdict === 'locked'
         if (isLocked && mayBeBatched && clock.monotonic() < deadlineAt) {
           mayBeBatched = false
@@ -344,7 +348,7 @@ function verdictOf({ verdict, mayApply }: CommandReply): 'final' | 'unknown' | '
   return mayApply ? 'unknown' : 'not-applied'
 }
 
-/** Leaves out what the proposer does not support. */
+/** Builds the request, without the fields that the proposer does not support. */
 function requestOf(
   address: AtomicAddress,
   command: Command,
@@ -365,7 +369,7 @@ function requestOf(
   return { type: 'command', bucket, key, partition, membersDigest, settingsVersion, steps, token, ageMs, locking }
 }
 
-/** Partitions with the same primaries share their list, so few of these are computed. */
+/** The batch group of each list of primaries. Partitions with the same primaries share a list, so there are few. */
 const groups = new WeakMap<readonly string[], string>()
 
 function groupOf(primaries: readonly string[]): string {

@@ -27,12 +27,12 @@ interface SweepLimits {
 
 type Sweep = (names: readonly KeyName[]) => Promise<void>
 
-/** Further keys wait for the next pass of tombstone GC. */
+/** The most keys in the queue. Further keys wait for the next pass of tombstone GC. */
 const WAITING_MAX = 65_536
 const SMALL_BATCH_KEYS = 32
 /** Tombstone GC offers a few keys at a time, so a small batch waits this long to fill up. */
 const GATHER_MS = 25
-/** About what the removal of one key costs all its replicas together. */
+/** The approximate time that removing one key costs all its replicas together. */
 const KEY_MS = 0.3
 
 export class SweepQueue {

@@ -37,7 +37,9 @@ export interface SweeperDeps
 const REWRITE: Command = { steps: [], token: null, ageMs: 0 }
 const BUDGET_MS = 2000
 const REMOVALS = { workersMax: 1, keysMax: BATCH_KEYS_MAX }
-/** A lock may wait for its coordinator, which must not hold up other keys. */
+/**
+ * Locks are resolved in parallel, one key per worker, so that waiting for one coordinator does not delay other keys.
+ */
 const RESOLUTIONS = { workersMax: 16, keysMax: 1 }
 const LOCKS_PER_RECOUNT = 1024
 
@@ -63,7 +65,7 @@ export class Sweeper {
     return this.#locked.size
   }
 
-  /** Includes the key in that count if it is locked, and returns whether it is. */
+  /** Adds the key to those that `countLocks` counts if it is locked, and returns whether it is. */
   note(name: KeyName): boolean {
     if (this.#locksOf(name).length === 0) return false
     this.#locked.set(idOf(name), name)
@@ -101,7 +103,7 @@ export class Sweeper {
     await Promise.all(removable.map((name) => this.#remove(name, deadlineAt)))
   }
 
-  /** Steps 2 and 3. */
+  /** Removes a register, by steps 2 and 3 at the top of this file. */
   async #remove(name: KeyName, deadlineAt: number): Promise<void> {
     const { acceptor, ballots, clock, clusterView, canAsk } = this.#deps
     const own = acceptor.held(name)

@@ -26,11 +26,14 @@ import { type Diagnostics, outcomeOf, stepOf } from './key-operations.ts'
 import { READ_BYTES_MAX, READS_TOO_LARGE, type TransactionBody } from './transaction.ts'
 
 export interface Body extends TransactionBody {
-  /** The outcome of the last computation or, for a replay, what the verdict tells of an earlier one. */
+  /** The outcome of the last computation. For a replay, it is reconstructed from the stored verdict. */
   outcomeOf(verdict: number, isReplayed: boolean, diagnostics: Diagnostics): TransactOutcome
 }
 
-/** Any other verdict is the position of the operation that failed, times `VERDICTS`, plus that of its status. */
+/**
+ * The verdict of a commit. That of an abort is the index of the failed operation times `VERDICTS`, plus the index of
+ * its status in `STATUSES`.
+ */
 const COMMITTED = 0
 const VERDICTS = 16
 const UNKNOWN_STATE = applyStep({ revision: 0, value: null }, GET, 0).result
@@ -110,7 +113,10 @@ function hasFailed(operation: KeyOperation, { status }: StepResult): boolean {
   return status !== 'done' && !(status === 'absent' && isReading(operation))
 }
 
-/** The fingerprint covers every operation with its key, operand and condition. As for one write, it leaves out TTLs. */
+/**
+ * The idempotency token of a transaction. The fingerprint covers every operation with its key, operand and condition.
+ * As for one write, it leaves out TTLs.
+ */
 function tokenOf({ bucket, key: anchor, idempotencyKey, ops }: TransactOptions): CommandToken | null {
   if (idempotencyKey === undefined) return null
   const parts = ops.map(({ op, key, by, precondition, content }) => {

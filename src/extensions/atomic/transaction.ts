@@ -42,7 +42,7 @@ export interface TransactionDeps extends Pick<
 }
 
 export interface TransactionBody extends Pick<Command, 'token' | 'ageMs'> {
-  /** Sorted, and without duplicates. */
+  /** The transaction's keys, sorted and without duplicates. */
   readonly keys: readonly string[]
   /** The keys whose contents `compute` uses. The others get an empty one. */
   readonly reads: ReadonlySet<string>
@@ -53,20 +53,26 @@ export interface TransactionBody extends Pick<Command, 'token' | 'ageMs'> {
   readonly mayAddData: boolean
   /** The limit on each value, and on all new values together. */
   readonly valueBytesMax: number
-  /** See `TransactOptions`. */
+  /** The last part of the timeout, in which the transaction no longer waits for locks. See `TransactOptions`. */
   readonly commitMs: number
-  /** Whether `compute` fails whatever the keys that are missing from `cells` hold. It then needs none of them. */
+  /** Whether the keys in `cells` already make `compute` fail, so that the other keys need not be locked. */
   failsOn(cells: Cells): boolean
-  /** The first check that needs more than `cells`, if it is a leading one and requires a version of this key. */
+  /** Returns the next leading check that `cells` cannot answer, if it requires a version of `key`. Otherwise null. */
   checkOf(key: string, cells: Cells): Step | null
-  /** Runs once for each attempt. `cells` are the keys' next states, and `verdict` is what a retry will get. */
+  /**
+   * Computes the writes, once for each attempt. The returned `cells` are the keys' next states, and `verdict` is what a
+   * retry will get.
+   */
   compute(
     cells: Cells,
     nowMs: number,
   ): Eventually<{ readonly cells: Cells; readonly verdict: number } | TransactionTooLarge>
 }
 
-/** `decided`: the last computation has taken effect. `replayed`: one under the same token had. */
+/**
+ * How a transaction ended. `decided`: its last computation has taken effect. `replayed`: an earlier request with the
+ * same token had already been decided.
+ */
 export type TransactionEnd =
   | { readonly type: 'decided' | 'replayed'; readonly verdict: number; readonly reply: CommandReply }
   | { readonly type: 'failed'; readonly reply: CommandReply }
@@ -77,11 +83,11 @@ export const READS_TOO_LARGE: TransactionTooLarge = {
   type: 'transaction-too-large',
   detail: `a transaction reads at most ${READ_BYTES_MAX} bytes`,
 }
-/** The anchor's value and the writes in its lock must fit into one peer message. */
+/** The limit on the anchor's value plus the writes in its lock, which must fit into one peer message. */
 const ANCHOR_BYTES_MAX = 20 * 2 ** 20
 /**
  * After a conflict, a transaction with more keys than this waits only for those that it found locked, since locking all
- * in turn would take too long. It does that for a few attempts, so that it cannot starve.
+ * in turn would take too long. It does that only for `SELECTIVE_ATTEMPTS_MAX` attempts, so that it cannot starve.
  */
 const KEYS_IN_TURN_MAX = 16
 const SELECTIVE_ATTEMPTS_MAX = 3
@@ -90,7 +96,7 @@ const LOSSES_MAX = 3
 /** After a queue has refused it, a transaction pauses for about this share of its timeout, up to the limit. */
 const PAUSE_SHARE = 1 / 4
 const PAUSE_MS_MAX = 1000
-/** Ends an attempt that needs a key whose quorum is out of reach. */
+/** The reply that ends an attempt that needs a key whose quorum is out of reach. */
 const GIVEN_UP: CommandReply = { type: 'command', verdict: 'locked', mayApply: false, results: [], ...NO_TALLY }
 
 /** The state of one attempt. */
@@ -99,7 +105,7 @@ interface TransactionAttempt {
   readonly cells: Map<string, Cell>
   /** The keys that have or may get the lock. */
   readonly held: string[]
-  /** The lengths of the values that it has locked. */
+  /** The lengths of the values that the attempt has locked. */
   readonly sizes: Map<string, number>
   readBytes: number
   /** The key that must be waited for before the next attempt. */
@@ -121,7 +127,9 @@ interface Doubt {
 export class Transaction {
   readonly #deps: TransactionDeps
   readonly #plan: KeyPlan
-  /** The plan with the deadline for waiting, by which a key's queue judges whether a turn would be wasted. */
+  /**
+   * The plan whose deadline is `commitMs` earlier. A key's lock queue uses that deadline to refuse a late transaction.
+   */
   readonly #waitingPlan: KeyPlan
   readonly #body: TransactionBody
   readonly #startedAt: number
@@ -136,7 +144,7 @@ export class Transaction {
   #full: CommandReply | null = null
   #doubt: Doubt | null = null
 
-  /** `plan` is the anchor's. */
+  /** `plan` is the plan for the anchor key. */
   constructor(deps: TransactionDeps, plan: KeyPlan, body: TransactionBody) {
     this.#deps = deps
     this.#plan = plan
@@ -164,15 +172,16 @@ export class Transaction {
   }
 
   /**
-   * A lock gives a missing key a record, which the sweeper cannot remove while a replica is down. So during that time a
-   * transaction that may write first sees whether it only finds missing keys and leaves them so.
+   * Whether to try the transaction without locks first, as a read-only one does. A lock creates a record for a missing
+   * key, which the sweeper cannot remove while a replica is down. During that time, a transaction that may write
+   * therefore first checks whether all its keys are missing and stay missing.
    */
   #triesWithoutLocks(): boolean {
     const { keys, token, mayWrite } = this.#body
     return token === null && (!mayWrite || keys.some((key) => this.#reachOf(key) !== 'all'))
   }
 
-  /** Returns null if the transaction needs its locks after all. */
+  /** Runs the transaction on an optimistic read. Returns null if it needs locks after all. */
   async #runWithoutLocks(): Promise<TransactionEnd | null> {
     const { keys, mayWrite } = this.#body
     for (const key of keys.filter((one) => this.#isOutOfReach(one))) {
@@ -193,7 +202,10 @@ export class Transaction {
     return { type: 'decided', verdict: computed.verdict, reply }
   }
 
-  /** Returns null when the next attempt may start, and otherwise the reply with which the transaction fails. */
+  /**
+   * Waits for the key that blocked the last attempt. Returns null when the next attempt may start, and otherwise the
+   * reply with which the transaction fails.
+   */
   async #waitFor(obstacle: Obstacle | null, refusal: CommandReply): Promise<CommandReply | null> {
     if (obstacle === null) return null
     const { clock, random, locks } = this.#deps
@@ -203,7 +215,7 @@ export class Transaction {
     const pauseMs = usualPauseMs * (0.5 + random.next())
     if (pauseMs >= this.#usableMs()) return refusal
     const pause = sleep(clock, pauseMs)
-    // An attempt holds nothing while it waits for its anchor.
+    // Only pause: the next attempt can wait for the anchor itself, because it holds no lock at that point.
     if (key === name.key && cause === 'refused') return pause.then(() => null)
     const reply = await locks.untilReadable(this.#waitingPlan, name.bucket, key)
     if (reply.verdict !== 'done') return reply
@@ -275,7 +287,8 @@ export class Transaction {
       attempt.releasing = this.#complete(attempt, decided)
       return { type: 'decided', verdict, reply }
     }
-    // After a lost reply, a missing lock may also mean that the attempt has committed and been completed.
+    // If an earlier reply never arrived, a missing lock may also mean that the attempt has committed and been
+    // completed.
     const isInDoubt = reply.mayApply && (writes.size > 0 || token !== null)
     if (isInDoubt) this.#doubt = { attempt, decided }
     else abandon()
@@ -291,7 +304,7 @@ export class Transaction {
     return this.#deps.locks.release(this.#plan.name.bucket, decided, stillLocked, sizes)
   }
 
-  /** Returns null once the attempt has every key that it needs. */
+  /** Locks the keys that the attempt needs. Returns null on success, and otherwise how the attempt ends. */
   async #lockAll(attempt: TransactionAttempt): Promise<TransactionEnd | null> {
     const { keys } = this.#body
     const isRetry = this.#attempts++ > 0
@@ -314,7 +327,10 @@ export class Transaction {
     return null
   }
 
-  /** A command on such a key would fail only after a grace period. The anchor's may, since nothing is held meanwhile. */
+  /**
+   * Ends the attempt if one of the keys has no reachable quorum, because a command on it would fail only after a grace
+   * period. The anchor is exempt, since no lock is held while waiting for it.
+   */
   #giveUpIfOutOfReach(attempt: TransactionAttempt, keys: readonly string[]): TransactionEnd | null {
     const key = keys.find((one) => one !== attempt.lock.anchor && this.#isOutOfReach(one))
     if (key === undefined) return null
@@ -357,7 +373,7 @@ export class Transaction {
     this.#doubt = null
     if (status === 'unmet') return this.#failStale(attempt, key, reply)
     attempt.held.push(key)
-    // The copy of `EMPTY` tells the key's own content from an empty one that is written.
+    // `EMPTY` is copied, so that the key's unread content differs by identity from an empty value that is written.
     const value = existed ? { content: content ?? { ...EMPTY }, version, writtenAtMs, expiresAtMs } : null
     attempt.cells.set(key, changedCell(revision, value, writtenAtMs))
     const bytes = content?.bytes.length ?? Number(sum ?? 0)
@@ -368,8 +384,9 @@ export class Transaction {
   }
 
   /**
-   * A failure at the anchor is not remembered. A copy of the request fails in the same way, but the reuse of its token for
-   * another request would go unnoticed. Only a client that numbers its writes never does that.
+   * Returns the check to run before the key is locked, if any. If it fails at the anchor, no result is stored. A retry
+   * fails in the same way, but reuse of the token for another request would go unnoticed. So an anchor with a token
+   * gets this check only if the client numbers its writes, and thus never reuses a token.
    */
   #checkBeforeLock({ lock, cells }: TransactionAttempt, key: string): Step | null {
     const { token } = this.#body
@@ -378,8 +395,9 @@ export class Transaction {
   }
 
   /**
-   * The key was not locked, because its check is stale. At the anchor, that ends the transaction without any write. At
-   * another key it returns null, since only a decision proves that the attempt held the earlier keys at that instant.
+   * Handles a key that was not locked because its check is stale. At the anchor, that ends the transaction without any
+   * write. At another key it returns null, since only a decision proves that the attempt held the earlier keys at that
+   * instant.
    */
   async #failStale(attempt: TransactionAttempt, key: string, reply: CommandReply): Promise<TransactionEnd | null> {
     const { revision, version, writtenAtMs } = reply.results[0] as StepResult
@@ -391,7 +409,10 @@ export class Transaction {
     return 'type' in computed ? computed : { type: 'decided', verdict: computed.verdict, reply }
   }
 
-  /** The anchor remembers the token. If this request's own decision stored it, the last computation has the results. */
+  /**
+   * Handles an anchor that already has a result for the token. Returns `decided` if this request's own decision stored
+   * it, so that the last computation has the results.
+   */
   #settleDoubt(revision: number): 'decided' | 'replayed' {
     const doubt = this.#doubt
     if (doubt === null || !hasTagOf(doubt.decided, revision)) return 'replayed'
@@ -399,7 +420,10 @@ export class Transaction {
     return 'decided'
   }
 
-  /** An expiry that is found here becomes a write, so that no later read finds the value again. */
+  /**
+   * Computes the attempt's writes. An expiry that is found here becomes a write, so that no later read finds the value
+   * again.
+   */
   async #compute({ lock, cells }: TransactionAttempt): Promise<Prepared | TransactionEnd> {
     const { valueBytesMax } = this.#body
     const nowMs = this.#deps.nowMs()

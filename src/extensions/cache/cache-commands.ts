@@ -54,8 +54,8 @@ function cacheStore({ keys, clock }: CacheCommandsDeps, name: KeyName, settings:
 }
 
 /**
- * The revision is a 48-bit hash of the timestamp and the expiry, because a value keeps its timestamp when it expires or
- * is touched.
+ * Converts a read to a cell. The revision is a 48-bit hash of the timestamp and the expiry, because a value keeps its
+ * timestamp when it expires or is touched.
  */
 function cellOf(outcome: Found | NotFound, timestamp: HybridTime): Cell {
   const version = outcome.type === 'found' ? outcome.versions[0] : undefined

@@ -106,12 +106,15 @@ export class HotKeys {
     for (const { key } of items ?? [options]) this.#sketch.count(options.bucket, key, 'write', 1, now)
   }
 
-  /** Must be called before the writer is answered, so that its next read does not find the old value in the local cache. */
+  /** Drops the key from the local cache. Call before answering the writer, so that its next read sees the write. */
   writeEnded(call: WriteCall, at: number): void {
     if (!this.#cache.isIdle) this.#cache.drop(idOf(optionsAt(call, at)))
   }
 
-  /** This only frees memory. The bucket's next generation has another stored name, so it could not see these entries anyway. */
+  /**
+   * Drops the bucket's cached answers, which only frees memory. The bucket's next generation has another stored name,
+   * so it could not see these entries anyway.
+   */
   bucketDeleted(bucket: string): void {
     this.#cache.dropBuckets((stored) => bucketNameOf(stored) === bucket)
   }
@@ -150,8 +153,8 @@ export class HotKeys {
   }
 
   /**
-   * Null unless the read may use the local cache. A read with `explain` may not, because it reports what the replicas
-   * answered.
+   * The conditions for serving the read from the local cache, or null if it may not be. A read with `explain` may not,
+   * because it reports what the replicas answered.
    */
   #validityOf({ bucket, r, w, explain, isFresh }: Omit<GetOptions, 'key'>): Validity | null {
     const inForce = this.#deps.clusterView()?.settingsOf(bucket)

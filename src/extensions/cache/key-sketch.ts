@@ -139,7 +139,7 @@ export class KeySketch {
   }
 }
 
-/** Where the counts hold a slot's reads of one tick. Its writes follow them. */
+/** The index in `#counts` of a slot's reads in one tick. The next index has its writes. */
 function readsIndexOf(slot: number, tick: number): number {
   return (slot * TICKS + (tick & (TICKS - 1))) * 2
 }

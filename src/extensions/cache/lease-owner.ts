@@ -19,7 +19,10 @@ export interface LeaseOwnerDeps {
   readonly table: LeaseTable
 }
 
-/** A slow primary is not skipped, because the next one would grant a second lease. */
+/**
+ * Asks the first reachable primary replica. A slow primary is not skipped, because the next one would grant a second
+ * lease.
+ */
 export async function askLeaseOwner(
   { clock, peers, table }: LeaseOwnerDeps,
   { name, primaries, self, options }: KeyPlan,

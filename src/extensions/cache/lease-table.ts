@@ -28,14 +28,20 @@ interface Entry {
 
 export class LeaseTable {
   readonly #deps: LeaseTableDeps
-  /** By the hash of the name, so that an entry's size does not depend on the key. Least recently renewed first. */
+  /**
+   * The leases by the hash of the name, so that an entry's size does not depend on the key. Least recently renewed
+   * first.
+   */
   readonly #entries = new Map<string, Entry>()
 
   constructor(deps: LeaseTableDeps) {
     this.#deps = deps
   }
 
-  /** Returns whether another holder has the key's lease. In that case the request has no effect. */
+  /**
+   * Applies the request, and returns whether another holder has the key's lease. In that case the request has no
+   * effect.
+   */
   handle(request: Omit<LeaseRequest, 'type'>): boolean {
     const { action, id, leaseMs, writeTimestamp } = request
     const now = this.#deps.monotonic()

@@ -8,7 +8,7 @@
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 
 export const WAITERS_MAX = 10_000
-/** Each key that has waiters costs up to ten small peer requests a second. */
+/** The most keys with waiters. Each costs up to ten small peer requests a second. */
 export const AWAITED_KEYS_MAX = 1000
 
 const PAUSE_MS = { min: 5, max: 100, share: 1 / 8 }

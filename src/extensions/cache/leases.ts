@@ -127,7 +127,10 @@ export class Leases {
     return { type: answer === 'taken' && leaseMs > 0 ? 'lease-lost' : 'renewed', receipt }
   }
 
-  /** Releases the lease once its write has succeeded or lost. After any other failure the holder may try again. */
+  /**
+   * Releases the lease once its write has succeeded, or failed with `lease-lost`. After any other failure the holder
+   * may try again.
+   */
   async ending<Outcome extends { readonly type: string }>(
     options: KeyOptions,
     { id }: Lease,
@@ -167,8 +170,9 @@ export class Leases {
   }
 
   /**
-   * XFetch (Vattani, Chierichetti and Lowenstein, VLDB 2015) with β = 1. It is confined to the second half of the lifetime,
-   * or a popular value with a short TTL would be recomputed without a pause.
+   * Decides at random whether to refresh early, by XFetch (Vattani, Chierichetti and Lowenstein, VLDB 2015) with β = 1.
+   * It is confined to the second half of the lifetime, or a popular value with a short TTL would be recomputed without
+   * a pause.
    */
   #drawsEarlyRefresh({ leaseWrite, expiresAtMs }: Version): boolean {
     if (leaseWrite === undefined || expiresAtMs === null) return false

@@ -18,7 +18,7 @@ export interface Validity {
 
 interface Entry extends Validity {
   readonly answer: Answer
-  /** In monotonic time. */
+  /** When the read began, in monotonic time. */
   readonly readAt: number
   /** The earliest expiry among the values, in Unix milliseconds. */
   readonly expiresAtMs: number
@@ -39,7 +39,7 @@ const ENTRY_SHARE_MAX = 1 / 4
 
 export class LocalCache {
   readonly #deps: LocalCacheDeps
-  /** Oldest first. */
+  /** The entries by key, oldest first. */
   readonly #entries = new Map<string, Entry>()
   /** For each key, the one read in progress that may store its answer. */
   readonly #fills = new Map<string, Promise<GetOutcome>>()
@@ -53,7 +53,10 @@ export class LocalCache {
     return this.#entries.size === 0 && this.#fills.size === 0
   }
 
-  /** The returned receipt has the replica counts of the original read, and the age of the entry. */
+  /**
+   * Returns the cached answer, or null. Its receipt has the replica counts of the original read, and the age of the
+   * entry.
+   */
   get(id: string, settingsVersion: number): Answer | null {
     const entry = this.#entries.get(id)
     if (entry === undefined) return null

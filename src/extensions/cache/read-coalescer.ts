@@ -24,8 +24,8 @@ export interface ReadCoalescerDeps {
 }
 
 /**
- * The share of its timeout that a read may spend in the queue. It may lose as much again by sharing a fan-out with a
- * read whose deadline is earlier.
+ * The fraction of its timeout that a read may spend in the queue. Sharing a fan-out with an earlier deadline may
+ * shorten its timeout by the same fraction again.
  */
 const LOSS_MAX = 1 / 8
 
@@ -164,7 +164,7 @@ function sharedOptions(callers: readonly Caller[], now: number): GetOptions {
   }
 }
 
-/** Returns false if the outcome does not include the caller's context. */
+/** Answers the caller, or returns false if the outcome does not include the caller's context. */
 function answer({ options, resolve }: Caller, outcome: GetOutcome, isOwn: boolean): boolean {
   const isAnswer = outcome.type === 'found' || outcome.type === 'not-found'
   const own = isAnswer && !isOwn ? answerFor(outcome, options.context) : outcome

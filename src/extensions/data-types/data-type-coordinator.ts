@@ -88,7 +88,7 @@ export class DataTypeCoordinator {
     return await this.increments.increment(plan, options)
   }
 
-  /** Updates of all buckets come here, so this also refuses those of other modes. */
+  /** Updates a set or map. Updates for buckets of other modes also arrive here, and are refused. */
   async update(options: UpdateOptions): Promise<UpdateOutcome> {
     const plan = startPlan(this.#deps, options)
     if ('type' in plan) return plan

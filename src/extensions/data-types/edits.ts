@@ -62,7 +62,10 @@ export interface Edit<State> {
    * different operation.
    */
   readonly recall: (state: State, write: Carrier) => 'same' | 'other' | null
-  /** `exists` says whether the key has a value, before the edit and after it. `expires` says whether that value will. */
+  /**
+   * Applies the edit. `exists` says whether the key has a value, before the edit and after it. `expires` says whether
+   * that value has an expiry.
+   */
   readonly apply: (
     state: State,
     write: Carrier,
@@ -71,7 +74,7 @@ export interface Edit<State> {
   ) => { state: State; exists: boolean } | EditRefusal
   /** Whether the edit may remove or replace a part of this state. */
   readonly removesFrom: (state: State) => boolean
-  /** The idempotent operations of this kind that the state remembers. Absent if it takes no idempotency key. */
+  /** The idempotent operations of this kind that the state remembers. Absent if the edit takes no idempotency key. */
   readonly windowOf?: (state: State) => Window
   /**
    * Whether the edit fails if the read before it fails. Other edits proceed with whatever state is known, even an empty
@@ -105,8 +108,8 @@ export const SETS: Kind<Collection> = { ...SET, ...COLLECTIONS, name: 'set' }
 export const MAPS: Kind<Collection> = { ...MAP, ...COLLECTIONS, name: 'map' }
 
 /**
- * `firstSentMs` is set for a retry: the earliest time at which a node may have applied its first attempt. `settlement` is
- * the result of a survey, which the increment's write takes along.
+ * The edit of an increment. `firstSentMs` is set for a retry: the earliest time at which a node may have applied its
+ * first attempt. `settlement` is the result of a survey, which the increment's write also applies.
  */
 export function incrementing(
   options: IncrementOptions,
@@ -142,7 +145,8 @@ export function incrementing(
       const movesAwayFromZero = sum > 0n ? by > 0n : by < 0n
       if (!isInRange && movesAwayFromZero) return { type: 'integer-overflow' }
       const settled = settlement ? settle(counter.added, settlement, msOf(write)) : counter.added
-      // A counter that expires drops nothing, and a client's first write is often its only one.
+      // Keep the write number only if it can help to drop attempts later. A counter that expires drops none, and a
+      // client's first write is often its only one.
       const isWorthKeeping = numbered !== undefined && numbered.number > 1 && !expires
       const added = add(settled, write.dot, by, token, msOf(write), isRetry, isWorthKeeping ? numbered : null)
       return { state: { ...counter, added }, exists: true }

@@ -21,7 +21,9 @@ import { type SurveyDeps, Surveys } from './surveys.ts'
 
 export type IncrementDeps = SurveyDeps
 
-/** An actor is retired after four epochs, so this many shares per primary replica cannot be avoided. */
+/**
+ * The number of shares per primary replica that a counter cannot avoid, because an actor is retired after four epochs.
+ */
 const SHARES_PER_PRIMARY = 4
 
 export class Increments {

@@ -66,10 +66,10 @@ export interface Edited<State> extends Diagnostics {
   /** The state directly after this edit, and whether the key had a value before it. */
   readonly state: State
   readonly existed: boolean
-  /** Null if there was nothing to write. */
+  /** The version that was written, or null if there was nothing to write. */
   readonly version: Version | null
   readonly context: CausalContext | null
-  /** Null if later edits share the write, so that the version holds another state. */
+  /** The version's entity tag. Null if later edits share the write, so that the version holds another state. */
   readonly etag: string | null
 }
 
@@ -186,7 +186,7 @@ export class KeyWriter<State> {
   /** Reads the key, applies the jobs' edits, writes the result and answers every job. */
   async #run(jobs: readonly Job<State>[]): Promise<void> {
     const { clock, clockBoundMs, dotAllocator, hybrid, replica } = this.#deps
-    // The job with the most time left lends its plan to the read and the write.
+    // The read and the write use the plan of the job with the most time left.
     const lead = jobs.reduce((a, b) => (b.plan.deadlineAt > a.plan.deadlineAt ? b : a))
     const { ownsShare } = lead.edit
     const explanation = lead.options.explain ? new Explanation(clock) : null
@@ -272,7 +272,10 @@ export class KeyWriter<State> {
     }
   }
 
-  /** If only other replicas may have the write, this node's record lacks its actor's newest share, so the actor must end. */
+  /**
+   * Switches to a new actor if only other replicas may have stored the write, because this node's record then lacks the
+   * actor's newest share.
+   */
   #renewActorIfMissedHere({ name }: KeyPlan, { dot }: Version, { tally }: QuorumWriteResult['result']): void {
     const { replica, dotAllocator } = this.#deps
     const wasSent = tally().replicas.some((entry) => entry.state !== 'unreachable')
@@ -345,8 +348,9 @@ export class KeyWriter<State> {
     const expiresAtMs = setsExpiry ? this.#expiryOf(job, carrier) : draft.expiresAtMs
     const next = job.edit.apply(state, carrier, existed, expiresAtMs !== null)
     if ('type' in next) return job.end({ ...next, ...diagnostics })
-    // An edit that finds no value and leaves none has nothing to write, unless an earlier edit has just deleted the value.
-    // A key that may be lost gets a marker all the same, or it could return with its files.
+    // An edit that finds no value and leaves none has nothing to write, unless an earlier edit has just deleted the
+    // value. A key that may be lost still gets a marker, or its value could reappear when the missing files are
+    // restored.
     const staysAbsent = !existed && !next.exists && draft.applied.size === 0
     if (staysAbsent && !this.#deps.mayHaveLost(job.options.bucket, job.options.key))
       return job.end({ type: 'edited', state, existed, version: null, context: null, etag: null, ...diagnostics })
@@ -391,7 +395,7 @@ export function keyIdOf({ bucket, key }: Pick<KeyName, 'bucket' | 'key'>): strin
   return `${bucket.length}:${bucket}${key}`
 }
 
-/** Nothing is applied, so another primary replica may take these increments. */
+/** Refuses the increments that need their client's floor. Nothing is applied, so another primary may take them. */
 function refuseWithoutFloors<State>(jobs: readonly Job<State>[]): void {
   for (const job of jobs) if (job.edit.needsFloors) job.end(failureOf(job, 'filling'))
 }
@@ -413,7 +417,7 @@ function answerWritten<State>(draft: Draft<State>, version: Version, keyState: K
   }
 }
 
-/** If an earlier attempt of an edit is stored, a failure of this write does not mean that nothing was applied. */
+/** Fails the draft's jobs. The outcome is `unknown` for an edit of which an earlier attempt is stored. */
 function answerLost<State>(draft: Draft<State>, failure: Failure, exposedBefore: ReadonlySet<Job<State>>): void {
   for (const job of draft.applied.keys()) {
     const isInDoubt = 'outcome' in failure && exposedBefore.has(job)

@@ -5,7 +5,7 @@ import { byPrimaries, type KeyPlan, planFor } from '../../dynamo/coordinator/pla
 import type { QuorumReachability } from '../../dynamo/coordinator/replicas/quorum-reachability.ts'
 import type { ClusterView } from '../../core/membership/cluster-view.ts'
 
-/** Returns the same plan if its quorums are within reach, or must not be lowered. */
+/** Lowers R and W to the reachable replicas. Returns the same plan if that is unnecessary or not allowed. */
 export function withinReach(plan: KeyPlan, reach: QuorumReachability, view: ClusterView | null): KeyPlan {
   const { options, others } = plan
   if (!plan.sloppy || view === null) return plan

@@ -12,7 +12,7 @@ const RECENT_BYTES_MAX = 16 << 20
 export class RecentStates<State> {
   readonly #type: DataType<State>
   readonly #bytesMax: number
-  /** The least recently kept comes first. */
+  /** The states by key, least recently kept first. */
   readonly #byKey = new Map<string, Packed<State>>()
   #bytes = 0
 
@@ -21,12 +21,12 @@ export class RecentStates<State> {
     this.#bytesMax = bytesMax
   }
 
-  /** Gives the same result as `stateOf`. */
+  /** Decodes the versions as `stateOf` does, reusing the unchanged parts of the key's last state. */
   decode(keyId: string, versions: readonly Version[], nowMs: number): State {
     return stateOf(this.#type, versions, nowMs, this.#byKey.get(keyId)?.state)
   }
 
-  /** Returns an equal state, which is cheaper to encode and render if it is large. */
+  /** Remembers the state, and returns an equal state, which is cheaper to encode and render if it is large. */
   keep(keyId: string, state: State): State {
     this.#forget(keyId)
     const packed = this.#type.pack?.(state)

@@ -1,8 +1,10 @@
-// Finds out which floors of a counter are settled, so that the counter can drop the attempts below them.
+// Finds out which recorded attempts of increments a counter can drop. They lie below a client's floor, the write number
+// below which that client sends no more retries.
 //
-// A counter exposes a duplicate only if both attempts are listed when they meet. So it may drop an attempt only if no
-// other attempt of that increment can still be made, and it has merged all that were. A read of all primary replicas does
-// not show that: an attempt may be in a write that is under way, or only in a hint because its primary has crashed.
+// A counter detects a duplicate only if both attempts are still listed when their versions merge. So it may drop an
+// attempt only if no other attempt of that increment can still be made, and it has merged all attempts that were made.
+// A read of all primary replicas does not show that: an attempt may be in a write that is under way, or only in a hint
+// because its primary has crashed.
 //
 // A *survey* therefore asks all members, in three rounds. It runs in the background, and the next increment applies its
 // result. If it fails, the counter drops nothing. The README has the argument.
@@ -77,7 +79,7 @@ export class Surveys {
     background(this.#run(id, request, members, plan.primaries))
   }
 
-  /** Answers with what this node's own record holds, unless it cannot vouch for that. */
+  /** Answers a survey with this node's state of the counter, or declines if that state may be incomplete. */
   async serve(request: SurveyRequest, budgetMs: number): Promise<SurveyReply> {
     const { clock, holdsHint, replica, wantRetired } = this.#deps
     const declined: SurveyReply = { type: 'counter-survey', state: null }
@@ -96,8 +98,9 @@ export class Surveys {
   }
 
   /**
-   * Null unless this node has the request's members and ring, no change is under way, and it has a link to every member.
-   * Those links have replaced the ones of this node's earlier runs, so nothing that these sent can still arrive.
+   * Returns the key's plan, or null unless this node has the request's members and ring, no change is under way, and it
+   * has a link to every member. Those links have replaced the ones of this node's earlier runs, so no message from
+   * those runs can still arrive.
    */
   #planIfStable({ bucket, key, membersDigest, ringVersion }: SurveyRequest): KeyPlan | null {
     const { clusterView, replicas } = this.#deps
@@ -161,7 +164,7 @@ export class Surveys {
         : replicas.request(member, request, { budgetMs: ROUND_MS_MAX, trace: null }))
       return answer.type === 'counter-survey' && answer.state !== null ? COUNTER.decode(answer.state).added : null
     } catch (error) {
-      // This node's disk was too slow or has failed, or a member sent something that is no counter.
+      // This node's disk was too slow or has failed, or a member sent something that is not a counter.
       if (error instanceof QuorateError || error instanceof MalformedBytes) return null
       throw error
     }

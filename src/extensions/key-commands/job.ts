@@ -6,20 +6,20 @@ import type { CommandReply } from '../../support/protocol/atomic-messages.ts'
 /** A command that waits for its result. A command without steps just forces a write of the register. */
 export interface Job {
   readonly command: Command
-  /** In monotonic time. */
+  /** When the command arrived, in monotonic time. */
   readonly arrivedAt: number
   /** The time in transit, give or take the clock skew, if a peer forwarded the command; otherwise null. */
   readonly transitMs: number | null
   readonly deadlineAt: number
   readonly trace: string | null
-  /** Whether this node proposes it, instead of forwarding it, only because its key seemed uncontended. */
+  /** Whether this node proposes the command, instead of forwarding it, only because its key seemed uncontended. */
   readonly isOptimistic: boolean
   /** The number of writes that contain this command and that a replica may have stored. Above 0, a failure is in doubt. */
   exposures: number
-  /** Whether it has waited for a lock. */
+  /** Whether the job has waited for a lock. */
   isBlocked: boolean
   isOver: boolean
-  /** With the verdict `locked`, the job may instead wait for a later batch. */
+  /** Answers the job. With the verdict `locked`, the job may instead wait for a later batch. */
   end(reply: CommandReply): void
 }
 

@@ -48,7 +48,10 @@ export interface Programs {
 /** Reads and writes one key. A reply whose verdict is not `done` is a failure. */
 export interface CellStore {
   read(deadlineAt: number): Promise<Cell | CommandReply>
-  /** With `isExact`, it is also a conflict if an absent key was set and deleted again since `base` was read. */
+  /**
+   * Replaces `base` with `next`. With `isExact`, it is also a conflict if an absent key was set and deleted again since
+   * `base` was read.
+   */
   write(base: Cell, next: Cell, isExact: boolean, deadlineAt: number): Promise<CommandReply | 'conflict'>
 }
 
@@ -67,7 +70,9 @@ type Task = (interpret?: Interpreter) => void
 
 /** The outcome of one step. */
 interface Applied {
-  /** Null once no task needs it, because each step may have stored a large value of its own. */
+  /**
+   * The key's state after the step. It is set to null once no task needs it, because each step may store a large value.
+   */
   cell: Cell | null
   readonly result: StepResult
   /** The total size of the replies of the command's programs so far. */
@@ -82,7 +87,9 @@ export class SerialBatch {
   readonly #programs: Programs | undefined
   readonly #store: CellStore
   #jobs: readonly Job[]
-  /** Once the replicas are full, the commands run one at a time, so that only those that need space are refused. */
+  /**
+   * Whether the replicas are full. The commands then run one at a time, so that only those that need space are refused.
+   */
   #isFull = false
 
   constructor(deps: SerialBatchDeps, programs: Programs | undefined, store: CellStore, jobs: readonly Job[]) {
@@ -202,7 +209,7 @@ class WorkingCopy {
     return tasks
   }
 
-  /** `firstAt` is the place of the job's first step in `applied`, and `stepAt` counts from there. */
+  /** Applies one step. `firstAt` is the place of the job's first step in `applied`, and `stepAt` counts from there. */
   #applyStep(jobAt: number, firstAt: number, stepAt: number, interpret: Interpreter | undefined): void {
     const { applied } = this
     const at = firstAt + stepAt

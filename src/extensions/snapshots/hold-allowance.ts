@@ -10,18 +10,21 @@ import { HOLD_MS_MAX } from './limits.ts'
 
 /** The share of the time that holds may take in the long run. */
 const TIME_SHARE = 1 / 5
-/** Even a short stretch costs this much, which allows four a second. */
+/** The minimum cost of a stretch, which allows four a second. */
 const COST_MS_MIN = 50
-/** What a member saves up while it is not asked: enough for twenty short stretches. */
+/** The capacity of the token bucket: enough for twenty short stretches. */
 const CREDIT_MS_MAX = 1000
-/** A write waits for up to three replies in a row, which shorter stretches delay by less than half a second in all. */
+/**
+ * A stretch longer than this is followed by a gap. A write waits for up to three replies in a row, so shorter stretches
+ * delay it by less than half a second in all.
+ */
 const LONG_STRETCH_MS = HOLD_MS_MAX / 2
 
 export class HoldAllowance {
   readonly #clock: Clock
-  /** As of `#stretchBeganAt`. Negative after a stretch that was longer than the credit that was left. */
+  /** The token balance at `#stretchBeganAt`. It is negative after a stretch that cost more than was left. */
   #creditMs = CREDIT_MS_MAX
-  /** The holds of the current stretch that have not ended. */
+  /** The number of holds in the current stretch that have not ended. */
   #holds = 0
   #stretchBeganAt = -Infinity
   #gapEndsAt = -Infinity
@@ -37,7 +40,7 @@ export class HoldAllowance {
     return Math.max(0, (COST_MS_MIN - this.#creditAt(now)) / TIME_SHARE, this.#gapEndsAt - now)
   }
 
-  /** Call only if `waitMs` is 0. Returns how long the hold may last. Each hold must be ended. */
+  /** Begins a hold. Call only if `waitMs` is 0. Returns how long the hold may last. Each hold must be ended. */
   begin(): number {
     const now = this.#clock.monotonic()
     if (this.#holds === 0) {

@@ -1,5 +1,5 @@
-// A member's side of snapshots: it marks its state and holds its replies, resumes, and then keeps its part until the
-// snapshot ends. `part-reader.ts` reads a part.
+// A member's side of snapshots: it marks its current state, and withholds its replies (a hold) until it is told to
+// resume. It then keeps the marked state (its part) until the snapshot ends. `part-reader.ts` reads a part.
 //
 // Invariants: no hold lasts longer than `HOLD_MS_MAX`. A part is kept only if its hold was ended by a resume for that
 // very mark. The saved records of all parts together stay within the budget, and no write fails or waits for that.
@@ -55,7 +55,7 @@ export interface Part {
 interface Hold {
   readonly beganAt: number
   readonly release: () => void
-  /** Resumes if the coordinator does not. */
+  /** Ends the hold and drops the part if the coordinator's resume does not arrive in time. */
   readonly timer: Timer
 }
 
@@ -75,7 +75,7 @@ export interface SnapshotStats {
 const MARK_BYTES = 6
 /** How often the parts are checked while there are any. */
 const REVIEW_MS = 1000
-/** The causes of this many ends are remembered, for the reader's error message. */
+/** The number of ended snapshots whose cause is remembered, for the reader's error message. */
 const ENDS_REMEMBERED = 1024
 /** Saved records may take this much however little memory is free, so that a full node can be backed up. */
 const BYTES_WHEN_FULL = 2 ** 20
@@ -83,7 +83,7 @@ const BYTES_WHEN_FULL = 2 ** 20
 export class Holder {
   readonly #deps: HolderDeps
   readonly #allowance: HoldAllowance
-  /** Both by nonce. */
+  /** The open parts, and the causes of recently ended ones, both by nonce. */
   readonly #parts = new Map<string, Part>()
   readonly #ends = new Map<string, EndCause>()
   /** The memory of the saved records of all parts. */
@@ -170,7 +170,7 @@ export class Holder {
     return true
   }
 
-  /** The part to read, which counts as a use of it, or why there is none. */
+  /** Returns the part and marks it as used, or returns why it has ended. */
   use(nonce: string): Part | EndCause {
     const { clock, clusterView } = this.#deps
     const part = this.#parts.get(nonce)
@@ -204,7 +204,7 @@ export class Holder {
     this.#review = null
   }
 
-  /** Call when a bucket gets a new generation, before the records of the old one are purged. */
+  /** Ends a bucket's snapshots. Call when it gets a new generation, before the old one's records are purged. */
   endForBucket(bucket: string): void {
     for (const [nonce, part] of this.#parts) if (part.storedNames.has(bucket)) this.end(nonce, 'generation')
   }
@@ -238,8 +238,8 @@ export class Holder {
   }
 
   /**
-   * Saved records count towards the node's memory, and a node that has become full stays so for a while. So they may
-   * take only as much as is still free besides them.
+   * Limits the saved records to as much memory as is still free. They count towards the node's memory, and a node that
+   * has become full stays so for a while.
    */
   #leaveMemoryToWrites(): void {
     if (this.#bytes <= BYTES_WHEN_FULL) return

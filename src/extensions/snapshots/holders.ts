@@ -17,7 +17,7 @@ export interface HoldersDeps {
   ) => Promise<ReplyOf[R['type']] | RequestFailure>
 }
 
-/** A member that misses a release drops its part by itself, so nobody needs to wait long for one. */
+/** The timeout of a release. It is short, because a member that misses a release drops its part by itself. */
 const RELEASE_BUDGET_MS = 1000
 
 /** The members to which the positions in an id refer. */

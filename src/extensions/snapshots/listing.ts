@@ -42,7 +42,7 @@ export interface SnapshotListingDeps extends HoldersDeps {
   readonly background: (work: Promise<void>) => void
 }
 
-/** After a round that has not filled the page, the next one covers this many times as many partitions. */
+/** The factor by which the number of partitions grows after a round that has not filled the page. */
 const SPAN_GROWTH = 4
 
 export async function listSnapshot(
@@ -105,10 +105,10 @@ interface Candidate extends ListPosition {
 /** One page while it is being filled. */
 class SnapshotPage {
   readonly entries: ListPosition[] = []
-  /** The values of `entries` are in one of these two, as the options say. */
+  /** The values of `entries`. They go to `lines` instead if the options ask for export lines. */
   readonly found: SnapshotValue[] = []
   readonly lines: ExportLine[] = []
-  /** Every key up to here that has a value is in `entries`. */
+  /** How far the scan has got. Every key up to here that has a value is in `entries`. */
   position: ListPosition
   readonly #deps: SnapshotListingDeps
   readonly #plan: PagePlan
@@ -195,7 +195,9 @@ class SnapshotPage {
     )
   }
 
-  /** A page ends at half time, even with no keys. A long scan would otherwise always time out. */
+  /**
+   * Whether half the timeout has passed. The page then ends even if it is empty, or a long scan would always time out.
+   */
   get #isLate(): boolean {
     return this.#deps.clock.monotonic() >= this.#halfTimeAt
   }
@@ -253,7 +255,7 @@ class SnapshotPage {
     return { ...request, precededBy: this.#senders.slice(0, this.#senders.indexOf(holder)) }
   }
 
-  /** Returns the reply of every counted holder, or why there is none of some. */
+  /** Returns the reply of every counted holder, or the failure if a reply is missing. */
   async #askAll(request: HolderRequest): Promise<MarkedRecords[] | SnapshotFailure> {
     const { clock, ask } = this.#deps
     const { holders } = this.#plan
@@ -269,7 +271,7 @@ class SnapshotPage {
       else if (!answer.isCovered) return { type: 'bad-snapshot', cause: 'other-bucket' }
       else replies.push(answer)
     }
-    // The other holders are released once one has ended, so that cause says least.
+    // Prefer any cause to `released`, because the other holders are released as soon as one part has ended.
     const end = ends.find(({ cause }) => cause !== 'released') ?? ends[0]
     if (end !== undefined) return { type: 'snapshot-expired', ...end }
     return silent.length > 0 ? { type: 'holders-unreachable', members: silent } : replies
@@ -292,7 +294,7 @@ function newestByKey(replies: readonly MarkedRecords[]): ReadonlyMap<string, Mar
   return newest
 }
 
-/** Null stands for the end of the bucket. */
+/** The earliest of the positions, where null stands for the end of the bucket. */
 function earliestOf(ends: readonly (ListPosition | null)[]): ListPosition | null {
   const [earliest = null] = ends.filter((end) => end !== null).sort(comparePositions)
   return earliest

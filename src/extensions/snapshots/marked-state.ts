@@ -24,7 +24,7 @@ export interface Marked extends MarkedRecord, ScanPosition {}
 
 /** Which records of a partition to collect. The collection stops once it has reached either limit. */
 export interface Selection {
-  /** The stored name. */
+  /** The bucket's stored name. */
   readonly bucket: string
   readonly prefix: string
   readonly after: ScanPosition | null
@@ -37,7 +37,7 @@ const SAVED_OVERHEAD_BYTES = 400
 
 export class MarkedState {
   readonly #memtable: Memtable
-  /** By stored bucket name, partition and key. */
+  /** The saved records, by stored bucket name, partition and key. */
   readonly #saved = new Map<string, Map<PartitionId, Map<string, Marked>>>()
   #bytes = 0
 
@@ -52,7 +52,7 @@ export class MarkedState {
     return this.#bytes
   }
 
-  /** Call before any change of a record, in whatever bucket. Returns the memory that it has taken. */
+  /** Saves a record unless it is saved already, and returns the bytes used. Call before every change, in any bucket. */
   saveBeforeChange(partition: PartitionId, bucket: string, key: string): number {
     const partitions = this.#saved.get(bucket)
     if (partitions === undefined) return 0
@@ -112,8 +112,8 @@ export class MarkedState {
     }
     yield examined
 
-    // A key that was purged since the mark is missing from the live table. These come last, and without a pause, because
-    // one may have been purged during a pause of the scan above.
+    // A key that was purged since the mark is missing from the live table. Add the saved records last, and without
+    // yielding, because a key may be purged whenever the scan above yields.
     for (const saved of this.#saved.get(bucket)?.get(partition)?.values() ?? []) {
       const isSelected = saved.key.startsWith(prefix) && isBetween(saved, after, end)
       if (isSelected && saved.ballot !== NO_BALLOT) found.set(saved.key, saved)
@@ -126,7 +126,10 @@ export class MarkedState {
   }
 }
 
-/** For a record that has not changed since the mark. The entry's bytes are valid only until the memtable changes. */
+/**
+ * Copies a record that has not changed since the mark, because the entry's bytes are valid only until the memtable
+ * changes.
+ */
 function markedOf(entry: MemtableEntry): Marked {
   const { bucket, key, hash, lsn } = entry
   const { ballot, register } = heldIn({ bucket, key, hash, lsn, bytes: kept(entry.bytes) })
@@ -140,7 +143,7 @@ function prefixTest(prefix: string): (buffer: Buffer, from: number, to: number) 
   return (buffer, from, to) => to - from >= bytes.length && bytes.compare(buffer, from, from + bytes.length) === 0
 }
 
-/** Whether the position is behind `after` and not behind `end`. Null leaves that side open. */
+/** Whether `after < position <= end`. Null leaves that side open. */
 function isBetween(position: ScanPosition, after: ScanPosition | null, end: ScanPosition | null): boolean {
   if (after !== null && comparePositions(position, after) <= 0) return false
   return end === null || comparePositions(position, end) <= 0

@@ -31,7 +31,7 @@ export interface PartReaderDeps {
 /** One bucket of a part. */
 interface Source {
   readonly state: MarkedState
-  /** The stored name. */
+  /** The bucket's stored name. */
   readonly bucket: string
   readonly n: number
 }
@@ -76,7 +76,7 @@ export async function scanMarked(
   return { ...NOTHING, records: reply.records, end: reply.end }
 }
 
-/** Returns the reply instead if there is nothing to read from. */
+/** Finds the requested bucket in this member's part. If there is none, it returns the reply that says why. */
 function sourceOf(
   { holder, clusterView }: PartReaderDeps,
   request: Pick<SnapshotGetRequest, 'nonce' | 'bucket'>,
@@ -119,7 +119,7 @@ function scanPositionOf({ hash, key }: ListPosition, bucket: string): ScanPositi
 /** The records of a reply while it is being filled. */
 class ReplyRecords {
   readonly records: MarkedRecord[] = []
-  /** Set once the reply takes no further record. */
+  /** The position at which the reply ends. Null while it still takes records. */
   end: ListPosition | null = null
   readonly #recordsMax: number
   #bytes = 0
@@ -132,7 +132,7 @@ class ReplyRecords {
     return { recordsMax: this.#recordsMax - this.records.length, bytesMax: PAGE_BYTES - this.#bytes }
   }
 
-  /** Takes records until it is full. */
+  /** Adds records until the reply is full. */
   add(collected: readonly Marked[], withRegisters: boolean): void {
     for (const { hash, key, ballot, register } of collected) {
       this.records.push({ key, ballot, register: withRegisters || register === null ? register : LEFT_OUT })

@@ -1,5 +1,5 @@
-// Gets a client its snapshot. It sends each try to the member that coordinates them, and tries again after an obstacle that
-// may pass.
+// Requests a snapshot for a client. It sends each attempt to the snapshot coordinator, and retries after a transient
+// failure.
 //
 // The coordinator is the first member in name order that this node can reach. That choice only keeps callers from competing
 // (`rounds.ts`). Any number of coordinators is safe, so nobody is elected, and a node that gets no answer coordinates by itself.
@@ -16,11 +16,11 @@ export interface RequestingDeps extends TakingDeps {
 }
 
 const TRIES_MAX = 3
-/** Longer than a hold, so that the operations that one try has held up can finish before the next. */
+/** The pause between attempts. It is longer than a hold, so that the operations that one attempt delayed can finish. */
 const PAUSE_MS = 300
-/** What another coordinator has for a try and its reply, once the round has begun. */
+/** The time that a remote coordinator gets for an attempt and its reply, once the round has begun. */
 const FORWARDED_TRY_MS = 3 * HOLD_MS_MAX
-/** The obstacles that may be gone after the pause. A refusal for a stale table also brings the tables in line. */
+/** The obstacles that may be gone after the pause. A refusal for a stale table also makes the members sync it. */
 const PASSING: ReadonlySet<SnapshotObstacle> = new Set([
   'too-slow',
   'too-frequent',
@@ -28,7 +28,7 @@ const PASSING: ReadonlySet<SnapshotObstacle> = new Set([
   'membership-change',
 ])
 
-/** `buckets` are the names of atomic buckets, without duplicates. */
+/** Takes a snapshot. `buckets` are the names of atomic buckets, without duplicates. */
 export async function takeSnapshot(
   deps: RequestingDeps,
   buckets: readonly string[],
@@ -44,7 +44,7 @@ export async function takeSnapshot(
   }
 }
 
-/** `lastStartAt` is the monotonic time after which no try begins. */
+/** Makes one attempt through the coordinator. No attempt begins after the monotonic time `lastStartAt`. */
 async function tryOnce(deps: RequestingDeps, buckets: readonly string[], lastStartAt: number): Promise<TakeOutcome> {
   const { clock, canAsk, featureLevels } = deps
   const leftMs = (): number => Math.max(0, lastStartAt - clock.monotonic())
@@ -52,8 +52,8 @@ async function tryOnce(deps: RequestingDeps, buckets: readonly string[], lastSta
   const coordinator = membersInOrder(view).find(
     (member) => canAsk(member) && featureLevels.supports(member, 'snapshot-take'),
   )
-  // The other half of the time is left for a try here, in case the coordinator has stalled. The coordinator's own clients wait
-  // no longer, or they would outlast all others in a long queue.
+  // The other half of the time is left for an attempt on this node, in case the coordinator has stalled. The
+  // coordinator's own clients wait no longer, or they would outlast all others in a long queue.
   const waitMs = Math.floor(leftMs() / 2)
   if (coordinator === undefined || coordinator === view.self) return tryInRound(deps, buckets, waitMs)
 
@@ -68,7 +68,7 @@ async function tryOnce(deps: RequestingDeps, buckets: readonly string[], lastSta
   return leftMs() > 0 ? tryInRound(deps, buckets, leftMs()) : noSnapshot('too-slow', [coordinator])
 }
 
-/** Makes a try for another node. */
+/** Coordinates an attempt that another node has forwarded. */
 export async function answerTake(deps: RequestingDeps, { buckets, waitMs }: TakeRequest): Promise<TakeReply> {
   const outcome = await tryInRound(deps, buckets, waitMs)
   if (outcome.type === 'taken') return { type: 'snapshot-take', id: outcome.id, obstacle: null, members: [] }

@@ -1,9 +1,10 @@
-// Queues the tries at a snapshot that one member coordinates, and starts them in rounds.
+// Queues the snapshot attempts that one member coordinates, and starts them in rounds.
 //
 // A snapshot needs most members to hold at once, and each member holds only so often. If every node asked whenever a
-// client does, the members would spend their turns on different requests, and none would be granted. So the tries wait in
-// order of arrival, and a round begins only when the members' allowance has room for it. The tries of a round start together, so
-// their holds overlap and cost a member one turn. They share nothing else: each has its own buckets, obstacles and parts.
+// client does, the members would spend their allowance on different requests, and none would be granted. So the
+// attempts wait in order of arrival, and a round begins only when the members' allowance has room for it. The attempts
+// of a round start together, so their holds overlap and count as one. They share nothing else: each has its own
+// buckets, obstacles and parts.
 
 import { type Clock, sleep } from '../../support/ports/clock.ts'
 import { HoldAllowance } from './hold-allowance.ts'
@@ -13,15 +14,18 @@ export interface RoundsDeps {
   readonly clock: Clock
   readonly stopping: AbortSignal
   readonly background: (work: Promise<void>) => void
-  /** How many tries may share the next round. */
+  /** How many attempts may share the next round. */
   readonly triesPerRound: () => number
 }
 
 export class Rounds {
   readonly #deps: RoundsDeps
-  /** A round outlasts the holds that it asks for, so it costs at least as much here as it does any member. */
+  /**
+   * A local estimate of the members' allowance. A round outlasts its holds, so it costs at least as much here as on any
+   * member.
+   */
   readonly #allowance: HoldAllowance
-  /** The functions that start the waiting tries, oldest first. */
+  /** The functions that start the waiting attempts, oldest first. */
   readonly #waiting = new Set<() => Promise<void>>()
   #isRunning = false
 
@@ -49,8 +53,8 @@ export class Rounds {
   }
 
   /**
-   * Call during a round in which members refuse to hold so soon. They have spent their credit on another coordinator, so
-   * the next round must wait until they have earned a turn.
+   * Delays the next round. Call when members refuse a hold as too frequent: they have spent their allowance on another
+   * coordinator, and it must refill first.
    */
   slowDown(): void {
     this.#allowance.forfeitCredit()

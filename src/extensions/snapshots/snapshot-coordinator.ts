@@ -1,5 +1,5 @@
-// The coordinator's side of one try at a snapshot: it asks the members to hold, and tells them to resume once enough of them
-// do.
+// The coordinator's side of one snapshot attempt: it asks the members to hold their replies, and tells them to resume
+// once enough of them do.
 //
 // Invariant: all counted holders were holding at the moment when the first resume was sent. Each had confirmed its mark
 // before that moment, and answered after it that it was still holding. They are a majority of every partition.
@@ -23,7 +23,7 @@ export interface TakingDeps extends HoldersDeps {
   readonly nowMs: () => number
   /** The stored name of a bucket's current generation. */
   readonly storedNameOf: (bucket: string) => string
-  /** Whether the member is reachable and knows snapshots. */
+  /** Whether the member is reachable and supports snapshots. */
   readonly canAsk: (member: string) => boolean
   readonly featureLevels: FeatureSupport
   readonly background: (work: Promise<void>) => void
@@ -32,13 +32,13 @@ export interface TakingDeps extends HoldersDeps {
 export interface NoSnapshot {
   readonly type: 'no-snapshot'
   readonly obstacle: SnapshotObstacle
-  /** The members that are in the way, if particular ones are. */
+  /** The members that caused the failure, if particular ones did. */
   readonly members: readonly string[]
 }
 
 export type TakeOutcome = { readonly type: 'taken'; readonly id: SnapshotId } | NoSnapshot
 
-/** The rest of a member's hold is left for the resume to reach it. */
+/** How long to wait for members to confirm their holds. The rest of a hold is left for the resume to arrive. */
 const CONFIRM_MS = HOLD_MS_MAX * 0.8
 const RESUME_BUDGET_MS = 1000
 
@@ -83,7 +83,7 @@ export class SnapshotTry {
     const marks = marksIn(holds)
     if (!this.#suffice([...marks.keys()])) {
       deps.background(release(deps, asked, nonce))
-      // If the try has failed before its deadline, the members that have not answered yet are not to blame.
+      // If the attempt has failed before its deadline, do not report the members that have yet to answer.
       const isOverEarly = !this.#maySuffice(asked, holds)
       const judged = isOverEarly ? members.filter((member) => holds.has(member) || !asked.includes(member)) : members
       return obstacleIn(judged, asked, holds)
@@ -106,7 +106,7 @@ export class SnapshotTry {
     return { type: 'taken', id: { nonce, takenAtMs, membersDigest, holders } }
   }
 
-  /** What this node can tell without holding up anything. */
+  /** Returns an obstacle that this node can detect without asking any member to hold, or null. */
   knownObstacle(): NoSnapshot | null {
     const { ring } = this.#view
     const inReach = ring.members.filter(this.#deps.canAsk)
@@ -117,7 +117,7 @@ export class SnapshotTry {
     return this.#suffice(inReach) ? null : noSnapshot('members-unreachable', this.#othersThan(inReach))
   }
 
-  /** Returns the answers that had come when the holders sufficed, or when it was clear that they would not. */
+  /** Asks the members to hold. Returns their answers once enough of them hold, or once that has become impossible. */
   #hold(asked: readonly string[]): Promise<ReadonlyMap<string, HoldReply | RequestFailure>> {
     const { clock, ask } = this.#deps
     return quorumCall<HoldReply | RequestFailure>({
@@ -139,7 +139,7 @@ export class SnapshotTry {
     return this.#suffice(asked.filter((member) => marks.has(member) || !answers.has(member)))
   }
 
-  /** Returns the members that were still holding, as soon as they suffice. */
+  /** Tells the members to resume. Returns those that were still holding, as soon as there are enough of them. */
   async #resume(marks: ReadonlyMap<string, number>): Promise<readonly string[]> {
     const { clock, ask } = this.#deps
     const { nonce } = this.#request
@@ -203,7 +203,7 @@ function obstacleIn(
   return noSnapshot(obstacle, byObstacle.get(obstacle) ?? [])
 }
 
-/** Null if the member holds. */
+/** The obstacle that a member's answer shows, or null if the member holds. */
 function obstacleOf(answer: HoldReply | RequestFailure | undefined): SnapshotObstacle | null {
   if (answer === undefined || answer.type === 'failed') return 'too-slow'
   if (answer.type === 'snapshot-hold') return answer.refusal

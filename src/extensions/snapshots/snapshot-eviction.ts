@@ -1,7 +1,8 @@
-// Decides which parts a member ends when it runs out of places or memory for snapshots.
+// Decides which snapshots a member evicts when it has too many open, or too little memory for them. A part is what one
+// member keeps of one snapshot.
 //
-// A caller that abandons its snapshots leaves them open for a minute. If they counted like the others, it could keep a backup from
-// getting a snapshot, or make it lose one. So the parts that nobody is reading give way first.
+// A caller that abandons its snapshots leaves them open for a minute. If they counted like the others, they could keep
+// a backup from getting a snapshot, or get its snapshot evicted. So the parts that nobody is reading are evicted first.
 
 import { invariant } from '../../errors.ts'
 import { IDLE_MS, OPEN_BUCKETS_MAX, OPEN_SNAPSHOTS_MAX } from './limits.ts'
@@ -17,7 +18,7 @@ interface Candidate {
   readonly wasRead: boolean
 }
 
-/** The idle parts that must end so that the request has a place, longest unread first. Null if they are not enough. */
+/** The idle parts to evict to make room for the request, least recently used first. Null if they are not enough. */
 export function partsToDisplace<Part extends Candidate>(
   parts: readonly Part[],
   request: Request,
@@ -35,7 +36,9 @@ export function partsToDisplace<Part extends Candidate>(
   return displaced
 }
 
-/** The part to end for its memory: the largest of those that are idle or were never read, or else the largest of all. */
+/**
+ * The part to evict to free memory: the largest of those that are idle or were never read, or else the largest of all.
+ */
 export function partToShed<Part extends Candidate>(parts: readonly Part[], now: number): Part {
   const bySize = parts.filter(({ state }) => state.bytes > 0).sort((a, b) => b.state.bytes - a.state.bytes)
   const part = bySize.find((one) => !one.wasRead || isIdle(one, now)) ?? bySize[0]

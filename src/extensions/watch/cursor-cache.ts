@@ -19,7 +19,7 @@ interface Entry {
   /** The feed's identity as JSON. */
   readonly feed: string
   readonly bytes: number
-  /** In monotonic time. */
+  /** When the entry was added, in monotonic time. */
   readonly keptAt: number
 }
 
@@ -28,19 +28,22 @@ export interface HeldCursor extends Disposable {
 }
 
 const BUDGET = { bytesMax: 16 << 20, shareOfNode: 1 / 32 }
-/** A consumer returns within its longest wait. Older entries would only let a few consumers fill the budget in time. */
+/**
+ * How long an entry is kept. A consumer returns within its longest wait, so older entries would only let a few
+ * consumers gradually fill the budget.
+ */
 const AGE_MS_MAX = 120_000
 /** Estimates of what a decoded cursor takes on the heap. */
 const HEAP_BYTES = { entry: 512, partition: 160, interval: 32 }
-/** Positions up to this size are always held, so that a few large cursors cannot lock out the usual ones. */
+/** Cursors up to this size are exempt from the budget, so that a few large ones cannot lock out the usual ones. */
 const SMALL_BYTES = 128 << 10
 
 export class CursorCache {
   readonly #bytesMax: number
   readonly #monotonic: () => number
-  /** By text, the oldest first. */
+  /** The entries by cursor text, the oldest first. */
   readonly #entries = new Map<string, Entry>()
-  /** A cursor never changes, and belongs to one feed. */
+  /** The text of each cursor. It can be cached because a cursor never changes, and belongs to one feed. */
   readonly #texts = new WeakMap<FeedCursor | EventId, string>()
   #bytes = 0
   /** How many requests hold each cursor that is not small. */
@@ -61,7 +64,10 @@ export class CursorCache {
     return known?.feed === JSON.stringify(identity) && 'partitions' in known.cursor ? known.cursor : cursor
   }
 
-  /** Returns null if the cursors of other requests leave no room. A cursor counts once, however many hold it. */
+  /**
+   * Reserves memory for a request's cursor. Returns null if the cursors of other requests leave no room. A cursor
+   * counts once, however many hold it.
+   */
   hold(cursor: FeedCursor): HeldCursor | null {
     const bytes = positionBytesOf(cursor)
     if (bytes <= SMALL_BYTES) return { cursor, [Symbol.dispose]: () => {} }
@@ -119,7 +125,7 @@ function heapBytesOf(cursor: FeedCursor): number {
   return HEAP_BYTES.partition * cursor.partitions.length + positionBytesOf(cursor)
 }
 
-/** The clocks and keys, whose size is up to the sender of the cursor. */
+/** The size of a cursor's clocks and keys, which the sender of the cursor controls. */
 function positionBytesOf({ partitions }: FeedCursor): number {
   let bytes = 0
   for (const { seen, pass } of partitions) {

@@ -41,18 +41,24 @@ export interface CursorStoreDeps {
 }
 
 export const NAME_BYTES = 16
-/** Followed by the name. */
+/** The catalog key of a cursor is this prefix and its name. */
 const CATALOG_PREFIX = 'feed-cursor/'
 const HOLDERS = 3
 /** `save` waits for this many copies. */
 const COPIES_MIN = 2
-/** The budget for shared cursors. The others have a quarter of it besides, so they never displace a shared one. */
+/**
+ * The budget for shared cursors. The streams' own cursors have a separate budget, a quarter as large, so they never
+ * displace a shared one.
+ */
 const SHARED_BYTES = { min: 256 << 10, max: 16 << 20, shareOfNode: 1 / 32 }
 /** What a cursor costs beyond its bytes. */
 export const ENTRY_BYTES = 1024
 const SWEEP_MS = 60_000
 
-/** The hash is cryptographic, because a client can choose the cursor that its stream begins with. */
+/**
+ * Names a cursor by its hash. The hash is cryptographic, because a client can choose the cursor that its stream begins
+ * with.
+ */
 export function nameOf(bytes: Uint8Array): string {
   return hash('sha256', bytes).slice(0, 2 * NAME_BYTES)
 }
@@ -89,8 +95,8 @@ export class CursorStore {
   }
 
   /**
-   * Asks all members, since the holders may have changed. `unreachable`: a silent member may have the last copy, because
-   * one that answered may have lost its disk.
+   * Looks for a cursor on all members, since its holders may have changed. If it is not found, a single silent member
+   * makes the result `unreachable`: it may have the last copy, because another holder may have lost its disk.
    */
   async find(name: string, budgetMs: number): Promise<Uint8Array | 'missing' | 'unreachable'> {
     const own = this.here(name)
@@ -171,7 +177,7 @@ export class CursorStore {
     void this.#keepSweeping()
   }
 
-  /** Returns the catalog's copy of the entry. */
+  /** Writes or deletes a catalog entry, and returns the catalog's copy. */
   #write(name: string, entry: Uint8Array | null): Uint8Array | undefined {
     const { storage } = this.#deps
     const key = CATALOG_PREFIX + name

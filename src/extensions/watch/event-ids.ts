@@ -16,18 +16,18 @@ import type { Clock } from '../../support/ports/clock.ts'
 import { type CursorStore, ENTRY_BYTES, nameOf } from './cursor-store.ts'
 import { decodePositions, encodePositions, type EventId, type FeedCursor, type SavedCursor } from './feed-cursor.ts'
 
-/** Limits what all streams of a node save as their own. Beyond it, their ids advance less often. */
+/** The rate limit on saving the own cursors of all streams on a node. Beyond it, their ids advance less often. */
 const OWN_BYTES = { perMs: 128, burst: 2 << 20 }
 /** A stream compares its cursor with at most this many shared ones. */
 const CANDIDATES_MAX = 8
-/** Allows for clocks that differ between the holders. */
+/** Extra retention time, which allows for clock skew between the holders. */
 const KEPT_EXTRA_MS = 60_000
 
 export interface Position {
   readonly cursor: FeedCursor
   readonly isCaughtUp: boolean
   readonly isFirstPage: boolean
-  /** Equal for cursors of the same partitions. */
+  /** Identifies the set of partitions that the cursor covers. */
   readonly scope: string
   readonly changesSeconds: number
 }
@@ -55,10 +55,10 @@ export class EventIds {
   readonly #store: Store
   /** The shared cursors that new ids may name, the newest first. */
   #shared: Shared[] = []
-  /** The streams that share a page also share the saving of its cursor. */
+  /** The latest save of each cursor. Streams that share a page also share that save. */
   readonly #own = new WeakMap<FeedCursor, Own>()
   readonly #stored = new WeakMap<FeedCursor, StoredForm>()
-  /** The monotonic time until which the saved bytes use up the rate. */
+  /** The state of the rate limit: the monotonic time at which the bytes saved so far no longer count against it. */
   #spentUntil = -Infinity
 
   constructor(clock: Time, store: Store) {
@@ -120,14 +120,18 @@ export class EventIds {
       mayReturn ||= found === 'unreachable' && overdueMs <= eventIdLagMs(changesSeconds)
       const cursor = typeof found === 'string' ? null : decodePositions(found, partitions)
       if (cursor === null) continue
-      // The consumer may have keys of a partition that this cursor has not begun, and no floor tells of their purge.
+      // An overdue cursor is usable only if it has begun every partition. Otherwise the consumer may have keys from
+      // such a partition, and no purge floor would reveal that their deletion was purged.
       const hasBegunAll = cursor.partitions.every(({ seen, pass }) => seen !== null || pass !== null)
       if (overdueMs <= 0 || hasBegunAll) return cursor
     }
     return mayReturn ? 'unreachable' : 'cursor-expired'
   }
 
-  /** A new shared cursor is saved after half of the allowed lag, which gives the other streams time to pass it. */
+  /**
+   * Returns a shared cursor that the stream has passed. A new one is saved after half of the allowed lag, which gives
+   * the other streams time to pass it.
+   */
   async #share({ cursor, scope, changesSeconds }: Position, atMs: number): Promise<SavedCursor> {
     const group = `${scope} ${changesSeconds}`
     const lagMs = eventIdLagMs(changesSeconds)
@@ -153,7 +157,7 @@ export class EventIds {
     })
   }
 
-  /** A time in the future counts as old, since the clock has stepped. */
+  /** The age of a saved cursor. A time in the future counts as old, since the clock has stepped. */
   #ageOf({ atMs }: SavedCursor): number {
     return Math.abs(this.#clock.now() - atMs)
   }

@@ -20,7 +20,7 @@ export interface Progress {
 }
 
 export interface FeedCursor {
-  /** One for each partition of the shard. */
+  /** The position in each partition of the shard. */
   readonly partitions: readonly Progress[]
   /** The index at which the next page begins, so that busy partitions do not starve the others. */
   readonly next: number
@@ -28,7 +28,7 @@ export interface FeedCursor {
 
 export interface SavedCursor {
   readonly name: string
-  /** The wall time at which a stream was there. */
+  /** The wall time at which a stream was at this cursor. */
   readonly atMs: number
   readonly isCaughtUp: boolean
 }
@@ -39,7 +39,10 @@ export interface EventId {
   readonly shared: SavedCursor | null
 }
 
-/** A cursor is valid only for the same `question` (bucket, prefix, shard) and `source` (cluster, generation, epoch). */
+/**
+ * Identifies a feed. A cursor is valid only for the same `question` (bucket, prefix, shard) and `source` (cluster,
+ * generation, epoch).
+ */
 export interface FeedIdentity {
   readonly question: readonly string[]
   readonly source: readonly string[]
@@ -73,7 +76,9 @@ export function advance(progress: Progress, clock: DotSet, after: string | null)
   return { seen: progress.seen?.union(common) ?? common, pass: null }
 }
 
-/** The cursor is compressed, because the partitions' clocks repeat the same few actors. */
+/**
+ * Encodes a cursor or an event id as text. It is compressed, because the partitions' clocks repeat the same few actors.
+ */
 export function encodeCursor(cursor: FeedCursor | EventId, { question, source, partitions }: FeedIdentity): string {
   const writer = new ByteWriter('own' in cursor ? 128 : 64 * partitions + 64)
   writer.u8('own' in cursor ? FORMAT.eventId : FORMAT.cursor)

@@ -3,8 +3,9 @@
 // include what the replica holds.
 //
 // A page asks the replicas of a read quorum one after another. So once `more` is false, the consumer has every strict
-// write that was acknowledged before it asked. For most partitions, the replica's current clock is answer enough
-// (`replica-clocks.ts`), and a page compares only the clocks that have changed since the page before it.
+// write that was acknowledged before it asked. For most partitions, the replica's current clock already shows that
+// nothing has changed (`replica-clocks.ts`), and a page compares only the clocks that have changed since the page
+// before it.
 
 import type { Failure, Found, GetOptions, GetOutcome, NotFound } from '../../dynamo/coordinator/operations.ts'
 import { type RequestFailure, requestFailureOf } from '../../dynamo/coordinator/replicas/replica-answers.ts'
@@ -44,12 +45,12 @@ export interface PageQuestion {
   readonly view: ClusterView
   readonly stored: string
   readonly prefix: string
-  /** A limit of 0 moves the cursor to the present without returning changes. */
+  /** The most changes in the page. A limit of 0 moves the cursor to the present without returning changes. */
   readonly limit: number
   readonly timeoutMs: number
   readonly skipsLost: boolean
   readonly hasRoomFor?: ((bytes: number) => boolean) | undefined
-  /** In the same order as the cursor's partitions. */
+  /** The feed's partitions, in the same order as in the cursor. */
   readonly partitions: readonly PartitionId[]
 }
 
@@ -79,13 +80,13 @@ interface Place {
   covered: number
 }
 
-/** What one replica has for each place: null if it has no change. A place that no replica examined is absent. */
+/** The changes that one replica reported for each partition, or null for none. An unexamined partition is absent. */
 type Findings = Map<Place, ChangedPartition | null>
 
 export const PAGE_BYTES_MAX: number = 4 << 20
-/** A page of this size usually fits into the reserve for small responses. */
+/** The size limit of a page when memory is short. Such a page usually fits into the reserve for small responses. */
 const SHORT_PAGE_BYTES_MAX = 16 << 10
-/** Allows for base64, and for the value that takes a page beyond its limit. */
+/** The response size of a full page. It allows for base64, and for the value that takes a page beyond its limit. */
 const RESPONSE_BYTES_PER_PAGE = 2 * PAGE_BYTES_MAX
 /** A read counts as at least this many bytes, which also bounds the number of reads of small values. */
 const READ_BYTES_MIN = 16 << 10
@@ -93,7 +94,7 @@ const READ_BYTES_MIN = 16 << 10
 const GROUP = { keysMax: 256, bytesMax: 16 << 20 }
 
 export class FeedPage {
-  /** Set once the page is filled. */
+  /** The page's changes, set by `fill`. */
   changes: readonly Change[] = []
   /** With `skipsLost`: the changed keys that the cursor has passed although their value is lost. */
   readonly lost: Set<string> = new Set()
@@ -111,7 +112,10 @@ export class FeedPage {
   readonly #deps: FeedPageDeps
   readonly #question: PageQuestion
   readonly #quorum: number
-  /** A read is strict only if W replicas are known to hold its result, so it must ask at least W. */
+  /**
+   * The R for reading a changed key. A read is strict only if W replicas are known to hold its result, so it must ask
+   * at least W.
+   */
   readonly #readQuorum: number
   /** The members that have failed to answer. */
   readonly #failed = new Set<string>()
@@ -188,7 +192,7 @@ export class FeedPage {
     }
   }
 
-  /** The places of these partitions, or of all, in the order in which they get their turn. */
+  /** Creates the scans of the due partitions, or of all if `due` is null, in the order in which they are served. */
   #placesOf(due: ReadonlySet<PartitionId> | null): Place[] {
     const { partitions, next } = this.cursor
     const places: Place[] = []
@@ -229,7 +233,7 @@ export class FeedPage {
     return found
   }
 
-  /** Adds what the member has to `found`, and returns the places that need another replica. */
+  /** Adds the member's changes to `found`, and returns the scans that need another replica. */
   async #findAt(member: string, places: readonly Place[], found: Findings): Promise<readonly Place[]> {
     // To move to the present, a cursor needs every replica's durable clock, also one that it covers.
     if (this.#question.limit > 0) await this.#fetchClocks(member)
@@ -266,7 +270,7 @@ export class FeedPage {
     return !this.#failed.has(member) && replicas.reachable(member) && featureLevels.supports(member, 'changes')
   }
 
-  /** This node first, then in preference order. */
+  /** Chooses the next replica to ask: this node first, then in preference order. */
   #nextReplica({ partition, asked }: Place): string | undefined {
     const { ring, self } = this.#question.view
     const { readers } = ring.quorumsOf(partition)
@@ -320,7 +324,7 @@ export class FeedPage {
     return []
   }
 
-  /** Reads the changed keys until the page is full, and advances the cursor. Returns the places that are finished. */
+  /** Reads the changed keys until the page is full, and advances the cursor. Returns the scans that are finished. */
   async #emit(places: readonly Place[], found: Findings): Promise<Place[]> {
     const queue = places.flatMap((place) => found.get(place)?.keys.map((key) => ({ place, key })) ?? [])
     const emitted = new Map<Place, number>()

@@ -1,7 +1,7 @@
-// Fills the pages of all consumers on a node. Those that ask the same question from the same cursor share one page, and
+// Fills the pages of all consumers on a node. Those that make the same request from the same cursor share one page, and
 // each page starts from what the page before it found out about that cursor.
 //
-// Hundreds of large pages at once would all time out, so they take turns at two points. A page whose cursor may be far
+// Hundreds of large pages at once would all time out, so they queue at two points. A page whose cursor may be far
 // behind waits before it begins, because it makes the replicas scan; further consumers can join it meanwhile. And every
 // page waits for room before it reads values. So the small pages of consumers that have caught up run side by side.
 
@@ -11,7 +11,7 @@ import { SharedCalls } from './shared-calls.ts'
 import { WorkPool } from './work-pool.ts'
 
 export const SCANNING_PAGES_MAX = 4
-/** The scanning pages leave half of this to the others. */
+/** The most bytes that all pages read at once. Scanning pages can use only half of it. */
 const READING_BYTES_MAX = 2 * SCANNING_PAGES_MAX * PAGE_BYTES_MAX
 
 export class FeedPages {
@@ -25,7 +25,9 @@ export class FeedPages {
     this.#scans = new WorkPool(deps.clock, SCANNING_PAGES_MAX)
   }
 
-  /** A cursor belongs to one feed, so it implies the question's bucket, prefix and partitions. */
+  /**
+   * Returns the page after the cursor. A cursor belongs to one feed, so it implies the bucket, prefix and partitions.
+   */
   after(cursor: FeedCursor, question: PageQuestion): Promise<FeedPage | 'overloaded'> {
     const { view, stored, limit, timeoutMs, skipsLost } = question
     const calls = this.#calls.get(cursor) ?? new SharedCalls<FeedPage | 'overloaded'>(this.#deps.clock)

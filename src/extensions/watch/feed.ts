@@ -14,7 +14,7 @@ import type { Subscriptions } from './subscriptions.ts'
 
 export interface ChangesOptions {
   readonly bucket: string
-  /** Null starts with all existing keys, and `now` skips them. */
+  /** Where to continue. Null starts with all existing keys, and `now` skips them. */
   readonly cursor: string | null
   /** Asks for an event id. It is the id of the stream's previous page, or null for its first. */
   readonly lastEventId?: string | null | undefined
@@ -26,7 +26,7 @@ export interface ChangesOptions {
   readonly waitMs: number
   /** The timeout for each request to the replicas. */
   readonly timeoutMs: number
-  /** A key whose value is lost is named in `lost`, instead of holding up its partition. */
+  /** If set, a key whose value is lost is named in `lost`, instead of holding up its partition. */
   readonly skipsLost?: boolean | undefined
   /** Whether the node could send a response of this size now. Without room for a full page, a short one is read. */
   readonly hasRoomFor?: ((bytes: number) => boolean) | undefined
@@ -36,11 +36,14 @@ export interface ChangesOptions {
 
 export interface Changes {
   readonly type: 'changes'
-  /** The consumers that share a page get the same array, and differ only in `eventId`. */
+  /** The changed keys. The consumers that share a page get the same array, and differ only in `eventId`. */
   readonly changes: readonly Change[]
   readonly lost?: readonly string[]
   readonly cursor: string
-  /** Present if an event id was asked for and the cursor is too long for one. It may stand for an earlier cursor. */
+  /**
+   * A short id for this position. Present if an event id was asked for and the cursor is too long for one. It may stand
+   * for an earlier cursor.
+   */
   readonly eventId?: string
   /** False if the consumer has every strict write that was acknowledged before it asked. */
   readonly more: boolean
@@ -70,7 +73,7 @@ export interface FeedDeps {
   readonly eventIds: EventIds
   /** A cursor up to this length is its own event id. */
   readonly eventIdCharsMax: () => number
-  /** Cursors of another epoch have expired. */
+  /** The feed's epoch. Cursors of another epoch have expired. */
   readonly epoch: number
 }
 
@@ -85,8 +88,8 @@ interface Feed {
 }
 
 /**
- * How far an empty page has got. `behind`: the next page goes on from it. `stalled`: a read does not show a change yet.
- * `failed`: the replicas did not answer, so there may be no cursor to give.
+ * The state of the consumer after an empty page. `behind`: the next page goes on from it. `stalled`: a read does not
+ * show a change yet. `failed`: the replicas did not answer, so there may be no cursor to give.
  */
 type PageState = 'caught-up' | 'behind' | 'stalled' | 'failed'
 
@@ -197,7 +200,7 @@ class Alarm {
   readonly #node: AbortSignal
   readonly #unsubscribe: (() => void) | null
   #woken = new AbortController()
-  /** Without a reason, each abort would build an error with a stack trace. */
+  /** Wakes the consumer. It passes a reason, because `abort` would otherwise build an error with a stack trace. */
   readonly #wake = (): void => this.#woken.abort('woken')
 
   constructor(deps: FeedDeps, { bucket, prefix, waitMs, signal }: ChangesOptions) {
@@ -210,7 +213,7 @@ class Alarm {
     this.#node.addEventListener('abort', this.#wake)
   }
 
-  /** Returns a signal that aborts at the next such event. */
+  /** Returns a signal that aborts at the next wake-up. */
   reset(): AbortSignal {
     this.#woken = new AbortController()
     return this.#woken.signal

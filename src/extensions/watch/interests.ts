@@ -31,17 +31,26 @@ interface Interest extends Subject {
 interface BucketInterests {
   readonly keys: Map<string, Interest>
   readonly prefixes: Map<string, Interest>
-  /** A changed key is looked up once for each length, however many prefixes there are. */
+  /**
+   * The distinct lengths of the prefixes. A changed key is looked up once for each length, however many prefixes there
+   * are.
+   */
   prefixLengths: Set<number>
 }
 
 export const SUBJECTS_PER_MESSAGE = 512
 export const LEASE_MS = 60_000
-/** Further keys are not registered but reported as new each time, so their watchers read them at every renewal. */
+/**
+ * The most keys and prefixes that are registered. Further keys are not registered but reported as new each time, so
+ * their watchers read them at every renewal.
+ */
 const INTERESTS_MAX = 200_000
 const RETRY_MS = 250
 
-/** A member may have been rolled back since a prefix was subscribed to. It gets the whole bucket in its place. */
+/**
+ * Replaces each prefix with its whole bucket if the member does not support prefixes. It may have been rolled back
+ * since the subscription began.
+ */
 export function subjectsFor(
   member: string,
   featureLevels: FeatureSupport,
@@ -53,7 +62,7 @@ export function subjectsFor(
 
 export class Interests {
   readonly #deps: InterestsDeps
-  /** By bucket. */
+  /** The watched keys and prefixes, by bucket. */
   readonly #interests = new Map<string, BucketInterests>()
   /** The unsent nudges, by member. A member has an entry while a delivery loop is running for it. */
   readonly #unsent = new Map<string, Set<Interest>>()
@@ -90,7 +99,7 @@ export class Interests {
     return { type: 'watch', areNew }
   }
 
-  /** Call after every change of a record. */
+  /** Notifies the members that watch the key. Call after every change of a record. */
   changed(stored: string, key: string): void {
     if (this.#count === 0) return
     const inBucket = this.#interests.get(bucketNameOf(stored))

@@ -4,7 +4,7 @@
 // Notifications could name the changed partitions, but then `more: false` would be wrong whenever one is late. Instead,
 // each page brings the copies up to date, and a member sends only the clocks that have changed (`replica/clock-reports.ts`).
 //
-// Invariant: these clocks never join a cursor, so they need not be durable.
+// Invariant: these clocks are never merged into a cursor, so they need not be durable.
 
 import type { Replicas } from '../../dynamo/coordinator/replicas/replicas.ts'
 import type { DotSet } from '../../core/causality/dot-set.ts'
@@ -19,7 +19,7 @@ export interface ReplicaClocksDeps {
   readonly clock: Clock
   readonly replicas: Pick<Replicas, 'request'>
   readonly clocksHere: (request: ClocksRequest) => ClocksReply | { readonly type: 'refused' }
-  /** Buckets of one scope share a table. */
+  /** Returns a bucket's scope. Buckets of one scope share a table. */
   readonly scopeOf: (stored: string) => string
 }
 
@@ -47,7 +47,7 @@ export class ClockTable {
     return { series: this.series, sequence: this.#sequence }
   }
 
-  /** Null if the member cannot serve the partition. */
+  /** The partition's clock, or null if the member cannot serve the partition. */
   clockOf(partition: PartitionId): DotSet | null {
     return this.#entries.get(partition)?.clock ?? null
   }
@@ -59,7 +59,7 @@ export class ClockTable {
     return changed
   }
 
-  /** Ignores a reply that a later one has overtaken. */
+  /** Stores the reply's clocks, unless a later reply has already arrived. */
   apply({ sequence, changed }: ClocksReply): void {
     if (sequence <= this.#sequence) return
     for (const { partition, clock } of changed)
@@ -71,7 +71,7 @@ export class ClockTable {
 export class ReplicaClocks {
   readonly #deps: ReplicaClocksDeps
   readonly #calls: SharedCalls<ClockTable | null>
-  /** By member and scope. */
+  /** The clock tables, by member and scope. */
   readonly #tables = new Map<string, ClockTable>()
   #membersDigest = ''
 

@@ -1,11 +1,11 @@
-// Lets callers with the same question share one call.
+// Lets callers with the same request share one call.
 //
 // Invariant: a caller gets the result of a call that began after it asked. A call that is already running could have
 // missed a write that the caller knows to be acknowledged.
 
 import type { Clock } from '../../support/ports/clock.ts'
 
-/** Callers gather while the call before theirs runs, but only this long, so that timeouts do not add up. */
+/** The longest time that a call waits for the previous one while callers join it, so that timeouts do not add up. */
 const GATHER_MS_MAX = 20
 
 interface Call<Result> {
@@ -15,7 +15,7 @@ interface Call<Result> {
 
 export class SharedCalls<Result> {
   readonly #clock: Clock
-  /** The latest call for each question, until it ends. */
+  /** The latest call for each request, until it ends. */
   readonly #latest = new Map<string, Call<Result>>()
 
   constructor(clock: Clock) {
@@ -29,7 +29,7 @@ export class SharedCalls<Result> {
     })
   }
 
-  /** For work that first waits for its turn. Callers join until it calls `begin`, which must precede its first read. */
+  /** Like `run`, for work that queues first. Callers join until it calls `begin`, which must precede its first read. */
   runDeferred(question: string, gatherMs: number, work: (begin: () => void) => Promise<Result>): Promise<Result> {
     const previous = this.#latest.get(question)
     if (previous && !previous.hasBegun) return previous.result
@@ -48,7 +48,7 @@ export class SharedCalls<Result> {
     return call.result
   }
 
-  /** Without a previous call, only the callers that one event has woken together are gathered. */
+  /** Waits for the previous call, for at most `gatherMs`. Without one, only callers of the same tick share the call. */
   #gather(previous: Call<Result> | undefined, gatherMs: number): Promise<void> {
     if (previous === undefined) return Promise.resolve()
     return new Promise((resolve) => {

@@ -24,7 +24,10 @@ export interface SubscriptionsDeps {
 }
 
 interface Subscription extends Subject {
-  /** A subscription without listeners stays until the next renewal, since a long poll usually comes back. */
+  /**
+   * The subscribers. A subscription without listeners stays until the next renewal, since a long poll usually comes
+   * back.
+   */
   readonly listeners: Set<() => void>
 }
 
@@ -63,7 +66,10 @@ export class Subscriptions {
     for (const subject of subjects) for (const listener of this.#all.get(idOf(subject))?.listeners ?? []) listener()
   }
 
-  /** Call when the members or their links have changed. With `bucket`, call when its settings or generation have. */
+  /**
+   * Registers the subscriptions again. Call when the members or their links have changed. With `bucket`, call when its
+   * settings or generation have.
+   */
   renew(bucket?: string): void {
     const due = [...this.#all.values()].filter((one) => bucket === undefined || one.bucket === bucket)
     for (const subscription of due) this.#register(subscription)

@@ -38,7 +38,7 @@ interface Watched extends Subject {
 /** Limits concurrent reads, because a reconnect makes all keys due at once. */
 const READS_MAX = 128
 const RETRY_MS = 500
-/** A value that will expire is read at least this often, since the wall clock may step. */
+/** The bounds of the delay until an expiring value is read again. The upper one allows for steps of the wall clock. */
 const EXPIRY_MS = { min: 5, max: 60_000 }
 
 export class Watches {
@@ -102,7 +102,7 @@ export class Watches {
     watched.state = 'reading'
     watched.timer?.cancel()
     this.#reads++
-    // A fallback's hint could be older than what a watcher has seen.
+    // The read is not sloppy, because a fallback's hint could be older than what a watcher has seen.
     const outcome = await get({ bucket, key, timeoutMs: budgetMs, sloppy: false, isFresh: true })
     this.#reads--
     const isOutdated = (watched.state as Watched['state']) === 'outdated'

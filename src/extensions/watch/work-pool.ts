@@ -19,7 +19,10 @@ export class WorkPool {
     this.#weightMax = weightMax
   }
 
-  /** Resolves with null if there was no room within `waitMs`. Otherwise, dispose of the result after the work. */
+  /**
+   * Reserves `weight`. Resolves with null if there was no room within `waitMs`. Otherwise, dispose of the result after
+   * the work.
+   */
   reserve(weight: number, waitMs: number): Promise<Disposable | null> {
     invariant(weight <= this.#weightMax, 'any work fits into an empty pool')
     if (this.#waiting.size === 0 && this.#fits(weight)) return Promise.resolve(this.#take(weight))
