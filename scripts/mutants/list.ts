@@ -50,7 +50,7 @@ export const MUTANTS: readonly Mutant[] = [
       edit(
         'extensions/cache/read-coalescer.ts',
         '      lane.queued.push(caller)\n',
-        '      if (!options.context && lane.flying.length > 0) return void lane.flying.push(caller)\n      lane.queued.push(caller)\n',
+        '      if (!options.context && lane.inFlight.length > 0) return void lane.inFlight.push(caller)\n      lane.queued.push(caller)\n',
       ),
       edit(
         'extensions/cache/read-coalescer.ts',
@@ -59,8 +59,8 @@ export const MUTANTS: readonly Mutant[] = [
       ),
       edit(
         'extensions/cache/read-coalescer.ts',
-        'if (lane.flying !== callers) return\n',
-        'if (lane.flying !== callers) return\n      lane.flying = []\n',
+        'if (lane.inFlight !== callers) return\n',
+        'if (lane.inFlight !== callers) return\n      lane.inFlight = []\n',
       ),
     ],
   },

@@ -23,7 +23,7 @@ export function isOutvoted(answer: Answer | undefined): boolean {
  * Whether the acceptor was unreachable or starting. It is worth asking again, because it may be back before a silent
  * acceptor answers.
  */
-export function isAway(answer: Answer): boolean {
+export function isUnavailable(answer: Answer): boolean {
   return answer.type === 'refused' ? answer.reason === 'not-serving' : !('isGranted' in answer)
 }
 

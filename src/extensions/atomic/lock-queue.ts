@@ -53,14 +53,14 @@ export class LockQueue {
   /** The commands that want the lock, in their order of arrival. */
   #lockers: Waiter[] = []
   /** The commands that do not want the lock. They run in the batch that ends it. */
-  #riders: Waiter[] = []
+  #plainCommands: Waiter[] = []
   /** The jobs that `next` let through last. They may need several batches, and nothing overtakes them meanwhile. */
   #passed: readonly Waiter[] = []
   #timer: Timer | null = null
   /** Which waiters are tried next, even if no command ends the lock. */
   #due: 'nobody' | 'first' | 'all' = 'nobody'
   /** The attempt that was last seen holding the lock, and the monotonic time at which it was first seen. */
-  #met = { attempt: NO_ATTEMPT, at: 0 }
+  #holder = { attempt: NO_ATTEMPT, at: 0 }
   readonly #turnsMs: number[] = []
   /** The usual time from one holder to the next; 0 until it is known. */
   #turnMs = 0
@@ -72,7 +72,7 @@ export class LockQueue {
   }
 
   get isEmpty(): boolean {
-    return this.#lockers.length === 0 && this.#riders.length === 0
+    return this.#lockers.length === 0 && this.#plainCommands.length === 0
   }
 
   get lockers(): readonly Waiter[] {
@@ -86,10 +86,10 @@ export class LockQueue {
   add(job: Waiter, lock: Lock | null): boolean {
     const isNext = followsAtAnchor(job, lock)
     if (!isNext && !mayWait(job)) return false
-    if (job.command.locking === undefined) this.#ride(job)
+    if (job.command.locking === undefined) this.#addPlainCommand(job)
     else {
       const place = isNext ? 0 : this.#placeOf(job)
-      if (!job.isBlocked && this.#isHopeless(job, place)) return false
+      if (!job.isBlocked && this.#wouldMissDeadline(job, place)) return false
       this.#lockers.splice(place, 0, job)
       job.isBlocked = true
     }
@@ -107,7 +107,7 @@ export class LockQueue {
    * Takes the jobs that have arrived, and returns those to run now. `lock` is the key's lock, as far as it is known.
    */
   next(arrived: Waiter[], lock: Lock | null): Waiter[] {
-    if (lock === null) this.#meet(NO_ATTEMPT)
+    if (lock === null) this.#noteHolder(NO_ATTEMPT)
     if (this.isEmpty) return arrived
     const isStillPassing = arrived[0] !== undefined && this.#passed.includes(arrived[0])
     if (isStillPassing) return arrived
@@ -115,7 +115,7 @@ export class LockQueue {
     const others: Waiter[] = []
     for (const job of arrived) {
       if (job.isOver) continue
-      if (onlyDropsDecision(job, lock)) this.#ride(job)
+      if (onlyDropsDecision(job, lock)) this.#addPlainCommand(job)
       else if (endsLock(job)) ending.push(job)
       else if (!mustQueue(job, lock)) others.push(job)
       else if (!this.add(job, lock)) job.refuse()
@@ -130,15 +130,15 @@ export class LockQueue {
 
   /** The time since the queue first saw this lock, by the monotonic clock. */
   waitedMsFor({ attempt }: Lock): number {
-    this.#meet(attempt)
-    return this.#deps.clock.monotonic() - this.#met.at
+    this.#noteHolder(attempt)
+    return this.#deps.clock.monotonic() - this.#holder.at
   }
 
-  #meet(attempt: string): void {
-    if (this.#met.attempt === attempt) return
+  #noteHolder(attempt: string): void {
+    if (this.#holder.attempt === attempt) return
     const now = this.#deps.clock.monotonic()
-    if (this.#met.attempt !== NO_ATTEMPT) this.#noteTurn(now - this.#met.at)
-    this.#met = { attempt, at: now }
+    if (this.#holder.attempt !== NO_ATTEMPT) this.#noteTurn(now - this.#holder.at)
+    this.#holder = { attempt, at: now }
   }
 
   #noteTurn(turnMs: number): void {
@@ -148,8 +148,8 @@ export class LockQueue {
     if (turnsMs.length >= TURN_SAMPLES_MIN) this.#turnMs = turnsMs.toSorted((a, b) => a - b)[turnsMs.length >> 1] ?? 0
   }
 
-  #ride(job: Waiter): void {
-    this.#riders.push(job)
+  #addPlainCommand(job: Waiter): void {
+    this.#plainCommands.push(job)
     job.isBlocked = true
   }
 
@@ -197,13 +197,13 @@ export class LockQueue {
     // Refuse the leading jobs that have too little time left. If that applies to all jobs, the first one tries anyway.
     const firstInTime = this.#lockers.findIndex((job) => this.#hasTimeAfter(job, 0))
     for (const late of this.#lockers.splice(0, Math.max(0, firstInTime))) late.refuse()
-    const riders = this.#riders.filter((job) => !job.isOver)
+    const plainCommands = this.#plainCommands.filter((job) => !job.isOver)
     const lockers = this.#lockers.splice(0, this.#due === 'all' ? Infinity : 1)
-    this.#riders = []
+    this.#plainCommands = []
     this.#due = 'nobody'
     this.#cancelTimer()
     if (!this.isEmpty) this.#armTimer()
-    return [...riders, ...lockers]
+    return [...plainCommands, ...lockers]
   }
 
   /** Refuses the matching lock requests, and removes all that have ended. */
@@ -212,7 +212,7 @@ export class LockQueue {
     this.#lockers = this.#lockers.filter((job) => !job.isOver)
   }
 
-  #isHopeless(job: Waiter, place: number): boolean {
+  #wouldMissDeadline(job: Waiter, place: number): boolean {
     return place > 0 && !this.#hasTimeAfter(job, place) && this.#pausesIfRefused(job)
   }
 

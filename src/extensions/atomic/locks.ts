@@ -122,11 +122,11 @@ export class Locks {
     const { nowMs, canAsk } = this.#deps
     const id = lock.attempt + idOf(name)
     const ageMs = Math.max(waitedMs, ageOf(lock, nowMs()))
-    const isLost = ageMs >= lock.patienceMs || !canAsk(lock.owner)
-    if (this.#checking.has(id) || (!isLost && ageMs < ASK_AFTER_MS)) return
+    const isAbandoned = ageMs >= lock.patienceMs || !canAsk(lock.owner)
+    if (this.#checking.has(id) || (!isAbandoned && ageMs < ASK_AFTER_MS)) return
     this.#checking.add(id)
     try {
-      if (!isLost && (await this.#isRunning(lock))) return
+      if (!isAbandoned && (await this.#isRunning(lock))) return
       await Promise.all([this.resolve(name, { ...lock, writes: NO_WRITES }), this.#dropAbandonedWaiters(name, lock)])
     } finally {
       this.#checking.delete(id)

@@ -45,7 +45,7 @@ import {
   type Answer,
   describe,
   doubtOf,
-  isAway,
+  isUnavailable,
   isGranted,
   isOutvoted,
   mayHold,
@@ -71,7 +71,7 @@ export interface PaxosRoundDeps {
 export type Offer = Pick<AcceptRequest, 'ballot' | 'after' | 'addsData' | 'register'>
 
 /** The outcome of an accept phase. `refused`: no acceptor has the proposal. `unknown`: a later round may adopt it. */
-export type Fate = 'chosen' | 'refused' | 'unknown'
+export type AcceptOutcome = 'chosen' | 'refused' | 'unknown'
 
 type Phase = Omit<QuorumCall<Answer>, 'clock' | 'hedgeMs'> & Required<Pick<QuorumCall<Answer>, 'evaluate'>>
 
@@ -138,7 +138,7 @@ export class PaxosRound implements AcceptingRound {
       first,
       reserve: acceptors.filter((member) => !first.includes(member)),
       isSlow: (member) => replicas.slow.has(member),
-      asksAgain: isAway,
+      asksAgain: isUnavailable,
       ask: (member, done) => {
         asked.push(member)
         this.#ask(member, isStamping?.(member) ? { ...request, purpose: 'stamped-read' } : request, done)
@@ -233,7 +233,7 @@ export class PaxosRound implements AcceptingRound {
       ask: (member, done) => this.#ask(member, request, done),
       evaluate: (answers) => (isEnough(answers) ? 'enough' : doubtOf(answers)),
       isSlow: (member) => replicas.slow.has(member),
-      asksAgain: isAway,
+      asksAgain: isUnavailable,
     })
     if (!isEnough(answers)) return null
     this.#prepared = ballot
@@ -244,7 +244,7 @@ export class PaxosRound implements AcceptingRound {
    * Runs the accept phase. With `after`, the proposal is valid only once another acceptor has voted for it, so this
    * node votes after that one. Two other votes choose it without waiting for the local fsync.
    */
-  accept(offer: Offer, done: (fate: Fate) => void): void {
+  accept(offer: Offer, done: (outcome: AcceptOutcome) => void): void {
     const { dotAllocator, inProgress, replicas, canAsk } = this.#deps
     const dot = dotAllocator.next(this.address.partition)
     invariant(
@@ -256,9 +256,9 @@ export class PaxosRound implements AcceptingRound {
     const request = this.#acceptRequest(offer, dot)
     this.#addsData = offer.addsData
     const endWrite = inProgress(dot)
-    const end = (fate: Fate): void => {
+    const end = (outcome: AcceptOutcome): void => {
       endWrite()
-      done(fate)
+      done(outcome)
     }
     const isUsual = offer.after !== null && replicas.full.isEmpty && this.acceptors.every(canAsk)
     if (!isUsual) {
@@ -276,7 +276,7 @@ export class PaxosRound implements AcceptingRound {
   /**
    * Runs the full accept phase. If the fast path `fast` began it, its pending requests are reused instead of resent.
    */
-  async #acceptInFull(request: AcceptRequest, fast: FastAccept | null): Promise<Fate> {
+  async #acceptInFull(request: AcceptRequest, fast: FastAccept | null): Promise<AcceptOutcome> {
     const { dotAllocator, replicas } = this.#deps
     const { acceptors, self } = this
     const peers = acceptors.filter((member) => member !== self)
@@ -287,7 +287,7 @@ export class PaxosRound implements AcceptingRound {
     const isPeerFull = (peer: string): boolean => replicas.full.has(peer)
     const ask = isFull ? askingFullFirst(peers.filter(isPeerFull), askNow) : askNow
     const ownVote = request.after === null ? null : new OwnVoteLast(self, acceptors.length - 1, ask, askNow)
-    let wasLost = false
+    let hasMissedReply = false
     const answers = await this.#phase(null, {
       first: [self, ...peers],
       ask: (member, done) => (ownVote === null ? ask(member, request, done) : ownVote.ask(member, request, done)),
@@ -295,15 +295,15 @@ export class PaxosRound implements AcceptingRound {
       isSlow: (member) => (member === self ? ownVote?.isWaiting === true : replicas.slow.has(member)),
       asksAgain: (answer, member) => {
         // An acceptor whose reply never arrived may have voted, whatever it answers next.
-        wasLost ||= answer.type === 'failed'
-        return !isFull && member !== self && isAway(answer)
+        hasMissedReply ||= answer.type === 'failed'
+        return !isFull && member !== self && isUnavailable(answer)
       },
     })
     ownVote?.close()
     if (isChosen(answers)) return 'chosen'
     const hasVote = answers.values().some(isGranted)
     if (!hasVote) dotAllocator.abandon(request.partition, request)
-    const mayBeHeld = wasLost || acceptors.some((member) => mayHold(answers.get(member)))
+    const mayBeHeld = hasMissedReply || acceptors.some((member) => mayHold(answers.get(member)))
     return mayBeHeld ? 'unknown' : 'refused'
   }
 

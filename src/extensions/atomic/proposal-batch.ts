@@ -85,7 +85,7 @@ interface Results {
 const ROUND_MS = 1000
 const BACKOFF_MS_MAX = 64
 /** How many rounds in a row may fail for reasons other than a competing proposer. */
-const SETBACKS_MAX = 5
+const FAILED_ROUNDS_MAX = 5
 
 export class ProposalBatch {
   readonly #deps: ProposalBatchDeps
@@ -98,7 +98,7 @@ export class ProposalBatch {
   #roundStartedAt = 0
   #roundMs = ROUND_MS
   #rounds = 0
-  #setbacks = 0
+  #failedRounds = 0
   /** The ring version when the first round started. */
   #ringVersion = 0
 
@@ -159,8 +159,8 @@ export class ProposalBatch {
     if (wasSlow) this.#roundMs *= 2
     const { isContended } = round
     if (isContended) collisions.add(this.#key.id)
-    this.#setbacks = isContended ? 0 : this.#setbacks + 1
-    if (this.#setbacks > SETBACKS_MAX) return this.#fail()
+    this.#failedRounds = isContended ? 0 : this.#failedRounds + 1
+    if (this.#failedRounds > FAILED_ROUNDS_MAX) return this.#fail()
     if (this.#rounds === 1) return this.#startRound(null)
     const backoffMs = random.next() * Math.min(2 ** (this.#rounds - 1), BACKOFF_MS_MAX)
     clock.after(backoffMs, () => this.#startRound(null))
@@ -212,8 +212,8 @@ export class ProposalBatch {
     // Even a batch that changes nothing writes the register, so that every proposal in flight is either completed or
     // overridden.
     if (earlier === undefined) return this.#offer(round, this.#propose(register, ballot), ballot, null)
-    round.accept({ ballot, after: null, addsData: false, register: base.register }, (fate) =>
-      fate === 'chosen' ? this.#succeed(earlier) : this.#retry(round),
+    round.accept({ ballot, after: null, addsData: false, register: base.register }, (outcome) =>
+      outcome === 'chosen' ? this.#succeed(earlier) : this.#retry(round),
     )
   }
 
@@ -264,9 +264,9 @@ export class ProposalBatch {
     for (const job of jobs) invariant(!job.isOver, 'a command that has been answered is not proposed')
     const exposed = results.includes('locked') ? jobs.filter((_, at) => results[at] !== 'locked') : jobs
     for (const job of exposed) job.exposures++
-    round.accept({ ballot, after, addsData, register: encodeRegister(register) }, (fate) => {
-      if (fate === 'chosen') return this.#succeed({ jobs, results, lock })
-      if (fate === 'unknown') {
+    round.accept({ ballot, after, addsData, register: encodeRegister(register) }, (outcome) => {
+      if (outcome === 'chosen') return this.#succeed({ jobs, results, lock })
+      if (outcome === 'unknown') {
         this.#proposed ??= new Map()
         this.#proposed.set(ballot, { jobs, results, lock })
       } else {

@@ -61,8 +61,8 @@ export class SweepQueue {
       await Promise.resolve()
       const throttle = this.#limits.newThrottle?.()
       while (this.#waiting.size > 0) {
-        const mayGiveWay = throttle !== undefined && !throttle.isUrgent && this.#waiting.size <= WAITING_MAX / 2
-        if (mayGiveWay) await this.#sweepSmallBatch(throttle)
+        const mayThrottle = throttle !== undefined && !throttle.isUrgent && this.#waiting.size <= WAITING_MAX / 2
+        if (mayThrottle) await this.#sweepSmallBatch(throttle)
         else await this.#sweepBatch(this.#limits.keysMax)
       }
     } finally {

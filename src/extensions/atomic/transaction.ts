@@ -92,7 +92,7 @@ const ANCHOR_BYTES_MAX = 20 * 2 ** 20
 const KEYS_IN_TURN_MAX = 16
 const SELECTIVE_ATTEMPTS_MAX = 3
 /** How often a transaction starts over after a command whose outcome is unknown. */
-const LOSSES_MAX = 3
+const UNKNOWN_OUTCOMES_MAX = 3
 /** After a queue has refused it, a transaction pauses for about this share of its timeout, up to the limit. */
 const PAUSE_SHARE = 1 / 4
 const PAUSE_MS_MAX = 1000
@@ -119,7 +119,7 @@ interface Obstacle {
 }
 
 /** A decision that was sent and may take effect. */
-interface Doubt {
+interface DecisionInDoubt {
   readonly attempt: TransactionAttempt
   readonly decided: Lock
 }
@@ -139,10 +139,10 @@ export class Transaction {
   /** The keys that have answered although this node reaches too few of their replicas. */
   readonly #reachedIndirectly = new Set<string>()
   #attempts = 0
-  #losses = 0
+  #unknownOutcomes = 0
   /** The refusal of a key whose replicas are full. Later attempts take their locks anyway, but must not add data. */
   #full: CommandReply | null = null
-  #doubt: Doubt | null = null
+  #doubt: DecisionInDoubt | null = null
 
   /** `plan` is the plan for the anchor key. */
   constructor(deps: TransactionDeps, plan: KeyPlan, body: TransactionBody) {
@@ -239,10 +239,10 @@ export class Transaction {
       return true
     }
     if (reply.verdict === 'locked') return true
-    const isLost = reply.verdict === 'no-quorum' && reply.mayApply
-    if (!isLost) return false
-    this.#losses++
-    return this.#losses <= LOSSES_MAX
+    const isOutcomeUnknown = reply.verdict === 'no-quorum' && reply.mayApply
+    if (!isOutcomeUnknown) return false
+    this.#unknownOutcomes++
+    return this.#unknownOutcomes <= UNKNOWN_OUTCOMES_MAX
   }
 
   #newAttempt(): TransactionAttempt {

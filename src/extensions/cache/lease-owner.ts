@@ -8,7 +8,7 @@ import type { Clock } from '../../support/ports/clock.ts'
 import type { LeaseRequest } from '../../support/protocol/cache-messages.ts'
 import type { LeaseTable } from './lease-table.ts'
 
-export type LeaseQuestion = Pick<LeaseRequest, 'action' | 'id' | 'leaseMs' | 'writeTimestamp'>
+export type LeaseAction = Pick<LeaseRequest, 'action' | 'id' | 'leaseMs' | 'writeTimestamp'>
 
 /** `taken`: another holder has the lease. `unknown`: no primary replica answered in time. */
 export type LeaseOwnerAnswer = 'free' | 'taken' | 'unknown'
@@ -26,10 +26,10 @@ export interface LeaseOwnerDeps {
 export async function askLeaseOwner(
   { clock, peers, table }: LeaseOwnerDeps,
   { name, primaries, self, options }: KeyPlan,
-  question: LeaseQuestion,
+  leaseAction: LeaseAction,
   withinMs: number,
 ): Promise<LeaseOwnerAnswer> {
-  const request = { type: 'lease', ...name, ...question } as const
+  const request = { type: 'lease', ...name, ...leaseAction } as const
   const deadlineAt = clock.monotonic() + withinMs
   const replyOf = (isTaken: boolean): { type: LeaseOwnerAnswer } => ({ type: isTaken ? 'taken' : 'free' })
   // A lease owner answers at once, so these requests need no limit.

@@ -54,6 +54,7 @@ export interface LeaseCounts {
   granted: number
   /** The grants that were for early refresh, while the value was still fresh. */
   early: number
+  /** The lease writes that failed with `lease-lost`. */
   lost: number
   staleReads: number
   negativeReads: number
@@ -104,7 +105,7 @@ export class Leases {
     if (answer.type !== 'found' && answer.type !== 'not-found') return answer
     const plan = this.#plan(options, startedAt)
     if ('type' in plan) return plan
-    const seen = this.#judge(plan, answer)
+    const seen = this.#classify(plan, answer)
     const outcome = this.#wantsLease(seen) ? await this.#withLease(plan, seen, leaseMs) : seen
     if (outcome.lease.isStale) this.#counts.staleReads++
     if (outcome.lease.isNegative) this.#counts.negativeReads++
@@ -116,8 +117,8 @@ export class Leases {
     if ('type' in plan) return plan
     const nothing = emptyResult(plan, 1)
     if (parseStoredName(options.bucket).generation !== lease.generation) return { type: 'lease-lost', ...nothing }
-    const question = { action: 'hold', id: lease.id, leaseMs, writeTimestamp: lease.writeTimestamp } as const
-    const answer = await askLeaseOwner(this.#deps, plan, question, options.timeoutMs)
+    const leaseAction = { action: 'hold', id: lease.id, leaseMs, writeTimestamp: lease.writeTimestamp } as const
+    const answer = await askLeaseOwner(this.#deps, plan, leaseAction, options.timeoutMs)
     if (answer === 'unknown') {
       const replicas = plan.primaries.map((node) => ({ node, answer: 'failed' }))
       const counts = { operation: 'read', required: 1, acknowledged: 0 } as const
@@ -151,7 +152,7 @@ export class Leases {
   }
 
   /** Turns a miss into a stale hit if the expired value is within its stale window, and marks a negative entry. */
-  #judge({ settings }: KeyPlan, answer: Answer): Leased {
+  #classify({ settings }: KeyPlan, answer: Answer): Leased {
     if (answer.type === 'found') return { ...answer, lease: {} }
     const { expiredVersion, ...miss } = answer
     const nowMs = this.#deps.nowMs()
@@ -200,13 +201,13 @@ export class Leases {
     try {
       const id = 1 + Math.floor(this.#deps.random.next() * 2 ** 48)
       const bounded = { ...plan, deadlineAt: clock.monotonic() + leftMs }
-      const question = {
+      const leaseAction = {
         action: 'hold',
         id,
         leaseMs: Math.max(leaseMs, PROVISIONAL_LEASE_MS_MIN),
         writeTimestamp: null,
       } as const
-      const answer = await askLeaseOwner(this.#deps, plan, question, leftMs / 2)
+      const answer = await askLeaseOwner(this.#deps, plan, leaseAction, leftMs / 2)
       if (answer === 'taken') return pending()
       const known = answer === 'free' ? await readAllPrimaries(this.#deps, bounded, this.#deps.replicas.slow) : null
       let outcome = known?.replied ? this.#grant(plan, seen, known, id) : pending()
@@ -230,10 +231,10 @@ export class Leases {
     const [latest] = known.keyState.versions
     const [shown] = seen.type === 'found' ? seen.versions : []
     const isShown = latest && shown && sameDot(shown.dot, latest.dot)
-    const isNews = latest && !isShown && latest.timestamp >= (seen.context?.timestamp ?? 0)
-    const current = isNews ? this.#judge(plan, answerOf(plan, known, seen.context, nowMs)) : seen
+    const isNewer = latest && !isShown && latest.timestamp >= (seen.context?.timestamp ?? 0)
+    const current = isNewer ? this.#classify(plan, answerOf(plan, known, seen.context, nowMs)) : seen
     const isCached = current.type === 'found' ? !current.lease.isStale : current.lease.isNegative
-    if (isNews && isCached) return current
+    if (isNewer && isCached) return current
     if (isCached) this.#counts.early++
     const { generation } = parseStoredName(plan.name.bucket)
     const writeTimestamp = writeTimestampOf(known, nowMs, this.#deps.clockBoundMs)

@@ -27,7 +27,7 @@ export interface ReadCoalescerDeps {
  * The fraction of its timeout that a read may spend in the queue. Sharing a fan-out with an earlier deadline may
  * shorten its timeout by the same fraction again.
  */
-const LOSS_MAX = 1 / 8
+const TIMEOUT_SHARE_MAX = 1 / 8
 
 interface Caller {
   readonly options: GetOptions
@@ -39,7 +39,7 @@ interface Caller {
 interface Lane {
   readonly id: string
   /** The callers of the latest fan-out. */
-  flying: Caller[]
+  inFlight: Caller[]
   queued: Caller[]
   /** Starts the queued fan-out at `dueAt`, or closes the lane if nothing is queued by then. */
   timer: Timer | null
@@ -63,12 +63,12 @@ export class ReadCoalescer {
       const caller = { options, deadlineAt: now + options.timeoutMs, resolve, reject }
       const lane = this.#lanes.get(id)
       if (lane === undefined) {
-        const opened = { id, flying: [], queued: [caller], timer: null, dueAt: Infinity }
+        const opened = { id, inFlight: [], queued: [caller], timer: null, dueAt: Infinity }
         this.#lanes.set(id, opened)
         return this.#advance(opened)
       }
       lane.queued.push(caller)
-      this.#advanceBy(lane, now + Math.min(this.#deps.waitMsMax, options.timeoutMs * LOSS_MAX))
+      this.#advanceBy(lane, now + Math.min(this.#deps.waitMsMax, options.timeoutMs * TIMEOUT_SHARE_MAX))
     })
   }
 
@@ -88,7 +88,7 @@ export class ReadCoalescer {
     lane.timer?.cancel()
     lane.timer = null
     lane.dueAt = Infinity
-    lane.flying = callers
+    lane.inFlight = callers
     lane.queued = []
     const [first] = callers
     if (first === undefined) {
@@ -96,7 +96,7 @@ export class ReadCoalescer {
       return
     }
     const ended = (): void => {
-      if (lane.flying !== callers) return
+      if (lane.inFlight !== callers) return
       // A client that sends one read at a time is never delayed.
       const overlaps = callers.length + lane.queued.length > 1
       const nextAt = overlaps ? startedAt + gapMsOf(first.options) : startedAt
@@ -139,8 +139,8 @@ function byDeadline(callers: readonly Caller[], now: number): Caller[][] {
   const groups: Caller[][] = []
   let group: Caller[] = []
   for (const caller of callers.toSorted((a, b) => a.deadlineAt - b.deadlineAt)) {
-    const lostMs = Math.max(now, caller.deadlineAt) - Math.max(now, group[0]?.deadlineAt ?? now)
-    if (group.length === 0 || lostMs > caller.options.timeoutMs * LOSS_MAX) {
+    const shortenedByMs = Math.max(now, caller.deadlineAt) - Math.max(now, group[0]?.deadlineAt ?? now)
+    if (group.length === 0 || shortenedByMs > caller.options.timeoutMs * TIMEOUT_SHARE_MAX) {
       group = []
       groups.push(group)
     }

@@ -58,7 +58,9 @@ export class Increments {
         const askedAt = clock.monotonic()
         if (options.retryAgeMs)
           attempt = { ...attempt, retryAgeMs: options.retryAgeMs + Math.ceil(askedAt - startedAt) }
-        const answer = await (member === self ? this.#here(plan, attempt) : this.#send(member, plan, attempt, budgetMs))
+        const answer = await (member === self
+          ? this.#incrementLocally(plan, attempt)
+          : this.#send(member, plan, attempt, budgetMs))
         // A slow answer suggests that the primary was paused, so tell the next one that the increment was delayed.
         if (clock.monotonic() - askedAt >= PAUSE_MS_MIN) attempt = { ...attempt, delayedSince: startedAt }
         return answer
@@ -93,10 +95,10 @@ export class Increments {
     if (request.membersDigest !== this.#deps.clusterView()?.membersDigest) return 'stale-members'
     if (request.settingsVersion !== plan.settingsVersion || plan.settings.conflict !== 'counter')
       return 'stale-settings'
-    return plan.primaries.includes(plan.self) ? this.#here(plan, options).then(replyOf) : 'not-home'
+    return plan.primaries.includes(plan.self) ? this.#incrementLocally(plan, options).then(replyOf) : 'not-home'
   }
 
-  async #here(plan: KeyPlan, options: IncrementOptions): Promise<IncrementOutcome> {
+  async #incrementLocally(plan: KeyPlan, options: IncrementOptions): Promise<IncrementOutcome> {
     const { clock, clockBoundMs } = this.#deps
     const firstSentMs = options.retryAgeMs === undefined ? null : clock.now() - options.retryAgeMs - clockBoundMs
     const edit = incrementing(options, firstSentMs, this.surveys.take(plan.name))

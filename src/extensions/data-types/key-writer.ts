@@ -230,7 +230,7 @@ export class KeyWriter<State> {
     const mayMissWrites = doubtsExpiry || (found.type === 'read' && found.mayMissWrites)
     const reported = { ...diagnostics, receipt: mayMissWrites ? notStrict(written) : written }
     if (result.verdict.state === 'failed')
-      answerLost(draft, writeFailure(effectivePlan, result, reported), exposedBefore)
+      answerFailed(draft, writeFailure(effectivePlan, result, reported), exposedBefore)
     else answerWritten(draft, version, keyState, reported)
   }
 
@@ -294,11 +294,11 @@ export class KeyWriter<State> {
     const mustInclude = typeof context === 'object' && !context.seen.isEmpty ? context.seen : null
     const plan = this.#planOf(job)
     if (!needsRead(job)) return readCurrent(this.#deps, this.#reach, plan, mustInclude, explanation)
-    const question = (asked: KeyPlan): KeyPlan => baseReadPlan(asked, this.#deps.clock.monotonic())
-    const read = await readUnderCurrentSettings(this.#deps, this.#reach, plan, question, mustInclude, explanation)
+    const readPlanOf = (asked: KeyPlan): KeyPlan => baseReadPlan(asked, this.#deps.clock.monotonic())
+    const read = await readUnderCurrentSettings(this.#deps, this.#reach, plan, readPlanOf, mustInclude, explanation)
     const lowered = read.found.type === 'read' ? plan : this.#planOf(job)
     if (lowered.r >= plan.r) return read
-    return readUnderCurrentSettings(this.#deps, this.#reach, lowered, question, mustInclude, explanation)
+    return readUnderCurrentSettings(this.#deps, this.#reach, lowered, readPlanOf, mustInclude, explanation)
   }
 
   /** Applies the jobs' edits in order, and answers the jobs that are refused or have nothing to write. */
@@ -418,7 +418,7 @@ function answerWritten<State>(draft: Draft<State>, version: Version, keyState: K
 }
 
 /** Fails the draft's jobs. The outcome is `unknown` for an edit of which an earlier attempt is stored. */
-function answerLost<State>(draft: Draft<State>, failure: Failure, exposedBefore: ReadonlySet<Job<State>>): void {
+function answerFailed<State>(draft: Draft<State>, failure: Failure, exposedBefore: ReadonlySet<Job<State>>): void {
   for (const job of draft.applied.keys()) {
     const isInDoubt = 'outcome' in failure && exposedBefore.has(job)
     job.end(isInDoubt ? { ...failure, outcome: 'unknown' } : failure)

@@ -22,7 +22,7 @@ import type {
 } from '../../support/protocol/snapshot-messages.ts'
 import type { Logger } from '../../support/telemetry/log.ts'
 import { HoldAllowance } from './hold-allowance.ts'
-import { partsToDisplace, partToShed } from './snapshot-eviction.ts'
+import { partsToEvictForSlot, partToEvictForMemory } from './snapshot-eviction.ts'
 import { UNUSED_MS_MAX } from './limits.ts'
 import { MarkedState } from './marked-state.ts'
 
@@ -112,7 +112,7 @@ export class Holder {
     const refusal = this.#whyNotHold(request)
     if (refusal !== null) return { type: 'snapshot-hold', refusal, mark: 0 }
     const now = clock.monotonic()
-    const displaced = partsToDisplace([...this.#parts.values()], request, now)
+    const displaced = partsToEvictForSlot([...this.#parts.values()], request, now)
     if (displaced === null) return { type: 'snapshot-hold', refusal: 'too-many', mark: 0 }
     for (const part of displaced) this.end(part.request.nonce, 'unused')
 
@@ -249,7 +249,7 @@ export class Holder {
   /** Ends parts until the others fit. */
   #shrinkTo(bytesMax: number, cause: 'budget' | 'memory'): void {
     while (this.#bytes > bytesMax) {
-      const { state, request } = partToShed([...this.#parts.values()], this.#deps.clock.monotonic())
+      const { state, request } = partToEvictForMemory([...this.#parts.values()], this.#deps.clock.monotonic())
       this.#counts.overBudget++
       this.#deps.logger.warn({ bytes: state.bytes, bytesMax }, WARNINGS[cause])
       this.end(request.nonce, cause)

@@ -9,9 +9,9 @@ import type { SnapshotObstacle, TakeReply, TakeRequest } from '../../support/pro
 import { membersInOrder } from './holders.ts'
 import { HOLD_MS_MAX } from './limits.ts'
 import type { Rounds } from './rounds.ts'
-import { noSnapshot, SnapshotTry, type TakeOutcome, type TakingDeps } from './snapshot-coordinator.ts'
+import { noSnapshot, SnapshotAttempt, type TakeOutcome, type SnapshotCoordinatorDeps } from './snapshot-coordinator.ts'
 
-export interface RequestingDeps extends TakingDeps {
+export interface RequestingDeps extends SnapshotCoordinatorDeps {
   readonly rounds: Rounds
 }
 
@@ -21,7 +21,7 @@ const PAUSE_MS = 300
 /** The time that a remote coordinator gets for an attempt and its reply, once the round has begun. */
 const FORWARDED_TRY_MS = 3 * HOLD_MS_MAX
 /** The obstacles that may be gone after the pause. A refusal for a stale table also makes the members sync it. */
-const PASSING: ReadonlySet<SnapshotObstacle> = new Set([
+const TRANSIENT: ReadonlySet<SnapshotObstacle> = new Set([
   'too-slow',
   'too-frequent',
   'bucket-change',
@@ -37,8 +37,8 @@ export async function takeSnapshot(
   const { clock } = deps
   const lastStartAt = clock.monotonic() + timeoutMs - HOLD_MS_MAX
   for (let tries = 1; ; tries++) {
-    const outcome = new SnapshotTry(deps, buckets).knownObstacle() ?? (await tryOnce(deps, buckets, lastStartAt))
-    if (outcome.type === 'taken' || !PASSING.has(outcome.obstacle)) return outcome
+    const outcome = new SnapshotAttempt(deps, buckets).knownObstacle() ?? (await tryOnce(deps, buckets, lastStartAt))
+    if (outcome.type === 'taken' || !TRANSIENT.has(outcome.obstacle)) return outcome
     if (tries === TRIES_MAX || clock.monotonic() + PAUSE_MS >= lastStartAt) return outcome
     await sleep(clock, PAUSE_MS)
   }
@@ -78,7 +78,7 @@ export async function answerTake(deps: RequestingDeps, { buckets, waitMs }: Take
 async function tryInRound(deps: RequestingDeps, buckets: readonly string[], waitMs: number): Promise<TakeOutcome> {
   const { rounds } = deps
   const runTry = async (): Promise<TakeOutcome> => {
-    const outcome = await new SnapshotTry(deps, buckets).run()
+    const outcome = await new SnapshotAttempt(deps, buckets).run()
     if (outcome.type === 'no-snapshot' && outcome.obstacle === 'too-frequent') rounds.slowDown()
     return outcome
   }

@@ -16,7 +16,7 @@ import type { HoldReply, HoldRequest, ResumeReply, SnapshotObstacle } from '../.
 import { type HoldersDeps, membersInOrder, release } from './holders.ts'
 import { HOLD_MS_MAX } from './limits.ts'
 
-export interface TakingDeps extends HoldersDeps {
+export interface SnapshotCoordinatorDeps extends HoldersDeps {
   readonly clock: Clock
   readonly random: Random
   /** The current time for expiry checks, in Unix milliseconds. */
@@ -42,15 +42,15 @@ export type TakeOutcome = { readonly type: 'taken'; readonly id: SnapshotId } | 
 const CONFIRM_MS = HOLD_MS_MAX * 0.8
 const RESUME_BUDGET_MS = 1000
 
-export class SnapshotTry {
-  readonly #deps: TakingDeps
+export class SnapshotAttempt {
+  readonly #deps: SnapshotCoordinatorDeps
   readonly #view: ClusterView
   readonly #request: HoldRequest
   readonly #replicationFactors: readonly number[]
   readonly #areAtomic: boolean
 
   /** `names` are those of atomic buckets, without duplicates. */
-  constructor(deps: TakingDeps, names: readonly string[]) {
+  constructor(deps: SnapshotCoordinatorDeps, names: readonly string[]) {
     const view = deps.clusterView()
     const buckets = names.map((name) => {
       const bucket = deps.storedNameOf(name)
@@ -81,12 +81,12 @@ export class SnapshotTry {
 
     const holds = await this.#hold(asked)
     const marks = marksIn(holds)
-    if (!this.#suffice([...marks.keys()])) {
+    if (!this.#areEnough([...marks.keys()])) {
       deps.background(release(deps, asked, nonce))
       // If the attempt has failed before its deadline, do not report the members that have yet to answer.
-      const isOverEarly = !this.#maySuffice(asked, holds)
-      const judged = isOverEarly ? members.filter((member) => holds.has(member) || !asked.includes(member)) : members
-      return obstacleIn(judged, asked, holds)
+      const isOverEarly = !this.#mayBeEnough(asked, holds)
+      const reported = isOverEarly ? members.filter((member) => holds.has(member) || !asked.includes(member)) : members
+      return obstacleIn(reported, asked, holds)
     }
 
     // All members in `marks` have confirmed, and none has been told to resume. This is the instant of the snapshot.
@@ -97,7 +97,7 @@ export class SnapshotTry {
     const counted = await resumed
 
     const uncounted = [...marks.keys()].filter((member) => !counted.includes(member))
-    if (!this.#suffice(counted)) {
+    if (!this.#areEnough(counted)) {
       deps.background(release(deps, [...marks.keys()], nonce))
       return noSnapshot('too-slow', uncounted)
     }
@@ -114,7 +114,7 @@ export class SnapshotTry {
     if (outdated.length > 0) return noSnapshot('upgrade-required', outdated)
     if (ring.pending !== null) return noSnapshot('membership-change', [])
     if (!this.#areAtomic) return noSnapshot('bucket-change', [])
-    return this.#suffice(inReach) ? null : noSnapshot('members-unreachable', this.#othersThan(inReach))
+    return this.#areEnough(inReach) ? null : noSnapshot('members-unreachable', this.#othersThan(inReach))
   }
 
   /** Asks the members to hold. Returns their answers once enough of them hold, or once that has become impossible. */
@@ -127,16 +127,16 @@ export class SnapshotTry {
       first: asked,
       ask: (member, done) => void ask(member, this.#request, HOLD_MS_MAX).then(done),
       evaluate: (answers) => {
-        const isDecided = this.#suffice([...marksIn(answers).keys()]) || !this.#maySuffice(asked, answers)
+        const isDecided = this.#areEnough([...marksIn(answers).keys()]) || !this.#mayBeEnough(asked, answers)
         return isDecided ? 'enough' : 'open'
       },
     })
   }
 
   /** Whether the holders would suffice if all that have not answered yet were to hold. */
-  #maySuffice(asked: readonly string[], answers: ReadonlyMap<string, HoldReply | RequestFailure>): boolean {
+  #mayBeEnough(asked: readonly string[], answers: ReadonlyMap<string, HoldReply | RequestFailure>): boolean {
     const marks = marksIn(answers)
-    return this.#suffice(asked.filter((member) => marks.has(member) || !answers.has(member)))
+    return this.#areEnough(asked.filter((member) => marks.has(member) || !answers.has(member)))
   }
 
   /** Tells the members to resume. Returns those that were still holding, as soon as there are enough of them. */
@@ -151,13 +151,13 @@ export class SnapshotTry {
         const mark = marks.get(member) as number
         void ask(member, { type: 'snapshot-resume', nonce, mark }, RESUME_BUDGET_MS).then(done)
       },
-      evaluate: (answers) => (this.#suffice(stillHolding(answers)) ? 'enough' : 'open'),
+      evaluate: (answers) => (this.#areEnough(stillHolding(answers)) ? 'enough' : 'open'),
     })
     return stillHolding(answers)
   }
 
   /** Whether these members are a majority of the primary replicas of every partition of every bucket. */
-  #suffice(members: readonly string[]): boolean {
+  #areEnough(members: readonly string[]): boolean {
     const absent = this.#othersThan(members)
     return this.#replicationFactors.every((n) => hasMajorities(this.#view.ring, n, absent))
   }

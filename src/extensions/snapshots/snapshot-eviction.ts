@@ -19,7 +19,7 @@ interface Candidate {
 }
 
 /** The idle parts to evict to make room for the request, least recently used first. Null if they are not enough. */
-export function partsToDisplace<Part extends Candidate>(
+export function partsToEvictForSlot<Part extends Candidate>(
   parts: readonly Part[],
   request: Request,
   now: number,
@@ -39,7 +39,7 @@ export function partsToDisplace<Part extends Candidate>(
 /**
  * The part to evict to free memory: the largest of those that are idle or were never read, or else the largest of all.
  */
-export function partToShed<Part extends Candidate>(parts: readonly Part[], now: number): Part {
+export function partToEvictForMemory<Part extends Candidate>(parts: readonly Part[], now: number): Part {
   const bySize = parts.filter(({ state }) => state.bytes > 0).sort((a, b) => b.state.bytes - a.state.bytes)
   const part = bySize.find((one) => !one.wasRead || isIdle(one, now)) ?? bySize[0]
   invariant(part !== undefined, 'saved records belong to a part')

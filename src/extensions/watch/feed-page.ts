@@ -41,7 +41,7 @@ export interface FeedPageDeps {
   readonly reads: WorkPool
 }
 
-export interface PageQuestion {
+export interface PageQuery {
   readonly view: ClusterView
   readonly stored: string
   readonly prefix: string
@@ -71,7 +71,7 @@ export interface Change {
   readonly outcome: Found | NotFound
 }
 
-interface Place {
+interface PartitionScan {
   readonly index: number
   readonly partition: PartitionId
   progress: Progress
@@ -81,7 +81,7 @@ interface Place {
 }
 
 /** The changes that one replica reported for each partition, or null for none. An unexamined partition is absent. */
-type Findings = Map<Place, ChangedPartition | null>
+type Findings = Map<PartitionScan, ChangedPartition | null>
 
 export const PAGE_BYTES_MAX: number = 4 << 20
 /** The size limit of a page when memory is short. Such a page usually fits into the reserve for small responses. */
@@ -110,7 +110,7 @@ export class FeedPage {
   /** Why a partition could not be finished. Null if the replicas merely disagreed for a moment. */
   failure: (Failure & { readonly key?: string }) | null = null
   readonly #deps: FeedPageDeps
-  readonly #question: PageQuestion
+  readonly #query: PageQuery
   readonly #quorum: number
   /**
    * The R for reading a changed key. A read is strict only if W replicas are known to hold its result, so it must ask
@@ -128,15 +128,15 @@ export class FeedPage {
   /** See `FeedCursor.next`. */
   #next: number
 
-  constructor(deps: FeedPageDeps, question: PageQuestion, cursor: FeedCursor) {
-    const { ring, settingsOf } = question.view
-    const { settings, lowestW } = settingsOf(question.stored)
+  constructor(deps: FeedPageDeps, query: PageQuery, cursor: FeedCursor) {
+    const { ring, settingsOf } = query.view
+    const { settings, lowestW } = settingsOf(query.stored)
     const { n, r, w, conflict } = settings
     const size = ring.effectiveN(n)
     const overlapping = Math.max(effectiveQuorum(r, size), size - effectiveQuorum(lowestW ?? w, size) + 1)
     this.#deps = deps
-    this.#question = question
-    const hasRoom = question.hasRoomFor?.(RESPONSE_BYTES_PER_PAGE) ?? true
+    this.#query = query
+    const hasRoom = query.hasRoomFor?.(RESPONSE_BYTES_PER_PAGE) ?? true
     this.#bytesMax = hasRoom ? PAGE_BYTES_MAX : SHORT_PAGE_BYTES_MAX
     this.cursor = cursor
     this.#next = cursor.next
@@ -149,22 +149,22 @@ export class FeedPage {
   }
 
   get #isFull(): boolean {
-    const { limit } = this.#question
+    const { limit } = this.#query
     if (this.lacksRoom) return true
     return limit > 0 && (this.#outcomes.size + this.lost.size >= limit || this.#bytes >= this.#bytesMax)
   }
 
   async fill(previous: Comparison | undefined): Promise<Comparison> {
     const due = previous?.quorum === this.#quorum ? await this.#dueSince(previous) : null
-    const places = this.#placesOf(due)
-    await this.#askQuorum(places)
+    const scans = this.#scansOf(due)
+    await this.#askQuorum(scans)
     this.changes = [...this.#outcomes].map(([key, outcome]) => ({ key, outcome }))
 
     const partitions = this.cursor.partitions.slice()
-    const moved = places.filter(({ index, progress }) => progress !== partitions[index])
+    const moved = scans.filter(({ index, progress }) => progress !== partitions[index])
     for (const { index, progress } of moved) partitions[index] = progress
     if (moved.length > 0) this.cursor = { partitions, next: this.#next }
-    const open = places.filter(({ covered }) => covered < this.#quorum).map(({ partition }) => partition)
+    const open = scans.filter(({ covered }) => covered < this.#quorum).map(({ partition }) => partition)
     return { quorum: this.#quorum, versions: this.#versions, open, isCaughtUp: !this.more }
   }
 
@@ -182,7 +182,7 @@ export class FeedPage {
   }
 
   async #fetchClocks(member: string): Promise<void> {
-    const { view, stored, timeoutMs } = this.#question
+    const { view, stored, timeoutMs } = this.#query
     if (this.#tables.has(member) || !this.#deps.featureLevels.supports(member, 'clocks')) return
     const table = await this.#deps.replicaClocks.current(member, view, stored, timeoutMs / 2)
     if (table === null) this.#failed.add(member)
@@ -193,39 +193,39 @@ export class FeedPage {
   }
 
   /** Creates the scans of the due partitions, or of all if `due` is null, in the order in which they are served. */
-  #placesOf(due: ReadonlySet<PartitionId> | null): Place[] {
+  #scansOf(due: ReadonlySet<PartitionId> | null): PartitionScan[] {
     const { partitions, next } = this.cursor
-    const places: Place[] = []
-    for (let at = 0; at < partitions.length && places.length !== due?.size; at++) {
+    const scans: PartitionScan[] = []
+    for (let at = 0; at < partitions.length && scans.length !== due?.size; at++) {
       const index = (next + at) % partitions.length
-      const partition = this.#question.partitions[index] as PartitionId
+      const partition = this.#query.partitions[index] as PartitionId
       if (due === null || due.has(partition))
-        places.push({ index, partition, progress: partitions[index] as Progress, asked: [], covered: 0 })
+        scans.push({ index, partition, progress: partitions[index] as Progress, asked: [], covered: 0 })
     }
     // Partitions that have finished their first pass go first, or their positions would expire during a long one.
-    return places.sort((a, b) => Number(a.progress.seen === null) - Number(b.progress.seen === null))
+    return scans.sort((a, b) => Number(a.progress.seen === null) - Number(b.progress.seen === null))
   }
 
-  async #askQuorum(all: readonly Place[]): Promise<void> {
-    let places = all
-    for (let step = 0; step < this.#quorum && places.length > 0 && !this.#isFull; step++) {
-      const found = await this.#find(places)
+  async #askQuorum(all: readonly PartitionScan[]): Promise<void> {
+    let scans = all
+    for (let step = 0; step < this.#quorum && scans.length > 0 && !this.#isFull; step++) {
+      const found = await this.#find(scans)
       if (this.isExpired) return
-      const finished = this.#question.limit === 0 ? skip(places, found) : await this.#emit(places, found)
+      const finished = this.#query.limit === 0 ? skip(scans, found) : await this.#emit(scans, found)
       const skipsReplicas = this.#isFull && step + 1 < this.#quorum
-      if (finished.length < places.length || skipsReplicas) this.more = true
-      places = finished
+      if (finished.length < scans.length || skipsReplicas) this.more = true
+      scans = finished
     }
   }
 
   /** Asks one more replica about each partition. */
-  async #find(places: readonly Place[]): Promise<Findings> {
+  async #find(scans: readonly PartitionScan[]): Promise<Findings> {
     const found: Findings = new Map()
-    for (let open = places; open.length > 0;) {
-      const byMember = Map.groupBy(open, (place) => this.#nextReplica(place))
+    for (let open = scans; open.length > 0;) {
+      const byMember = Map.groupBy(open, (scan) => this.#nextReplica(scan))
       const again = await Promise.all(
         [...byMember].map(async ([member, own]) =>
-          member === undefined ? this.#noteNoQuorum(own[0] as Place) : await this.#findAt(member, own, found),
+          member === undefined ? this.#noteNoQuorum(own[0] as PartitionScan) : await this.#findAt(member, own, found),
         ),
       )
       open = again.flat()
@@ -234,21 +234,21 @@ export class FeedPage {
   }
 
   /** Adds the member's changes to `found`, and returns the scans that need another replica. */
-  async #findAt(member: string, places: readonly Place[], found: Findings): Promise<readonly Place[]> {
+  async #findAt(member: string, scans: readonly PartitionScan[], found: Findings): Promise<readonly PartitionScan[]> {
     // To move to the present, a cursor needs every replica's durable clock, also one that it covers.
-    if (this.#question.limit > 0) await this.#fetchClocks(member)
-    if (this.#failed.has(member)) return places
+    if (this.#query.limit > 0) await this.#fetchClocks(member)
+    if (this.#failed.has(member)) return scans
     const table = this.#tables.get(member)
-    const unserved: Place[] = []
-    const behind: Place[] = []
-    for (const place of places) {
-      const { seen } = place.progress
-      const clock = table?.clockOf(place.partition)
-      if (clock === null) unserved.push(place)
+    const unserved: PartitionScan[] = []
+    const behind: PartitionScan[] = []
+    for (const scan of scans) {
+      const { seen } = scan.progress
+      const clock = table?.clockOf(scan.partition)
+      if (clock === null) unserved.push(scan)
       else if (seen !== null && clock?.isSubsetOf(seen)) {
-        found.set(place, null)
-        place.covered++
-      } else behind.push(place)
+        found.set(scan, null)
+        scan.covered++
+      } else behind.push(scan)
     }
     if (behind.length === 0) return unserved
 
@@ -260,8 +260,8 @@ export class FeedPage {
     this.isExpired ||= reply.isExpired
     const changed = new Map(reply.changed.map((one) => [one.partition, one]))
     const unavailable = new Set(reply.unavailable)
-    for (const place of behind.slice(0, reply.examined))
-      if (!unavailable.has(place.partition)) found.set(place, changed.get(place.partition) ?? null)
+    for (const scan of behind.slice(0, reply.examined))
+      if (!unavailable.has(scan.partition)) found.set(scan, changed.get(scan.partition) ?? null)
     return [...unserved, ...behind.filter(({ partition }) => unavailable.has(partition))]
   }
 
@@ -271,8 +271,8 @@ export class FeedPage {
   }
 
   /** Chooses the next replica to ask: this node first, then in preference order. */
-  #nextReplica({ partition, asked }: Place): string | undefined {
-    const { ring, self } = this.#question.view
+  #nextReplica({ partition, asked }: PartitionScan): string | undefined {
+    const { ring, self } = this.#query.view
     const { readers } = ring.quorumsOf(partition)
     const isLeft = (member: string): boolean => !asked.includes(member) && this.#isUsable(member)
     const member = readers.includes(self) && isLeft(self) ? self : readers.find(isLeft)
@@ -280,9 +280,9 @@ export class FeedPage {
     return member
   }
 
-  #ask(member: string, places: readonly Place[]): Promise<ChangesReply | RequestFailure> {
-    const { view, stored, prefix, limit, timeoutMs } = this.#question
-    const positions = places.map(({ partition, progress: { seen, pass } }) => ({
+  #ask(member: string, scans: readonly PartitionScan[]): Promise<ChangesReply | RequestFailure> {
+    const { view, stored, prefix, limit, timeoutMs } = this.#query
+    const positions = scans.map(({ partition, progress: { seen, pass } }) => ({
       partition,
       seen: seen && limit > 0 ? encodeDotSet(seen) : null,
       after: pass?.after ?? '',
@@ -300,8 +300,8 @@ export class FeedPage {
     return this.#deps.replicas.request(member, request, { budgetMs: timeoutMs / 2 })
   }
 
-  #noteNoQuorum({ partition, asked }: Place): Place[] {
-    const { ring, self } = this.#question.view
+  #noteNoQuorum({ partition, asked }: PartitionScan): PartitionScan[] {
+    const { ring, self } = this.#query.view
     const { readers } = ring.quorumsOf(partition)
     const answerOf = (node: string): string => {
       if (this.#failed.has(node)) return 'failed'
@@ -325,35 +325,35 @@ export class FeedPage {
   }
 
   /** Reads the changed keys until the page is full, and advances the cursor. Returns the scans that are finished. */
-  async #emit(places: readonly Place[], found: Findings): Promise<Place[]> {
-    const queue = places.flatMap((place) => found.get(place)?.keys.map((key) => ({ place, key })) ?? [])
-    const emitted = new Map<Place, number>()
-    const stalled = new Set<Place>()
+  async #emit(scans: readonly PartitionScan[], found: Findings): Promise<PartitionScan[]> {
+    const queue = scans.flatMap((scan) => found.get(scan)?.keys.map((key) => ({ scan, key })) ?? [])
+    const emitted = new Map<PartitionScan, number>()
+    const stalled = new Set<PartitionScan>()
     using room = queue.length > 0 ? await this.#roomFor(queue.length) : undefined
     this.lacksRoom = room === null
     while (queue.length > 0 && !this.#isFull) {
-      const group = queue.splice(0, this.#groupSize()).filter(({ place }) => !stalled.has(place))
+      const group = queue.splice(0, this.#groupSize()).filter(({ scan }) => !stalled.has(scan))
       const outcomes = await Promise.all(group.map(({ key }) => this.#read(key)))
-      for (const [at, { place, key }] of group.entries()) {
+      for (const [at, { scan, key }] of group.entries()) {
         const outcome = outcomes[at]
-        if (!outcome) stalled.add(place)
-        if (!outcome || stalled.has(place) || this.#isFull) continue
+        if (!outcome) stalled.add(scan)
+        if (!outcome || stalled.has(scan) || this.#isFull) continue
         if (outcome.type === 'value-lost') this.lost.add(key.key)
         else this.#outcomes.set(key.key, outcome)
         if (outcome.type === 'found')
           for (const { content } of outcome.versions) this.#bytes += content?.bytes.length ?? 0
-        emitted.set(place, (emitted.get(place) ?? 0) + 1)
-        this.#next = place.index + 1
+        emitted.set(scan, (emitted.get(scan) ?? 0) + 1)
+        this.#next = scan.index + 1
       }
       // If a whole group failed, stop: each further group could take as long to fail.
       if (outcomes.every((outcome) => outcome === null) && outcomes.length > 1) break
     }
     this.isStalled ||= stalled.size > 0
-    return places.filter((place) => advancePast(place, found.get(place), emitted.get(place) ?? 0))
+    return scans.filter((scan) => advancePast(scan, found.get(scan), emitted.get(scan) ?? 0))
   }
 
   #roomFor(keys: number): Promise<Disposable | null> {
-    const { limit, timeoutMs } = this.#question
+    const { limit, timeoutMs } = this.#query
     const bytes = Math.min(keys, limit) * Math.max(READ_BYTES_MIN, this.#deps.largestValueBytes())
     // A page that holds values does not wait, because nothing would bound the memory of the waiting pages.
     return this.#deps.reads.reserve(Math.min(bytes, PAGE_BYTES_MAX), this.isEmpty ? timeoutMs / 2 : 0)
@@ -365,7 +365,7 @@ export class FeedPage {
     const largestBytes = this.#deps.largestValueBytes()
     const likelyBytes = count === 0 ? largestBytes : this.#bytes / count
     const byBytes = Math.min((this.#bytesMax - this.#bytes) / likelyBytes, GROUP.bytesMax / largestBytes)
-    return Math.min(Math.ceil(byBytes), GROUP.keysMax, this.#question.limit - count)
+    return Math.min(Math.ceil(byBytes), GROUP.keysMax, this.#query.limit - count)
   }
 
   /** Reads a changed key. Returns null if no strict read includes the change yet. */
@@ -375,14 +375,14 @@ export class FeedPage {
     revision,
     isLive,
   }: ChangedKey): Promise<Found | NotFound | { readonly type: 'value-lost' } | null> {
-    const { stored, timeoutMs } = this.#question
+    const { stored, timeoutMs } = this.#query
     const { bucket, generation } = parseStoredName(stored)
     const options = { bucket, key, r: this.#readQuorum, sloppy: false, timeoutMs, isFresh: true, trustsAbsence: true }
     const seen = decodeDotSet(dots)
     for (const context of [undefined, { ...EMPTY_CONTEXT, seen, generation }]) {
       const outcome = await this.#deps.get(context ? { ...options, context } : options)
       if (outcome.type === 'context-not-reached') return null
-      if (outcome.type === 'value-lost' && this.#question.skipsLost) return outcome
+      if (outcome.type === 'value-lost' && this.#query.skipsLost) return outcome
       if (outcome.type !== 'found' && outcome.type !== 'not-found') {
         this.failure = { ...outcome, key }
         return null
@@ -406,24 +406,24 @@ export class FeedPage {
  * Moves the cursor past the first `emitted` of the changed keys, and returns whether the partition is finished. `changed`
  * is null if the replica found no change, and undefined if no replica examined the partition.
  */
-function advancePast(place: Place, changed: ChangedPartition | null | undefined, emitted: number): boolean {
+function advancePast(scan: PartitionScan, changed: ChangedPartition | null | undefined, emitted: number): boolean {
   if (changed === undefined) return false
   if (changed === null) return true
   const endsPass = changed.isComplete && emitted === changed.keys.length
   // A pass that began on an earlier page says nothing about what has changed since.
-  const isCurrent = endsPass && place.progress.pass === null
+  const isCurrent = endsPass && scan.progress.pass === null
   const after = endsPass ? null : changed.keys[emitted - 1]?.key
-  if (after !== undefined) place.progress = advance(place.progress, decodeDotSet(changed.clock), after)
+  if (after !== undefined) scan.progress = advance(scan.progress, decodeDotSet(changed.clock), after)
   return isCurrent
 }
 
 /** Moves the cursor to the present. It keeps only dots that all asked replicas have, as reads may miss the others. */
-function skip(places: readonly Place[], found: Findings): Place[] {
-  return places.filter((place) => {
-    const changed = found.get(place)
+function skip(scans: readonly PartitionScan[], found: Findings): PartitionScan[] {
+  return scans.filter((scan) => {
+    const changed = found.get(scan)
     if (!changed) return false
     const clock = decodeDotSet(changed.clock)
-    place.progress = { seen: place.progress.seen?.intersect(clock) ?? clock, pass: null }
+    scan.progress = { seen: scan.progress.seen?.intersect(clock) ?? clock, pass: null }
     return true
   })
 }

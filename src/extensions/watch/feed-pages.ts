@@ -6,7 +6,7 @@
 // page waits for room before it reads values. So the small pages of consumers that have caught up run side by side.
 
 import type { FeedCursor } from './feed-cursor.ts'
-import { type Comparison, FeedPage, type FeedPageDeps, PAGE_BYTES_MAX, type PageQuestion } from './feed-page.ts'
+import { type Comparison, FeedPage, type FeedPageDeps, PAGE_BYTES_MAX, type PageQuery } from './feed-page.ts'
 import { SharedCalls } from './shared-calls.ts'
 import { WorkPool } from './work-pool.ts'
 
@@ -28,25 +28,25 @@ export class FeedPages {
   /**
    * Returns the page after the cursor. A cursor belongs to one feed, so it implies the bucket, prefix and partitions.
    */
-  after(cursor: FeedCursor, question: PageQuestion): Promise<FeedPage | 'overloaded'> {
-    const { view, stored, limit, timeoutMs, skipsLost } = question
+  after(cursor: FeedCursor, query: PageQuery): Promise<FeedPage | 'overloaded'> {
+    const { view, stored, limit, timeoutMs, skipsLost } = query
     const calls = this.#calls.get(cursor) ?? new SharedCalls<FeedPage | 'overloaded'>(this.#deps.clock)
     this.#calls.set(cursor, calls)
     const { version } = view.settingsOf(stored)
     const name = `${view.membersDigest} ${version} ${limit} ${timeoutMs} ${skipsLost}`
-    if (this.#comparisons.get(cursor)?.isCaughtUp) return calls.run(name, () => this.#fill(cursor, question))
+    if (this.#comparisons.get(cursor)?.isCaughtUp) return calls.run(name, () => this.#fill(cursor, query))
     const { clock } = this.#deps
     const givesUpAt = clock.monotonic() + timeoutMs / 2
     // Equal pages run one after another, so that more consumers share each.
     return calls.runDeferred(name, timeoutMs / 4, async (begin) => {
       using turn = await this.#scans.reserve(1, Math.max(0, givesUpAt - clock.monotonic()))
       begin()
-      return turn === null ? 'overloaded' : await this.#fill(cursor, question)
+      return turn === null ? 'overloaded' : await this.#fill(cursor, query)
     })
   }
 
-  async #fill(cursor: FeedCursor, question: PageQuestion): Promise<FeedPage | 'overloaded'> {
-    const page = new FeedPage(this.#deps, question, cursor)
+  async #fill(cursor: FeedCursor, query: PageQuery): Promise<FeedPage | 'overloaded'> {
+    const page = new FeedPage(this.#deps, query, cursor)
     const comparison = await page.fill(this.#comparisons.get(cursor))
     this.#comparisons.set(page.cursor, comparison)
     return page.lacksRoom && page.isEmpty ? 'overloaded' : page

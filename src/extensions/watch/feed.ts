@@ -140,8 +140,8 @@ async function changesOfGeneration(deps: FeedDeps, options: ChangesOptions, stor
       // The alarm is set before the page is filled, so that a change in the meantime ends the wait that follows.
       const woken = alarm.reset()
       const limit: number = isSkipping ? 0 : options.limit
-      const question = { view, stored, prefix, limit, timeoutMs, skipsLost, hasRoomFor, partitions }
-      const page: FeedPage | 'overloaded' = await deps.pages.after(cursor, question)
+      const query = { view, stored, prefix, limit, timeoutMs, skipsLost, hasRoomFor, partitions }
+      const page: FeedPage | 'overloaded' = await deps.pages.after(cursor, query)
       const waitedMs = clock.monotonic() - startedAt
       const isInterrupted = signal?.aborted === true || deps.notServing() !== null
       if (page === 'overloaded') {

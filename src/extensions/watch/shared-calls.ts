@@ -22,16 +22,16 @@ export class SharedCalls<Result> {
     this.#clock = clock
   }
 
-  run(question: string, work: () => Promise<Result>): Promise<Result> {
-    return this.runDeferred(question, GATHER_MS_MAX, (begin) => {
+  run(requestKey: string, work: () => Promise<Result>): Promise<Result> {
+    return this.runDeferred(requestKey, GATHER_MS_MAX, (begin) => {
       begin()
       return work()
     })
   }
 
   /** Like `run`, for work that queues first. Callers join until it calls `begin`, which must precede its first read. */
-  runDeferred(question: string, gatherMs: number, work: (begin: () => void) => Promise<Result>): Promise<Result> {
-    const previous = this.#latest.get(question)
+  runDeferred(requestKey: string, gatherMs: number, work: (begin: () => void) => Promise<Result>): Promise<Result> {
+    const previous = this.#latest.get(requestKey)
     if (previous && !previous.hasBegun) return previous.result
     const begin = (): void => {
       call.hasBegun = true
@@ -40,11 +40,11 @@ export class SharedCalls<Result> {
       try {
         return await work(begin)
       } finally {
-        if (this.#latest.get(question) === call) this.#latest.delete(question)
+        if (this.#latest.get(requestKey) === call) this.#latest.delete(requestKey)
       }
     }
     const call: Call<Result> = { hasBegun: false, result: this.#gather(previous, gatherMs).then(run) }
-    this.#latest.set(question, call)
+    this.#latest.set(requestKey, call)
     return call.result
   }
 

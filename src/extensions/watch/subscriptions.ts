@@ -77,7 +77,7 @@ export class Subscriptions {
   }
 
   /** Call when a member has become unreachable. Its nudges no longer arrive, and only a read shows if a quorum is left. */
-  lost(member: string): void {
+  onUnreachable(member: string): void {
     this.nudge(this.#all.values().filter((subject) => this.#replicasOf(subject).includes(member)))
   }
 

@@ -122,7 +122,7 @@ export function buildWatchLayer(options: NodeOptions, lifecycle: LifecycleState,
   below.membershipChanges.subscribe(onMembers)
   below.links.onChange((member, reachable) => {
     if (reachable) onMembers()
-    else subscriptions.lost(member)
+    else subscriptions.onUnreachable(member)
   })
 
   requests.register('watch', (from, request) => interests.register(from.name, request))
