@@ -9,7 +9,7 @@ import {
   type Transaction,
   type TransactionOptions,
 } from '../../../src/clients/client/index.ts'
-import { Member } from '../../../src/clients/client/transactions/transaction-group.ts'
+import { GroupMember } from '../../../src/clients/client/transactions/transaction-group.ts'
 import { Lanes } from '../../../src/clients/client/transactions/transaction-lanes.ts'
 import { startNode, StoppedClock } from '../../server/http/in-memory-node.ts'
 import { serve } from './served-node.ts'
@@ -36,8 +36,8 @@ const firstAndThen = (first: Body, then: Body): Body => {
 }
 
 function ignoreSlowRuns(): void {
-  const { mayJoin } = Member.prototype
-  vi.spyOn(Member.prototype, 'mayJoin').mockImplementation(function (this: Member<unknown>, draft) {
+  const { mayJoin } = GroupMember.prototype
+  vi.spyOn(GroupMember.prototype, 'mayJoin').mockImplementation(function (this: GroupMember<unknown>, draft) {
     return mayJoin.call(this, { ...draft, ownMs: 0 })
   })
 }
@@ -47,7 +47,7 @@ function ignoreSlowRuns(): void {
  * sent, and only tells the group which keys to read ahead. All later ones are its body.
  */
 function inLine(bucket: Bucket<number>, ...callers: Caller[]): Promise<unknown>[] {
-  const lane = { number: 0, waiting: new Set(), isMoving: false }
+  const lane = { number: 0, waiting: new Set(), isRunning: false }
   // The first runs wait for each other, which must not count as slow.
   ignoreSlowRuns()
   const spies = [

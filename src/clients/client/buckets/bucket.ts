@@ -29,7 +29,7 @@ import { QuorateError } from '../errors/errors.ts'
 import { endable, followFeed, followKey } from './following.ts'
 import { keptExpiry } from '../keys/kept-expiry.ts'
 import { change as sendChange, create, read, replace, write } from '../keys/key-operations.ts'
-import type { Combinable, Compute, Lead, UpdateRun } from '../session/key-queues.ts'
+import type { Combinable, Compute, Combiner, UpdateRun } from '../session/key-queues.ts'
 import { pages, untilAborted } from './listing.ts'
 import type { Locks } from '../leases/locks.ts'
 import { isRecord, keyId, type Operation, type Success } from '../operations.ts'
@@ -114,8 +114,8 @@ export class BucketHandle<T> implements Bucket<T> {
   readonly #defaults: BucketOptions<T>
   readonly #values: Values<T>
   readonly #beforeClear: BeforeClear | undefined
-  readonly #combineWrites: Lead
-  readonly #combineUpdates: Lead
+  readonly #combineWrites: Combiner
+  readonly #combineUpdates: Combiner
 
   constructor(
     session: Session,
@@ -268,7 +268,7 @@ export class BucketHandle<T> implements Bucket<T> {
       options,
       null,
       (call, begun) => update(session, call, get, put, hasMerge, compute, begun),
-      mayCombine ? { operation, lead: this.#combineUpdates, compute } : undefined,
+      mayCombine ? { operation, combiner: this.#combineUpdates, compute } : undefined,
     )
     return next as T
   }
@@ -308,7 +308,7 @@ export class BucketHandle<T> implements Bucket<T> {
         content: this.#values.encode(key, value, options),
       }),
       increment: (key, by, options) => ({ op: 'increment', ...expiring(key, options, EXPIRY), by: amountOf(by) }),
-      checkIncrement: this.#values.mayStoreFalseDigits
+      checkIncrement: this.#values.mayStoreAmbiguousDigits
         ? (key, stored) => this.#values.checkIncrement(key, stored)
         : null,
     }
@@ -546,13 +546,13 @@ export class BucketHandle<T> implements Bucket<T> {
       needsIdempotencyKey: true,
     }))
     const needsCheck =
-      op === 'increment' && this.#values.mayStoreFalseDigits && this.#defaults.expectConflict !== 'counter'
+      op === 'increment' && this.#values.mayStoreAmbiguousDigits && this.#defaults.expectConflict !== 'counter'
     const isPlain = !needsCheck && (operation.context ?? operation.idempotencyKey) === undefined
     const perform = async (call: Call): Promise<Success> => {
       if (needsCheck) await this.#checkIncrement(call, key)
       return sendChange(this.#session, call, operation)
     }
-    const combinable = isPlain ? { operation, lead: this.#combineWrites, change } : undefined
+    const combinable = isPlain ? { operation, combiner: this.#combineWrites, change } : undefined
     return this.#enqueue(op, operation, options, null, perform, combinable)
   }
 
@@ -615,7 +615,7 @@ export class BucketHandle<T> implements Bucket<T> {
         wasSent = true
         return perform(this.#session, call, operation)
       }
-      const combinable = isPlain && shares() === null ? { operation, lead: this.#combineWrites } : undefined
+      const combinable = isPlain && shares() === null ? { operation, combiner: this.#combineWrites } : undefined
       const result = await this.#enqueue('set', operation, options, isPlain ? shares : null, send, combinable)
       const { version, etag, revision, status, siblings, receipt } = result
       // A later `set` was sent in place of this one. Its context covers a value that this caller has not seen.

@@ -50,7 +50,7 @@ export class PrefixDeletion {
     this.#session.checkCall(this.#describe, true, this.#job.signal)
     try {
       // Run as one group, so that `close` waits for all pages.
-      await this.#session.inGroups([null], () => this.#onNodes())
+      await this.#session.inGroups([null], () => this.#deleteOnNodes())
       if (this.#hintsPending) this.#job.onHintsPending?.()
       return this.#deleted
     } catch (error) {
@@ -76,11 +76,11 @@ export class PrefixDeletion {
     return Object.assign(error, { message, stack, deleted, outcome: mayHaveDeleted ? 'unknown' : 'not-applied' })
   }
 
-  async #onNodes(): Promise<void> {
+  async #deleteOnNodes(): Promise<void> {
     for (let cursor: string | null = ''; cursor !== null;) {
       const from: string = cursor
       const page = await this.#call(!this.#job.dryRun, (call) => this.#deletePage(call, from))
-      if (!('cursor' in page)) return this.#inClient()
+      if (!('cursor' in page)) return this.#deleteFromClient()
       this.#count(page.deleted)
       this.#hintsPending ||= page.hintsPending
       cursor = page.cursor
@@ -124,7 +124,7 @@ export class PrefixDeletion {
    * Lists and deletes the keys from the client, for older nodes. It restarts at the first key, because a listing does
    * not accept the cursor of a delete.
    */
-  async #inClient(): Promise<void> {
+  async #deleteFromClient(): Promise<void> {
     const { bucket, prefix, dryRun } = this.#job
     if (dryRun) this.#deleted = 0
     const settings = await this.#get(bucketPath(bucket))

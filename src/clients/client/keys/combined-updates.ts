@@ -13,11 +13,11 @@ import { deferred } from '../deferred.ts'
 import { isConflict } from '../errors/errors.ts'
 import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
-import type { Lead, UpdateRun, Waiting } from '../session/key-queues.ts'
+import type { Combiner, UpdateRun, QueuedJob } from '../session/key-queues.ts'
 import type { Success } from '../operations.ts'
 import type { Session } from '../session/session.ts'
 import { clock, nextTurn } from '../time.ts'
-import { unwritten } from '../values/stored-forms.ts'
+import { predictedSibling } from '../values/stored-forms.ts'
 import { conditionOn } from './update.ts'
 
 /** The time after a group's first function in which it may start further ones. */
@@ -26,16 +26,16 @@ const GROUP_MS_MAX = 20
 interface Group {
   readonly parts: readonly Part[]
   /** The call whose function has ended the group. */
-  readonly leaver?: { readonly job: Waiting; readonly run: UpdateRun }
+  readonly excluded?: { readonly job: QueuedJob; readonly run: UpdateRun }
 }
 
-export function updateCombiner(session: Session): Lead {
+export function updateCombiner(session: Session): Combiner {
   return async ({ bucket, key, r, sloppy }, waiting) => {
     const valueBytesMax = session.settings.modeOf(bucket) === 'atomic' ? session.combinedValueBytesMax(bucket) : null
     if (valueBytesMax === null) return
     const jobs = partsOf(waiting, () => true).map(({ job }) => job)
     if (jobs.length < 2) return
-    const { call } = jobs[0] as Waiting
+    const { call } = jobs[0] as QueuedJob
     const ended = deferred<void>()
     try {
       for (let retries = 0; ; retries++) {
@@ -43,9 +43,9 @@ export function updateCombiner(session: Session): Lead {
         const found = await read(session, call, { op: 'get', bucket, key, r, sloppy })
         // The revisions of a key without a value cannot be predicted.
         if (!isLinearizable(found) || found.values.length === 0) return
-        const { parts, leaver } = await runFunctions(jobs, found, ended.promise, valueBytesMax)
+        const { parts, excluded } = await runFunctions(jobs, found, ended.promise, valueBytesMax)
         const verdict = await commit(session, parts, found)
-        if (leaver !== undefined) goAlone(leaver.job, leaver.run, verdict === 'committed')
+        if (excluded !== undefined) goAlone(excluded.job, excluded.run, verdict === 'committed')
         if (verdict !== 'conflict') return
         await afterConflict(call, `update of ${shownKey(bucket, key)}`, retries, clock.now() - startedAt)
       }
@@ -56,7 +56,7 @@ export function updateCombiner(session: Session): Lead {
 }
 
 async function runFunctions(
-  jobs: readonly Waiting[],
+  jobs: readonly QueuedJob[],
   stored: Success,
   ended: Promise<void>,
   valueBytesMax: number,
@@ -72,16 +72,16 @@ async function runFunctions(
     if (compute === undefined) break
     const next = job.call.asCaller(() => compute(job.call, found, parts.length > 0 ? ended : undefined))
     const operation = await Promise.race([next.catch(() => null), tooLate])
-    const leaver = { job, run: { found, next } }
-    if (operation?.content === undefined || operation.content.bytes.length > valueBytesMax) return { parts, leaver }
+    const excluded = { job, run: { found, next } }
+    if (operation?.content === undefined || operation.content.bytes.length > valueBytesMax) return { parts, excluded }
     options ??= optionsOf(operation)
-    if (optionsOf(operation) !== options) return { parts, leaver }
+    if (optionsOf(operation) !== options) return { parts, excluded }
     parts.push({ job, operation })
     if (clock.now() >= endsAt) break
     const expiresAt = operation.expiresAtMs === undefined ? null : new Date(operation.expiresAtMs)
     // The next function may change the bytes that it is given.
     const value = Buffer.from(operation.content.bytes)
-    found = { ...atRevision(found, 1), values: [{ ...unwritten(operation.content), value, expiresAt }] }
+    found = { ...atRevision(found, 1), values: [{ ...predictedSibling(operation.content), value, expiresAt }] }
   }
   return { parts }
 }
@@ -115,7 +115,7 @@ async function commit(
   return verdict
 }
 
-function goAlone(job: Waiting, run: UpdateRun, isValid: boolean): void {
+function goAlone(job: QueuedJob, run: UpdateRun, isValid: boolean): void {
   const discard = (): null => null
   // Even a discarded run is awaited, so that two runs of one function never overlap.
   job.begun = isValid ? run : { found: run.found, next: run.next.then(discard, discard) }

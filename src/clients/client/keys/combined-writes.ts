@@ -14,7 +14,7 @@ import { type ElementChange, joinedChange, namesIn, updateContent } from '../val
 import { isConflict, QuorateError } from '../errors/errors.ts'
 import { refusesExpiry } from './kept-expiry.ts'
 import { change, write } from './key-operations.ts'
-import type { Lead, Waiting } from '../session/key-queues.ts'
+import type { Combiner, QueuedJob } from '../session/key-queues.ts'
 import type { Call } from '../routing/call.ts'
 import { isRecord, type Operation, type Success } from '../operations.ts'
 import type { Session } from '../session/session.ts'
@@ -25,7 +25,7 @@ export const COMBINED_UPDATE_BYTES_MAX: number = 32 << 10
  * The shortest TTL of a write that may be combined. A value that expires sooner may be gone before the next call, which
  * must then not see it.
  */
-const LIFE_MS_MIN = 1000
+const TTL_MS_MIN = 1000
 /**
  * How far apart the deadlines of combined calls may be, as a fraction of a timeout. The write is retried until the last
  * of them.
@@ -34,12 +34,12 @@ const DEADLINE_GAP_SHARE = 1 / 10
 
 /** A call in a group, with the write that it would send alone. */
 export interface Part {
-  readonly job: Waiting
+  readonly job: QueuedJob
   readonly operation: Operation
 }
 
-/** Returns the `Lead` of increments, changes of sets and maps, and `set`s. */
-export function writeCombiner(session: Session): Lead {
+/** Returns the `Combiner` of increments, changes of sets and maps, and `set`s. */
+export function writeCombiner(session: Session): Combiner {
   return async ({ op, bucket }, jobs, previous) => {
     const mode = session.settings.modeOf(bucket)
     if (op === 'increment' && mode === 'counter' && isFarFromOverflow(previous))
@@ -62,7 +62,11 @@ function isFarFromOverflow(previous: unknown): boolean {
   return isRecord(previous) && Math.abs(Number(previous['sum'])) < 2 ** 62
 }
 
-async function combineIncrements(session: Session, jobs: Iterable<Waiting>, mode: 'atomic' | 'counter'): Promise<void> {
+async function combineIncrements(
+  session: Session,
+  jobs: Iterable<QueuedJob>,
+  mode: 'atomic' | 'counter',
+): Promise<void> {
   const parts = partsOf(jobs, ({ by }) => Number.isSafeInteger(Number(by)))
   if (parts.length < 2) return
   const amountOf = ({ operation }: Part): bigint => BigInt(operation.by ?? 0)
@@ -82,7 +86,7 @@ async function combineIncrements(session: Session, jobs: Iterable<Waiting>, mode
   }
 }
 
-async function combinePuts(session: Session, jobs: Iterable<Waiting>, valueBytesMax: number): Promise<void> {
+async function combinePuts(session: Session, jobs: Iterable<QueuedJob>, valueBytesMax: number): Promise<void> {
   const parts = partsOf(jobs, ({ content }) => content !== undefined && content.bytes.length <= valueBytesMax)
   if (parts.length < 2) return
   const result = await sendFor(session, parts, (call) => write(session, call, combined(parts, 'atomic')))
@@ -102,7 +106,7 @@ export function atRevision(result: Success, offset: number): Success {
  * Combines changes of a set or map. Each call gets a narrowed context, which excludes what later calls have added, so
  * additions are combined only if the nodes accept such contexts.
  */
-async function combineChanges(session: Session, jobs: Iterable<Waiting>, mode: 'set' | 'map'): Promise<void> {
+async function combineChanges(session: Session, jobs: Iterable<QueuedJob>, mode: 'set' | 'map'): Promise<void> {
   const changes: ElementChange[] = []
   const addedByCall: (readonly string[])[] = []
   let verb: ElementChange['verb'] | undefined
@@ -167,7 +171,7 @@ async function cancel(session: Session, call: Call, update: Operation): Promise<
 }
 
 /** Takes jobs from the head for as long as they have the same options and a similar deadline, and `take` agrees. */
-export function partsOf(jobs: Iterable<Waiting>, take: (operation: Operation, job: Waiting) => boolean): Part[] {
+export function partsOf(jobs: Iterable<QueuedJob>, take: (operation: Operation, job: QueuedJob) => boolean): Part[] {
   const parts: Part[] = []
   let firstOptions: string | undefined
   for (const job of jobs) {
@@ -187,7 +191,7 @@ function areDeadlinesApart(one: Call, other: Call): boolean {
 }
 
 function expiresSoon({ ttlMs, expiresAtMs = Infinity }: Operation): boolean {
-  return (ttlMs ?? expiresAtMs - Date.now()) < LIFE_MS_MIN
+  return (ttlMs ?? expiresAtMs - Date.now()) < TTL_MS_MIN
 }
 
 /** A write's options as text, without its operand. A node accepts or refuses equal options alike. */

@@ -229,7 +229,7 @@ function notAtomic(verb: string, bucket: string, state: string, outcome: Outcome
  * Sends a request for `getOrCompute`, possibly outside the key's queue. A lease read includes this client's recent
  * writes, so that it does not return a deleted value. Later reads include a lease write.
  */
-export async function leased(session: Session, call: Call, operation: Operation): Promise<Success> {
+export async function sendLeaseRequest(session: Session, call: Call, operation: Operation): Promise<Success> {
   const id = keyId(operation.bucket, operation.key)
   const before = session.contexts.get(id)
   if (operation.op === 'get') {

@@ -14,7 +14,7 @@ import type { WaitOptions } from '../api/types.ts'
 export interface PollOptions extends WaitOptions {
   readonly waitMs: number
   /** If set, the poll is not retried after a failure. */
-  readonly isSingle?: boolean
+  readonly failsFast?: boolean
 }
 
 export interface Poll<T> extends Pick<Attempts<T>, 'route'> {
@@ -28,7 +28,7 @@ export function poll<T extends { readonly ok: true }>(
   request: Poll<T>,
   options: PollOptions,
 ): Promise<T> {
-  const { waitMs, timeout, signal, isSingle } = options
+  const { waitMs, timeout, signal, failsFast } = options
   const timeoutMs = timeout === undefined ? session.timeoutMs : timeoutMsOf(timeout)
   return session.call(request.describe, false, { timeout: waitMs + timeoutMs, signal }, (call) => {
     const stopListening = onAbort(session.closing.signal, () => call.abort())
@@ -45,7 +45,7 @@ export function poll<T extends { readonly ok: true }>(
         // A node that has no room for another watcher still serves other calls, so its breaker stays closed.
         return 'fault' in result && result.fault === 'busy' ? { ...result, fault: 'cluster' } : result
       },
-      onFailure: () => (isSingle ? 'fail' : undefined),
+      onFailure: () => (failsFast ? 'fail' : undefined),
     }).finally(stopListening)
   })
 }

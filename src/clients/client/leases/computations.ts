@@ -10,7 +10,7 @@ import { onAbort } from '../abort.ts'
 import type { Call } from '../routing/call.ts'
 import { deferred } from '../deferred.ts'
 import { AbortError, ClosedError, InvalidRequestError } from '../errors/errors.ts'
-import { leased } from '../keys/key-operations.ts'
+import { sendLeaseRequest } from '../keys/key-operations.ts'
 import { LeaseHolder } from './lease-holder.ts'
 import {
   type Content,
@@ -115,7 +115,7 @@ export class Computations {
     const leave = (): void => {
       if (this.#flights.get(id)?.state === state) this.#flights.delete(id)
     }
-    const flight = { state, outcome: this.#fly(computation, state, leave).finally(leave) }
+    const flight = { state, outcome: this.#runFlight(computation, state, leave).finally(leave) }
     this.#flights.set(id, flight)
     this.#track(flight.outcome)
     return flight
@@ -126,7 +126,7 @@ export class Computations {
     this.#running.add(ended)
   }
 
-  async #fly(computation: Computation, state: FlightState, leave: () => void): Promise<Outcome> {
+  async #runFlight(computation: Computation, state: FlightState, leave: () => void): Promise<Outcome> {
     let read = await this.#send(computation, computation.get, true)
     while (read.lease?.isPending && state.callers > 0) read = await this.#readAgain(computation)
     const { values, lease } = read
@@ -202,7 +202,7 @@ export class Computations {
     if (this.#isClosed) throw new ClosedError('closed', `${describe(operation)} failed: the client is closed`)
     const isWrite = operation.op !== 'get'
     const work = (call: Call): Promise<Success> => {
-      const run = (): Promise<Success> => leased(session, call, operation)
+      const run = (): Promise<Success> => sendLeaseRequest(session, call, operation)
       if (!isQueued) return run()
       return session.queues.run(keyId(operation.bucket, operation.key), { call, isWrite, shares: null, run })
     }

@@ -29,7 +29,7 @@ export class LeaseHolder {
         clearInterval(this.#timer)
         onOverdue()
       } else if (this.#renewal === null) {
-        this.#renewal = this.#tell('renew', leaseMs).finally(() => (this.#renewal = null))
+        this.#renewal = this.#sendBestEffort('renew', leaseMs).finally(() => (this.#renewal = null))
       }
     }, leaseMs / RENEWALS_PER_LEASE).unref()
   }
@@ -54,14 +54,14 @@ export class LeaseHolder {
     clearInterval(this.#timer)
     // A renewal that arrived after the release would take the lease again.
     if (this.#renewal !== null) await this.#renewal
-    return this.#tell('release', undefined)
+    return this.#sendBestEffort('release', undefined)
   }
 
   /**
    * Renews or releases the lease. A failure is ignored, because it costs at most a second computation or a wait until
    * the lease expires.
    */
-  async #tell(op: 'renew' | 'release', leaseMs: number | undefined): Promise<void> {
+  async #sendBestEffort(op: 'renew' | 'release', leaseMs: number | undefined): Promise<void> {
     const { bucket, key, leaseToken } = this.#put
     await this.#send({ op, bucket, key, leaseToken, leaseMs }).catch(() => null)
   }

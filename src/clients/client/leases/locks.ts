@@ -39,7 +39,7 @@ interface Waiter extends LockRequest {
   /** What this caller writes to the key. It is unique, and tells a person who holds the lock. */
   readonly claim: Buffer
   /** Aborts once the caller has its answer. */
-  readonly gone: AbortSignal
+  readonly callerDone: AbortSignal
   /** The value of the other holder that was seen last. */
   holder: string | null
   /** The ETag of that holder's value, if the next try should watch it. */
@@ -67,7 +67,7 @@ export class Locks {
     const { waitMs, signal } = request
     const caller = new AbortController()
     const claim = Buffer.from(JSON.stringify({ host: ownHost(), pid: process.pid, id: randomUUID() }))
-    const waiter: Waiter = { ...request, claim, gone: caller.signal, holder: null, etag: null, pollsUntil: 0 }
+    const waiter: Waiter = { ...request, claim, callerDone: caller.signal, holder: null, etag: null, pollsUntil: 0 }
     try {
       return await this.#session.call(describer(waiter), true, { timeout: waitMs || Infinity, signal }, (call) => {
         const work = this.#wait(call, waiter).finally(() => this.#acquiring.delete(work))
@@ -143,14 +143,14 @@ export class Locks {
   }
 
   async #poll(outer: Call, waiter: Waiter): Promise<Grant | null> {
-    const { bucket, key, timeout, gone, etag } = waiter
+    const { bucket, key, timeout, callerDone, etag } = waiter
     const session = this.#session
     const watched = etag === null ? null : await this.#watch(waiter, etag)
     if (watched === 'unchanged') return null
     waiter.etag = null
     const found =
       watched ??
-      (await session.call(describer(waiter), false, { timeout, signal: gone }, (call) =>
+      (await session.call(describer(waiter), false, { timeout, signal: callerDone }, (call) =>
         session.execute(call, { op: 'get', bucket, key }),
       ))
     const value = found.values[0]?.value
@@ -168,13 +168,13 @@ export class Locks {
    * any lasting failure.
    */
   async #watch(waiter: Waiter, after: string): Promise<Success | 'unchanged' | null> {
-    const { bucket, key, timeout, gone: signal } = waiter
+    const { bucket, key, timeout, callerDone: signal } = waiter
     try {
       return await pollKey(this.#session, bucket, key, after, {
         waitMs: WATCH_WAIT_MS,
         timeout,
         signal,
-        isSingle: true,
+        failsFast: true,
       })
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error
@@ -189,7 +189,7 @@ export class Locks {
     const isWanted = (): boolean => call.stopped === null && !this.#isClosing
     let isHeld = false
     try {
-      isHeld = isWanted() && (await lock.start(waiter.gone)) && isWanted()
+      isHeld = isWanted() && (await lock.start(waiter.callerDone)) && isWanted()
     } finally {
       if (isHeld) this.#held.add(lock)
       else await lock[Symbol.asyncDispose]()

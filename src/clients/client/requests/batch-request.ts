@@ -39,8 +39,8 @@ export async function sendBatch(
   operationTimeoutMs: number,
   timeoutMs: number,
 ): Promise<readonly (Result | Alone)[] | 'unsupported'> {
-  if (operations.some(mayLoseMark)) {
-    const others = operations.filter((operation) => !mayLoseMark(operation))
+  if (operations.some(mayDropBom)) {
+    const others = operations.filter((operation) => !mayDropBom(operation))
     const results = others.length > 0 ? await sendBatch(endpoint, others, operationTimeoutMs, timeoutMs) : []
     return results === 'unsupported' ? results : operations.map((one) => results[others.indexOf(one)] ?? 'alone')
   }
@@ -100,10 +100,10 @@ export function resultsIn(
  * Whether a batch could drop a byte order mark from the operation. A node of release 0.2.0 without msgpackr's native
  * addon drops a leading U+FEFF from a string of over 64 bytes.
  */
-function mayLoseMark({ bucket, key, content, isCopy }: Operation): boolean {
-  const isLongAndMarked = (text: string): boolean => text.startsWith('\ufeff') && Buffer.byteLength(text) > 64
+function mayDropBom({ bucket, key, content, isCopy }: Operation): boolean {
+  const isLongWithBom = (text: string): boolean => text.startsWith('\ufeff') && Buffer.byteLength(text) > 64
   const meta = Object.values(content?.meta ?? NO_META)
-  return [bucket, key, ...(isCopy ? meta.map(decodeHeader) : meta)].some(isLongAndMarked)
+  return [bucket, key, ...(isCopy ? meta.map(decodeHeader) : meta)].some(isLongWithBom)
 }
 
 export function fieldsOf(operation: Operation, { clock }: Channel): Record<string, unknown> {

@@ -17,7 +17,7 @@ export const TOKEN_RULE = "a string with one word of printable ASCII characters;
 export const TOKEN_IS_LATE = 'the token function has not returned yet'
 
 /** A function that has not returned after this time, or after the client's timeout, is called again. */
-const PATIENCE_MS_MAX = 10_000
+const FUNCTION_TIMEOUT_MS_MAX = 10_000
 /** The share of its time that a request may wait for a token. */
 const WAIT_SHARE = 0.8
 /** If the function fails or repeats its token, requests that were in flight share that result for this long. */
@@ -60,7 +60,7 @@ export function lacksToken({ code, status }: { readonly code: string; readonly s
 
 export class TokenSource {
   readonly #provide: () => unknown
-  readonly #patienceMs: number
+  readonly #functionTimeoutMs: number
   readonly #sleepers = new Set<() => void>()
   #latest: Answer | null = null
   #lastToken: Token | null = null
@@ -70,7 +70,7 @@ export class TokenSource {
 
   constructor(provide: () => unknown, timeoutMs: number) {
     this.#provide = provide
-    this.#patienceMs = Math.min(timeoutMs, PATIENCE_MS_MAX)
+    this.#functionTimeoutMs = Math.min(timeoutMs, FUNCTION_TIMEOUT_MS_MAX)
   }
 
   get isAwaited(): boolean {
@@ -93,10 +93,10 @@ export class TokenSource {
     signal: AbortSignal | undefined,
   ): Promise<HttpResponse | Failure> {
     const deadline = clock.now() + timeoutMs
-    const waitUntil = deadline - (1 - WAIT_SHARE) * Math.min(timeoutMs, PATIENCE_MS_MAX)
-    const atHand = this.#usable()
-    let answer = atHand ?? (await this.#next(waitUntil, signal))
-    let isDelayed = atHand === null
+    const waitUntil = deadline - (1 - WAIT_SHARE) * Math.min(timeoutMs, FUNCTION_TIMEOUT_MS_MAX)
+    const cached = this.#usable()
+    let answer = cached ?? (await this.#next(waitUntil, signal))
+    let isDelayed = cached === null
     for (let renewals = 0; ;) {
       if (answer === null || signal?.aborted === true) return failure(TOKEN_IS_LATE, 'cluster')
       const token = answer.result
@@ -143,11 +143,11 @@ export class TokenSource {
     while (this.#latest === before) {
       const now = clock.now()
       if (now >= until || this.#isClosed || signal?.aborted === true) return null
-      if (this.#askedAt === null || now >= this.#askedAt + this.#patienceMs) {
+      if (this.#askedAt === null || now >= this.#askedAt + this.#functionTimeoutMs) {
         this.#askedAt = now
         void this.#ask()
       }
-      await this.#sleep(Math.min(until, this.#askedAt + this.#patienceMs), signal)
+      await this.#sleep(Math.min(until, this.#askedAt + this.#functionTimeoutMs), signal)
     }
     return this.#latest
   }

@@ -37,7 +37,7 @@ export interface CallSpec {
 
 export class Call {
   readonly timeoutMs: number
-  /** On the `performance.now()` clock. */
+  /** When the call times out, on the `performance.now()` clock. */
   readonly deadline: number
   /** The error that the caller got when the call timed out or was aborted. Null until then. */
   stopped: QuorateError | null = null
@@ -106,7 +106,7 @@ export class Call {
 
   abort(): void {
     const details = { ...this.#details(), cause: this.#spec.signal?.reason as unknown }
-    this.#stop(new AbortError('aborted', `${this.#spec.describe()} was aborted${this.#fate()}`, details))
+    this.#stop(new AbortError('aborted', `${this.#spec.describe()} was aborted${this.#outcomeText()}`, details))
   }
 
   #stop(error: QuorateError): void {
@@ -144,7 +144,7 @@ export class Call {
     const { code, status, problem, cause } = failure
     const withoutAnswer = lacksToken(failure) && failure.fault === 'request' ? AuthError : UnavailableError
     const ErrorClass = status === undefined ? withoutAnswer : errorClassOf(status)
-    const text = `${this.#spec.describe()} failed: ${this.#explain(failure)}${this.isInDoubt ? this.#fate() : ''}`
+    const text = `${this.#spec.describe()} failed: ${this.#explain(failure)}${this.isInDoubt ? this.#outcomeText() : ''}`
     return new ErrorClass(code, text, { ...this.#details(), status, problem, cause })
   }
 
@@ -152,13 +152,13 @@ export class Call {
   exhausted(): QuorateError {
     const { code = 'unavailable', status, problem } = this.#lastAnswer ?? {}
     const details = this.#details()
-    const text = `${this.#spec.describe()} failed on every node within ${this.timeoutMs} ms${this.#fate()}`
+    const text = `${this.#spec.describe()} failed on every node within ${this.timeoutMs} ms${this.#outcomeText()}`
     return new UnavailableError(code, text + this.#listed(details.attempts), { ...details, status, problem })
   }
 
   timedOut(): QuorateError {
     const details = this.#details()
-    const text = `${this.#spec.describe()} timed out after ${this.timeoutMs} ms${this.#fate()}`
+    const text = `${this.#spec.describe()} timed out after ${this.timeoutMs} ms${this.#outcomeText()}`
     return new TimeoutError('timeout', text + this.#listed(details.attempts), details)
   }
 
@@ -178,7 +178,7 @@ export class Call {
     return this.isInDoubt || this.isWriting || this.carrier !== null
   }
 
-  #fate(): string {
+  #outcomeText(): string {
     if (!this.#spec.isWrite) return ''
     return this.#mayApply ? '; the write may have been applied' : NOTHING_WRITTEN
   }

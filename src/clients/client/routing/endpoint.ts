@@ -45,7 +45,7 @@ export class Endpoint {
   /** Until this time, operations are sent as single requests because a batch was answered with 404. */
   unbatchedUntil = 0
   /** Until this time, operations are sent without their expected mode, because release 0.2.0 refuses it as unknown. */
-  modelessUntil = 0
+  omitsModeUntil = 0
   /** The operations that wait to be sent here, or for their result (`routing/sender.ts`). */
   unanswered = 0
   readonly clock: NodeClock = new NodeClock()

@@ -47,7 +47,7 @@ export async function withRetries<T extends { readonly ok: true }>(
   let waits = 0
   let retryAfterMs = 0
   let attemptMsMax = ATTEMPT_MS_MAX
-  let overtaken: Promise<T> | null = null
+  let earlierSuccess: Promise<T> | null = null
   for (;;) {
     call.throwIfStopped()
     const now = clock.now()
@@ -68,7 +68,7 @@ export async function withRetries<T extends { readonly ok: true }>(
     const claimedAgeMs = mayClaimAge ? topology.hedgedWrites.ageMsFor(route, timeoutMs) : undefined
     const isHedgedWrite = claimedAgeMs !== undefined
     const sent = attempts.send(endpoint, timeoutMs, claimedAgeMs)
-    const answer: Promise<T | Failure> = overtaken === null ? sent : Promise.race([overtaken, sent])
+    const answer: Promise<T | Failure> = earlierSuccess === null ? sent : Promise.race([earlierSuccess, sent])
     // A write that has not left the sender's queue is withdrawn from it instead.
     const mayHedge = (): boolean => (!isWrite || call.isWriting) && topology.hasOther(endpoint, tried)
     const result = await (isHedgedWrite || (attempts.isHedged === true && !isOnlyAddress)
@@ -79,7 +79,7 @@ export async function withRetries<T extends { readonly ok: true }>(
       tried.push(endpoint)
       const first = successOf(endpoint, answer)
       if (isHedgedWrite) return await hedgeWrite(call, first, () => withRetries(topology, call, attempts, tried))
-      overtaken = first.then((success) => success ?? new Promise<T>(() => {}))
+      earlierSuccess = first.then((success) => success ?? new Promise<T>(() => {}))
       continue
     }
     call.isWriting = false

@@ -167,7 +167,7 @@ class NodeQueue {
     // Reads leave the flag alone, because the call of a hedged read may already be sending its write.
     for (const { call, operation } of members) if (operation.op !== 'get') call.isWriting = true
     const sentAt = clock.now()
-    const sendsModes = sentAt >= this.#endpoint.modelessUntil
+    const sendsModes = sentAt >= this.#endpoint.omitsModeUntil
     const isBusy = members.length >= BUSY_BATCH
     if (isBusy) this.#busyBatches++
     const results = await this.#resultsOf(members, canBatch, sendsModes)
@@ -188,7 +188,7 @@ class NodeQueue {
         // A batch of several may have been refused for its size.
         const { isExpiryKept, combines } = pending.operation
         pending.needsBatch = members.length > 1 && (isExpiryKept === true || combines !== undefined)
-      } else if (sendsModes && isModeUnknown(result)) this.#endpoint.modelessUntil = clock.now() + UNSUPPORTED_MS
+      } else if (sendsModes && isModeUnknown(result)) this.#endpoint.omitsModeUntil = clock.now() + UNSUPPORTED_MS
       else return this.#answer(pending, result)
       if (pending.operation.op !== 'get') {
         // The write may have been hedged, and its first attempt must not get a new deadline.

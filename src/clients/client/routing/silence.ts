@@ -28,7 +28,7 @@ export class Silence {
   /** The longest recent round trip of a probe, as of `#probedAt`. */
   #probeMs = 0
   #probedAt = 0
-  #owed = 0
+  #pendingRequests = 0
   #askedAt = 0
   /** When the last response came, or a request was sent while no other was pending. */
   #quietSince = 0
@@ -42,13 +42,13 @@ export class Silence {
 
   /** Records a request. `settle` must follow when it has ended. */
   expect(now: number): void {
-    if (this.#owed++ === 0) this.#quietSince = now
+    if (this.#pendingRequests++ === 0) this.#quietSince = now
     this.#askedAt = now
     if (!this.#isWatching && !this.isSilent) void this.#watch()
   }
 
   settle(): void {
-    this.#owed--
+    this.#pendingRequests--
   }
 
   /** Records a response time. It is capped, so that one long stall does not hide the next. */
@@ -75,7 +75,7 @@ export class Silence {
 
   async #watch(): Promise<void> {
     this.#isWatching = true
-    while (this.#owed > 0 && !this.isSilent) {
+    while (this.#pendingRequests > 0 && !this.isSilent) {
       const quietMs = this.#quietMs()
       // The pause between probes doubles while one long request is the only one pending.
       const leftMs = this.#quietSince + Math.max(quietMs, this.#quietSince - this.#askedAt) - clock.now()

@@ -149,7 +149,7 @@ export class Topology {
     const candidates: Endpoint[] = []
     for (const name of this.primariesOf(route)) {
       const endpoint = this.addressesOf(name).find(
-        (one) => this.#offers(one, tried, now) && !this.#passesOver(one, now, route.stays),
+        (one) => this.#isCandidate(one, tried, now) && !this.#shouldSkip(one, now, route.stays),
       )
       if (endpoint === undefined) continue
       if (route.joins !== true) return endpoint
@@ -159,10 +159,10 @@ export class Topology {
   }
 
   #any(tried: readonly Endpoint[], now: number): Endpoint | null {
-    const usable = this.#endpoints.filter((endpoint) => this.#offers(endpoint, tried, now))
-    const quick = usable.filter((endpoint) => !this.#passesOver(endpoint, now))
-    const heard = quick.length > 0 ? quick : usable.filter(({ silence }) => !silence.isSilent)
-    if (heard.length > 0) return heard[this.#turn++ % heard.length] ?? null
+    const usable = this.#endpoints.filter((endpoint) => this.#isCandidate(endpoint, tried, now))
+    const quick = usable.filter((endpoint) => !this.#shouldSkip(endpoint, now))
+    const responsive = quick.length > 0 ? quick : usable.filter(({ silence }) => !silence.isSilent)
+    if (responsive.length > 0) return responsive[this.#turn++ % responsive.length] ?? null
     // The most recent silence is the likeliest to be a false alarm.
     return usable.sort((a, b) => b.silence.beganAt - a.silence.beganAt)[0] ?? null
   }
@@ -170,14 +170,16 @@ export class Topology {
   /** Whether a call could go to another address that is not silent. */
   hasOther(endpoint: Endpoint, tried: readonly Endpoint[]): boolean {
     const now = clock.now()
-    return this.#endpoints.some((one) => one !== endpoint && !one.silence.isSilent && this.#offers(one, tried, now))
+    return this.#endpoints.some(
+      (one) => one !== endpoint && !one.silence.isSilent && this.#isCandidate(one, tried, now),
+    )
   }
 
   readonly #probeQuiet = (endpoint: Endpoint): Promise<number> | null =>
     endpoint.isUsable(clock.now()) && this.hasOther(endpoint, []) ? probeMs(endpoint) : null
 
   /** Whether the address is slow or silent. Calling this also keeps its latency probes running. */
-  #passesOver(endpoint: Endpoint, now: number, ignoresSilence = false): boolean {
+  #shouldSkip(endpoint: Endpoint, now: number, ignoresSilence = false): boolean {
     const isSilent = endpoint.silence.isSilent && !ignoresSilence
     if (!endpoint.latency.isSlow && !isSilent) return this.#reportedSlow.has(endpoint.name)
     endpoint.latency.wantedAt = now
@@ -192,14 +194,14 @@ export class Topology {
     void endpoint.latency.runProbes(() => {
       const isElsewhere = (one: Endpoint): boolean =>
         one !== endpoint && (one.name === null || one.name !== endpoint.name)
-      const others = this.#endpoints.filter((one) => isElsewhere(one) && this.#offers(one, [], clock.now()))
+      const others = this.#endpoints.filter((one) => isElsewhere(one) && this.#isCandidate(one, [], clock.now()))
       const quick = others.filter(({ latency, silence }) => !latency.isSlow && !silence.isSilent)
       const other = quick[Math.floor(Math.random() * quick.length)] ?? others[0]
       return this.#isClosed || other === undefined ? null : [probeMs(endpoint), probeMs(other)]
     })
   }
 
-  #offers(endpoint: Endpoint, tried: readonly Endpoint[], now: number): boolean {
+  #isCandidate(endpoint: Endpoint, tried: readonly Endpoint[], now: number): boolean {
     if (endpoint.isUsable(now)) return !tried.includes(endpoint)
     if (now >= endpoint.openUntil) this.#probe(endpoint, now)
     return false

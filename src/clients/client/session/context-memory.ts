@@ -12,7 +12,7 @@ export interface Remembered {
   readonly hasValue: boolean
   /** Whether the receipt that came with the context said `strict`. */
   readonly isStrict: boolean
-  /** On the `performance.now()` clock. */
+  /** When the context was received, on the `performance.now()` clock. */
   readonly at: number
 }
 

@@ -27,7 +27,7 @@ export interface Job<R> {
 
 export interface Combinable {
   readonly operation: Operation
-  readonly lead: Lead
+  readonly combiner: Combiner
   /** The function of an `update`, whose operation has no value yet. */
   readonly compute?: Compute
   /** The elements or fields, if the operation changes a set or map. */
@@ -38,7 +38,7 @@ export interface Combinable {
  * Combines jobs at the head of a key's queue. It gets the first job's operation, the jobs from that one on, and the
  * previous job's result. Jobs that it does not settle run as usual. An error fails only the first job.
  */
-export type Lead = (first: Operation, jobs: Iterable<Waiting>, previous: unknown) => Promise<void>
+export type Combiner = (first: Operation, jobs: Iterable<QueuedJob>, previous: unknown) => Promise<void>
 
 /**
  * Runs the function of an `update`, and returns its write. If `earlierWrites` is given, `found` is the predicted state
@@ -52,7 +52,7 @@ export interface UpdateRun {
   readonly next: Promise<Operation | null>
 }
 
-export interface Waiting extends Job<unknown> {
+export interface QueuedJob extends Job<unknown> {
   isSettled: boolean
   /** The run of this job's `update` function that a group has already started. */
   begun?: UpdateRun
@@ -61,7 +61,7 @@ export interface Waiting extends Job<unknown> {
 }
 
 interface Queue {
-  readonly waiting: Waiting[]
+  readonly waiting: QueuedJob[]
   /** The result of the latest job. After a failure nothing is combined, so each call in an outage has an exact outcome. */
   previous: unknown
 }
@@ -140,7 +140,7 @@ export class KeyQueues {
 
 function wait<R>(queue: Queue, job: Job<R>): Promise<R> {
   return new Promise((resolve, reject) => {
-    const waiting: Waiting = {
+    const waiting: QueuedJob = {
       ...job,
       isSettled: false,
       resolve(result: R) {
@@ -159,13 +159,13 @@ function wait<R>(queue: Queue, job: Job<R>): Promise<R> {
 }
 
 /** Settles the job at `from`, and those after it that can use the same request. */
-async function takeTurn(jobs: readonly Waiting[], from: number, previous: unknown): Promise<void> {
-  const first = jobs[from] as Waiting
+async function takeTurn(jobs: readonly QueuedJob[], from: number, previous: unknown): Promise<void> {
+  const first = jobs[from] as QueuedJob
   const { combinable } = first
   const shares = first.shares?.() ?? null
   if (shares === null && combinable !== undefined && previous !== FAILED && from + 1 < jobs.length) {
     await first.call
-      .asCaller(() => combinable.lead(combinable.operation, liveJobs(jobs, from), previous))
+      .asCaller(() => combinable.combiner(combinable.operation, liveJobs(jobs, from), previous))
       .catch((error: unknown) => first.reject(error))
     if (first.isSettled) return
   }
@@ -174,9 +174,9 @@ async function takeTurn(jobs: readonly Waiting[], from: number, previous: unknow
   await runShared(jobs.slice(from, to))
 }
 
-function* liveJobs(jobs: readonly Waiting[], from: number): Generator<Waiting> {
+function* liveJobs(jobs: readonly QueuedJob[], from: number): Generator<QueuedJob> {
   for (let at = from; at < jobs.length; at++) {
-    const job = jobs[at] as Waiting
+    const job = jobs[at] as QueuedJob
     if (job.call.stopped === null) yield job
   }
 }
@@ -185,7 +185,7 @@ function* liveJobs(jobs: readonly Waiting[], from: number): Generator<Waiting> {
  * Runs the last job, and gives its result to the whole group. A failure may be specific to that job, so the job before
  * it is tried next.
  */
-async function runShared(group: Waiting[]): Promise<void> {
+async function runShared(group: QueuedJob[]): Promise<void> {
   for (let last = group.pop(); last !== undefined; last = group.pop()) {
     try {
       last.call.throwIfStopped()

@@ -65,7 +65,7 @@ export class SettingsCache {
   noteMode(bucket: string, mode: unknown): void {
     const cached = this.#buckets.get(bucket)
     if (cached === undefined) return
-    cached.mode = guarded(mode)
+    cached.mode = nonDefaultMode(mode)
     cached.lookUpAt = 0
   }
 
@@ -182,13 +182,13 @@ export class SettingsCache {
       evicts: eviction === true,
       localCacheMs: Number(localCacheMs ?? 0),
     }
-    cached.mode = guarded(conflict) ?? cached.mode
+    cached.mode = nonDefaultMode(conflict) ?? cached.mode
     cached.lookUpAt = clock.now() + FRESH_MS
     await this.#topology.loadRing(n)
   }
 }
 
-function guarded(mode: unknown): Mode | undefined {
+function nonDefaultMode(mode: unknown): Mode | undefined {
   return typeof mode === 'string' && mode !== 'siblings' ? (mode as Mode) : undefined
 }
 

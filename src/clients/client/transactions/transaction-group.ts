@@ -18,7 +18,7 @@ import type { Session } from '../session/session.ts'
 import { clearTimeout, clock, setTimeout } from '../time.ts'
 import { type Lane, Lanes } from './transaction-lanes.ts'
 import { anchorOf, commit, type CommitVerdict } from './transaction-request.ts'
-import type { Draft, Start, TransactionBucket } from './transaction-run.ts'
+import type { Draft, StartState, TransactionBucket } from './transaction-run.ts'
 
 /**
  * The limits of one group, well within a node's default limits on one transaction. The bytes include the values that
@@ -42,11 +42,11 @@ type Verdict<R> = Draft<R> | 'conflict' | 'not-sent'
 type Reader = Pick<TransactionBucket<unknown>, 'name' | 'read'>
 
 /** A member's place in a lane. */
-interface Place {
+interface LaneEntry {
   /** An earlier run of the member's function, which predicts the keys and the size of the next. */
   readonly expected: Draft
   /** Runs the member's function. Returns null if that failed or took too long, and the member has left. */
-  takeTurn(start: Start): Promise<Turn | null>
+  takeTurn(start: StartState): Promise<Turn | null>
   /** Removes the member from the lane before its turn. It may then join another lane. */
   release(): void
 }
@@ -61,18 +61,18 @@ interface Turn {
   fail(error: unknown): void
 }
 
-const lanesBySession = new WeakMap<Session, Lanes<Place>>()
+const lanesBySession = new WeakMap<Session, Lanes<LaneEntry>>()
 
 /** One `transaction` call in its role as a member of groups. */
-export class Member<R> {
+export class GroupMember<R> {
   readonly #session: Session
   readonly #call: Call
   readonly #bucket: Reader
-  readonly #run: (start: Start) => Promise<Draft<R>>
-  readonly #lanes: Lanes<Place>
+  readonly #run: (start: StartState) => Promise<Draft<R>>
+  readonly #lanes: Lanes<LaneEntry>
   #state: 'new' | 'joined' | 'alone' = 'new'
 
-  constructor(session: Session, call: Call, bucket: Reader, run: (start: Start) => Promise<Draft<R>>) {
+  constructor(session: Session, call: Call, bucket: Reader, run: (start: StartState) => Promise<Draft<R>>) {
     this.#session = session
     this.#call = call
     this.#bucket = bucket
@@ -83,11 +83,11 @@ export class Member<R> {
 
   /** Whether the call should join a lane without trying to commit `draft`, because that would probably conflict. */
   shouldJoinAtOnce(draft: Draft): boolean {
-    return this.#state === 'new' && this.hasCompany(draft) && this.mayJoin(draft)
+    return this.#state === 'new' && this.isContended(draft) && this.mayJoin(draft)
   }
 
   /** Whether other transactions of this client are using keys that `draft` has read. */
-  hasCompany(draft: Draft): boolean {
+  isContended(draft: Draft): boolean {
     const { name } = this.#bucket
     const keys = readKeysOf(draft)
     return this.#lanes.isBusy(name, keys) || this.#lanes.isBeingWritten(name, keys)
@@ -123,7 +123,7 @@ export class Member<R> {
     return new Promise((resolve, fail) => {
       const release = (): void => {
         clearTimeout(timer)
-        lane.waiting.delete(place)
+        lane.waiting.delete(entry)
         if (lane.waiting.size === 0) lane.reading?.abort()
         resolve('not-sent')
       }
@@ -133,7 +133,7 @@ export class Member<R> {
       }
       const timer = setTimeout(goAlone, waitMs)
       call.onStop = goAlone
-      const takeTurn = async (start: Start): Promise<Turn | null> => {
+      const takeTurn = async (start: StartState): Promise<Turn | null> => {
         clearTimeout(timer)
         call.onStop = null
         // The function's own errors are in the draft. Any other error that the group did not cause recurs when the call
@@ -145,30 +145,30 @@ export class Member<R> {
         void running.then(goAlone)
         return null
       }
-      const place: Place = { expected, takeTurn, release }
-      lane.waiting.add(place)
-      if (!lane.isMoving) void this.#serve(lane)
+      const entry: LaneEntry = { expected, takeTurn, release }
+      lane.waiting.add(entry)
+      if (!lane.isRunning) void this.#serve(lane)
     })
   }
 
   /** Commits groups until the lane is empty, which may be long after this member's call has ended. */
-  async #serve(lane: Lane<Place>): Promise<void> {
+  async #serve(lane: Lane<LaneEntry>): Promise<void> {
     const { name } = this.#bucket
-    lane.isMoving = true
+    lane.isRunning = true
     while (lane.waiting.size > 0) {
       const turns = await takeTurns(this.#session, this.#bucket, lane)
       if (await isAnchorUsable(this.#session, this.#bucket, turns))
         await commitTurns(this.#session, name, turns, (sent) => this.#noteContention(lane, sent))
       else for (const turn of turns) turn.goAlone()
     }
-    lane.isMoving = false
+    lane.isRunning = false
   }
 
   /**
    * Updates the busy keys after a commit. A key stays busy only while one member writes it and another reads it.
    * Waiting members that no longer read a busy key leave the lane.
    */
-  #noteContention(lane: Lane<Place>, sent: readonly Turn[]): void {
+  #noteContention(lane: Lane<LaneEntry>, sent: readonly Turn[]): void {
     const { name } = this.#bucket
     const drafts = [...sent.map(({ draft }) => draft), ...Array.from(lane.waiting, ({ expected }) => expected)]
     const uses = usesOf(drafts)
@@ -184,7 +184,7 @@ export class Member<R> {
       name,
       quiet.map(({ key }) => key),
     )
-    for (const place of lane.waiting) if (!this.#lanes.isBusy(name, readKeysOf(place.expected))) place.release()
+    for (const entry of lane.waiting) if (!this.#lanes.isBusy(name, readKeysOf(entry.expected))) entry.release()
   }
 }
 
@@ -252,7 +252,7 @@ class Group {
 }
 
 /** Takes members from the head of the lane, at least one, and runs their functions. */
-async function takeTurns(session: Session, bucket: Reader, lane: Lane<Place>): Promise<Turn[]> {
+async function takeTurns(session: Session, bucket: Reader, lane: Lane<LaneEntry>): Promise<Turn[]> {
   const reads = new Map<string, Success>()
   await readAhead(session, bucket, lane, reads)
   // Read again for the members that joined meanwhile, which the callers of the previous group often do.
@@ -260,11 +260,11 @@ async function takeTurns(session: Session, bucket: Reader, lane: Lane<Place>): P
   const group = new Group()
   const turns: Turn[] = []
   const endsAt = clock.now() + TURN_MS_MAX
-  for (const place of lane.waiting) {
-    const isReadAhead = readKeysOf(place.expected).every((key) => reads.has(key))
-    if (turns.length > 0 && !(isReadAhead && group.hasRoomFor(place.expected))) break
-    lane.waiting.delete(place)
-    const turn = await place.takeTurn({ reads, writes: [...group.writes] })
+  for (const entry of lane.waiting) {
+    const isReadAhead = readKeysOf(entry.expected).every((key) => reads.has(key))
+    if (turns.length > 0 && !(isReadAhead && group.hasRoomFor(entry.expected))) break
+    lane.waiting.delete(entry)
+    const turn = await entry.takeTurn({ reads, writes: [...group.writes] })
     if (turn !== null && group.hasRoomFor(turn.draft)) {
       group.add(turn.draft)
       turns.push(turn)
@@ -282,13 +282,13 @@ async function takeTurns(session: Session, bucket: Reader, lane: Lane<Place>): P
 async function readAhead(
   session: Session,
   bucket: Reader,
-  lane: Lane<Place>,
+  lane: Lane<LaneEntry>,
   reads: Map<string, Success>,
 ): Promise<void> {
   const expected = new Group()
-  for (const place of lane.waiting) {
-    if (!expected.hasRoomFor(place.expected)) break
-    expected.add(place.expected)
+  for (const entry of lane.waiting) {
+    if (!expected.hasRoomFor(entry.expected)) break
+    expected.add(entry.expected)
   }
   const keys = [...expected.reads.keys()].filter((key) => !reads.has(key))
   if (keys.length === 0) return

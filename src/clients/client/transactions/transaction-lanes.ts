@@ -18,7 +18,7 @@ export interface Lane<M> {
   readonly number: number
   /** The waiting members, in order of arrival. */
   readonly waiting: Set<M>
-  isMoving: boolean
+  isRunning: boolean
   /** Aborts the lane's read-ahead for its waiting members. */
   reading?: AbortController
 }
@@ -57,7 +57,7 @@ export class Lanes<M> {
     this.#prune()
     const entries = keys.flatMap((key) => this.#busy.get(keyId(bucket, key)) ?? [])
     const [oldest] = entries.map(({ lane }) => lane).sort((a, b) => a.number - b.number)
-    const lane = oldest ?? { number: this.#lanes++, waiting: new Set(), isMoving: false }
+    const lane = oldest ?? { number: this.#lanes++, waiting: new Set(), isRunning: false }
     for (const entry of entries) entry.lane = lane
     return lane
   }

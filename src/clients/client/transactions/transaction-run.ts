@@ -6,7 +6,7 @@ import type { Call } from '../routing/call.ts'
 import { ConflictError } from '../errors/errors.ts'
 import { type Expiry, keptExpiry } from '../keys/kept-expiry.ts'
 import type { Operation, StoredSibling, Success } from '../operations.ts'
-import { digitsOf, INCREMENT_TYPE, unwritten } from '../values/stored-forms.ts'
+import { digitsOf, INCREMENT_TYPE, predictedSibling } from '../values/stored-forms.ts'
 import { clock } from '../time.ts'
 import { recordedResult, recordPut } from './transaction-record.ts'
 import type { Reads } from './transaction-request.ts'
@@ -25,7 +25,7 @@ export interface TransactionBucket<T> {
 }
 
 /** The state on which a function runs. */
-export interface Start {
+export interface StartState {
   /** Stored keys that need not be read again. */
   readonly reads: Reads
   /** The uncommitted writes of earlier functions in the group, in order. */
@@ -55,7 +55,7 @@ export async function runFunction<T, R>(
   bucket: TransactionBucket<T>,
   body: (tx: Transaction<T>) => R | PromiseLike<R>,
   recordKey: string | null,
-  start: Start,
+  start: StartState,
 ): Promise<Draft<R>> {
   call.throwIfStopped()
   const startedAt = clock.now()
@@ -79,7 +79,7 @@ export async function runFunction<T, R>(
 class Run<T> {
   readonly #bucket: TransactionBucket<T>
   readonly #call: Call
-  readonly #start: Start
+  readonly #start: StartState
   readonly #reads = new Map<string, Promise<Success>>()
   /** For each key: at most one put or delete, and then any increments. */
   readonly #writes = new Map<string, Operation[]>()
@@ -102,7 +102,7 @@ class Run<T> {
     increment: (key, by = 1, options = {}) => this.#write(key, () => this.#bucket.increment(key, by, options)),
   }
 
-  constructor(bucket: TransactionBucket<T>, call: Call, start: Start) {
+  constructor(bucket: TransactionBucket<T>, call: Call, start: StartState) {
     this.#bucket = bucket
     this.#call = call
     this.#start = start
@@ -251,7 +251,7 @@ function applied(
   [before]: readonly StoredSibling[],
   { op, bucket, key, content, by = '0' }: Operation,
 ): StoredSibling[] {
-  if (op !== 'increment') return content === undefined ? [] : [unwritten(content)]
+  if (op !== 'increment') return content === undefined ? [] : [predictedSibling(content)]
   const digits = before === undefined ? '0' : digitsOf(before.value)
   const refusal = (code: string, why: string): Error =>
     new ConflictError(code, `increment of ${shownKey(bucket, key)} failed: ${why}`, { outcome: 'not-applied' })
@@ -259,5 +259,5 @@ function applied(
   const sum = BigInt(digits) + BigInt(by)
   if (BigInt.asIntN(64, sum) !== sum) throw refusal('integer-overflow', 'the sum does not fit in 64 bits')
   const value = Buffer.from(String(sum))
-  return [before === undefined ? unwritten({ bytes: value, contentType: INCREMENT_TYPE }) : { ...before, value }]
+  return [before === undefined ? predictedSibling({ bytes: value, contentType: INCREMENT_TYPE }) : { ...before, value }]
 }

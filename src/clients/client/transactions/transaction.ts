@@ -16,9 +16,9 @@ import { requireAtomic } from '../keys/key-operations.ts'
 import type { Operation } from '../operations.ts'
 import type { Session } from '../session/session.ts'
 import { clock } from '../time.ts'
-import { Member } from './transaction-group.ts'
+import { GroupMember } from './transaction-group.ts'
 import { type Reads, sendTransaction } from './transaction-request.ts'
-import { type Draft, runFunction, type Start, type TransactionBucket } from './transaction-run.ts'
+import { type Draft, runFunction, type StartState, type TransactionBucket } from './transaction-run.ts'
 
 /**
  * The number of tries in groups after which a call tries once alone, because a group with many keys may keep
@@ -36,17 +36,17 @@ export async function transact<T, R>(
 ): Promise<R> {
   const { name } = bucket
   await requireAtomic(session, call, name, 'transaction')
-  const run = async (start: Start): Promise<Draft<R>> => {
+  const run = async (start: StartState): Promise<Draft<R>> => {
     const draft = await runFunction(call, bucket, body, recordKey, start)
     for (const write of draft.writes) if (write.key !== recordKey) session.warnings.checkAtomicWrite(write)
     return draft
   }
-  const member = new Member(session, call, bucket, run)
+  const member = new GroupMember(session, call, bucket, run)
   let conflicts = 0
   const backOff = (draft: Draft<R>, startedAt: number): Promise<void> => {
     const tryMs = clock.now() - startedAt
     // A function that spends most of a try on its own work already spaces its commits out.
-    const burdensNodes = draft.writes.length > 0 && draft.ownMs < tryMs / 2 && !member.hasCompany(draft)
+    const burdensNodes = draft.writes.length > 0 && draft.ownMs < tryMs / 2 && !member.isContended(draft)
     const backoff = burdensNodes ? LONG_BACKOFF : SHORT_BACKOFF
     return afterConflict(call, `transaction in bucket ${shown(name)}`, conflicts++, tryMs, backoff)
   }

@@ -70,7 +70,7 @@ export function isCompressed(bytes: Uint8Array, { contentEncoding }: Labels): bo
 }
 
 /** Predicts the sibling that a write of this content will store. The fields that a node assigns are placeholders. */
-export function unwritten({ bytes, contentType, contentEncoding, meta = NO_META }: Content): StoredSibling {
+export function predictedSibling({ bytes, contentType, contentEncoding, meta = NO_META }: Content): StoredSibling {
   const notYet = { version: '', timestamp: new Date(), expiresAt: null }
   return { value: bytes, contentType, contentEncoding: storedEncodingOf(contentEncoding), meta: { ...meta }, ...notYet }
 }

@@ -21,7 +21,7 @@ export class Values<T> {
   readonly #merge: Merge<T> | undefined
   readonly #isOwnCodec: boolean
   /** Whether the codec may store a value as bytes that a node would mistake for the digits of another number. */
-  readonly mayStoreFalseDigits: boolean
+  readonly mayStoreAmbiguousDigits: boolean
 
   constructor(bucket: string, { codec, merge }: BucketOptions<T>, warnings: Warnings) {
     if (merge !== undefined && typeof merge !== 'function')
@@ -31,7 +31,7 @@ export class Values<T> {
     this.#warnings = warnings
     this.#merge = merge
     this.#isOwnCodec = typeof codec === 'object'
-    this.mayStoreFalseDigits = codec !== 'bytes' && !isTextType(this.#codec.contentType ?? '')
+    this.mayStoreAmbiguousDigits = codec !== 'bytes' && !isTextType(this.#codec.contentType ?? '')
   }
 
   encode(key: string, value: T, options: ValueOptions): Content {
@@ -100,7 +100,7 @@ export class Values<T> {
       // The codec did not write these digits.
       return
     }
-    if (this.#standsFor(value, digits)) return
+    if (this.#isDecodingOf(value, digits)) return
     const why = `its codec did not store ${shown(value)} as decimal text; use update, or the json codec for this key`
     throw new ConflictError('not-an-integer', `increment of ${shownKey(this.#bucket, key)} failed: ${why}`, {
       outcome: 'not-applied',
@@ -111,7 +111,7 @@ export class Values<T> {
    * Whether `value` is a plausible decoding of these digits. A codec for text may give digits a meaning of its own,
    * such as cents, or build an object from them.
    */
-  #standsFor(value: T, digits: string): boolean {
+  #isDecodingOf(value: T, digits: string): boolean {
     if (typeof value === 'object' && value !== null) return true
     if (String(value) === digits) return true
     try {
@@ -138,7 +138,7 @@ export class Values<T> {
     const value = this.#decodeCopy(sibling)
     const mayBeSum = sibling.contentType === INCREMENT_TYPE && this.#codec.contentType !== INCREMENT_TYPE
     const digits = mayBeSum ? digitsOf(sibling.value) : null
-    if (digits !== null && !this.#standsFor(value, digits))
+    if (digits !== null && !this.#isDecodingOf(value, digits))
       throw new TypeError(`it is the integer ${digits} as text, which the codec reads as ${shown(value)}`)
     const merged = typeof value === 'number' ? dataTypeValueOf(sibling) : undefined
     if (merged !== undefined && merged !== value)
