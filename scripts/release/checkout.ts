@@ -19,6 +19,8 @@ import { dirname, join, resolve } from 'node:path'
 
 export const PROJECT_ROOT: string = resolve(import.meta.dirname, '../..')
 const MANIFESTS = ['package.json', 'package-lock.json', '.npmrc']
+/** A release needs these development dependencies neither to run nor to build, and this tree does not install them. */
+const TEST_ONLY = ['@keyv/test-suite']
 
 export interface Checkout extends Disposable {
   readonly root: string
@@ -77,7 +79,8 @@ export function checkOut(commit: string, buildPaths: readonly string[] = []): Ch
     const paths = ['src', ...MANIFESTS, ...buildPaths]
     execFileSync('git', ['archive', '--output', archive, resolveCommit(commit), ...paths], { cwd: PROJECT_ROOT })
     execFileSync('tar', ['-xf', archive, '-C', root])
-    const scope = buildPaths.length > 0 ? 'all' : 'runtime'
+    const bundlesLibraries = lockedPackages(root)['node_modules/fastify']?.dev === true
+    const scope = buildPaths.length > 0 || bundlesLibraries ? 'all' : 'runtime'
     const installedIn = hasSameDependencies(root) ? PROJECT_ROOT : installDependencies(root, scope)
     symlinkSync(join(installedIn, 'node_modules'), join(root, 'node_modules'))
   } catch (error) {
@@ -115,6 +118,14 @@ interface LockedPackage {
   readonly version: string
   readonly dependencies?: object
   readonly devDependencies?: object
+  readonly dev?: true
+}
+
+function lockedPackages(root: string): Readonly<Record<string, LockedPackage>> {
+  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
+    readonly packages: Record<string, LockedPackage>
+  }
+  return packages
 }
 
 /**
@@ -122,11 +133,10 @@ interface LockedPackage {
  * development dependencies count too, because a release may list the libraries that it bundles among them.
  */
 function hasSameDependencies(root: string): boolean {
-  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
-    readonly packages: Readonly<Record<string, LockedPackage>>
-  }
+  const packages = lockedPackages(root)
   const project = packages['']
   return Object.keys({ ...project?.dependencies, ...project?.devDependencies }).every((name) => {
+    if (TEST_ONLY.includes(name)) return true
     const manifest = join(PROJECT_ROOT, 'node_modules', name, 'package.json')
     if (!existsSync(manifest)) return false
     const { version } = JSON.parse(readFileSync(manifest, 'utf8')) as { readonly version: string }

@@ -1,6 +1,5 @@
 // KeyvQuorate under Keyv's own test suite, Keyv 5 and 6, and cache-manager.
 
-import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite'
 import { createCache } from 'cache-manager'
 import Keyv5 from 'keyv'
 import Keyv6 from 'keyv6'
@@ -10,6 +9,7 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { KeyvQuorate } from '../../../src/clients/adapters/keyv.ts'
 import { type Client, connect } from '../../../src/clients/client/index.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
+import { loadKeyvSuite } from './keyv-suite.ts'
 
 const { afterAll, beforeAll, describe, expect, it, vi } = vitest
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
@@ -50,7 +50,8 @@ class UnhurriedStore extends KeyvQuorate {
   }
 }
 
-describe('@keyv/test-suite', () => {
+describe('@keyv/test-suite', async () => {
+  const { default: keyvTestSuite, keyvIteratorTests } = await loadKeyvSuite(resources)
   describe('values and namespaces', () => keyvTestSuite(vitest, Keyv5, () => new UnhurriedStore(db)))
   describe('iterator', () => keyvIteratorTests(vitest, Keyv5, () => new KeyvQuorate(db)))
 })

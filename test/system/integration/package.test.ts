@@ -28,6 +28,7 @@ import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { linksOf } from '../../tooling/docs/markdown.ts'
+import { PUBLISHED_BEFORE } from '../../registry.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import {
   EVERY_ENTRY_POINT,
@@ -42,9 +43,6 @@ const ROOT = resolve(import.meta.dirname, '../../..')
 const NOT_COPIED = ['.git', 'node_modules', 'dist', 'coverage', '.quorate', '.release-check', 'test']
 /** An install is slow with a cold npm cache. */
 const TIMEOUT_MS = 600_000
-
-/** A version that is published later must not change a commit's verdict. A release run takes the latest, as users do. */
-const PUBLISHED_BEFORE = '2026-12-29'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-package-'))
 const source = join(folder, 'source')
@@ -64,6 +62,7 @@ const env = {
     ...(process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(ROOT)),
   ].join(delimiter),
   NODE_COMPILE_CACHE: join(folder, 'compiled'),
+  // A release run takes the latest versions, as users do.
   ...(!IS_RELEASE && { npm_config_before: PUBLISHED_BEFORE }),
   npm_config_prefer_offline: 'true',
   npm_config_audit: 'false',

@@ -15,6 +15,11 @@ test('the lock file names no registry', () => {
   expect(Object.entries(lock.packages).filter(([, locked]) => 'resolved' in locked)).toEqual([])
 })
 
+test('an alias only adds a major version to the name of its package', () => {
+  for (const [path, locked] of Object.entries(lock.packages))
+    if (path !== '' && 'name' in locked) expect(path).toBe(`node_modules/${locked.name}${locked.version.split('.')[0]}`)
+})
+
 test("the optional dependencies are the binaries of msgpackr's addon", () => {
   expect(checkAddon(PROJECT)).toMatchObject({ status: 0, stderr: '' })
 })
