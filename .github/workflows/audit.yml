@@ -26,6 +26,6 @@ jobs:
           node-version: 24
           package-manager-cache: false
       - name: Audit the libraries of a node
-        run: npm audit --omit=dev --loglevel=notice
+        run: npm audit --omit=dev
       - name: Audit the libraries of the console, and the development tools
-        run: npm audit --audit-level=moderate --loglevel=notice
+        run: npm audit --audit-level=moderate
