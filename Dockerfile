@@ -30,6 +30,7 @@ WORKDIR /app
 COPY --from=dependencies /app/node_modules ./node_modules
 COPY --from=build /app/dist ./dist
 COPY package.json LICENSE scripts/deploy/health-check.js ./
+COPY scripts/deploy/image/quorate /usr/local/bin/
 # Before VOLUME, so that a new volume inherits the owner.
 RUN mkdir /data && chown node:node /data
 USER node

@@ -29,7 +29,7 @@ const sources = [fromFlags, fromEnvironment, fromConfig]
 function startArguments() {
   try {
     const words = readFileSync('/proc/1/cmdline', 'utf8').split('\0')
-    const start = words.findIndex((word, index) => word.endsWith('main.js') && words[index + 1] === 'start')
+    const start = words.findIndex((word, index) => /(main\.js|quorate)$/.test(word) && words[index + 1] === 'start')
     return start === -1 ? [] : words.slice(start + 2)
   } catch {
     return []

@@ -79,13 +79,13 @@ test.each([true, false])('the health check ignores a proxy when the node reports
 
 const CONTAINER = ['--pid', '--fork', '--mount-proc']
 
-test.runIf(spawnSync('unshare', [...CONTAINER, 'true']).status === 0)(
-  "the health check prefers the flags of the container's command",
-  async () => {
+test.runIf(spawnSync('unshare', [...CONTAINER, 'true']).status === 0).for(['/app/dist/main.js', 'quorate'])(
+  "the health check prefers the flags of the container's command, %s",
+  async (program) => {
     const port = await freeBasePort(1)
     await member('127.0.0.2', port, true)
     const init = ['sh', '-c', '"$0" "$1"; exit $?', process.execPath, CHECK]
-    const command = ['/app/dist/main.js', 'start', '--host=127.0.0.2', '--port', `${port}`]
+    const command = [program, 'start', '--host=127.0.0.2', '--port', `${port}`]
     const env = { PATH: process.env['PATH'], QUORATE_HOST: '0.0.0.0', QUORATE_PORT: `${port + 1}` }
     expect(await once(spawn('unshare', [...CONTAINER, ...init, ...command], { env }), 'exit')).toEqual([0, null])
   },

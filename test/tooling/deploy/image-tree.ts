@@ -13,6 +13,8 @@ import { execForm, last, readDockerfile, type Stage } from './dockerfile.ts'
 const CLONE = resolve(import.meta.dirname, '../../..')
 /** The Node.js runtime of this checkout, which takes the place of the base image's. */
 const RUNTIME = '/runtime'
+/** The image's own commands. The rest of `/usr` is this machine's. */
+const COMMANDS = '/usr/local/bin'
 
 export interface Ran {
   readonly status: number | null
@@ -56,7 +58,7 @@ export class ImageTree {
     return [
       ...['nsenter', '--target', String(this.#holder.pid), '--mount', '--net'],
       ...['chroot', `--userspec=${user}:${user}`, this.#rootOf(this.#image.name)],
-      ...['env', '-i', '-C', last(this.#image, 'WORKDIR'), `PATH=${RUNTIME}:/usr/bin`, ...env, ...words],
+      ...['env', '-i', '-C', last(this.#image, 'WORKDIR'), `PATH=${RUNTIME}:${COMMANDS}:/usr/bin`, ...env, ...words],
     ]
   }
 
@@ -103,6 +105,9 @@ export class ImageTree {
       if (word === 'WORKDIR') {
         directory = rest
         mkdirSync(join(root, directory), { recursive: true })
+      } else if (word === 'COPY' && rest.endsWith(` ${COMMANDS}/`)) {
+        this.#copy(rest, this.#folder)
+        this.#inside(readOnly(join(this.#folder, COMMANDS), join(root, COMMANDS)))
       } else if (word === 'COPY') this.#copy(rest, join(root, directory))
       else if (word === 'RUN') this.#run(rest, root, directory)
     }

@@ -60,11 +60,10 @@ describe.skipIf(why !== null)(`the image's file tree${why === null ? '' : ` (ski
           () => output.includes('ready '),
           10_000,
         )
-        const quorate = image.entry.slice(0, 2)
-        expect(image.run([...quorate, 'put', 'b', 'k', 'value']).status).toBe(0)
-        expect(image.run([...quorate, 'get', 'b', 'k']).output).toContain('value')
-        const copy = '"$@" backup - | "$@" restore - --json'
-        expect(image.run(['sh', '-c', copy, 'sh', ...quorate])).toEqual({
+        expect(image.run(['quorate', 'put', 'b', 'k', 'a value']).status).toBe(0)
+        expect(image.run(['quorate', 'get', 'b', 'k']).output).toContain('a value')
+        const copy = 'quorate backup - | quorate restore - --json'
+        expect(image.run(['sh', '-c', copy])).toEqual({
           status: 0,
           output: expect.stringContaining('"stored":1') as unknown,
         })
