@@ -1,10 +1,10 @@
-// Each way to install the package, as `docs/guides/installing.md` describes it. Where a package manager first refuses
-// and gives advice, the case follows that advice.
+// Each way to install the package, as the guides to installing and production describe it. Where a package manager
+// first refuses and gives advice, the case follows that advice.
 
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { PROJECT } from '../../check/process.ts'
 import type { Manager, Project } from './project.ts'
 import type { Sources } from './sources.ts'
@@ -31,6 +31,7 @@ export const CASES: Readonly<Record<string, Case>> = {
   'yarn1-git': { manager: 'yarn1', run: yarn1Git },
   'yarn4-git': { manager: 'yarn4', run: yarn4Git },
   'bun-git': { manager: 'bun', run: bunGit },
+  production: { manager: 'npm11', run: productionGuide },
   'clone-omit-dev': { manager: 'npm11', run: cloneWithoutTools },
 }
 
@@ -102,6 +103,20 @@ function bunGit(project: Project, sources: Sources): void {
   project.refuses('bun run quorate version', USE_THE_TARBALL)
   project.run('bun remove quorate')
   bunTarball(project, sources)
+}
+
+/** The project stands for `/opt/quorate`. `npm audit` is left out, because its verdict changes from day to day. */
+function productionGuide(project: Project, { tarball }: Sources): void {
+  const page = readFileSync(join(PROJECT, 'docs/operations/production.md'), 'utf8')
+  const install = /^mkdir -p \/opt\/quorate[^`]+/m.exec(page)?.[0]
+  const upkeep = page.match(/(?<=`)npm (sbom|update)[^`]*/g)
+  assert(install !== undefined && upkeep !== null, 'production.md does not install into /opt/quorate')
+  const moved = install.replaceAll('/opt/quorate', '"$project"').replaceAll('/usr/local', '"$project/global"')
+  project.run(`set -e; project=$PWD; mkdir global/bin; cd "${dirname(tarball)}"\n${moved}`)
+  // An update must leave a tree that the same commands accept.
+  for (let round = 0; round < 2; round++) assert.match(project.run(upkeep.join(' && ')), /pkg:npm\/fastify@/)
+  project.run('global/bin/quorate version')
+  runApplication(project, 'npm')
 }
 
 function cloneWithoutTools(project: Project, { gitUrl }: Sources): void {

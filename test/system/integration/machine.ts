@@ -2,7 +2,7 @@
 // processes, and its own /etc, /opt, /usr/local and /var, which are folders that outlast a crash. The other programs
 // are those of this machine.
 //
-// Node.js and Quorate are installed already: the checkout is /opt/quorate and stands in for the global package, and
+// Node.js and Quorate are installed already: the checkout is /opt/checkout and stands in for the package, and
 // `quorate` runs its sources. So is Prometheus, if it is on the PATH.
 // There is no systemd and no SSH server, so `systemctl` and `scp` are substitutes.
 
@@ -24,8 +24,8 @@ export const PROMETHEUS: string = spawnSync('sh', ['-c', 'command -v prometheus'
 /** Fills an empty folder with the machine's files. The Prometheus service is that of Debian's package, simplified. */
 const INSTALL = String.raw`
   umask 022
-  mkdir -p etc/{prometheus,ssl,systemd/system} opt/quorate root usr/local/{bin,lib/node_modules} var/{backups,lib,log,tmp}
-  ln -s /opt/quorate usr/local/lib/node_modules/quorate
+  mkdir -p etc/{prometheus,ssl,systemd/system} opt/{checkout,quorate/node_modules} root usr/local/bin var/{backups,lib,log,tmp}
+  ln -s /opt/checkout opt/quorate/node_modules/quorate
   chmod 1777 var/tmp
   for file in ld.so.cache ssl/openssl.cnf; do [[ ! -e /etc/$file ]] || cp /etc/$file etc/$file; done
   printf '%s\n' root:x:0:0::/:/bin/sh prometheus:x:100:100::/:/bin/false >etc/passwd
@@ -39,7 +39,7 @@ const INSTALL = String.raw`
   cd usr/local/bin
   touch node prometheus
   cp "$CHECKOUT/test/system/integration/systemctl.sh" systemctl
-  printf '%s\n' '#!/bin/sh' 'exec node --disable-warning=ExperimentalWarning /opt/quorate/src/main.ts "$@"' >quorate
+  printf '%s\n' '#!/bin/sh' 'exec node --disable-warning=ExperimentalWarning /opt/checkout/src/main.ts "$@"' >quorate
   printf '%s\n' '#!/bin/sh' 'exec cp "$1" "$2" "$MACHINES/$(echo "$3" | tr -d :)"' >scp
   chmod +x *
 `
@@ -47,8 +47,8 @@ const INSTALL = String.raw`
 /** The machine's first process. It ends with its input, so the machine does not outlive the test's process. */
 const BOOT = String.raw`
   hostname "$NAME"
-  mount --bind -o ro "$CHECKOUT" opt/quorate
-  [[ ! -e $MACHINES/src ]] || mount --bind -o ro "$MACHINES/src" opt/quorate/src
+  mount --bind -o ro "$CHECKOUT" opt/checkout
+  [[ ! -e $MACHINES/src ]] || mount --bind -o ro "$MACHINES/src" opt/checkout/src
   mount --bind -o ro "$NODE" usr/local/bin/node
   [[ -z $PROMETHEUS ]] || mount --bind -o ro "$PROMETHEUS" usr/local/bin/prometheus
   for folder in etc opt usr/local var; do mount --no-mtab --rbind $folder /$folder; done

@@ -1,6 +1,6 @@
 // Follows docs/operations/production.md on three imitated machines, and then kills one of them under load. Every shell
-// block of the page is run, except those under "Install", which download software; package.test.ts installs the
-// package. The tests build on each other. They are skipped with a reason if namespaces are unavailable.
+// block of the page is run, except those under "Install", which download software; scripts/ci/installers installs
+// the package. The tests build on each other. They are skipped with a reason if namespaces are unavailable.
 
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -49,7 +49,7 @@ describe.skipIf(why !== null)(title, { timeout: 4 * WITHIN_MS }, () => {
 
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'quorate-production-'))
-    if (!IS_RELEASE) await bundleCommand(join(folder, 'src/main.ts'), '/opt/quorate')
+    if (!IS_RELEASE) await bundleCommand(join(folder, 'src/main.ts'), '/opt/checkout')
     network = new Namespaces(NAMES.length)
     for (const [index, name] of NAMES.entries()) machines.set(name, new Machine(folder, network, NAMES, index))
     for (const machine of machines.values()) await machine.boot()
