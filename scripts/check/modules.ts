@@ -49,6 +49,7 @@ export const LOADS_USER_CODE = 'src/tools/cli/merge-simulation.ts'
 
 /** Folders whose subfolders import each other in one direction only, also by way of the files beside them. */
 export const LAYERED_FOLDERS: readonly string[] = [
+  'src/clients/client/',
   'src/dynamo/cluster/',
   'src/dynamo/coordinator/',
   'src/dynamo/storage/',
@@ -114,7 +115,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   repair: { values: ['replica', 'storage', 'link', 'export-record', ...LOWER] },
   node: { values: [...ENGINE, 'prefix-scope'], types: ['schemas'] },
   service: {
-    values: ['protocol', 'core', 'prefix-scope', 'narrowed-context'],
+    values: ['protocol', 'core', 'prefix-scope', 'narrowed-context', 'export-record'],
     types: ['node', 'coordinator', 'telemetry'],
     packages: [],
     nodeModules: false,
