@@ -3,6 +3,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { DEFAULT_RUNS } from '../../test/partitions/schedule.ts'
 import { testSeed } from '../ci/seed.ts'
 import { readArguments, refuse, wholeNumber } from '../command-line.ts'
 import { inParallel } from '../worker-pool.ts'
@@ -11,7 +12,7 @@ import { MUTANTS } from './list.ts'
 import type { Mutant } from './mutant.ts'
 import { PARTITION_MUTANTS, propertyFor } from './partitions.ts'
 import { Search, type Verdict } from './search.ts'
-import { mutantNamed, shareOf } from './selection.ts'
+import { mutantNamed, NAMED_MUTANTS, shareOf } from './selection.ts'
 
 /** With `--from`, limits on the simulated time until a mutant is caught: for each, and for the median of all. */
 const MINUTES_MAX = 30
@@ -24,10 +25,11 @@ const USAGE = `npm run mutants [-- [--partitions] [--share N] [--record] [--from
   --record       save each catching seed in scripts/mutants, so that later runs try it first
   --from SEED    ignore the saved seeds and search from this one; a catch must then take at most ${MINUTES_MAX} simulated
                  minutes, and the median of all mutants at most ${MEDIAN_MINUTES_MAX}
-  --seeds COUNT  the most seeds to search for each mutant (default 300)
+  --seeds COUNT  the most seeds to search for each mutant (default 300; with --partitions ${DEFAULT_RUNS}, as many as
+                 npm run test:partitions plays)
   --jobs N       parallel processes (default 2)
 
-mutants: ${MUTANTS.map(({ name }) => name).join(', ')}`
+mutants: ${NAMED_MUTANTS.map(({ name }) => name).join(', ')}`
 
 const { values: flags, positionals: names } = readArguments(
   {
@@ -37,14 +39,15 @@ const { values: flags, positionals: names } = readArguments(
       share: { type: 'string', default: '1' },
       record: { type: 'boolean' },
       from: { type: 'string' },
-      seeds: { type: 'string', default: '300' },
+      seeds: { type: 'string' },
       jobs: { type: 'string', default: '2' },
     },
   },
   USAGE,
 )
 const from = wholeNumber('from', flags.from ?? '1', flags.partitions ? 1 : 0, USAGE)
-const range = Array.from({ length: wholeNumber('seeds', flags.seeds, 1, USAGE) }, (_, index) => from + index)
+const count = wholeNumber('seeds', flags.seeds ?? String(flags.partitions ? DEFAULT_RUNS : 300), 1, USAGE)
+const range = Array.from({ length: count }, (_, index) => from + index)
 const jobs = wholeNumber('jobs', flags.jobs, 1, USAGE)
 const shares = wholeNumber('share', flags.share, 1, USAGE)
 const seedsFile = join(import.meta.dirname, flags.partitions ? 'partition-seeds.json' : 'seeds.json')
@@ -99,7 +102,7 @@ function savedSeeds(): Readonly<Record<string, number>> {
 
 /** Writes the names in the order of the list, and drops those that have left it. */
 function saveSeed(mutant: Mutant, seed: number): void {
-  const listed = MUTANTS.map(({ name }) => name)
+  const listed = NAMED_MUTANTS.map(({ name }) => name)
   writeFileSync(seedsFile, `${JSON.stringify({ ...savedSeeds(), [mutant.name]: seed }, listed, 2)}\n`)
 }
 

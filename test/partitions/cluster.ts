@@ -1,6 +1,7 @@
 // What a schedule needs of a cluster. `simulated.ts` and `real.ts` implement it.
 
 import type { Model } from './model.ts'
+import type { Settings } from './schedule.ts'
 
 export interface Machines {
   /** Cuts exactly the links that are cut in the model. */
@@ -24,7 +25,7 @@ export interface Cluster extends Machines {
   readonly primaries: readonly string[]
   get(through: string, r?: 'all'): Promise<Found | null>
   /** Resolves with the id of the new version. */
-  put(through: string, value: string, context?: string): Promise<string | null>
+  put(through: string, value: string, context?: string, ttlMs?: number): Promise<string | null>
   delete(through: string, context?: string): Promise<boolean>
   /** Adds 1, and resolves with the sum. */
   increment(through: string): Promise<number | null>
@@ -34,4 +35,6 @@ export interface Cluster extends Machines {
   /** Writes another key of the same partition, which expires after `ttlMs`. */
   putNeighbour(through: string, ttlMs: number): Promise<boolean>
   loseCopy(node: string): Promise<boolean>
+  /** Resumes hinted handoff and anti-entropy if they are listed, and otherwise pauses them. */
+  setRepairs(node: string, repairs: Settings['repairs']): Promise<void>
 }

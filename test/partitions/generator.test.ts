@@ -33,6 +33,17 @@ test.for(PROPERTIES)('most schedules of $name write on both sides, and every ste
   expect([...sample, ...shrunk].flatMap((schedule) => firstIdleStep(schedule) ?? [])).toEqual([])
 })
 
+test.for(PROPERTIES)(
+  'some schedules of $name split three nodes two against one, and some split more',
+  ({ schedules }) => {
+    const sizes = fc
+      .sample(schedules, 200)
+      .filter(writesOnBothSides)
+      .map(({ nodes }) => nodes)
+    expect(sizes).toEqual(expect.arrayContaining([3, 4]))
+  },
+)
+
 test('the schedules have every kind of step, and every node coordinates', () => {
   const steps = PROPERTIES.flatMap(({ schedules }) => fc.sample(schedules, 100)).flatMap((schedule) => schedule.steps)
   expect([...new Set(steps.map((step) => step.do))].sort().join(' ')).toBe(

@@ -16,14 +16,19 @@ export interface Shape extends Partial<Choices> {
   readonly steps: Partial<Record<Step['do'], number>>
   /** The number of steps, without the writes that follow a split and the reads that follow a recovery. */
   readonly length?: number
+  /** The kinds of steps that end each schedule, for a case that chance would seldom produce. */
+  readonly ending?: readonly Step['do'][]
   readonly keys?: readonly string[]
   /** The chance that a step overlaps with the next. */
   readonly overlaps?: number
+  /** The chance that a schedule writes its values with a long TTL. */
+  readonly longTtl?: number
 }
 
 export const KEY = 'cart'
+const LONG_TTL_MS = 3_600_000
 const USUAL: Choices = {
-  nodes: [4, 5, 5],
+  nodes: [3, 3, 4, 5, 5],
   n: [3, 3, 2, 4],
   r: [2, 1, 3],
   w: [2, 1, 3],
@@ -38,14 +43,25 @@ export class Schedules extends fc.Arbitrary<Schedule> {
 
   constructor(shape: Shape) {
     super()
-    this.#shape = { ...USUAL, where: () => true, length: 12, keys: [KEY], overlaps: 0, ...shape }
+    this.#shape = {
+      ...USUAL,
+      where: () => true,
+      length: 12,
+      ending: [],
+      keys: [KEY],
+      overlaps: 0,
+      longTtl: 0,
+      ...shape,
+    }
   }
 
   override generate(source: fc.Random): fc.Value<Schedule> {
     const seed = source.nextInt(0, 2 ** 31 - 1)
     const random = new SeededRandom(`schedule ${seed}`)
     const settings = this.#drawSettings(random)
-    return new fc.Value({ ...settings, seed, steps: this.#drawSteps(random, new Model(settings.nodes)) }, undefined)
+    const steps = this.#drawSteps(random, new Model(settings.nodes))
+    const ttl = random.chance(this.#shape.longTtl) && { ttlMs: LONG_TTL_MS }
+    return new fc.Value({ ...settings, ...ttl, seed, steps }, undefined)
   }
 
   override canShrinkWithoutContext(_value: unknown): _value is Schedule {
@@ -95,7 +111,7 @@ export class Schedules extends fc.Arbitrary<Schedule> {
   }
 
   #drawSteps(random: SeededRandom, model: Model): Step[] {
-    const { steps: weights, length, overlaps, keys } = this.#shape
+    const { steps: weights, length, ending, overlaps, keys } = this.#shape
     const kinds = Object.entries(weights).flatMap(([kind, weight]) =>
       Array<Step['do']>(weight).fill(kind as Step['do']),
     )
@@ -120,6 +136,10 @@ export class Schedules extends fc.Arbitrary<Schedule> {
         const running = side.filter((node) => model.running.includes(node))
         add({ ...this.#drawRequest(weights.increment ? 'increment' : 'put', random, running), key })
       }
+    }
+    for (const kind of ending) {
+      const step = this.#drawStep(kind, random, model)
+      if (model.applies(step)) add(step)
     }
     return steps
   }

@@ -4,6 +4,11 @@
 import { between, type Cut } from '../../src/simulator/faults/network-shapes.ts'
 import { namesOf, type Schedule, type Step } from './schedule.ts'
 
+/** Three nodes split two against one. A larger cluster keeps two on each side, and `isolate` cuts off a single node. */
+export function smallestSide(nodes: number): number {
+  return nodes > 3 ? 2 : 1
+}
+
 export class Model {
   readonly nodes: readonly string[]
   readonly #down = new Set<string>()
@@ -41,7 +46,7 @@ export class Model {
       case 'heal':
         return this.#cuts.length > 0
       case 'split':
-        return step.sides.every((side) => side.filter(runs).length >= 2) && cutsMore()
+        return step.sides.every((side) => side.filter(runs).length >= smallestSide(this.nodes.length)) && cutsMore()
       case 'cut':
         return step.from !== step.to && cutsMore()
       case 'isolate':
@@ -74,7 +79,7 @@ export class Model {
   }
 }
 
-/** Whether one key is written on both sides of one split, through nodes that each still reach another. */
+/** Whether one key is written on both sides of one split, while later faults have not made either side too small. */
 export function writesOnBothSides({ nodes, steps }: Pick<Schedule, 'nodes' | 'steps'>): boolean {
   const model = new Model(nodes)
   let sides: { readonly members: readonly string[]; readonly written: Set<string> }[] = []
@@ -83,7 +88,7 @@ export function writesOnBothSides({ nodes, steps }: Pick<Schedule, 'nodes' | 'st
     if (step.do === 'heal') sides = []
     if (step.do === 'split') sides = step.sides.map((members) => ({ members, written: new Set() }))
     if (step.do !== 'put' && step.do !== 'increment') continue
-    if (model.sideOf(step.through).length < 2) continue
+    if (model.sideOf(step.through).length < smallestSide(nodes)) continue
     sides.find(({ members }) => members.includes(step.through))?.written.add(step.key)
     if (sides.filter(({ written }) => written.has(step.key)).length === 2) return true
   }

@@ -2,16 +2,13 @@
 
 import fc from 'fast-check'
 import { afterAll, expect, test } from 'vitest'
-import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
+import type { TestCluster } from '../../src/tools/testing/index.ts'
 import { writesOnBothSides } from './model.ts'
 import { PROPERTIES, type Property } from './properties.ts'
-import { RealCluster } from './real.ts'
+import { RealCluster, startProcesses } from './real.ts'
 import { formatSchedule, type Schedule } from './schedule.ts'
 import { simulate } from './simulated.ts'
 import { Trial } from './trial.ts'
-
-/** A stall of a busy machine must not look like a fault that the schedule does not have. */
-const ARGS = '--heartbeat-ms 1000 --failure-timeout-ms 4000 --anti-entropy-interval-ms 2000'.split(' ')
 
 let processes: TestCluster | undefined
 afterAll(() => processes?.stop())
@@ -30,7 +27,7 @@ for (const property of PROPERTIES) {
   if (!check || expectsCounterexample) continue
 
   test(`${name}: ${statement}`, { timeout: 300_000 }, async () => {
-    processes ??= await startCluster({ nodes: 5, args: ARGS })
+    processes ??= await startProcesses(5)
     const schedule = await scheduleFor(property, processes)
     const log: string[] = []
     try {

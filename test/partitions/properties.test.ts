@@ -5,9 +5,10 @@ import { testSeed } from '../../scripts/ci/seed.ts'
 import { IS_RELEASE } from '../suites.ts'
 import { checkProperty } from './check.ts'
 import { PROPERTIES } from './properties.ts'
+import { DEFAULT_RUNS } from './schedule.ts'
 
 /** Other seeds need more runs, or chance alone would fail the assertions on the distribution. */
-const RUNS = IS_RELEASE || testSeed() !== 1 ? 50 : 4
+const RUNS = IS_RELEASE || testSeed() !== 1 ? DEFAULT_RUNS : 4
 
 for (const property of PROPERTIES) {
   test(`${property.name}: ${property.statement}`, { timeout: 600_000 }, async () => {

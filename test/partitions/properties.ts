@@ -1,8 +1,9 @@
 // What a Dynamo-style store promises under network partitions. Each property has a statement, the schedules for which
 // it holds, and a check that runs once a schedule has been played. In the schedules, a list has the values that a
-// setting may take, and `steps` has the weight of each kind of step.
+// setting may take, `steps` has the weight of each kind of step, and `ending` lists the kinds that come last.
 
 import { Schedules } from './generator.ts'
+import { smallestSide } from './model.ts'
 import { REPAIRS, type Settings } from './schedule.ts'
 import type { Trial } from './trial.ts'
 
@@ -19,8 +20,12 @@ export interface Property {
 const SPLITS = { split: 1, heal: 1 }
 const OUTAGES = { ...SPLITS, isolate: 1, kill: 1, 'power-cut': 1, restart: 4 }
 const ALL_FAULTS = { ...OUTAGES, heal: 6, restart: 6, cut: 2, wait: 2 }
-/** Each side of a split has two nodes, so it accepts every write. */
-const ALWAYS_WRITABLE = { sloppy: [true], w: [2, 1] }
+/** Each side of a split has W nodes, so it accepts every write. */
+const ALWAYS_WRITABLE = {
+  sloppy: [true],
+  w: [2, 1],
+  where: ({ nodes, w }: Settings) => Number(w) <= smallestSide(nodes),
+}
 
 const quorumsOverlap = ({ n, r, w }: Settings): boolean => Number(r) + Number(w) > n
 
@@ -40,6 +45,11 @@ async function lostCopyReturns(trial: Trial): Promise<void> {
   await trial.expectOnAllReplicas(trial.acknowledged)
 }
 
+async function deletedValuesAreGone(trial: Trial): Promise<void> {
+  const { values } = await trial.readAll()
+  for (const value of trial.deleted) trial.expect(!values.includes(value), `[${value}] stays deleted`)
+}
+
 export const PROPERTIES: readonly Property[] = [
   {
     name: 'quorums',
@@ -53,7 +63,8 @@ export const PROPERTIES: readonly Property[] = [
       repairs: [[], [], REPAIRS],
       sloppy: [false],
       steps: { put: 8, get: 16, ...ALL_FAULTS },
-      length: 20,
+      length: 14,
+      ending: ['heal', 'wait', 'split', 'put', 'get', 'get', 'get', 'heal', 'get', 'get'],
       overlaps: 0.4,
     }),
     check: readsSeeAcknowledgedWrites,
@@ -128,7 +139,7 @@ export const PROPERTIES: readonly Property[] = [
   {
     name: 'merkle-trees',
     statement: 'Merkle trees restore a key that a replica has silently lost',
-    schedules: new Schedules({ ...ALWAYS_WRITABLE, steps: { put: 4, ...SPLITS }, length: 4 }),
+    schedules: new Schedules({ ...ALWAYS_WRITABLE, steps: { put: 4, ...SPLITS }, length: 4, longTtl: 0.4 }),
     async check(trial) {
       if (trial.puts.length === 0) return
       await trial.healAndRepair()
@@ -138,7 +149,7 @@ export const PROPERTIES: readonly Property[] = [
   {
     name: 'steady-expiry',
     statement: 'Merkle trees restore a lost key while other keys of its partition keep expiring',
-    schedules: new Schedules({ ...ALWAYS_WRITABLE, steps: { put: 4, ...SPLITS }, length: 4 }),
+    schedules: new Schedules({ ...ALWAYS_WRITABLE, steps: { put: 4, ...SPLITS }, length: 4, longTtl: 0.4 }),
     async check(trial) {
       if (trial.puts.length === 0) return
       await trial.healAndRepair()
@@ -148,19 +159,34 @@ export const PROPERTIES: readonly Property[] = [
   {
     name: 'deletes',
     statement: 'What was deleted stays deleted, even if a replica missed the delete',
-    schedules: new Schedules({ r: [1, 2], w: [1, 2], steps: { put: 8, delete: 10, ...ALL_FAULTS }, overlaps: 0.4 }),
+    schedules: new Schedules({
+      r: [1, 2],
+      w: [1, 2],
+      steps: { put: 8, delete: 10, ...ALL_FAULTS },
+      ending: ['heal', 'put', 'wait', 'split', 'delete'],
+      overlaps: 0.4,
+    }),
     async check(trial) {
       // This gives the nodes time to purge a tombstone too early.
       await trial.cluster.sleep(3000)
+      await trial.beforeRepair(() => deletedValuesAreGone(trial))
       await trial.healAndRepair()
-      const { values } = await trial.readAll()
-      for (const value of trial.deleted) trial.expect(!values.includes(value), `[${value}] stays deleted`)
+      await deletedValuesAreGone(trial)
     },
   },
   {
     name: 'durability',
     statement: 'A power cut of all nodes loses no acknowledged write',
-    schedules: new Schedules({ w: [1, 2], steps: { put: 20, get: 4, ...ALL_FAULTS }, overlaps: 0.4 }),
+    schedules: new Schedules({
+      // With few replicas, a side often has none, and its writes exist only as hints.
+      n: [3, 3, 2, 1],
+      w: [1, 2],
+      sloppy: [false, true, true],
+      steps: { put: 20, get: 4, ...ALL_FAULTS },
+      length: 10,
+      ending: ['split', 'put', 'put'],
+      overlaps: 0.4,
+    }),
     async check(trial) {
       await trial.cutAllPower()
       await trial.healAndRepair()
@@ -170,22 +196,23 @@ export const PROPERTIES: readonly Property[] = [
   },
   {
     name: 'atomic',
-    statement: 'In an atomic bucket, only the side with a majority of the replicas makes progress',
+    statement: 'In an atomic bucket, only a side with a majority of the replicas answers, and its count is exact',
     schedules: new Schedules({
       conflict: ['atomic'],
       r: ['quorum'],
       w: ['quorum'],
       sloppy: [false],
-      steps: { increment: 6, isolate: 1, ...SPLITS },
-      length: 8,
+      repairs: [[], [], REPAIRS],
+      steps: { increment: 3, get: 5, isolate: 1, split: 2, heal: 4 },
+      length: 14,
     }),
     check(trial) {
-      let latest = 0
-      for (const { name, side, sum } of trial.increments) {
-        const hasMajority = trial.primariesIn(side) > trial.schedule.n / 2
-        if (hasMajority) trial.expect(sum !== null && sum > latest, `increment ${name} counts beyond ${latest}`)
-        else trial.expect(sum === null, `increment ${name} fails`)
-        latest = sum ?? latest
+      let count = 0
+      for (const { name, kind, side, sum } of trial.sums) {
+        const hasMajority = trial.primariesIn(side) > trial.cluster.primaries.length / 2
+        if (hasMajority && kind === 'increment') count++
+        if (hasMajority) trial.expect(sum === count, `${kind} ${name} returns ${count}`)
+        else trial.expect(sum === null, `${kind} ${name} fails`)
       }
     },
   },
@@ -194,7 +221,7 @@ export const PROPERTIES: readonly Property[] = [
     statement: 'Each side that has a replica of a counter keeps counting, and the sides add up',
     schedules: new Schedules({ conflict: ['counter'], sloppy: [true], steps: { increment: 6, ...SPLITS }, length: 8 }),
     async check(trial) {
-      const counted = trial.increments.filter(({ side }) => trial.primariesIn(side) > 0)
+      const counted = trial.sums.filter(({ side }) => trial.primariesIn(side) > 0)
       for (const { name, sum } of counted) trial.expect(sum !== null, `increment ${name} succeeds`)
       await trial.healAndRepair()
       const [total = '{"value":0}'] = (await trial.readAll()).values
@@ -205,7 +232,7 @@ export const PROPERTIES: readonly Property[] = [
     name: 'monotonic-reads',
     statement: 'A strict read leaves what it returns on a quorum, so no later strict read goes back',
     schedules: new Schedules({
-      nodes: [4],
+      nodes: [3, 4],
       n: [3],
       r: [2],
       w: [2],
@@ -219,7 +246,7 @@ export const PROPERTIES: readonly Property[] = [
     name: 'failed-writes',
     statement: 'A write that is reported as not applied never appears',
     schedules: new Schedules({
-      nodes: [4],
+      nodes: [3, 4],
       n: [1, 2],
       sloppy: [false],
       steps: { put: 8, get: 2, cut: 6, split: 1, heal: 3 },

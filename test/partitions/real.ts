@@ -4,7 +4,7 @@
 import assert from 'node:assert'
 import { setTimeout } from 'node:timers/promises'
 import { vi } from 'vitest'
-import type { TestCluster } from '../../src/tools/testing/index.ts'
+import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
 import type { Cluster, Found } from './cluster.ts'
 import { KEY } from './generator.ts'
 import type { Model } from './model.ts'
@@ -20,6 +20,12 @@ interface Answer {
 /** The default size of the ring. Keys that share one of its partitions also share one in any smaller ring. */
 const PARTITIONS = 1024
 
+export function startProcesses(nodes: number): Promise<TestCluster> {
+  // A stall of a busy machine must not look like a fault that the schedule does not have.
+  const args = '--heartbeat-ms 1000 --failure-timeout-ms 4000 --anti-entropy-interval-ms 2000'.split(' ')
+  return startCluster({ nodes, args })
+}
+
 export class RealCluster implements Cluster {
   primaries: readonly string[] = []
   readonly #processes: TestCluster
@@ -28,18 +34,18 @@ export class RealCluster implements Cluster {
   readonly #bucket: string
   readonly #neighbours: Iterator<string, never>
 
-  static canPlay({ nodes, steps }: Schedule, processes: TestCluster): boolean {
-    return nodes === processes.nodes.length && steps.every((step) => step.do !== 'cut')
+  /** A real node cannot be asked to lose a value that has a TTL. */
+  static canPlay({ nodes, ttlMs, steps }: Schedule, processes: TestCluster): boolean {
+    return nodes === processes.nodes.length && ttlMs === undefined && steps.every((step) => step.do !== 'cut')
   }
 
   static async prepare(processes: TestCluster, bucket: string, schedule: Schedule): Promise<RealCluster> {
     const { n, r, w, conflict, sloppy, repairs } = schedule
     const cluster = new RealCluster(processes, bucket)
-    const switches = { handoff: repairs.includes('handoff'), antiEntropy: repairs.includes('antiEntropy') }
     // A member that has just started, or is slow to answer, holds up the creation of a bucket.
     const create = (): Promise<unknown> => cluster.#json('node-0', `buckets/${bucket}`, { n, r, w, conflict, sloppy })
     await vi.waitFor(create, { timeout: 60_000, interval: 200 })
-    for (const { name } of processes.nodes) await cluster.#json(name, 'dev/repair', switches)
+    for (const { name } of processes.nodes) await cluster.setRepairs(name, repairs)
     const placement = await cluster.#json<{ preferenceList: string[] }>('node-0', `ring/${cluster.#key}`)
     cluster.primaries = placement.preferenceList
     return cluster
@@ -112,6 +118,11 @@ export class RealCluster implements Cluster {
 
   async loseCopy(node: string): Promise<boolean> {
     return (await this.#send(node, `dev/replica/${this.#key}`, { method: 'DELETE' })).status === 200
+  }
+
+  async setRepairs(node: string, repairs: Schedule['repairs']): Promise<void> {
+    const switches = { handoff: repairs.includes('handoff'), antiEntropy: repairs.includes('antiEntropy') }
+    await this.#json(node, 'dev/repair', switches)
   }
 
   /** A fault may cause a 503 or a broken connection, which give null, but no other error. */

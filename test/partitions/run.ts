@@ -5,12 +5,13 @@ import { applyMutant } from '../../scripts/mutants/mutant.ts'
 import { mutantNamed } from '../../scripts/mutants/selection.ts'
 import { useCompileCache } from '../../src/tools/cli/startup/runtime.ts'
 import { PROPERTIES, type Property } from './properties.ts'
+import { DEFAULT_RUNS } from './schedule.ts'
 
 const USAGE = `npm run test:partitions [-- [--property NAME] [--seed N] [--runs N] [--path PATH] [--mutant NAME]]
 
   --property NAME  check only this property
   --seed N         the seed that determines the schedules (default 1)
-  --runs N         the number of schedules for each property (default 50)
+  --runs N         the number of schedules for each property (default ${DEFAULT_RUNS})
   --path PATH      with --seed: replay one shrunk schedule, by the path that a failure prints; without --property, it
                    is a schedule of "guarantees"
   --mutant NAME    run with this deliberate bug (npm run mutants -- --help lists them)
@@ -32,7 +33,7 @@ const { values } = readArguments(
 )
 const { path } = values
 const seed = wholeNumber('seed', values.seed ?? '1', 0, USAGE)
-const runs = wholeNumber('runs', values.runs ?? '50', 1, USAGE)
+const runs = wholeNumber('runs', values.runs ?? String(DEFAULT_RUNS), 1, USAGE)
 if (path !== undefined) {
   if (!/^\d{1,7}(:\d{1,7})*$/.test(path)) refuse(`--path takes a path like 3:0:12 (got "${path}")`, USAGE)
   if (values.seed === undefined) refuse('--path needs --seed', USAGE)

@@ -3,6 +3,8 @@
 
 import type { Level } from '../../src/core/membership/bucket-settings.ts'
 
+/** The number of schedules that `npm run test:partitions` plays for each property. */
+export const DEFAULT_RUNS = 50
 export const REPAIRS = ['readRepair', 'handoff', 'antiEntropy'] as const
 /** A client writes with no context, with its latest, or with an earlier one. */
 export const CLIENTS = ['blind', 'careful', 'stale'] as const
@@ -41,6 +43,8 @@ export type Step = (Request | Fault | { readonly do: 'wait'; readonly millisecon
 export interface Schedule extends Settings {
   /** Determines the simulator's delays, and what a power cut leaves on a disk. */
   readonly seed: number
+  /** The TTL of every put, which is longer than any run. */
+  readonly ttlMs?: number
   readonly steps: readonly Step[]
 }
 
@@ -48,11 +52,12 @@ export function namesOf(nodes: number): string[] {
   return Array.from({ length: nodes }, (_, index) => `node-${index}`)
 }
 
-export function formatSchedule({ nodes, n, r, w, conflict, sloppy, repairs, steps }: Schedule): string {
+export function formatSchedule({ nodes, n, r, w, conflict, sloppy, repairs, ttlMs, steps }: Schedule): string {
   const quorums = `N=${n} R=${r} W=${w}, ${conflict}, ${sloppy ? 'sloppy' : 'no fallbacks'}`
   const repair = `repairs: ${repairs.length === REPAIRS.length ? 'all' : repairs.join(' and ') || 'none'}`
+  const ttl = ttlMs ? `, TTL ${ttlMs / 1000} s` : ''
   const lines = steps.map((step) => `  ${formatStep(step)}${step.overlaps ? ', and go on at once' : ''}`)
-  return [`${nodes} nodes, ${quorums}, ${repair}`, ...lines].join('\n')
+  return [`${nodes} nodes, ${quorums}, ${repair}${ttl}`, ...lines].join('\n')
 }
 
 export function formatStep(step: Step): string {

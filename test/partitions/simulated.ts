@@ -6,7 +6,6 @@ import { formatDot } from '../../src/core/causality/dot.ts'
 import { DEFAULT_BUCKET } from '../../src/core/membership/bucket-settings.ts'
 import type { Coordinator } from '../../src/dynamo/coordinator/calls.ts'
 import { invariant } from '../../src/errors.ts'
-import type { DevReplicaApi } from '../../src/server/node/api.ts'
 import type { QuorateNode } from '../../src/server/node/node.ts'
 import { DEFAULT_REPAIR_OPTIONS, type RepairOptions } from '../../src/server/node/options.ts'
 import { ask } from '../../src/simulator/clients/ask.ts'
@@ -193,9 +192,10 @@ class SimulatedStore extends SimulatedMachines implements Cluster {
     return { values, context: String(this.#contexts.length - 1) }
   }
 
-  async put(through: string, value: string, context?: string): Promise<string | null> {
+  async put(through: string, value: string, context?: string, ttlMs?: number): Promise<string | null> {
     const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(value) }
-    const outcome = await this.#ask(through, (node) => node.put({ ...this.#targetWith(context), content }))
+    const options = { ...this.#targetWith(context), content, ...(ttlMs && { ttlMs }) }
+    const outcome = await this.#ask(through, (node) => node.put(options))
     return outcome?.type === 'stored' ? formatDot(outcome.version) : null
   }
 
@@ -210,7 +210,9 @@ class SimulatedStore extends SimulatedMachines implements Cluster {
   }
 
   async versionsOn(node: string): Promise<readonly string[]> {
-    return (await this.#replica(node).show(BUCKET, KEY)).versions
+    const { devReplica } = this.node(node)
+    invariant(devReplica !== null, 'the node runs in dev mode')
+    return (await devReplica.show(BUCKET, KEY)).versions
   }
 
   hintsOn(node: string): Promise<number> {
@@ -224,14 +226,19 @@ class SimulatedStore extends SimulatedMachines implements Cluster {
     return outcome?.type === 'stored'
   }
 
-  async loseCopy(node: string): Promise<boolean> {
-    return (await this.#replica(node).lose(BUCKET, KEY)).type === 'lost'
+  loseCopy(node: string): Promise<boolean> {
+    const { clusterView, storage, replica } = this.node(node).lifecycle.requireComponents()
+    const { ring, settingsOf } = clusterView()
+    const partition = ring.partitionIdOf(BUCKET, KEY, settingsOf(BUCKET).settings.n)
+    const entry = storage.memtable.get(partition, BUCKET, KEY)
+    if (entry) replica.maintenance.remove(partition, entry)
+    return Promise.resolve(entry !== undefined)
   }
 
-  #replica(node: string): DevReplicaApi {
-    const { devReplica } = this.node(node)
-    invariant(devReplica !== null, 'the node runs in dev mode')
-    return devReplica
+  setRepairs(node: string, repairs: Schedule['repairs']): Promise<void> {
+    const { repairSwitches } = this.node(node).lifecycle.requireComponents()
+    repairSwitches.set({ handoff: repairs.includes('handoff'), antiEntropy: repairs.includes('antiEntropy') })
+    return Promise.resolve()
   }
 
   #targetWith(token: string | undefined): typeof TARGET & { context?: CausalContext } {

@@ -11,6 +11,7 @@ import { formatStep, type Request, type Schedule } from './schedule.ts'
 interface Operation {
   /** Its label in the log. */
   readonly name: string
+  readonly kind: Request['do']
   /** The nodes that its coordinator could reach, including itself. */
   readonly side: readonly string[]
 }
@@ -35,7 +36,8 @@ export class Trial {
   readonly puts: Put[] = []
   /** The reads that succeeded, each with the puts that were acknowledged before it began. */
   readonly reads: (Operation & Cart & { readonly after: readonly Put[] })[] = []
-  readonly increments: (Operation & { readonly sum: number | null })[] = []
+  /** The increments, and the reads of an atomic bucket, each with the sum that it returned or null if it failed. */
+  readonly sums: (Operation & { readonly sum: number | null })[] = []
   /** The values that the contexts of acknowledged deletes covered. */
   readonly deleted: string[] = []
   /** How many expectations were tested. A property that tests none proves nothing. */
@@ -60,7 +62,8 @@ export class Trial {
   play(): Promise<void> {
     this.#log(`the primary replicas are ${this.cluster.primaries.join(' ')}`)
     return this.#player.play(this.schedule.steps, async (request) => {
-      const operation = { name: `#${++this.#requests}`, side: this.#player.model.sideOf(request.through) }
+      const side = this.#player.model.sideOf(request.through)
+      const operation = { name: `#${++this.#requests}`, kind: request.do, side }
       this.#log(`${operation.name} ${formatStep(request)}: ${(await this.#send(request, operation)) ?? 'failed'}`)
     })
   }
@@ -80,6 +83,15 @@ export class Trial {
 
   async cutAllPower(): Promise<void> {
     await Promise.all(this.#player.model.running.map((node) => this.#player.inject({ do: 'power-cut', node })))
+  }
+
+  /** Ends all faults, and runs `check` before hinted handoff and anti-entropy have brought the replicas together. */
+  async beforeRepair(check: () => Promise<void>): Promise<void> {
+    const { model } = this.#player
+    for (const node of model.running) await this.cluster.setRepairs(node, [])
+    await this.heal()
+    await check()
+    for (const node of model.running) await this.cluster.setRepairs(node, this.schedule.repairs)
   }
 
   /** Ends all faults, and waits until no hint is left and the replicas agree. */
@@ -135,6 +147,8 @@ export class Trial {
       case 'get': {
         const after = this.acknowledged
         const found = await this.cluster.get(through)
+        if (this.schedule.conflict === 'atomic')
+          this.sums.push({ ...operation, sum: found && Number(found.values[0] ?? 0) })
         if (!found) return null
         const cart = cartOf(found)
         this.reads.push({ ...operation, ...cart, after })
@@ -145,7 +159,7 @@ export class Trial {
         const { items = [], values = [], context } = this.#carts.get(client) ?? {}
         const item = operation.name
         const value = [...items, item].join(' ')
-        const version = await this.cluster.put(through, value, context)
+        const version = await this.cluster.put(through, value, context, this.schedule.ttlMs)
         this.puts.push({ ...operation, item, value, replaces: values, version })
         return version && `stored [${value}] as ${version}`
       }
@@ -157,7 +171,7 @@ export class Trial {
       }
       case 'increment': {
         const sum = await this.cluster.increment(through)
-        this.increments.push({ ...operation, sum })
+        this.sums.push({ ...operation, sum })
         return sum === null ? null : `the sum is ${sum}`
       }
       default:

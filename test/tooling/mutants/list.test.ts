@@ -4,17 +4,23 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { MUTANTS } from '../../../scripts/mutants/list.ts'
 import { MEMBERSHIP_MUTANTS } from '../../../scripts/mutants/membership.ts'
-import { PARTITION_MUTANTS } from '../../../scripts/mutants/partitions.ts'
-import { shareOf } from '../../../scripts/mutants/selection.ts'
+import { PARTITION_MUTANTS, propertyFor } from '../../../scripts/mutants/partitions.ts'
+import { NAMED_MUTANTS, shareOf } from '../../../scripts/mutants/selection.ts'
 import { WITHOUT_FSYNC } from '../../../scripts/torture/scenarios/without-fsync.ts'
+import { PROPERTIES } from '../../partitions/properties.ts'
 
-test.each([...MUTANTS, ...MEMBERSHIP_MUTANTS, WITHOUT_FSYNC])('$name still fits the sources', ({ edits }) => {
+test.each([...NAMED_MUTANTS, ...MEMBERSHIP_MUTANTS, WITHOUT_FSYNC])('$name still fits the sources', ({ edits }) => {
   for (const { file, find } of edits)
     expect(readFileSync(file, 'utf8').split(find).length - 1, `${file}: ${find}`).toBe(1)
 })
 
 test('the mutants that the partition properties must catch exist', () => {
-  expect(MUTANTS.map(({ name }) => name)).toEqual(expect.arrayContaining([...PARTITION_MUTANTS]))
+  expect(NAMED_MUTANTS.map(({ name }) => name)).toEqual(expect.arrayContaining([...PARTITION_MUTANTS]))
+})
+
+test('each partition property that states a promise has a mutant to catch', () => {
+  const promises = PROPERTIES.filter((property) => !property.expectsCounterexample)
+  expect(new Set(PARTITION_MUTANTS.map(propertyFor))).toEqual(new Set(promises.map(({ name }) => name)))
 })
 
 test('twenty seeds cover every mutant once, and none has an empty share', () => {
