@@ -478,3 +478,18 @@ describe('a marked record', () => {
     }
   })
 })
+
+test.for([0, 1, 2])('a backup gets its snapshot while node %i of three is cut off', async (cutOff) => {
+  const members = ['a', 'b', 'c'].map((name) => ({ name }))
+  override = (request) => (request === '/v1/cluster' ? { status: 200, body: { id: 'c', members } } : undefined)
+  const nodes = await Promise.all(
+    members.map((_, at) =>
+      fakeNode((seen) => (at === cutOff && describeRequest(seen) === 'POST' ? UNREACHABLE : answer(seen))),
+    ),
+  )
+  for (const one of nodes) onTestFinished(() => one.close())
+  const urls = nodes.map(({ url }) => url).join()
+  const { status, stderr } = await runCli(['backup', file, '--url', urls, '--retry-for', '0'])
+  expect(status, stderr).toBe(0)
+  expect(header()).toMatchObject({ snapshot: true })
+})

@@ -48,11 +48,11 @@ export class SnapshotKeeper implements AsyncDisposable {
     this.#connection = connection
   }
 
-  /** Asks once. Throws if the token may not read the buckets. */
+  /** Does not wait for an obstacle to pass. Throws if the token may not read the buckets. */
   async take(buckets: readonly string[]): Promise<Taken | Refusal> {
     let answer: Answer
     try {
-      answer = await this.#connection.ask({ method: 'POST', path: '/v1/snapshots', json: { buckets } }, 0)
+      answer = await this.#request(buckets)
     } catch (error) {
       if (!(error instanceof CommandError) || this.#connection.signal.aborted) throw error
       return { type: 'refused', reason: error.message, mayPass: true }
@@ -63,6 +63,19 @@ export class SnapshotKeeper implements AsyncDisposable {
     if (answer.status !== 200 || id === null || takenAt === null) return refusalOf(answer, body)
     this.keep(id, buckets[0] ?? '')
     return { type: 'taken', id, takenAt }
+  }
+
+  /** A node that reaches too few members may be the one that is cut off, so the other nodes are asked in turn. */
+  async #request(buckets: readonly string[]): Promise<Answer> {
+    const connection = this.#connection
+    const asked = new Set<string>()
+    for (;;) {
+      const answer = await connection.ask({ method: 'POST', path: '/v1/snapshots', json: { buckets } }, 0)
+      const mayBeCutOff = obstacleOf(jsonObject(jsonBody(answer))) === 'members-unreachable'
+      if (!mayBeCutOff || asked.has(answer.origin)) return answer
+      asked.add(answer.origin)
+      if (asked.size >= connection.placement.memberCount) return answer
+    }
   }
 
   /** Reads from `bucket` now and then, because the output may block for longer than an unused snapshot lasts. */
@@ -112,7 +125,7 @@ function refusalOf(answer: Answer, problem: JsonObject): Refusal {
   // Every member must know snapshots, so it is no use to ask another one.
   if (status === 404)
     return { type: 'refused', reason: `upgrade-required: ${tooOld(origin)}; upgrade all nodes`, mayPass: false }
-  const obstacle = textAt(problem, 'obstacle') ?? code
+  const obstacle = obstacleOf(problem)
   // A bucket may have been deleted since it was listed, or this node has not heard of its settings yet.
   const isTransient = status === 503 || status === 429 || code === 'wrong-bucket-mode'
   return {
@@ -120,6 +133,10 @@ function refusalOf(answer: Answer, problem: JsonObject): Refusal {
     reason: escapeText(`${obstacle}: ${detailOf(problem)}`),
     mayPass: isTransient && obstacle !== 'upgrade-required',
   }
+}
+
+function obstacleOf(problem: JsonObject): string | null {
+  return textAt(problem, 'obstacle') ?? textAt(problem, 'code')
 }
 
 function tooOld(origin: string): string {
