@@ -238,6 +238,14 @@ describe('quorate mirror', () => {
     expect(await mirrorOnce(name)).toMatchObject({ written: 5, stderr: saying('target was cleared or deleted') })
   })
 
+  // Other systems have only one loopback address.
+  test.runIf(process.platform === 'linux')('serves its metrics at --metrics-host', async () => {
+    await filled('host', ['k'])
+    const mirror = new Mirror('host', '--metrics-port', '0', '--metrics-host', '127.0.0.2')
+    await expect.poll(() => mirror.metric('lag_seconds'), POLL).toBe(0)
+    expect(mirror.output).toContain('metrics at http://127.0.0.2:')
+  })
+
   test('outlasts clears of the source, and exits if the source comes back in another mode', async () => {
     const bucket = await filled('cleared', [], { conflict: 'lww' })
     const mirror = new Mirror('cleared', '--prune')

@@ -415,6 +415,16 @@ test('an empty plan is a usage error, before any node is contacted', async () =>
   expect([status, stderr]).toEqual([2, expect.stringContaining('nothing to plan')])
 })
 
+test('plan --replace needs a member and its replacement', async () => {
+  node = await fakeNode(() => ({ status: 200, body: plan }))
+  expect(await runCli(['cluster', 'plan', '--replace', 'a', '--url', node.url])).toMatchObject({
+    status: 2,
+    stderr: saying('--replace'),
+  })
+  expect(await runCli(['cluster', 'plan', '--replace', 'a=d', '--url', node.url])).toMatchObject({ status: 0 })
+  expect(JSON.parse(String(node.seen[0]?.body))).toMatchObject({ replace: [{ name: 'a', with: 'd' }] })
+})
+
 test('plan accepts any number of joining nodes, with their zones', async () => {
   const seen: unknown[] = []
   node = await fakeNode(({ body }) => {

@@ -179,3 +179,12 @@ test('a write in doubt without an idempotency key is written again although a re
   expect(await runCli(['import', '-', '--bucket', 'b', '--url', node.url], { stdin })).toMatchObject({ status: 0 })
   expect(puts).toMatchObject([{ 'if-none-match': '*' }, { 'if-match': '"e"' }])
 })
+
+test('--partial-keys accepts a row in which one of the key columns is empty', async () => {
+  const table = 'id,region\na,eu\n,us\n'
+  const flags = '--format csv --key-template {region}-{id}'
+  const refused = await importText(created, table, flags)
+  expect(refused.stderr).toContain('--partial-keys accepts that')
+  const { status, puts } = await importText(created, table, `${flags} --partial-keys`)
+  expect([status, puts.map(({ url }) => url).sort()]).toEqual([0, ['/v1/kv/b/eu-a', '/v1/kv/b/us-']])
+})
