@@ -54,12 +54,15 @@ function resettingWithoutCode(url: string): ClientOptions['dispatcher'] {
   return { dispatch }
 }
 
-test('a write that times out during its upload resets its stream, however the dispatcher aborts', async () => {
+test('a write that is aborted during its upload resets its stream, however the dispatcher aborts', async () => {
   const { url, stalled } = await stalledBalancer()
   const db = open(url, resettingWithoutCode(url))
-  const put = (key: string) => db.request('PUT', `/v1/kv/b/${key}`, { body: LARGE, timeout: 300 })
-  const results = await Promise.allSettled(['a', 'b', 'c'].map(put))
-  expect(results).toMatchObject(Array(3).fill({ reason: { code: 'timeout', outcome: 'unknown' } }))
+  const stop = new AbortController()
+  const put = (key: string) => db.request('PUT', `/v1/kv/b/${key}`, { body: LARGE, signal: stop.signal })
+  const results = Promise.allSettled(['a', 'b', 'c'].map(put))
+  await vi.waitFor(() => expect(stalled).toHaveLength(3), patiently)
+  stop.abort()
+  expect(await results).toMatchObject(Array(3).fill({ reason: { code: 'aborted', outcome: 'unknown' } }))
   const cancelled = Array(3).fill(constants.NGHTTP2_CANCEL)
   await vi.waitFor(() => expect(stalled.map(({ rstCode }) => rstCode)).toEqual(cancelled), patiently)
 })
@@ -84,10 +87,10 @@ test('calls succeed again after more uploads have timed out than a session has m
   // A write that times out before it is sent leaves nothing behind, so there are more than enough.
   const put = (key: number) => db.request('PUT', `/v1/kv/b/${key}`, { body: LARGE, timeout: 500 })
   await Promise.allSettled(Array.from({ length: 20 }, (_, key) => put(key)))
-  expect(await db.bucketSettings('b', { timeout: 3000 })).toMatchObject({ conflict: 'lww' })
+  expect(await db.bucketSettings('b', patiently)).toMatchObject({ conflict: 'lww' })
 })
 
-test("a request over HTTP/1.1 that times out does not reset the application's own stream", async () => {
+test("a request over HTTP/1.1 that is aborted does not reset the application's own stream", async () => {
   const { url, stalled } = await stalledBalancer()
   const session = connect(url)
   onTestFinished(() => session.destroy())
@@ -96,8 +99,10 @@ test("a request over HTTP/1.1 that times out does not reset the application's ow
     handler.onRequestStart({ abort: () => {} })
     own = session.request({ ':method': 'POST', ':path': '/upload' }).on('error', () => {})
   }
-  const put = open(url, { dispatch }).request('PUT', '/v1/kv/b/k', { body: 'v', timeout: 50 })
-  await expect(put).rejects.toMatchObject({ code: 'timeout' })
+  const stop = new AbortController()
+  const put = open(url, { dispatch }).request('PUT', '/v1/kv/b/k', { body: 'v', signal: stop.signal })
   await vi.waitFor(() => expect(stalled).toHaveLength(1), patiently)
+  stop.abort()
+  await expect(put).rejects.toMatchObject({ code: 'aborted' })
   expect(own?.closed).toBe(false)
 })

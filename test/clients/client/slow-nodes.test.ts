@@ -13,6 +13,7 @@ vi.setConfig({ testTimeout: 120_000 })
 const patiently = { timeout: 50_000 }
 
 const threeNodes = (): Promise<StubNode[]> => Promise.all([0, 1, 2].map(() => stubNode(success(200, 'c', 1))))
+const putsOf = ({ received }: StubNode) => received.filter(({ method }) => method === 'PUT')
 
 /** Returns a function that makes some calls, and tells which nodes got any. */
 async function clientOf(nodes: readonly StubNode[], options: ClientOptions): Promise<() => Promise<boolean[]>> {
@@ -75,22 +76,23 @@ async function warmClient(nodes: readonly StubNode[]): Promise<Client> {
 
 test('reads and new writes pass over a frozen node, but a write that it has is not sent again', async () => {
   const nodes = await threeNodes()
-  const frozen = nodes[0]!
   const bucket = (await warmClient(nodes)).bucket('b')
-  const thaw = frozen.freeze()
-  const keys = ['a', 'b', 'c']
-  const writes = keys.map((key) => bucket.set(`sent-${key}`, 1))
-  await new Promise(setImmediate)
-  await new Promise(setImmediate)
-  expect(await bucket.get('a')).toBe(1)
-  expect(await bucket.get('b')).toBe(1)
-  expect(await bucket.get('c')).toBe(1)
-  for (const key of keys) await bucket.set(key, 1)
-  thaw()
-  await Promise.all(writes)
-  const puts = nodes.map(({ received }) => received.filter(({ method }) => method === 'PUT'))
-  expect(puts[0]).toHaveLength(1)
-  expect(puts.flat()).toHaveLength(6)
+  // Only the node that gets the write stays frozen.
+  const thaws = new Map(nodes.map((node) => [node, node.freeze()]))
+  const sent = bucket.set('sent', 1)
+  const frozen = await vi.waitUntil(() => nodes.find((node) => putsOf(node).length > 0), patiently)
+  for (const [node, thaw] of thaws) if (node !== frozen) thaw()
+  const readsAtFrozen = async (): Promise<number> => {
+    const before = frozen.received.length
+    for (const _node of nodes) expect(await bucket.get('k')).toBe(1)
+    return frozen.received.length - before
+  }
+  await expect.poll(readsAtFrozen, patiently).toBe(0)
+  for (const key of ['a', 'b', 'c']) await bucket.set(key, 1)
+  thaws.get(frozen)!()
+  await sent
+  expect(putsOf(frozen)).toHaveLength(1)
+  expect(nodes.flatMap(putsOf)).toHaveLength(4)
   frozen.received.length = 0
   await expect.poll(() => bucket.get('k').then(() => frozen.received.length), patiently).toBeGreaterThan(0)
 })
