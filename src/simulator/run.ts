@@ -282,7 +282,7 @@ class SeedRun {
   async #form(): Promise<void> {
     const { cluster, violations } = this.#world
     cluster.startAll()
-    if (!(await cluster.untilServing(30_000))) {
+    if (!(await cluster.servesWithin(30_000))) {
       violations.add(
         'forming',
         `the cluster does not form: ${cluster.hosts.map(({ name, node, fatal }) => `${name} ${fatal ?? node?.components?.membership.waitingFor ?? ''}`).join('; ')}`,

@@ -1,5 +1,5 @@
 // A whole cluster in one process: hosts with simulated disks on a simulated network, each running the production node.
-// Faults and workloads are applied from outside, and only `untilServing` advances time.
+// Faults and workloads are applied from outside, and only `untilServing` and `servesWithin` advance time.
 
 import { codeOf, ExcludedError, type Exclusion, reportIfBug } from '../errors.ts'
 import { QuorateNode } from '../server/node/node.ts'
@@ -321,8 +321,13 @@ export class SimulatedCluster {
     this.hosts = this.hosts.filter((other) => other !== host)
   }
 
-  /** Runs until every running host serves. Returns false on timeout. */
-  async untilServing(limitMs = 60_000): Promise<boolean> {
+  /** Runs until every running host serves. Throws on timeout. */
+  async untilServing(limitMs = 60_000): Promise<void> {
+    if (!(await this.servesWithin(limitMs))) throw new Error(`not every running node serves after ${limitMs} ms`)
+  }
+
+  /** Like `untilServing`, but returns false on timeout. */
+  async servesWithin(limitMs: number): Promise<boolean> {
     return this.time.runUntilCondition(() => this.hosts.every((host) => !host.process?.alive || host.serving), limitMs)
   }
 }

@@ -172,7 +172,7 @@ class SimulatedStore extends SimulatedMachines implements Cluster {
   static async start(cluster: SimulatedCluster, { n, r, w, conflict, sloppy }: Schedule): Promise<SimulatedStore> {
     for (const host of cluster.hosts) host.attributes = { ...host.attributes, dev: true }
     cluster.startAll()
-    invariant(await cluster.untilServing(), 'the cluster forms')
+    await cluster.untilServing()
     const store = new SimulatedStore(cluster)
     await cluster.time.runToCompletion(new Player(store, cluster.hosts.length).heal())
     const node = store.node('node-0')

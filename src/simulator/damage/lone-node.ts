@@ -106,8 +106,7 @@ class LoneRun {
 
   async #start(): Promise<boolean> {
     this.#cluster.start(this.#host)
-    await this.#cluster.untilServing()
-    return this.#host.serving
+    return (await this.#cluster.servesWithin(60_000)) && this.#host.serving
   }
 
   get #node(): QuorateNode {

@@ -176,7 +176,7 @@ test('a write that a full send queue rejected is not resent to the replicas that
 test('a retry whose context includes the first attempt does not supersede it', async () => {
   const cluster = new SimulatedCluster({ seed: 1, nodes: 3, partitions: 4 })
   cluster.startAll()
-  expect(await cluster.untilServing()).toBe(true)
+  await cluster.untilServing()
   const { coordinator } = cluster.hosts[0]!.node!
   const options = { ...PUT, idempotencyKey: 'once' }
   const first = await cluster.time.runToCompletion(coordinator.put(options))
@@ -242,7 +242,7 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
 test('an idempotent write sent through two coordinators matches the ETag from either', async () => {
   const cluster = new SimulatedCluster({ seed: 1, nodes: 3, partitions: 4 })
   cluster.startAll()
-  expect(await cluster.untilServing()).toBe(true)
+  await cluster.untilServing()
   const [one, other] = cluster.hosts.map(({ node }) => node!.coordinator)
   // The first write of a bucket takes longer, so one attempt could find the other and make no version of its own.
   await cluster.time.runToCompletion(one!.put({ ...PUT, key: 'first' }))
@@ -278,7 +278,7 @@ test('a write that loses to a later one still gets its own ETag', async () => {
 test('a DELETE with an oversized context is refused like a PUT, and deletes nothing', async () => {
   const cluster = new SimulatedCluster({ seed: 1, nodes: 3, partitions: 4 })
   cluster.startAll()
-  expect(await cluster.untilServing()).toBe(true)
+  await cluster.untilServing()
   const { coordinator } = cluster.hosts[0]!.node!
   const first = await cluster.time.runToCompletion(coordinator.put(PUT))
   invariant(first.type === 'stored', 'the first write is stored')

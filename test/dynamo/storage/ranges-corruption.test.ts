@@ -108,6 +108,9 @@ describe('with many checkpoint ranges, recovery', () => {
       const found = await openStorage(left, OPTIONS)
       expect(found.recovery.corrupted.length).toBeGreaterThan(0)
       const reported = contentOf(found)
+      const records = reported.split('\n').filter((line) => line.includes(' b/'))
+      expect(records).not.toEqual([])
+      expect(content.split('\n')).toEqual(expect.arrayContaining(records))
       left.dieAt = left.operations + dieAfter
       void found.quarantineDone().then(() => (isQuarantined = true))
       await complete(4000)
@@ -118,7 +121,6 @@ describe('with many checkpoint ranges, recovery', () => {
       expect(contentOf(again)).toBe(reported)
     }
     expect(isQuarantined).toBe(true)
-    expect(content.length).toBeGreaterThan(0)
   })
 
   it('restores from the WAL what a corrupt checkpoint lost, as far as the WAL reaches', async () => {

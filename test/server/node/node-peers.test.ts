@@ -8,7 +8,7 @@ import { type Host, SimulatedCluster } from '../../../src/simulator/simulated-cl
 async function formed(): Promise<{ cluster: SimulatedCluster; a: Host; b: Host; c: Host }> {
   const cluster = new SimulatedCluster({ seed: 'peers', nodes: 3, partitions: 8 })
   cluster.startAll()
-  invariant(await cluster.untilServing(), 'the cluster forms')
+  await cluster.untilServing()
   const [a, b, c] = cluster.hosts
   invariant(a !== undefined && b !== undefined && c !== undefined, 'three hosts')
   return { cluster, a, b, c }

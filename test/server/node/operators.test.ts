@@ -28,7 +28,7 @@ async function formed(options: Partial<SimulatedClusterOptions> = {}): Promise<W
   const [a, b, c] = cluster.hosts
   invariant(a !== undefined && b !== undefined && c !== undefined, 'three hosts')
   cluster.startAll()
-  invariant(await cluster.untilServing(), 'the cluster forms')
+  await cluster.untilServing()
   return { cluster, a, b, c, lines }
 }
 
@@ -66,7 +66,7 @@ test('oldestComparisonMs counts a member that was never synced from when this no
 test('oldestComparisonMs is null without other members', async () => {
   const cluster = new SimulatedCluster({ seed: 'alone', nodes: 1, partitions: 8 })
   cluster.startAll()
-  invariant(await cluster.untilServing(), 'the node serves')
+  await cluster.untilServing()
   await cluster.time.runFor(5000)
   expect(nodeOf(cluster.hosts[0]!).status.repair().oldestComparisonMs).toBeNull()
 })

@@ -20,7 +20,7 @@ test('a node that is stopped during startup never serves', async () => {
 test('a second stop waits for the first to finish', async () => {
   const cluster = new SimulatedCluster({ seed: 2, nodes: 1, partitions: 4 })
   cluster.startAll()
-  expect(await cluster.untilServing()).toBe(true)
+  await cluster.untilServing()
   const node = cluster.hosts[0]!.node!
   void node.lifecycle.stop()
   const second = node.lifecycle.stop()
@@ -37,12 +37,12 @@ test('a second stop waits for the first to finish', async () => {
 test('a restarted node waits until any time that it may have reported before has passed', async () => {
   const cluster = new SimulatedCluster({ seed: 3, nodes: 1, partitions: 4 })
   cluster.startAll()
-  expect(await cluster.untilServing()).toBe(true)
+  await cluster.untilServing()
   const [host] = cluster.hosts
   cluster.crash(host!, 'reset', true)
   const from = cluster.time.now
   cluster.start(host!)
-  expect(await cluster.untilServing()).toBe(true)
+  await cluster.untilServing()
   // A node adopts peers' times up to two clock bounds of 500 ms ahead.
   expect(cluster.time.now - from).toBeGreaterThanOrEqual(1000)
 })

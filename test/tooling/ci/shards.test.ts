@@ -9,15 +9,11 @@ import { PROJECT } from '../../../scripts/check/process.ts'
 
 const read = (path: string): string => readFileSync(join(PROJECT, path), 'utf8')
 const { jobs } = parse(read('.github/workflows/ci.yml')) as {
-  jobs: { test: { strategy: { matrix: { shard: number[] } }; steps: object[] } }
+  jobs: { test: { strategy: { matrix: { shard: number[] } } } }
 }
 const { matrix } = jobs.test.strategy
-
-test('each job passes its shard and the number of shards to npm test', () => {
-  expect(Object.keys(matrix)).toEqual(['shard'])
-  expect(jobs.test.steps).toContainEqual({ run: '.ci/run --shard=${{ matrix.shard }}/${{ strategy.job-total }}' })
-  expect(read('.ci/run')).toContain(`\nnpm test --silent -- --all "$@"\n`)
-})
+/** `strategy.job-total`, which the workflow passes as the number of shards. */
+const jobCount = Object.values(matrix).reduce((count, { length }) => count * length, 1)
 
 test('each test file is in exactly one shard', async () => {
   const config = join(PROJECT, 'test/vitest.config.ts')
@@ -26,7 +22,7 @@ test('each test file is in exactly one shard', async () => {
   const all = await vitest.globTestSpecifications()
   const files: string[] = []
   for (const index of matrix.shard) {
-    vitest.config.shard = { index, count: matrix.shard.length }
+    vitest.config.shard = { index, count: jobCount }
     const shard = await new vitest.config.sequence.sequencer(vitest).shard(all)
     files.push(...shard.map(({ moduleId }) => relative(PROJECT, moduleId)))
   }

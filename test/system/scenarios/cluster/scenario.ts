@@ -59,7 +59,7 @@ export class Scenario {
   static async begin({ bucket, ...options }: ScenarioOptions = {}): Promise<Scenario> {
     const cluster = new SimulatedCluster({ seed: 'story', nodes: 5, partitions: 8, ...options })
     cluster.startAll()
-    invariant(await cluster.untilServing(), 'the cluster forms')
+    await cluster.untilServing()
     if (bucket) await cluster.time.runToCompletion(nodeOf(cluster.hosts[0]).putBucket(BUCKET, bucket))
     return new Scenario(cluster)
   }

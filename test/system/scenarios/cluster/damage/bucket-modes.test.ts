@@ -118,7 +118,7 @@ test('a member without either copy waits for an intact peer', async () => {
   const { first, hosts } = cluster
   for (const host of hosts) await cluster.stop(host)
   corruptTables(cluster, first, BOTH_COPIES)
-  await cluster.restart(first)
+  await cluster.tryRestart(first)
   expect(nodeOf(first).unknownModes()).toHaveLength(2)
   await cluster.restart(...hosts.slice(1))
   expect([await cluster.get('a'), nodeOf(first).unknownModes()]).toEqual(['note a', []])

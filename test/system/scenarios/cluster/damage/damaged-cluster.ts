@@ -29,10 +29,16 @@ export class DamagedCluster extends SimulatedCluster {
   }
 
   async restart(...hosts: readonly Host[]): Promise<void> {
+    if (!(await this.tryRestart(...hosts))) throw new Error('not every running node serves after the restart')
+  }
+
+  /** For nodes that may have to wait for an intact peer. Returns whether all serve. */
+  async tryRestart(...hosts: readonly Host[]): Promise<boolean> {
     for (const host of hosts) await this.stop(host)
     for (const host of hosts) this.start(host)
-    await this.untilServing(10_000)
+    const serves = await this.servesWithin(10_000)
     await this.pass(3000)
+    return serves
   }
 
   /** The value is padded, so that it can move to disk. */

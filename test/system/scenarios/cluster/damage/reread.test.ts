@@ -21,7 +21,7 @@ async function filled(settings: Partial<BucketSettings>): Promise<[DamagedCluste
 
 async function startUnreadable(cluster: DamagedCluster, hosts: readonly Host[], files = /./): Promise<void> {
   for (const { disk } of hosts) disk.failReadsOf((name) => files.test(name))
-  await cluster.restart(...hosts)
+  await cluster.tryRestart(...hosts)
   for (const { disk } of hosts) disk.failReadsOf(() => false)
 }
 

@@ -60,7 +60,7 @@ class Watched {
 
 async function begin(nodes: number): Promise<Watched> {
   const watched = new Watched(nodes)
-  expect(await watched.cluster.untilServing()).toBe(true)
+  await watched.cluster.untilServing()
   expect(await watched.switches()).toEqual([])
   return watched
 }
