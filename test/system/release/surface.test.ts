@@ -9,6 +9,7 @@ import { type Area, AREAS, Facts } from '../../../scripts/release/surface/facts.
 import { observeOffline } from '../../../scripts/release/surface/offline.ts'
 import { observeCluster } from '../../../scripts/release/surface/running.ts'
 import { MAIN } from '../../../scripts/harness/node-process.ts'
+import { MESSAGES } from '../../../src/support/protocol/message-table.ts'
 
 /** The metrics client reads these from /proc. */
 const LINUX_ONLY = /^process_(open_fds|max_fds|virtual_memory_bytes|heap_bytes) /
@@ -37,20 +38,27 @@ function areasOf(version: string): readonly Area[] {
   return AREAS.filter((area) => area !== 'redis' || version !== '0.1.0')
 }
 
+/**
+ * A peer message has a counter only once it was sent, which for a rare one depends on timing. All counters have the same
+ * fields, so that of `write` stands in for each message that the protocol still has.
+ */
+function withUsualMessage(fact: string): string {
+  return fact.replace(/(?<=\.traffic\.(?:sent|received)\.(?:request|reply)\.)[\w-]+/, (type) =>
+    type in MESSAGES ? 'write' : type,
+  )
+}
+
 function missing(commit: string, area: Area): string[] {
   const hasChanged = (fact: string): boolean =>
     Object.entries(CHANGED).some(([version, facts]) => facts.test(fact) && commit === releaseOf(version).commit)
   return recorded(commit, area).filter(
-    (fact) => !hasChanged(fact) && !today.has(area, fact.replace(NULLABLE, '').replace(FORMER_BIN, BIN)),
+    (fact) =>
+      !hasChanged(fact) && !today.has(area, withUsualMessage(fact).replace(NULLABLE, '').replace(FORMER_BIN, BIN)),
   )
 }
 
 beforeAll(async () => {
   await Promise.all([observeOffline(today, MAIN), observeCluster(today, MAIN)])
-  // A few facts depend on timing, such as the counter of a rare peer message. What was removed is missing in a second
-  // run too.
-  if (releases().some(({ version, commit }) => areasOf(version).some((area) => missing(commit, area).length > 0)))
-    await observeCluster(today, MAIN)
 }, 900_000)
 
 describe.each(releases())('release $version', ({ version, commit }) => {
