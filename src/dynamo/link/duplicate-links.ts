@@ -11,7 +11,7 @@ export function isPreferred(link: PeerLink, duplicate: PeerLink, here: string): 
   if (peer === null || before === null || !duplicate.isResponsive) return true
   // The peer has restarted, so the old link is only a stale socket.
   if (incarnationOf(peer) !== incarnationOf(before)) return true
-  // The same side dialed twice, because its first link broke or tried two addresses: the later connection wins.
+  // The same side dialed twice, because its first link broke or it tried two addresses: the later connection wins.
   const begun = link.initiatorHello
   const begunBefore = duplicate.initiatorHello
   if (link.role === duplicate.role && begun !== null && begunBefore !== null) {

@@ -108,8 +108,8 @@ export class AntiEntropy {
     if (shortage !== null) {
       const now = clock.monotonic()
       this.#backoffs.set(peer, { shortage, until: now + BACKOFF_RATIO * (now - startedAt) })
-      // Only a round that lacked memory can still count towards a membership change. Moving partitions takes disk space
-      // even on a node that gives them up, so a full disk blocks the whole change.
+      // A round that lacked memory still counts towards a membership change, but one that lacked disk space does not.
+      // Moving partitions takes disk space even on a node that gives them up, so a full disk blocks the whole change.
       if (shortage === 'memory') await rebuildTracker.noteCompared(peer, round.skips.partitions)
       throw noRoomError(shortage)
     }
@@ -143,7 +143,8 @@ export class AntiEntropy {
 
   /**
    * Whether a successful round counts towards a rebuild or a membership change. A partial round with a member that is
-   * being removed does not: that member hands nothing over, so a member that stays must pull all its records.
+   * being removed does not: that member hands nothing over, so a member that stays must pull all its records. The
+   * removed member withholds some for as long as it is rebuilding.
    */
   #countsForRebuild(peer: string, coverage: RoundCoverage): boolean {
     const { participants, self } = requireClusterView(this.#deps)

@@ -1,4 +1,4 @@
-// Keeps tombstones for as long as an older write may still be stored as a hint.
+// Keeps tombstones while an older write may still be stored as a hint, for at most `holdMsMax`.
 //
 // In an `lww` bucket, a tombstone also wins over older writes that it has never seen. Such a write may wait as a hint
 // on a fallback that is cut off, and would bring the key back if it arrived after the purge. The primary replicas'

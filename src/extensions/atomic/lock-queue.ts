@@ -3,7 +3,7 @@
 // writes, and then the next command that wants the lock. Another proposer may end the lock, or nobody may, so the same
 // commands are also tried at intervals.
 //
-// Transactions get the lock in their order of arrival. A turn is the time from one holder to the next. With that rule
+// A turn is the time from one holder to the next. Transactions get the lock in their order of arrival. With that rule
 // alone, a queue that is as long as their timeout would give every turn to one that has no time left to use it. So the
 // queue measures how long a turn takes, refuses a transaction whose turn would come too late, and skips one that can no
 // longer finish or whose coordinator is gone.

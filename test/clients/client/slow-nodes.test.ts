@@ -175,7 +175,7 @@ test('after a burst, one read in twenty is hedged at most', async () => {
   expect(endpoint.silence.listeners.size).toBe(0)
 })
 
-test('occasional late calls start no trial, however many of them overlap', () => {
+test('occasional late calls start no probing, however many of them overlap', () => {
   const latency = new LatencyTracker()
   for (let now = 1000; now < 10_000; now += 10)
     for (let call = 0; call < 5; call++) expect(latency.note(now - (now % 1000 === 0 ? 100 : 2), now)).toBe(false)
@@ -189,7 +189,7 @@ test('a node is slow before its stalled probe returns', async () => {
   await expect.poll(() => latency.isSlow, patiently).toBe(true)
 })
 
-test('a node that is as late as the others is not slow, and its usual time starts no further trial', async () => {
+test('a node that is as late as the others is not slow, and its usual time starts no further probing', async () => {
   const latency = new LatencyTracker()
   const now = performance.now()
   for (let call = 0; call < 8; call++) latency.note(now - 300, now)

@@ -293,7 +293,7 @@ export interface ListedEntry<T> extends Omit<Entry<T>, 'value' | 'receipt' | 'et
 }
 
 export interface Page<T> {
-  /** The page's entries. Only the last page has fewer than `limit`. */
+  /** The page's entries. Only the last page may have fewer than `limit`. */
   readonly entries: ListedEntry<T>[]
   /** The cursor of the next page, valid in any client. Null on the last page, which may be empty. */
   readonly cursor: string | null

@@ -84,7 +84,7 @@ export async function commit(
     } catch (error) {
       if (isConflict(error, 'precondition-failed')) return 'conflict'
       if (isGroup && isVerdict(error)) return 'refused'
-      // A bucket that becomes atomic on its first write is still empty, so no key can have changed.
+      // A bucket that still awaits the first write that will make it atomic is empty, so no key can have changed.
       const isUnwritten = isConflict(error, 'wrong-bucket-mode') && error.problem?.['configured'] === false
       if (isUnwritten && writes.length === 0 && sorted.every(([, { status }]) => status === 404)) return 'committed'
       throw error
