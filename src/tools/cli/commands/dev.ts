@@ -17,13 +17,17 @@ import { ChildNode, type ChildNodePlan, type Exit, HOST, loopbackFlags } from '.
 import { IS_CLONE } from '../clone.ts'
 import { print, printStatus, styled, warn, type CommandIo } from '../terminal/command-io.ts'
 import { integer } from '../arguments/flag-values.ts'
+import type { Roster } from '../../../server/node/status/roster.ts'
+import { checkAbsentMembers, devNodeName, indexesToStart, NODES_DEFAULT, NODES_MAX } from '../processes/dev-members.ts'
+import { REPORT_ROSTER } from '../processes/member-process.ts'
+import { hasData } from '../processes/plan.ts'
 import { portsInUse } from '../processes/free-ports.ts'
 import { onNpmGone } from '../processes/npm-parent.ts'
 import { readableLog } from '../terminal/readable-log.ts'
 import { hideValuesInUsageErrors } from '../arguments/usage-errors.ts'
 
 interface DevFlags {
-  readonly nodes: number
+  readonly nodes?: number
   readonly basePort: number
   readonly data?: string
   readonly memory?: boolean
@@ -49,7 +53,11 @@ const NODE_OVERHEAD_BYTES = 150 * 2 ** 20
 
 export function register(command: Command, io: CommandIo): void {
   hideValuesInUsageErrors(command)
-    .option('--nodes <count>', 'how many nodes', integer(1, 64), 5)
+    .option(
+      '--nodes <count>',
+      `how many nodes (default: ${NODES_DEFAULT}, or all members if the folder has more)`,
+      integer(1, NODES_MAX),
+    )
     .option(
       '--base-port <port>',
       'client port of node 0; node i uses this port + 10·i, and above that +1 for peers, +2 for Redis clients and +9 as a Redis Sentinel',
@@ -70,13 +78,9 @@ export function register(command: Command, io: CommandIo): void {
       if (startOptions[0]?.startsWith('-') === false)
         throw new UsageError('dev takes only options, as in "quorate dev --nodes 3" or "npm start -- --nodes 3"')
       if (flags.memory && flags.data !== undefined) throw new UsageError('give --data or --memory, not both')
-      if (flags.basePort + PORT_STEP * (flags.nodes - 1) + 2 > PORT_MAX) {
-        throw new UsageError(`${flags.nodes} nodes starting at port ${flags.basePort} need ports beyond ${PORT_MAX}`)
-      }
-      warnOfLittleMemory(flags.nodes, io)
       const folder = flags.memory ? mkdtempSync(join(tmpdir(), 'quorate-dev-')) : resolve(flags.data ?? './.quorate')
       try {
-        await runCluster(await plans(folder, flags, [...passedOptions(flags), ...startOptions], io), io, flags)
+        await runCluster(folder, await plans(folder, flags, [...passedOptions(flags), ...startOptions], io), io, flags)
       } finally {
         if (flags.memory) rmSync(folder, { recursive: true, force: true })
       }
@@ -131,6 +135,8 @@ function peerHostOf(startOptions: readonly string[]): string {
 
 interface DevPlan extends ChildNodePlan {
   readonly port: number
+  /** Whether the node has run in this folder before. */
+  readonly hasData: boolean
 }
 
 /** The Sentinel ports that can be opened. Further processes need the ports up to the next node's for themselves. */
@@ -147,18 +153,25 @@ async function plans(
   startOptions: readonly string[],
   io: CommandIo,
 ): Promise<DevPlan[]> {
+  const indexes = indexesToStart(folder, flags.nodes)
+  const count = indexes.length
+  const portOf = (index: number): number => flags.basePort + PORT_STEP * index
+  const ports = indexes.map(portOf)
+  if (Math.max(...ports) + 2 > PORT_MAX)
+    throw new UsageError(`${count} nodes starting at port ${flags.basePort} need ports beyond ${PORT_MAX}`)
+  warnOfLittleMemory(count, io)
   mkdirSync(folder, { recursive: true, mode: 0o700 })
-  const ports = Array.from({ length: flags.nodes }, (_, index) => flags.basePort + PORT_STEP * index)
   const sentinels = await sentinelPorts(ports, startOptions, io)
   const peerHost = peerHostOf(startOptions)
-  const isMemoryLimited = defaultMemoryBudget({ ...machineMemory(), nodes: flags.nodes }).reason !== null
-  const sharing = isMemoryLimited ? ['--memory-shared-by', String(flags.nodes)] : []
-  return ports.map((port, index) => {
-    const name = `node-${index}`
+  const isMemoryLimited = defaultMemoryBudget({ ...machineMemory(), nodes: count }).reason !== null
+  const sharing = isMemoryLimited ? ['--memory-shared-by', String(count)] : []
+  return indexes.map((index) => {
+    const name = devNodeName(index)
+    const port = portOf(index)
     const others = ports.filter((other) => other !== port).map((other) => formatAddress(peerHost, other + 1))
     const storage = flags.memory ? ['--memory'] : ['--data', join(folder, name)]
     const addresses = loopbackFlags(port, port + 1)
-    const cluster = others.length > 0 ? ['--join', others.join(','), '--expect', String(flags.nodes)] : []
+    const cluster = others.length > 0 ? ['--join', others.join(','), '--expect', String(count)] : []
     const args = [
       '--name',
       name,
@@ -173,12 +186,20 @@ async function plans(
       ...startOptions,
     ]
     // The log file is outside the data directory, which only the storage engine may write to.
-    return { name, port, args, logFile: join(folder, `${name}.log`) }
+    return { name, port, args, hasData: hasData(join(folder, name)), logFile: join(folder, `${name}.log`) }
   })
 }
 
-async function runCluster(nodePlans: readonly DevPlan[], io: CommandIo, flags: DevFlags): Promise<void> {
-  const ports = nodePlans.flatMap((plan) => [plan.port, plan.port + 1, plan.port + 2])
+async function runCluster(
+  folder: string,
+  nodePlans: readonly DevPlan[],
+  io: CommandIo,
+  flags: DevFlags,
+): Promise<void> {
+  // A further member may be running already, if the user has added it with `quorate start`.
+  const ports = nodePlans
+    .slice(0, flags.nodes ?? NODES_DEFAULT)
+    .flatMap((plan) => [plan.port, plan.port + 1, plan.port + 2])
   const taken = await portsInUse(HOST, ports)
   if (taken.length > 0) {
     throw new CommandError(
@@ -194,27 +215,36 @@ async function runCluster(nodePlans: readonly DevPlan[], io: CommandIo, flags: D
   }
   process.on('SIGINT', onSignal).on('SIGTERM', onSignal).on('SIGHUP', onSignal)
   const unwatch = onNpmGone(io.env, onSignal)
+  const command = io.env['npm_lifecycle_event'] === 'start' ? 'npm start --' : 'quorate dev'
   const nodes = nodePlans.map((plan) => {
     const show = (line: string): void => void io.stderr.write(`${plan.name} ${format(line)}`)
-    return new ChildNode(plan, io.env, flags.verbose ? show : null)
+    return new ChildNode(plan, { ...io.env, [REPORT_ROSTER]: '1' }, flags.verbose ? show : null)
   })
   try {
-    const allReady = Promise.all(nodes.map((node) => node.ready))
     const late = delay(flags.readyWithin * 1000, 'late' as const, { ref: false })
-    const lines = await Promise.race([allReady, asked.promise, late])
-    if (lines === undefined) return
-    if (lines === 'late') {
+    const outcome = await Promise.race([untilServing(nodes, nodePlans, io), asked.promise, late])
+    if (outcome === undefined) return
+    if (outcome === 'late') {
       const longer = Math.min(Math.max(300, 2 * flags.readyWithin), READY_WITHIN_MS_MAX / 1000)
-      const command = io.env['npm_lifecycle_event'] === 'start' ? 'npm start --' : 'quorate dev'
       // The advice comes last, because the logs may fill the screen.
       throw new CommandError(
         `the cluster was not ready within ${flags.readyWithin} s; the logs:\n${tails(nodes)}\nOn a slow machine, allow more time: ${command} --ready-within ${longer}`,
       )
     }
-    for (const node of nodes) keepPidFile(node, io)
-    for (const node of nodes) void node.exited.then((exit) => stopping || printExit(node, exit, io))
+    const { serving, roster } = outcome
+    const started = serving.map(({ plan }) => plan.name)
+    const warning = checkAbsentMembers(roster, {
+      started,
+      count: flags.nodes,
+      folder: quoted(shortPath(folder)),
+      command,
+    })
+    if (warning !== null) warn(io, warning)
+    const lines = await Promise.all(serving.map((node) => node.ready))
+    for (const node of serving) keepPidFile(node, io)
+    for (const node of serving) void node.exited.then((exit) => stopping || printExit(node, exit, io))
     await print(io, `${lines.join('\n')}\n`)
-    await print(io, tryNext(nodes, lines, flags, io))
+    await print(io, tryNext(serving, lines, warning === null, flags, io))
     await Promise.race([asked.promise, Promise.all(nodes.map((node) => node.exited))])
     if (!stopping) throw new CommandError('all nodes have exited')
   } catch (error) {
@@ -229,6 +259,43 @@ async function runCluster(nodePlans: readonly DevPlan[], io: CommandIo, flags: D
     const killed = alive.filter((_, index) => exits[index]?.signal === 'SIGKILL').map((node) => node.plan.name)
     if (killed.length > 0) printStatus(io, `${killed.join(', ')} did not exit in time and had to be killed`)
   }
+}
+
+/**
+ * Resolves with the nodes that serve, and the last roster that one has reported. Rejects if a node cannot start, unless
+ * the others say that it has left the cluster or is running already.
+ */
+async function untilServing(
+  nodes: readonly ChildNode[],
+  nodePlans: readonly DevPlan[],
+  io: CommandIo,
+): Promise<{ readonly serving: readonly ChildNode[]; readonly roster: Roster }> {
+  const rosters: Roster[] = []
+  const failures = new Map<ChildNode, unknown>()
+  const starts = nodes.map(async (node, index) => {
+    const reported = new Promise((done) => node.child.once('message', (roster: Roster) => done(rosters.push(roster))))
+    try {
+      await node.ready
+      await Promise.race([reported, node.exited])
+    } catch (error) {
+      // The other nodes of a new cluster would wait for this one for ever.
+      if (!nodePlans[index]?.hasData) throw error
+      failures.set(node, error)
+    }
+  })
+  await Promise.all(starts)
+  const roster = rosters.at(-1)
+  if (roster === undefined) throw failures.values().next().value ?? new Error('all nodes have exited')
+  for (const [{ plan }, error] of failures) {
+    if (roster.reachable.includes(plan.name))
+      warn(io, `${plan.name} is running already, so this command will not stop it`)
+    else if (roster.members.includes(plan.name)) throw error
+    else {
+      const directory = shortPath(join(dirname(plan.logFile), plan.name))
+      warn(io, `${plan.name} is no longer a member, so it does not run; move ${directory} aside before the next start`)
+    }
+  }
+  return { serving: nodes.filter((node) => !failures.has(node)), roster }
 }
 
 /** Keeps `NAME.pid` beside the node's log while the node runs, so that a script can kill it. */
@@ -275,7 +342,8 @@ function quoted(word: string): string {
 function tryNext(
   nodes: readonly ChildNode[],
   readyLines: readonly string[],
-  { memory, basePort }: DevFlags,
+  isComplete: boolean,
+  { memory }: DevFlags,
   { env }: CommandIo,
 ): string {
   const origin = (index: number): string => readyLines[index % nodes.length]?.split(' ')[2] ?? ''
@@ -298,8 +366,8 @@ function tryNext(
     `  ${curl} -i -X PUT ${url(0)}/v1/kv/greetings/hello -d 'good day' -H 'Quorate-Context: latest'\n` +
     `  ${curl} -i ${url(1)}/v1/kv/greetings/hello   # through another node\n` +
     `  ${curl} -s ${url(0)}/v1/ring/greetings/hello   # which nodes store it\n` +
-    `  ${redis} -p ${basePort + 2} incr visits   # the Redis protocol\n` +
-    `${killing}\nConsole:       ${origin(0)}/console\nAPI reference: ${origin(0)}/docs\n` +
+    `  ${redis} -p ${settingOf(nodes[0]?.plan.args ?? [], '--resp-port', undefined)} incr visits   # the Redis protocol\n` +
+    `${isComplete ? killing : ''}\nConsole:       ${origin(0)}/console\nAPI reference: ${origin(0)}/docs\n` +
     (sentinels.length > 0 ? `Sentinel ports for Redis clients: ${sentinels.join(', ')}\n` : '') +
     `Ctrl-C stops the cluster.\n`
   )

@@ -27,6 +27,7 @@ import { Admission } from '../../../server/service/admission.ts'
 import type { Logger } from '../../../support/telemetry/log.ts'
 import { openTelemetryTracer } from '../../../support/telemetry/open-telemetry.ts'
 import { memoryUsage } from '../../../support/telemetry/process-memory.ts'
+import { type Roster, rosterOf } from '../../../server/node/status/roster.ts'
 import { TrafficMeter } from '../../../support/telemetry/traffic.ts'
 import { allowGarbage, collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './listen-addresses.ts'
@@ -55,6 +56,8 @@ export interface ComposedNode {
    * also closes the storage, which takes as long as the disk does. Resolves with false if some requests did not finish.
    */
   drain(deadlineMs: number, why: string): Promise<boolean>
+  /** The node must have started. */
+  roster(): Roster
   /** Whether changes are waiting for disk space. A drain cannot finish while they are. */
   isWaitingForSpace(): boolean
   /** Whether the disk owes an answer, as a hung one does. */
@@ -213,6 +216,7 @@ export async function composeNode(
           void redis?.sentinel?.finish(0)
         })
       },
+      roster: () => rosterOf(node.lifecycle.requireComponents()),
       async drain(deadlineMs, why) {
         logger.info({ why, withinMs: deadlineMs }, 'draining')
         const closingMs = Math.min(CLOSING_MS, deadlineMs / 2)

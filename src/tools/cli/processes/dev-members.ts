@@ -1,0 +1,53 @@
+// Decides which nodes `quorate dev` starts in a folder that has been used before, and whether they are enough.
+//
+// The directories alone do not tell who the members are: a node that has left keeps its directory, and a member's may
+// have been deleted. So each node reports its roster when it is ready. That goes over IPC, which needs no token.
+
+import { join } from 'node:path'
+import { named } from '../../../core/name-list.ts'
+import type { Roster } from '../../../server/node/status/roster.ts'
+import { CommandError } from '../../command/exit-status.ts'
+import { hasData } from './plan.ts'
+
+export const NODES_DEFAULT = 5
+export const NODES_MAX = 64
+
+const INDEXES = Array.from({ length: NODES_MAX }, (_, index) => index)
+
+export function devNodeName(index: number): string {
+  return `node-${index}`
+}
+
+/** `count` is the value of `--nodes`. */
+export function indexesToStart(folder: string, count: number | undefined): number[] {
+  if (count !== undefined) return INDEXES.slice(0, count)
+  return INDEXES.filter((index) => index < NODES_DEFAULT || hasData(join(folder, devNodeName(index))))
+}
+
+export interface DevStart {
+  /** The names of the nodes that serve. */
+  readonly started: readonly string[]
+  /** The value of `--nodes`. */
+  readonly count: number | undefined
+  /** The folder and the command, as the user would type them. */
+  readonly folder: string
+  readonly command: string
+}
+
+/** Returns a warning if members are absent. Throws if `--nodes` has left out so many that some keys have no quorum. */
+export function checkAbsentMembers(roster: Roster, { started, count, folder, command }: DevStart): string | null {
+  const members = new Set(roster.members)
+  const absent = members.difference(new Set([...started, ...roster.reachable]))
+  if (absent.size === 0) return null
+  const keepsQuorums = roster.replicaSets.every((set) => 2 * set.filter((name) => absent.has(name)).length < set.length)
+  const effect = keepsQuorums ? 'every key still has a quorum' : 'some keys have no quorum'
+  const finding = `the cluster in ${folder} has ${members.size} nodes; without ${named([...absent])}, ${effect}`
+  const needed = INDEXES.findLastIndex((index) => absent.has(devNodeName(index))) + 1
+  // The user starts the members that keep their data elsewhere.
+  if (count === undefined || needed === 0) return `${finding}. Start what is missing with "quorate start"`
+  if (keepsQuorums) return `${finding}. To start them all, use --nodes ${needed}`
+  throw new CommandError(
+    `${finding}.\nTo start them all, use --nodes ${needed}. For a smaller cluster, delete ${folder} with its data, or use another folder:\n` +
+      `  ${command} --nodes ${count} --data ${folder}-${count}`,
+  )
+}
