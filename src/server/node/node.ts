@@ -325,7 +325,8 @@ export class QuorateNode implements NodeApi {
   get devLinks(): ((given: DevLinks) => void) | null {
     if (!this.#options.dev) return null
     return ({ cut, delayMs, dropRate }) => {
-      const { links, membership } = this.lifecycle.requireComponents()
+      const { links, membership, experiments } = this.lifecycle.requireComponents()
+      experiments.links = { cut, delayMs, dropRate }
       const isCut = (member: string): boolean =>
         cut.some(([a, b]) => (a === this.name && b === member) || (b === this.name && a === member))
       for (const member of membership.table?.names ?? []) links.cut(member, isCut(member))

@@ -25,6 +25,7 @@ import type { LifecycleState } from './lifecycle-state.ts'
 import { RemovalNotices } from './membership/removal-notices.ts'
 import { RepairReports } from './status/repair-reports.ts'
 import { RepairScheduler } from './repair-scheduler.ts'
+import { Experiments } from './status/experiments.ts'
 import { RepairSwitches } from './repair-switches.ts'
 import { hintReportOf } from './status/hint-status.ts'
 import { readForHint, sendHint } from './hint-writes.ts'
@@ -36,6 +37,7 @@ export interface RepairLayer {
   readonly antiEntropy: AntiEntropy
   readonly repairScheduler: RepairScheduler
   readonly repairSwitches: RepairSwitches
+  readonly experiments: Experiments
   readonly repairReports: RepairReports
   readonly cutoverProof: CutoverProof
   readonly absences: Absences
@@ -179,7 +181,11 @@ export function buildRepairLayer(
       featureLevels.supports(member, 'atomicBuckets') ? below.atomic.ballots.promises.highest : 0,
     progressFor: (member) => repairScheduler.progressFor(member),
   })
-  below.requests.register('stalls', () => ({ type: 'stalls', warnings: repairScheduler.stalls }))
+  const experiments = new Experiments(repairSwitches)
+  below.requests.register('stalls', () => ({
+    type: 'stalls',
+    warnings: [...repairScheduler.stalls, ...experiments.warnings],
+  }))
   below.requests.register('repair-switches', (_from, request) => {
     repairSwitches.receive(request)
     return { type: 'repair-switches' }
@@ -189,5 +195,14 @@ export function buildRepairLayer(
   })
   const absences = new Absences({ ...below, options, antiEntropy, syncSoon: () => repairScheduler.syncSoon() })
   const removalNotices = new RemovalNotices(options, links)
-  return { antiEntropy, repairScheduler, repairSwitches, repairReports, cutoverProof, absences, removalNotices }
+  return {
+    antiEntropy,
+    repairScheduler,
+    repairSwitches,
+    experiments,
+    repairReports,
+    cutoverProof,
+    absences,
+    removalNotices,
+  }
 }

@@ -78,6 +78,7 @@ export function clusterStatus(components: Components, self: NodeOptions): Cluste
       ...losses.map(lossWarning),
       ...components.buckets.unknownModes.warnings,
       ...components.sharedHosts().warnings,
+      ...components.experiments.warnings,
     ],
     ...(losses.length > 0 && { losses }),
     removals: components.removalNotices.current.filter(({ host }) => table.member(host)),

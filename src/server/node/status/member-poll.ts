@@ -22,7 +22,7 @@ export async function progressOf(
   return pace ? { ...progress, pace } : progress
 }
 
-/** What this node and the reachable members cannot finish for lack of space or of a member. */
+/** What this node and the reachable members cannot finish for lack of space or of a member, and their experiments. */
 export async function pollStalls(
   { links, featureLevels, membership, repairScheduler }: Components,
   budgetMs: number,

@@ -90,7 +90,7 @@ export class NodeStatus implements StatusApi {
       withBootstrapping(components.links, this.cluster(), heartbeatMs),
       pollStalls(components, heartbeatMs),
     ])
-    return { ...status, warnings: [...status.warnings, ...stalls] }
+    return { ...status, warnings: [...new Set([...status.warnings, ...stalls])] }
   }
 
   bucketWarnings(mayName: (bucket: string) => boolean): readonly string[] {

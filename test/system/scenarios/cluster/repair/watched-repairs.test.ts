@@ -1,7 +1,7 @@
 // Each repair on its own: dev mode pauses hinted handoff and anti-entropy, and both report what they have mended.
 
 import { expect, test } from 'vitest'
-import type { DevRepair } from '../../../../../src/server/node/api.ts'
+import type { DevLinks, DevRepair } from '../../../../../src/server/node/api.ts'
 import { REPAIR_EVENTS_MAX } from '../../../../../src/server/node/status/event-log.ts'
 import { REPORT_INTERVAL_MS, REPORTS_BURST } from '../../../../../src/server/node/status/repair-reports.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
@@ -177,4 +177,32 @@ test('reports are limited in rate, count every hint, and leave room for other ev
   }
   const kinds = (await eventsOf(s, s.r0)).map(({ kind }) => kind)
   expect([kinds[0], kinds.filter((kind) => kind === 'repair').length]).toEqual(['started', REPAIR_EVENTS_MAX])
+})
+
+test('the status of every member warns once while a repair is paused or a link has a fault', async () => {
+  const { s } = await begin()
+  const expectWarnings = async (...parts: string[]): Promise<void> => {
+    for (const host of s.cluster.hosts) {
+      let warnings: readonly string[] | undefined
+      void nodeOf(host)
+        .status.pollCluster()
+        .then((status) => (warnings = status.warnings))
+      await s.until(() => warnings !== undefined)
+      expect(warnings).toEqual(parts.map((part): unknown => expect.stringContaining(part)))
+    }
+  }
+  const setLinks = (faults: Partial<DevLinks>): void => {
+    for (const host of s.cluster.hosts) nodeOf(host).devLinks!({ cut: [], delayMs: 0, dropRate: 0, ...faults })
+  }
+  await expectWarnings()
+  nodeOf(s.r0).devRepair!.set({ handoff: true, antiEntropy: false })
+  await expectWarnings('has paused anti-entropy.')
+  setAll(s, PAUSED)
+  setLinks({ cut: [['node-2', 'node-0']] })
+  await expectWarnings('has paused hinted handoff and anti-entropy.', 'has cut the link node-0 ↔ node-2.')
+  setAll(s, { handoff: true, antiEntropy: true })
+  setLinks({ delayMs: 5, dropRate: 0.07 })
+  await expectWarnings('delays all links by 5 ms, and drops 7% of')
+  setLinks({})
+  await expectWarnings()
 })
