@@ -79,6 +79,7 @@ test.for([
     const ran = await bench('--bucket', bucket, '--value-size', '0')
     expect(ran).toMatchObject({ status: 0, stderr: saying(warning) })
     expect(ran.stdout.match(/ 0 of [1-9]/g)).toHaveLength(9)
+    expect(ran.stdout).not.toContain('can be stale')
   },
 )
 

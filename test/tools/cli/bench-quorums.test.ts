@@ -3,6 +3,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { fingerprintOf } from '../../../src/clients/client/routing/probes.ts'
 import type { QuorumResult } from '../../../src/tools/cli/bench/quorum-load.ts'
+import type { QuorumRow } from '../../../src/tools/cli/bench/quorum-report.ts'
 import { type FakeNode, fakeNode, problem, type Ran, type Reply, runCli, saying, type Seen } from './fake-node.ts'
 
 /** Members that never replicate. Each is of the cluster with the given id. `override` may answer a request on a key. */
@@ -49,6 +50,23 @@ test('every read goes through another member than its write, without a context o
   for (const { headers } of requests(nodes, 'GET'))
     expect([headers['quorate-sloppy'], headers['quorate-context']]).toEqual(['?0', undefined])
   for (const { headers } of requests(nodes, 'PUT')) expect(headers['quorate-sloppy']).toBe('?0')
+})
+
+test('the rows that can be stale are named, also if no read was', async () => {
+  const rounds = new Map<string, string>()
+  const nodes = await members(['a', 'a', 'a'], ({ method, url, headers }) => {
+    if (method === 'PUT') rounds.set(url, String(headers['quorate-meta-round']))
+    return method === 'GET' ? { status: 200, headers: { 'quorate-meta-round': rounds.get(url)! } } : undefined
+  })
+  expect((await bench(nodes)).stdout).toMatch(
+    /can be stale.*: one\/one, one\/quorum, quorum\/one\n.*in this run: none\n.*no guarantee/,
+  )
+  const { quorums } = JSON.parse((await bench(nodes, '--json')).stdout) as { quorums: QuorumRow[] }
+  expect(quorums.flatMap(({ r, w, canBeStale }) => (canBeStale ? `${r} ${w}` : []))).toEqual([
+    'one one',
+    'one quorum',
+    'quorum one',
+  ])
 })
 
 test('a lone node is measured, with a warning', async () => {

@@ -14,7 +14,7 @@ import type { NodeClient } from '../connection/node-client.ts'
 import { addNodeFlags, type NodeFlags, originsOf } from '../connection/node-command.ts'
 import { startProgress } from '../terminal/progress.ts'
 import { count, percentage, size, time } from '../arguments/quantities.ts'
-import { printQuorums, replicasOf, warnOfSetup } from './quorum-report.ts'
+import { printQuorums, replicasOf, rowOf, warnOfSetup } from './quorum-report.ts'
 
 interface LoadFlags extends NodeFlags, Pick<KeyFlags, 'r' | 'w' | 'quiet'> {
   readonly quorums?: boolean
@@ -39,7 +39,8 @@ the bottleneck. --url may name several nodes, separated by commas.
 
 With --quorums, the nine pairs of R and W from one, quorum and all share the
 duration. Each client writes a key through one member and then reads it through
-another, without fallbacks. The read is stale if it lacks that write.`
+another, without fallbacks. The read is stale if it lacks that write. That can
+happen wherever R + W <= N, but rarely does while all links are fast.`
 
 export function addLoadFlags(command: Command): Command {
   const quorums = new Option('--quorums', 'compare the latency and the stale reads of each R and W')
@@ -98,12 +99,13 @@ async function compareQuorums(flags: LoadFlags, io: CommandIo): Promise<Failures
   warnOfSetup(io, found)
   if (!flags.quiet) printStatus(io, `warming up, then measuring the pairs of R and W in turns for ${flags.duration} s`)
   const result = await runPhases(new QuorumLoad(nodes, shape), nodes, flags, io)
+  const quorums = result.quorums.map((pair) => rowOf(pair, found))
   const { durationMs: _, ...facts } = shape
-  if (flags.json) await printJson(io, { urls: nodes.map(({ origin }) => origin), ...facts, n, ...result })
+  if (flags.json) await printJson(io, { urls: nodes.map(({ origin }) => origin), ...facts, n, ...result, quorums })
   else {
     const run = `${result.seconds.toFixed(1)} s through ${counted(nodes.length, 'node')}, N=${n}`
     await print(io, `${run}: ${shapeInWords(shape)}; latencies in ms\n`)
-    await printQuorums(io, result.quorums, n)
+    await printQuorums(io, quorums, n)
   }
   return result.failures
 }

@@ -1,7 +1,7 @@
 // What `quorate bench --quorums` prints: its table, and the circumstances that make the table say less.
 
 import { numberAt, textAt } from '../../command/json-object.ts'
-import { type CommandIo, warn } from '../terminal/command-io.ts'
+import { type CommandIo, print, warn } from '../terminal/command-io.ts'
 import type { Coordinators } from './coordinators.ts'
 import { type Cell, printTable } from '../terminal/display.ts'
 import type { Latencies } from './load-stats.ts'
@@ -26,19 +26,48 @@ export function warnOfSetup(io: CommandIo, found: Coordinators): void {
   if (bucketSettings.get('eviction') === true) warn(io, 'this bucket is a cache, so an evicted value counts as stale')
 }
 
-export function printQuorums(io: CommandIo, quorums: readonly PairResult[], n: number): Promise<void> {
+export interface QuorumRow extends PairResult {
+  /** Whether a read can miss an acknowledged write, whatever this run has seen. */
+  readonly canBeStale: boolean
+}
+
+export function rowOf(pair: PairResult, found: Coordinators): QuorumRow {
+  const isAtomic = textAt(found.bucketSettings, 'conflict') === 'atomic'
+  return { ...pair, canBeStale: !isAtomic && !overlaps(pair, replicasOf(found)) }
+}
+
+function overlaps({ r, w }: PairResult, n: number): boolean {
   const sizes: Record<NamedLevel, number> = { one: 1, quorum: Math.floor(n / 2) + 1, all: n }
+  return sizes[r] + sizes[w] > n
+}
+
+export async function printQuorums(io: CommandIo, quorums: readonly QuorumRow[], n: number): Promise<void> {
   const rows = quorums.map((pair) => [
     pair.r,
     pair.w,
-    sizes[pair.r] + sizes[pair.w] > n,
+    overlaps(pair, n),
     ...percentiles(pair.readLatencyMs),
     ...percentiles(pair.writeLatencyMs),
     staleCell(pair),
     pair.failed,
   ])
   const head = ['R', 'W', 'R+W>N', 'read p50', 'read p99', 'write p50', 'write p99', 'stale reads', 'failed']
-  return printTable(io, head, rows, 2)
+  await printTable(io, head, rows, 2)
+  for (const line of conclusions(quorums)) await print(io, `${line}\n`)
+}
+
+/** A healthy cluster replicates faster than a client can read, so a count of 0 must not be taken for a guarantee. */
+function conclusions(quorums: readonly QuorumRow[]): string[] {
+  const list = (rows: readonly QuorumRow[]): string => rows.map(({ r, w }) => `${r}/${w}`).join(', ') || 'none'
+  const exposed = quorums.filter(({ canBeStale }) => canBeStale)
+  if (exposed.length === 0) return []
+  const lines = [
+    `R/W that can be stale, because R + W <= N: ${list(exposed)}`,
+    `R/W that were stale in this run: ${list(quorums.filter(({ stale }) => stale > 0))}`,
+  ]
+  if (exposed.some(({ stale }) => stale === 0))
+    lines.push('With R + W <= N, a count of 0 is no guarantee: reads go stale once a replica lags or is cut off.')
+  return lines
 }
 
 function percentiles(ms: Latencies | null): Cell[] {
