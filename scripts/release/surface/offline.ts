@@ -104,7 +104,7 @@ async function observeHelp(facts: Facts, main: string, words: readonly string[])
     add(`${long}${value === undefined ? '' : value.endsWith('...>') ? ' <values>' : ' <value>'}`)
     if (short !== undefined) add(`${short} is ${long}`)
   }
-  const listed = stdout.split(/^Commands:\n/m)[1]?.split('\n\n')[0] ?? ''
+  const listed = stdout.match(/^(?:Commands|[\w ]+ commands):\n(?:.+\n)+/gm)?.join('') ?? ''
   for (const [, name = ''] of listed.matchAll(/^ {2}([\w-]+)/gm)) {
     // `simulate` passes `--help` to a script that exists only in a clone.
     if (name === 'simulate') facts.add('commands', 'quorate simulate exists')

@@ -6,7 +6,7 @@ import { CommandError, EXIT } from '../command/exit-status.ts'
 import { isClosedPipe } from '../command/file-errors.ts'
 import { escapeText, quote } from '../command/text.ts'
 import { reasonOf, systemCode } from '../../server/io/system-error.ts'
-import { changesSomething, COMMANDS, commandOf } from './catalogue.ts'
+import { changesSomething, COMMANDS, commandOf, OTHER_COMMANDS } from './catalogue.ts'
 import {
   printJson,
   printRaw,
@@ -78,8 +78,8 @@ async function assemble(argv: readonly string[], io: CommandIo, writeOut: (text:
     })
   addNodeFlags(program)
   const chosen = commandOf(argv)
-  for (const { name, summary, load } of COMMANDS) {
-    const command = program.command(name).description(summary)
+  for (const { name, summary, group, load } of COMMANDS) {
+    const command = program.command(name).description(summary).helpGroup(group)
     if (name !== chosen) continue
     const { register } = await load()
     register(command, io)
@@ -90,6 +90,7 @@ async function assemble(argv: readonly string[], io: CommandIo, writeOut: (text:
       if (changesSomething(name, parsed)) refuseDryRunKeptByNpm(io.env)
     })
   }
+  program.commandsGroup(OTHER_COMMANDS).helpCommand(true)
   program.addHelpText('after', HELP_AFTER)
   return program
 }

@@ -56,6 +56,7 @@ describe('exit status', () => {
     expect((await runCli(['version'])).stdout).toMatch(/^quorate \d+\.\d+\.\d+ \(node /)
     const help = await runCli(['--help'])
     expect(help.status).toBe(0)
+    expect(help.stdout).toMatch(/^Key commands:\n {2}get [^]*^Other commands:\n(?:.+\n)+ {2}help /m)
     for (const { name } of COMMANDS) expect(help.stdout).toContain(`  ${name}`)
     for (const { name } of COMMANDS) expect([name, (await runCli(['help', name])).status]).toEqual([name, 0])
   })
