@@ -43,15 +43,15 @@ export function Transfers({ polled }: { polled: Polled }) {
               leaving > 0 && (
                 <li key={name}>
                   <strong>{name}</strong>
-                  <span class="note">{`dropping ${counted(leaving, 'partition')}`}</span>
+                  <span class="note">{`dropping ${counted(leaving, 'replica')}`}</span>
                 </li>
               )
             )
           return (
             <li key={name}>
               <strong>{name}</strong>
-              <span class="note">{`${done} of ${counted(done + open, 'partition')}`}</span>
-              <Bar share={done / (done + open)} label={`Partitions received by ${name}`} />
+              <span class="note">{`${done} of ${counted(done + open, 'replica')}`}</span>
+              <Bar share={done / (done + open)} label={`Partition replicas received by ${name}`} />
               <small>{`${counted(keys, 'key')} and ${formatBytes(bytes)} received${paceInWords(pace)}`}</small>
             </li>
           )

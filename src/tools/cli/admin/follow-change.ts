@@ -88,7 +88,7 @@ function stateOf(
     done += of('done')
     leaving += of('leaving')
     if (of('open') > 0) {
-      const partitions = `${of('done')}/${counted(of('done') + of('open'), 'partition')}`
+      const partitions = `${of('done')}/${counted(of('done') + of('open'), 'partition replica')}`
       const pace = paceInWords(jsonObject(jsonObject(progress).get('pace')))
       bootstrapping.push(`${textAt(one, 'node')} ${partitions}, ${formatSize(of('bytes'))}${pace}`)
     }

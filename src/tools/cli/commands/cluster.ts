@@ -341,7 +341,10 @@ async function showPlan(io: CommandIo, plan: JsonObject): Promise<void> {
     numberAt(member, 'before'),
     numberAt(member, 'after'),
   ])
-  await printTable(io, ['name', 'partitions now', 'after'], rows)
+  await printTable(io, ['name', 'replicas now', 'after'], rows)
+  const factors = plan.get('replicationFactors')
+  if (Array.isArray(factors) && factors.length > 1)
+    printStatus(io, `each n places the partitions separately, so these are sums over n = ${factors.join(', ')}`)
   const [moved = 0, primaries = 0, risk = 0] = ['homesMoved', 'homes', 'quorumsAtRisk'].map(
     (name) => numberAt(plan, name) ?? 0,
   )
