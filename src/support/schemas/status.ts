@@ -406,6 +406,7 @@ export const DevRepairJson = Type.Object({
 export const ReplicaCopyJson = Type.Object({
   node: text('The node that answered.'),
   versions: texts('The versions of the key on this node, including tombstones.'),
+  dots: optional(texts('The same versions as dots in words, as in Quorate-Dot.')),
   partition: count('The partition of the key.'),
   keys: count('The keys in this node’s Merkle tree of the partition, of all buckets with the same `n`.'),
   clock: text('A digest of the partition clock, which records the writes that this node has received.'),

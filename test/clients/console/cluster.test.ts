@@ -243,6 +243,11 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on five nodes'), { timeou
     await page.getByLabel('Key', { exact: true }).fill('lost')
     await shows(page, 'Write the key “lost”')
     await shows(page, 'The roots are equal')
+    await page
+      .getByLabel('Copies')
+      .locator('.versions', { hasText: /^node-\S+:\d+$/ })
+      .first()
+      .waitFor()
     await page.getByRole('button', { name: 'Lose the copy' }).first().click()
     await shows(page, 'The clocks are equal but the roots differ')
     await page.getByRole('button', { name: 'Lose the copy' }).last().click()

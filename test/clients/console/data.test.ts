@@ -117,7 +117,12 @@ describe.skipIf(!HAS_CHROMIUM)(inChromium('the console on one node'), { timeout:
       .locator('.clock', { hasText: /^Vector clock node-\S+:\d/ })
       .first()
       .waitFor()
-    expect(await page.locator('.sibling dt:text-is("Dot") + dd', { hasText: /^node-\S+:\d+$/ }).count()).toBe(2)
+    const dots = await page
+      .locator('.sibling dt:text-is("Version") + dd', { hasText: /^node-\S+:\d+$/ })
+      .allInnerTexts()
+    expect(dots).toHaveLength(2)
+    for (const dot of dots)
+      await page.locator('.exchange .versions', { hasText: dot }).first().waitFor({ state: 'attached' })
     await page.locator('.sibling', { hasText: 'milk' }).getByRole('button', { name: 'Keep this one' }).click()
     await page.getByRole('button', { name: 'Edit' }).waitFor()
     const kept = await api('GET', 'kv/carts/kept')

@@ -1,6 +1,7 @@
 // Reads and writes one key, and reports each request with its receipt. A read fetches only the start of a large value.
 
 import { ApiError, type Options, segment, send, successful } from './http.ts'
+import { noteDot } from './dots.ts'
 import { type Exchange, exchangeOf } from './receipt.ts'
 
 /** A value up to this size is read whole, and can be edited in the page. */
@@ -181,6 +182,7 @@ export class KeyApi {
 
   #versionOf(json: VersionJson): Version {
     const { version, dot, contentType, contentEncoding, lastModified, expires, meta, text, base64 } = json
+    noteDot(version, dot)
     const head =
       text === undefined ? (base64 === undefined ? null : bytesOf(atob(base64))) : new TextEncoder().encode(text)
     return {

@@ -2,6 +2,7 @@
 // of which contains a quote, comma or semicolon.
 
 import type { Receipt as FullReceipt } from '../../client/api/types.ts'
+import { noteDot } from './dots.ts'
 
 export interface Receipt extends Pick<FullReceipt, 'n' | 'required' | 'replied' | 'hinted' | 'durable' | 'node'> {
   readonly guarantee: string
@@ -30,6 +31,7 @@ export interface Exchange {
 let lastId = 0
 
 export function exchangeOf(method: string, status: number, headers: Pick<Headers, 'get'>): Exchange {
+  noteDot(headers.get('quorate-version'), headers.get('quorate-dot'))
   const receipt = headers.get('quorate-receipt')
   return {
     id: ++lastId,

@@ -82,8 +82,7 @@ export function Facts({
     ['Encoding', contentEncoding && `${contentEncoding}, shown as stored`],
     ['Written', formatTime(modifiedMs)],
     ['Expires', expiresMs === null ? 'Never' : `${formatTime(expiresMs)}, in ${formatSpan(expiresMs - Date.now())}`],
-    ['Version', id],
-    ['Dot', dot],
+    ['Version', dot ?? id],
     ['Revision', revision],
   ] as const
   const rows = [

@@ -2,6 +2,7 @@
 // The state outlives the screen, so the user can look at the overview in the middle of an experiment.
 
 import type { Links, ReplicaCopy } from '../../../support/schemas/status.ts'
+import { noteDot } from '../api/dots.ts'
 import { type ApiError, problemIn, request, segment } from '../api/http.ts'
 import { type Exchange, exchangeOf } from '../api/receipt.ts'
 import type { Level, Placement } from '../api/types.ts'
@@ -92,7 +93,9 @@ function sendThrough(member: string, asked: KeyRequest & { replica?: true }, sig
 export async function readCopy(member: string, key: string, signal: AbortSignal): Promise<ReplicaCopy> {
   const { status, text } = await sendThrough(member, { method: 'GET', key, replica: true }, signal)
   if (status !== 200) throw problemIn(status, text)
-  return JSON.parse(text) as ReplicaCopy
+  const copy = JSON.parse(text) as ReplicaCopy
+  for (const [index, version] of copy.versions.entries()) noteDot(version, copy.dots?.[index])
+  return copy
 }
 
 export async function loseCopy(member: string, key: string): Promise<void> {
@@ -104,6 +107,7 @@ export async function loseCopy(member: string, key: string): Promise<void> {
 export async function relay(member: string, keyRequest: KeyRequest): Promise<Result> {
   const { status, headers, text, truncated } = await sendThrough(member, keyRequest)
   const siblings = status === 300 ? siblingsIn(text, truncated) : []
+  for (const { version, dot } of siblings) noteDot(version, dot)
   const result: Result = {
     request: keyRequest,
     exchange: exchangeOf(keyRequest.method, status, { get: (name) => headers[name] ?? null }),
@@ -116,7 +120,7 @@ export async function relay(member: string, keyRequest: KeyRequest): Promise<Res
   return result
 }
 
-type Siblings = readonly { readonly text?: string; readonly dot?: string }[]
+type Siblings = readonly { readonly text?: string; readonly version?: string; readonly dot?: string }[]
 
 function siblingsIn(json: string, isTruncated: boolean): Siblings {
   return isTruncated ? [{ text: '(too large to show)' }] : (JSON.parse(json) as { siblings: Siblings }).siblings

@@ -146,7 +146,7 @@ function Values({ result: { request, values, dots, error } }: { result: Result }
         <code>
           <Visible text={value.length > VALUE_CHARS_MAX ? `${value.slice(0, VALUE_CHARS_MAX)}…` : value} />
           {dots[at] && (
-            <span class="note" title="Its dot">
+            <span class="note" title="Its version">
               {' '}
               {dots[at]}
             </span>

@@ -4,12 +4,11 @@ import type { ReplicaCopy } from '../../../support/schemas/status.ts'
 import { useAction, useLoad } from '../state/hooks.ts'
 import { counted } from '../ui/format.ts'
 import { Button, Card, Failure, Loading, Notice, Table } from '../ui/parts.tsx'
-import { shortVersion } from '../ui/receipt.tsx'
+import { Versions } from '../ui/receipt.tsx'
 import { Visible } from '../ui/text.tsx'
 import { loseCopy, readCopy } from './lab.ts'
 
 const POLL_MS = 1500
-const VERSIONS_MAX = 3
 const DIGEST_CHARS = 6
 
 export function TreeCard({ keyName, primaries }: { keyName: string; primaries: readonly string[] }) {
@@ -49,10 +48,7 @@ function copyRow({ node, versions, clock, root }: ReplicaCopy, lose: (member: st
   return (
     <tr key={node}>
       <th scope="row">{node}</th>
-      <td data-label="Versions">
-        {hasCopy ? <code>{versions.slice(0, VERSIONS_MAX).map(shortVersion).join(' ')}</code> : 'none'}
-        {versions.length > VERSIONS_MAX && ` +${versions.length - VERSIONS_MAX}`}
-      </td>
+      <td data-label="Versions">{hasCopy ? <Versions ids={versions} /> : 'none'}</td>
       <td data-label="Partition clock">
         <code title={clock}>{clock.slice(0, DIGEST_CHARS)}</code>
       </td>

@@ -2,6 +2,8 @@
 
 import type { ComponentChildren } from 'preact'
 import type { Exchange, Receipt, ReplicaAnswer } from '../api/receipt.ts'
+import { actorNames, dotOf } from '../api/dots.ts'
+import { useStore } from '../state/store.ts'
 import { counted, formatLatency } from './format.ts'
 import { Status, Table } from './parts.tsx'
 import type { Tone } from './tone.ts'
@@ -94,18 +96,25 @@ function replicaRow({ node, isFallback, answer, versions, ms }: ReplicaAnswer) {
       <td>
         <Status tone={tone}>{words}</Status>
       </td>
-      <td class="mono" title={versions.join(' ')}>
-        {versions.slice(0, 3).map(shortVersion).join(' ')}
-        {versions.length > 3 && ` +${versions.length - 3}`}
+      <td>
+        <Versions ids={versions} />
       </td>
       <td class="number">{ms === null || answer === 'unreachable' ? '' : formatLatency(ms)}</td>
     </tr>
   )
 }
 
-/** The end of the actor and the counter are enough to tell the versions of one key apart. */
-export function shortVersion(version: string): string {
-  return version.replace(/^\w+(\w{4}-\d+)$/, '$1')
+const VERSIONS_MAX = 3
+
+export function Versions({ ids }: { ids: readonly string[] }) {
+  const names = useStore(actorNames)
+  const dots = ids.slice(0, VERSIONS_MAX).map((id) => dotOf(id, names))
+  return (
+    <span class="mono versions" title={ids.join(' ')}>
+      {dots.join(' ')}
+      {ids.length > VERSIONS_MAX && ` +${ids.length - VERSIONS_MAX}`}
+    </span>
+  )
 }
 
 function inWords(

@@ -27,6 +27,7 @@ const RETURNED_HEADERS = [
   'quorate-explain',
   'quorate-context',
   'quorate-clock',
+  'quorate-version',
   'quorate-dot',
   'quorate-siblings',
 ]

@@ -2,6 +2,8 @@
 
 import type { FastifyInstance } from 'fastify'
 import { Type } from 'typebox'
+import { ClockText } from '../../../core/causality/clock-text.ts'
+import { parseDot } from '../../../core/causality/dot.ts'
 import { text, texts } from '../../../support/schemas/parts.ts'
 import { ReplicaCopyJson } from '../../../support/schemas/status.ts'
 import type { DevReplicaApi, NodeApi } from '../../node/api.ts'
@@ -38,13 +40,17 @@ export function devReplicaRoutes(app: FastifyInstance, node: NodeApi, replica: D
     permission: 'read',
     operationId: 'getCopy',
     summary: 'Shows this node’s own copy of a key',
-    description: 'It asks no other node, and repairs nothing.',
+    description: 'It reads no other copy, and repairs nothing.',
     params: KeyPath,
     answer: jsonDoc('The key’s versions on this node, and the state of its partition.', ReplicaCopyJson),
     problems: ['bad-key', 'key-too-long'],
-    handler: ({ params: { bucket, key } }) => {
+    handler: async ({ params: { bucket, key } }) => {
       admit(bucket, key)
-      return replica.show(bucket, key)
+      const copy = await replica.show(bucket, key)
+      const dots = copy.versions.flatMap((version) => parseDot(version) ?? [])
+      const actors = [...new Set(dots.map(({ actor }) => actor))]
+      const words = new ClockText(actors, await node.status.actorNames(actors))
+      return { ...copy, dots: dots.map((dot) => words.dot(dot)) }
     },
   })
   route<{ Params: KeyParams }>('DELETE', `${PATH}/:bucket/:key`, {
