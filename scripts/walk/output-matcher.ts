@@ -1,9 +1,18 @@
 // Compares a command's output with the page. Only hexadecimal ids may differ, which are actors and digests.
+// On a cluster that has been used before, so may clocks and counters.
 // Invariant: the ids map one-to-one. Two ids are equal in this run exactly if they are equal in the page.
 
 import { ELLIPSIS } from './transcript.ts'
 
 const ID = /\b[0-9a-f]{16}\b/g
+const CLOCK = /(?:\bnode-\d(?:#\d+)?:[\d+-]+(?:, )?)+/g
+/** The counter of a version, and the number of records in a leaf of a Merkle tree. */
+const COUNT = /(?<=\b[0-9a-f]{16}-|"records":)\d+/g
+
+/** Hides what depends on the earlier writes to a partition. */
+export function withoutHistory(line: string): string {
+  return line.replaceAll(CLOCK, '<clock>').replaceAll(COUNT, '<count>')
+}
 
 export class OutputMatcher {
   /** For each id of the page, the id of this run. */

@@ -14,6 +14,8 @@ import { type Shell, Terminal } from './terminal.ts'
 const NODES = 6
 const PORTS_PER_NODE = 10
 const PAGE_BASE_PORT = 7480
+/** How long the tutorial's waits last. A busy test machine needs more time than a reader's. */
+const WAIT_SECONDS = '150'
 const PORT = /(?<=127\.0\.0\.1:|-port )\d+/g
 
 export class Stage {
@@ -25,7 +27,12 @@ export class Stage {
   private constructor(shell: Shell, basePort: number) {
     this.#basePort = basePort
     writeFileSync(join(this.#folder, 'npm'), npmScript(basePort), { mode: 0o700 })
-    const env = { ...withoutSettings(), PATH: `${this.#folder}:${process.env['PATH']}`, QUORATE_URL: this.url }
+    const env = {
+      ...withoutSettings(),
+      PATH: `${this.#folder}:${process.env['PATH']}`,
+      QUORATE_URL: this.url,
+      WAIT_SECONDS,
+    }
     this.#first = new Terminal(shell, this.#folder, env)
     this.#second = new Terminal(shell, this.#folder, env)
   }

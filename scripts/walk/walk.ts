@@ -1,7 +1,7 @@
 // Pastes the commands of a Markdown page into one shell beside a fresh cluster, and compares their output with the page.
 // Invariant: each step runs once. A page that has to wait for something says so in its own commands.
 
-import { OutputMatcher } from './output-matcher.ts'
+import { OutputMatcher, withoutHistory } from './output-matcher.ts'
 import { Stage } from './stage.ts'
 import type { Shell } from './terminal.ts'
 import { linesOf, type Step, stepsOf } from './transcript.ts'
@@ -12,21 +12,37 @@ export interface PlayOptions {
   readonly before?: (step: Step, url: string) => Promise<void>
 }
 
+/** A page, or a part of one, that is pasted after others. */
+export interface Pass {
+  readonly markdown: string
+  /** Whether earlier writes have raised the counters that the page shows. */
+  readonly isClusterUsed?: boolean
+}
+
 /** Resolves with the number of steps. Rejects at the first whose output differs. */
-export async function play(markdown: string, { shell = 'bash', before }: PlayOptions = {}): Promise<number> {
-  const steps = stepsOf(markdown)
-  const matcher = new OutputMatcher()
+export async function play(
+  pages: string | readonly Pass[],
+  { shell = 'bash', before }: PlayOptions = {},
+): Promise<number> {
+  const passes = typeof pages === 'string' ? [{ markdown: pages }] : pages
+  const steps = passes.flatMap(({ markdown }) => stepsOf(markdown))
   const stage = await Stage.open(shell)
   try {
     if (steps.some(({ command }) => command.includes('curl '))) await stage.startCluster()
-    for (const step of steps) {
-      await before?.(step, stage.url)
-      const output = await stage.run(step.command)
-      const difference = matcher.difference(step.expected, linesOf(output))
-      if (difference !== null) throw new Error(`${difference}\n\nThe step:\n${step.command}\n\nIts output:\n${output}`)
-    }
+    for (const pass of passes) await playPass(stage, pass, before)
     return steps.length
   } finally {
     await stage.clear()
+  }
+}
+
+async function playPass(stage: Stage, { markdown, isClusterUsed }: Pass, before: PlayOptions['before']): Promise<void> {
+  const matcher = new OutputMatcher()
+  const compared = (lines: readonly string[]): readonly string[] => (isClusterUsed ? lines.map(withoutHistory) : lines)
+  for (const step of stepsOf(markdown)) {
+    await before?.(step, stage.url)
+    const output = await stage.run(step.command)
+    const difference = matcher.difference(compared(step.expected), compared(linesOf(output)))
+    if (difference !== null) throw new Error(`${difference}\n\nThe step:\n${step.command}\n\nIts output:\n${output}`)
   }
 }

@@ -19,8 +19,12 @@ function page(path: string): string {
   return readFileSync(join(ROOT, path), 'utf8')
 }
 
+const block = (language: string, ...lines: string[]): string => ['```' + language, ...lines, '```\n\n'].join('\n')
+
+const README = page('README.md')
+const TUTORIAL = page('docs/guides/tutorial.md')
 /** A reader comes to the tutorial with the keys that the README has written. */
-const README_AND_TUTORIAL = page('README.md') + page('docs/guides/tutorial.md')
+const README_AND_TUTORIAL = README + TUTORIAL
 const hasZsh = spawnSync('zsh', ['--version']).status === 0
 
 /** Runs an example to its end. If it is a server, sends it the requests that it suggests, and then stops it. */
@@ -59,11 +63,22 @@ async function runFirstProgram(url: string): Promise<string> {
 }
 
 describe('the examples in the manual', () => {
-  it('work on one cluster: the README, the tutorial and then the applications', { timeout: 600_000 }, async () => {
+  it('work on one cluster, also after a bench and an abandoned tutorial', { timeout: 900_000 }, async () => {
     const examples = readdirSync(join(ROOT, 'examples')).flatMap((file) => /^.+(?=\.ts$)/.exec(file) ?? [])
     expect(examples).toContain('cart')
     let printed = ''
-    await play(README_AND_TUTORIAL, {
+    // The reader stops while repairs are paused and a replica lacks a key, and also leaves a link cut.
+    const [firstHalf, rest] = TUTORIAL.split('The three clocks are equal')
+    expect(rest).toBeDefined()
+    const abandon = block(
+      'console',
+      '$ quorate bench --duration 1 --quiet > /dev/null',
+      '$ cut_link',
+      "$ quorate cluster 2>&1 | grep -o 'An experiment[^.]*'",
+      'An experiment has paused hinted handoff and anti-entropy',
+      'An experiment has cut the link node-0 ↔ node-2',
+    )
+    await play([{ markdown: README + firstHalf + abandon }, { markdown: README_AND_TUTORIAL, isClusterUsed: true }], {
       before: async ({ command }, url) => {
         if (!command.includes('rm -r .quorate')) return
         printed = await runFirstProgram(url)
@@ -73,8 +88,10 @@ describe('the examples in the manual', () => {
     expect(printed).toContain('dark')
   })
 
-  it.skipIf(!hasZsh)('work in zsh too', { timeout: 600_000 }, async () => {
-    expect(await play(README_AND_TUTORIAL, { shell: 'zsh' })).toBeGreaterThan(20)
+  it.skipIf(!hasZsh)('work in zsh too, also after nodes were killed', { timeout: 600_000 }, async () => {
+    const kill = block('bash', 'kill -9 $(cat .quorate/node-{3,4}.pid)')
+    const passes = [{ markdown: README + kill }, { markdown: README, isClusterUsed: true }, { markdown: TUTORIAL }]
+    expect(await play(passes, { shell: 'zsh' })).toBeGreaterThan(20)
   })
 
   it.for([
@@ -92,6 +109,15 @@ describe('the front pages', () => {
     expect(stepsOf(README_AND_TUTORIAL).filter(({ command }) => /[#!\t]/.test(command))).toEqual([])
   })
 
+  it('wait only in a loop that gives up', async () => {
+    const commands = stepsOf(README_AND_TUTORIAL)
+      .map(({ command }) => command)
+      .join('\n')
+    const retry = /^retry\(\) [^]*?^}/m.exec(commands)?.[0] ?? ''
+    expect(commands.replace(retry, '')).not.toMatch(/\b(?:until|while|wait)\b/)
+    await play(block('bash', retry, 'WAIT_SECONDS=1', 'retry false') + block('text', 'gave up: false'))
+  })
+
   it('name only sources that exist', () => {
     const paths = README_AND_TUTORIAL.match(/\b(?:src|scripts)\/[\w./-]+/g) ?? []
     expect(paths.length).toBeGreaterThan(6)
@@ -100,8 +126,6 @@ describe('the front pages', () => {
 })
 
 describe('a transcript', () => {
-  const block = (language: string, ...lines: string[]): string => ['```' + language, ...lines, '```\n\n'].join('\n')
-
   it('has a step for each command of a console block', () => {
     expect(stepsOf(block('console', '$ one \\', '  more', 'a', '', 'b', '', '$ two') + block('sh', 'no'))).toEqual([
       { command: 'one \\\n  more', expected: ['a', '', 'b'], line: 2 },
