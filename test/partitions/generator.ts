@@ -16,7 +16,10 @@ export interface Shape extends Partial<Choices> {
   readonly steps: Partial<Record<Step['do'], number>>
   /** The number of steps, without the writes that follow a split and the reads that follow a recovery. */
   readonly length?: number
-  /** The kinds of steps that end each schedule, for a case that chance would seldom produce. */
+  /**
+   * The kinds of steps that end each schedule, for a case that chance would seldom produce. Only a split overlaps with
+   * the next of them, so that requests meet it before the nodes have noticed it.
+   */
   readonly ending?: readonly Step['do'][]
   readonly keys?: readonly string[]
   /** The chance that a step overlaps with the next. */
@@ -139,7 +142,9 @@ export class Schedules extends fc.Arbitrary<Schedule> {
     }
     for (const kind of ending) {
       const step = this.#drawStep(kind, random, model)
-      if (model.applies(step)) add(step)
+      if (!model.applies(step)) continue
+      model.apply(step)
+      steps.push({ ...step, overlaps: kind === 'split' })
     }
     return steps
   }

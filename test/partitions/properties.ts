@@ -64,7 +64,7 @@ export const PROPERTIES: readonly Property[] = [
       sloppy: [false],
       steps: { put: 8, get: 16, ...ALL_FAULTS },
       length: 14,
-      ending: ['heal', 'wait', 'split', 'put', 'get', 'get', 'get', 'heal', 'get', 'get'],
+      ending: ['heal', 'split', 'put', 'get', 'get', 'get', 'heal', 'get', 'get'],
       overlaps: 0.4,
     }),
     check: readsSeeAcknowledgedWrites,
