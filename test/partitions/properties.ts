@@ -169,7 +169,8 @@ export const PROPERTIES: readonly Property[] = [
     async check(trial) {
       // This gives the nodes time to purge a tombstone too early.
       await trial.cluster.sleep(3000)
-      await trial.beforeRepair(() => deletedValuesAreGone(trial))
+      // Repairs would hide such a purge. But a sloppy delete may need them, because only fallbacks may have it.
+      if (!trial.schedule.sloppy) await trial.beforeRepair(() => deletedValuesAreGone(trial))
       await trial.healAndRepair()
       await deletedValuesAreGone(trial)
     },
