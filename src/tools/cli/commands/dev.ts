@@ -285,7 +285,7 @@ async function untilServing(
   })
   await Promise.all(starts)
   const roster = rosters.at(-1)
-  if (roster === undefined) throw failures.values().next().value ?? new Error('all nodes have exited')
+  if (roster === undefined) throw new Error(messageOf(failures.values().next().value ?? 'all nodes have exited'))
   for (const [{ plan }, error] of failures) {
     if (roster.reachable.includes(plan.name))
       warn(io, `${plan.name} is running already, so this command will not stop it`)
