@@ -303,7 +303,7 @@ describe('the sandbox', () => {
 
   it('keeps heartbeats on time during many endless loops', async () => {
     const timerDelays = async (): Promise<LatencyHistogram> => {
-      const stats = await (await fetch(`${cluster.urls[0]}/v1/stats`)).json()
+      const stats: unknown = await (await fetch(`${cluster.urls[0]}/v1/stats`)).json()
       return (stats as { process: { eventLoopDelaySeconds: LatencyHistogram } }).process.eventLoopDelaySeconds
     }
     const lostLinks = (): number[] => cluster.nodes.map((node) => node.log().split('peer link lost').length - 1)

@@ -37,7 +37,7 @@ test(
       await (await ask(node, 'batch', { method: 'POST', body })).text()
     }
     await configure({ ordered: true, changesSeconds: '1h' })
-    const listing = await (await ask(0, 'kv/b?order=desc&start=b&values=true')).json()
+    const listing: unknown = await (await ask(0, 'kv/b?order=desc&start=b&values=true')).json()
     expect(listing).toMatchObject({ items: [{ key: '\u{1f600}' }, { key: '\uffee' }, { key: 'k' }] })
 
     const paths = ['kv/b/k/watch', 'changes/b']
