@@ -118,6 +118,17 @@ describe('the front pages', () => {
     await play(block('bash', retry, 'WAIT_SECONDS=1', 'retry false') + block('text', 'gave up: false'))
   })
 
+  it(
+    'signal no other process whose pid is in a file, and notice a node that still runs',
+    { timeout: 240_000 },
+    async () => {
+      const [shorthands] = stepsOf(TUTORIAL)
+      const stop = ['echo $$ > .quorate/node-0.pid', 'stop_cluster && echo stopped']
+      const refusal = block('text', 'stop what still runs on these ports, and try again')
+      expect(await play(block('bash', shorthands!.command, ...stop) + refusal)).toBe(1)
+    },
+  )
+
   it('name only sources that exist', () => {
     const paths = README_AND_TUTORIAL.match(/\b(?:src|scripts)\/[\w./-]+/g) ?? []
     expect(paths.length).toBeGreaterThan(6)
