@@ -144,7 +144,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
       expect(await cluster.exited).toBe(0)
     }
     await stop(await start(6))
-    await expect(start(2)).rejects.toThrow(/ended with 1: .*no quorum.*--nodes 6.*dev --nodes 2 --data \S+-2\n/s)
+    await expect(start(2)).rejects.toThrow(/ended with 1: .*no quorum.*--nodes 6.*--data \S+-2\n/s)
 
     const all = await start(null)
     expect([all.nodes.length, all.stderr()]).toEqual([6, expect.not.stringContaining('quorum')])
@@ -153,7 +153,7 @@ describe('quorate dev', { timeout: 180_000 }, () => {
 
     const fewer = await start(5)
     expect(fewer.nodes.map(({ name }) => name)).toEqual(['node-0', 'node-2', 'node-3', 'node-4'])
-    expect(fewer.stderr()).toMatch(/node-1 is no longer a member.*without node-5, every key still has a quorum/s)
+    expect(fewer.stderr()).toMatch(/node-1 is not a member.*without node-5, every key still has a quorum/s)
     await stop(fewer)
   })
 

@@ -237,7 +237,6 @@ async function runCluster(
       started,
       count: flags.nodes,
       folder: quoted(shortPath(folder)),
-      command,
     })
     if (warning !== null) warn(io, warning)
     const lines = await Promise.all(serving.map((node) => node.ready))
@@ -290,10 +289,7 @@ async function untilServing(
     if (roster.reachable.includes(plan.name))
       warn(io, `${plan.name} is running already, so this command will not stop it`)
     else if (roster.members.includes(plan.name)) throw error
-    else {
-      const directory = shortPath(join(dirname(plan.logFile), plan.name))
-      warn(io, `${plan.name} is no longer a member, so it does not run; move ${directory} aside before the next start`)
-    }
+    else warn(io, `${plan.name} is not a member of this cluster, and did not start; see ${shortPath(plan.logFile)}`)
   }
   return { serving: nodes.filter((node) => !failures.has(node)), roster }
 }

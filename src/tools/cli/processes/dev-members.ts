@@ -29,13 +29,12 @@ export interface DevStart {
   readonly started: readonly string[]
   /** The value of `--nodes`. */
   readonly count: number | undefined
-  /** The folder and the command, as the user would type them. */
+  /** The folder, as the user would type it. */
   readonly folder: string
-  readonly command: string
 }
 
 /** Returns a warning if members are absent. Throws if `--nodes` has left out so many that some keys have no quorum. */
-export function checkAbsentMembers(roster: Roster, { started, count, folder, command }: DevStart): string | null {
+export function checkAbsentMembers(roster: Roster, { started, count, folder }: DevStart): string | null {
   const members = new Set(roster.members)
   const absent = members.difference(new Set([...started, ...roster.reachable]))
   if (absent.size === 0) return null
@@ -47,7 +46,6 @@ export function checkAbsentMembers(roster: Roster, { started, count, folder, com
   if (count === undefined || needed === 0) return `${finding}. Start what is missing with "quorate start"`
   if (keepsQuorums) return `${finding}. To start them all, use --nodes ${needed}`
   throw new CommandError(
-    `${finding}.\nTo start them all, use --nodes ${needed}. For a smaller cluster, delete ${folder} with its data, or use another folder:\n` +
-      `  ${command} --nodes ${count} --data ${folder}-${count}`,
+    `${finding}.\nTo start them all, use --nodes ${needed}. For a smaller cluster, repeat the command with a new folder: --data ${folder}-${count}`,
   )
 }
