@@ -40,7 +40,7 @@ import {
 } from './package-programs.ts'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
-const NOT_COPIED = ['.git', 'node_modules', 'dist', 'coverage', '.quorate', '.release-check', 'test']
+const NOT_COPIED = ['.git', 'node_modules', 'dist', 'coverage', '.release-check', 'test']
 /** An install is slow with a cold npm cache. */
 const TIMEOUT_MS = 600_000
 
@@ -80,7 +80,8 @@ let project: string
 
 beforeAll(async () => {
   for (const name of readdirSync(ROOT))
-    if (!NOT_COPIED.includes(name)) cpSync(join(ROOT, name), join(source, name), { recursive: true })
+    if (!NOT_COPIED.includes(name) && !name.startsWith('.quorate'))
+      cpSync(join(ROOT, name), join(source, name), { recursive: true })
   lendDependencies(source)
   const output = await run(source, 'npm', 'pack', '--pack-destination', folder)
   tarball = join(folder, output.trim().split('\n').at(-1) ?? '')
