@@ -64,6 +64,9 @@ export const ISOLATED_SUITES: readonly string[] = [
   'test/dynamo/storage/item.test.ts',
   'test/tools/cli/{engine-flags,runtime}.test.ts',
   'test/tooling/ci/shards.test.ts',
+  // Their fake timers would also capture the timers of a storage that a crash test has abandoned.
+  'test/server/http/{event-loop-watch,low-priority}.test.ts',
+  'test/server/resp/commit-lanes.test.ts',
   // These work in child processes, so sharing saves nothing. Apart, they run beside the tests that wait for nodes.
   'test/simulator/{command-line,seeds}.test.ts',
   'test/tooling/ci/{fresh-seed,release-check}.test.ts',
