@@ -17,9 +17,9 @@ import { ChildNode, type ChildNodePlan, type Exit, HOST, loopbackFlags } from '.
 import { IS_CLONE } from '../clone.ts'
 import { print, printStatus, styled, warn, type CommandIo } from '../terminal/command-io.ts'
 import { integer } from '../arguments/flag-values.ts'
-import type { Roster } from '../../../server/node/status/roster.ts'
+import type { RingSummary } from '../../../server/node/status/ring-summary.ts'
 import { checkAbsentMembers, devNodeName, indexesToStart, NODES_DEFAULT, NODES_MAX } from '../processes/dev-members.ts'
-import { REPORT_ROSTER } from '../processes/member-process.ts'
+import { REPORT_RING } from '../processes/member-process.ts'
 import { hasData } from '../processes/plan.ts'
 import { portsInUse } from '../processes/free-ports.ts'
 import { onNpmGone } from '../processes/npm-parent.ts'
@@ -218,7 +218,7 @@ async function runCluster(
   const command = io.env['npm_lifecycle_event'] === 'start' ? 'npm start --' : 'quorate dev'
   const nodes = nodePlans.map((plan) => {
     const show = (line: string): void => void io.stderr.write(`${plan.name} ${format(line)}`)
-    return new ChildNode(plan, { ...io.env, [REPORT_ROSTER]: '1' }, flags.verbose ? show : null)
+    return new ChildNode(plan, { ...io.env, [REPORT_RING]: '1' }, flags.verbose ? show : null)
   })
   try {
     const late = delay(flags.readyWithin * 1000, 'late' as const, { ref: false })
@@ -231,9 +231,9 @@ async function runCluster(
         `the cluster was not ready within ${flags.readyWithin} s; the logs:\n${tails(nodes)}\nOn a slow machine, allow more time: ${command} --ready-within ${longer}`,
       )
     }
-    const { serving, roster } = outcome
+    const { serving, summary } = outcome
     const started = serving.map(({ plan }) => plan.name)
-    const warning = checkAbsentMembers(roster, {
+    const warning = checkAbsentMembers(summary, {
       started,
       count: flags.nodes,
       folder: quoted(shortPath(folder)),
@@ -261,18 +261,20 @@ async function runCluster(
 }
 
 /**
- * Resolves with the nodes that serve, and the last roster that one has reported. Rejects if a node cannot start, unless
+ * Resolves with the nodes that serve, and the last ring summary that one has reported. Rejects if a node cannot start, unless
  * the others say that it has left the cluster or is running already.
  */
 async function untilServing(
   nodes: readonly ChildNode[],
   nodePlans: readonly DevPlan[],
   io: CommandIo,
-): Promise<{ readonly serving: readonly ChildNode[]; readonly roster: Roster }> {
-  const rosters: Roster[] = []
+): Promise<{ readonly serving: readonly ChildNode[]; readonly summary: RingSummary }> {
+  const summaries: RingSummary[] = []
   const failures = new Map<ChildNode, unknown>()
   const starts = nodes.map(async (node, index) => {
-    const reported = new Promise((done) => node.child.once('message', (roster: Roster) => done(rosters.push(roster))))
+    const reported = new Promise((done) =>
+      node.child.once('message', (summary: RingSummary) => done(summaries.push(summary))),
+    )
     try {
       await node.ready
       await Promise.race([reported, node.exited])
@@ -283,15 +285,15 @@ async function untilServing(
     }
   })
   await Promise.all(starts)
-  const roster = rosters.at(-1)
-  if (roster === undefined) throw new Error(messageOf(failures.values().next().value ?? 'all nodes have exited'))
+  const summary = summaries.at(-1)
+  if (summary === undefined) throw new Error(messageOf(failures.values().next().value ?? 'all nodes have exited'))
   for (const [{ plan }, error] of failures) {
-    if (roster.reachable.includes(plan.name))
+    if (summary.reachable.includes(plan.name))
       warn(io, `${plan.name} is running already, so this command will not stop it`)
-    else if (roster.members.includes(plan.name)) throw error
+    else if (summary.members.includes(plan.name)) throw error
     else warn(io, `${plan.name} is not a member of this cluster, and did not start; see ${shortPath(plan.logFile)}`)
   }
-  return { serving: nodes.filter((node) => !failures.has(node)), roster }
+  return { serving: nodes.filter((node) => !failures.has(node)), summary }
 }
 
 /** Keeps `NAME.pid` beside the node's log while the node runs, so that a script can kill it. */

@@ -15,7 +15,7 @@ import type { ComposedNode } from '../startup/compose-node.ts'
 import { renamedHostWarning } from '../startup/default-directory.ts'
 import { tuneEngine } from '../startup/engine-flags.ts'
 import { onNpmGone } from '../processes/npm-parent.ts'
-import { receiveOrders, report, REPORT_ROSTER } from '../processes/member-process.ts'
+import { receiveOrders, report, REPORT_RING } from '../processes/member-process.ts'
 import { processCount } from '../processes/plan.ts'
 import { addSettingFlags, configurationOf } from '../arguments/setting-flags.ts'
 import { requestForcedExit } from '../processes/forced-exit.ts'
@@ -130,7 +130,7 @@ async function runNode(
     if (why === undefined) {
       stdout.write(`ready ${settings.name} ${node.clientUrl} pid=${process.pid}\n`)
       tellSupervisor?.('ready')
-      if (io.env[REPORT_ROSTER] !== undefined) report(node.roster())
+      if (io.env[REPORT_RING] !== undefined) report(node.ringSummary())
       why = await explained(Promise.race([stopAsked.promise, broken.promise]))
     } else serving.catch(() => {})
     const drainMs = Math.max(settings.drainMs - EXIT_MS, CLOSE_MS_MIN)

@@ -1,11 +1,11 @@
 // Decides which nodes `quorate dev` starts in a folder that has been used before, and whether they are enough.
 //
 // The directories alone do not tell who the members are: a node that has left keeps its directory, and a member's may
-// have been deleted. So each node reports its roster when it is ready. That goes over IPC, which needs no token.
+// have been deleted. So each node reports its ring summary when it is ready. That goes over IPC, which needs no token.
 
 import { join } from 'node:path'
 import { named } from '../../../core/name-list.ts'
-import type { Roster } from '../../../server/node/status/roster.ts'
+import type { RingSummary } from '../../../server/node/status/ring-summary.ts'
 import { CommandError } from '../../command/exit-status.ts'
 import { hasData } from './plan.ts'
 
@@ -34,11 +34,13 @@ export interface DevStart {
 }
 
 /** Returns a warning if members are absent. Throws if `--nodes` has left out so many that some keys have no quorum. */
-export function checkAbsentMembers(roster: Roster, { started, count, folder }: DevStart): string | null {
-  const members = new Set(roster.members)
-  const absent = members.difference(new Set([...started, ...roster.reachable]))
+export function checkAbsentMembers(summary: RingSummary, { started, count, folder }: DevStart): string | null {
+  const members = new Set(summary.members)
+  const absent = members.difference(new Set([...started, ...summary.reachable]))
   if (absent.size === 0) return null
-  const keepsQuorums = roster.replicaSets.every((set) => 2 * set.filter((name) => absent.has(name)).length < set.length)
+  const keepsQuorums = summary.replicaSets.every(
+    (set) => 2 * set.filter((name) => absent.has(name)).length < set.length,
+  )
   const effect = keepsQuorums ? 'every key still has a quorum' : 'some keys have no quorum'
   const finding = `the cluster in ${folder} has ${members.size} nodes; without ${named([...absent])}, ${effect}`
   const needed = INDEXES.findLastIndex((index) => absent.has(devNodeName(index))) + 1

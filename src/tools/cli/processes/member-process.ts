@@ -6,7 +6,7 @@ import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { escapeText } from '../../command/text.ts'
 import type { Settings } from '../../../support/config/settings.ts'
-import type { Roster } from '../../../server/node/status/roster.ts'
+import type { RingSummary } from '../../../server/node/status/ring-summary.ts'
 import type { CommandIo } from '../terminal/command-io.ts'
 import { onLines } from './log-lines.ts'
 import { serverEnvironment, serverFlags } from '../startup/runtime.ts'
@@ -28,8 +28,8 @@ export interface MemberOrders {
 /** `loaded` asks for the orders. A member must not be restarted after it has `left` the cluster. */
 export type MemberReport = 'loaded' | 'ready' | 'left'
 
-/** If this variable is set, a node sends its roster to its parent once it is ready. A supervisor passes it on. */
-export const REPORT_ROSTER = '_QUORATE_REPORT_ROSTER'
+/** If this variable is set, a node sends its ring summary to its parent once it is ready. A supervisor passes it on. */
+export const REPORT_RING = '_QUORATE_REPORT_RING'
 
 export interface MemberExit {
   readonly code: number | null
@@ -62,7 +62,7 @@ export function spawnMember(
   })
   // There is no pipe if the process could not be spawned for lack of descriptors.
   if (child.stderr) onLines(child.stderr, (line) => on.line(escapeText(line)))
-  child.on('message', (message: MemberReport | Roster) => {
+  child.on('message', (message: MemberReport | RingSummary) => {
     if (message === 'loaded') child.send(orders, () => {})
     else if (typeof message === 'string') on.report(message)
     else report(message)
@@ -80,6 +80,6 @@ export function receiveOrders(): Promise<MemberOrders | null> {
 }
 
 /** Tells the parent process. A closed channel is no error here, since this process then stops anyway. */
-export function report(what: MemberReport | Roster): void {
+export function report(what: MemberReport | RingSummary): void {
   process.send?.(what, () => {})
 }

@@ -27,7 +27,7 @@ import { Admission } from '../../../server/service/admission.ts'
 import type { Logger } from '../../../support/telemetry/log.ts'
 import { openTelemetryTracer } from '../../../support/telemetry/open-telemetry.ts'
 import { memoryUsage } from '../../../support/telemetry/process-memory.ts'
-import { type Roster, rosterOf } from '../../../server/node/status/roster.ts'
+import { type RingSummary, ringSummaryOf } from '../../../server/node/status/ring-summary.ts'
 import { TrafficMeter } from '../../../support/telemetry/traffic.ts'
 import { allowGarbage, collectGarbage } from './engine-flags.ts'
 import { nodeAddresses } from './listen-addresses.ts'
@@ -57,7 +57,7 @@ export interface ComposedNode {
    */
   drain(deadlineMs: number, why: string): Promise<boolean>
   /** The node must have started. */
-  roster(): Roster
+  ringSummary(): RingSummary
   /** Whether changes are waiting for disk space. A drain cannot finish while they are. */
   isWaitingForSpace(): boolean
   /** Whether the disk owes an answer, as a hung one does. */
@@ -216,7 +216,7 @@ export async function composeNode(
           void redis?.sentinel?.finish(0)
         })
       },
-      roster: () => rosterOf(node.lifecycle.requireComponents()),
+      ringSummary: () => ringSummaryOf(node.lifecycle.requireComponents()),
       async drain(deadlineMs, why) {
         logger.info({ why, withinMs: deadlineMs }, 'draining')
         const closingMs = Math.min(CLOSING_MS, deadlineMs / 2)

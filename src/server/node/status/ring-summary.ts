@@ -5,14 +5,14 @@ import { nodeNameOf } from '../../../core/ring/hosts.ts'
 import { partitionId } from '../../../core/ring/partition.ts'
 import type { Components } from '../components.ts'
 
-export interface Roster {
+export interface RingSummary {
   readonly members: readonly string[]
   readonly reachable: readonly string[]
   /** The distinct sets of primary replicas, for each `n` that buckets use. */
   readonly replicaSets: readonly (readonly string[])[]
 }
 
-export function rosterOf({ clusterView, buckets, links }: Components): Roster {
+export function ringSummaryOf({ clusterView, buckets, links }: Components): RingSummary {
   const { ring } = clusterView()
   const replicaSets = new Map<string, string[]>()
   for (const n of buckets.replicationFactors) {
