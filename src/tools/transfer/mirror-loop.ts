@@ -277,8 +277,9 @@ export class MirrorLoop {
       ]),
     )
     for (const key of textsAt(page, 'lost')) values.set(key, null)
+    // A loss is not a change, so an empty page does not show that the source is intact.
+    await this.#confirmSource({ isPage: true })
     if (values.size > 0) {
-      await this.#confirmSource({ isPage: true })
       // A write to a deleted bucket would create it with default settings, some of which cannot change later.
       if (await this.#checkGeneration()) return
       await this.save([...values.keys()])

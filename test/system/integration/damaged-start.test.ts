@@ -43,9 +43,13 @@ beforeAll(async () => {
   for (const key of ['changed', 'added']) await send('PUT', keyUrl(url, 'notes', key), 'victim')
   await send('PUT', keyUrl(url, 'notes', 'kept'), 'text')
   await cli('backup', backupFile())
+  await configure(standby.node(0).url, 'notes', { conflict: 'lww' })
+  const stray = keyUrl(standby.node(0).url, 'notes', 'stray')
+  await send('PUT', stray, 'text')
   runningMirror = mirror('--prune')
-  const isCopied = async (): Promise<boolean> => (await valuesAt(standby.node(0).url)).join() === WHOLE.join()
-  await until('the standby has all keys', isCopied, WITHIN.timeout)
+  // Pruning follows the copy, so the mirror is idle when its source stops.
+  const isPruned = async (): Promise<boolean> => (await fetch(stray, { method: 'HEAD' })).status === 404
+  await until('the mirror has pruned the standby', isPruned, WITHIN.timeout)
   await cluster.kill(0, 'SIGTERM')
   const log = join(cluster.node(0).dataDirectory, 'log-00000001')
   writeFileSync(log, readFileSync(log, 'latin1').replaceAll('victim', 'VICTIM'), 'latin1')
