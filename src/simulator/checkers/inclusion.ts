@@ -151,13 +151,26 @@ function supersedes(
     if (attempt.seen.has(version.dot)) return true
     // In `siblings` buckets, superseding one attempt of a write supersedes them all. In `lww` buckets, each attempt
     // competes with its own timestamp.
-    // The exception is a write that could not follow a future timestamp in its context, and said so in its receipt.
+    // E3 has two exceptions: a write that could not follow a future timestamp in its context and said so in its
+    // receipt, and an attempt that has itself superseded a later write.
     if (key.conflict === 'siblings' && reported?.has(attempt.dot)) {
-      const named = [...write.attempts.values()].filter(({ dot }) => write.names(attempt.seen, dot))
+      const named = [...write.attempts.values()].filter(
+        ({ dot, timestamp }) =>
+          write.names(attempt.seen, dot) && !supersededWriteSince(key, write, version.dot, timestamp),
+      )
       if (named.some(({ timestamp }) => !attempt.mayLeaveDuplicate || timestamp < attempt.timestamp)) return true
     }
   }
   return false
+}
+
+/** Whether the attempt of `write` with this dot superseded another write whose timestamp is `since` or later. */
+function supersededWriteSince(key: KeyHistory, write: WriteRecord, dot: Dot, since: number): boolean {
+  const seen = write.attempts.get(formatDot(dot))?.seen
+  if (seen === undefined) return false
+  return key.writes.some(
+    (other) => other !== write && other.attempts.values().some((one) => one.timestamp >= since && seen.has(one.dot)),
+  )
 }
 
 export function describe(write: WriteRecord): string {

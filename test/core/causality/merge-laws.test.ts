@@ -5,6 +5,7 @@ import { describe, expect, test } from 'vitest'
 import {
   areDuplicateAttempts,
   isObsoleteAttempt,
+  tokenTombstonesOf,
   withoutDuplicateAttempts,
 } from '../../../src/core/causality/attempts.ts'
 import { formatDot, sameDot } from '../../../src/core/causality/dot.ts'
@@ -208,6 +209,21 @@ test('siblings: every removed version leads to a survivor, through writes that s
     }),
     { numRuns: 3000 },
   )
+})
+
+test('siblings: if two retried writes each replace the first attempt of the other, one of them survives', () => {
+  const attempt = (id: string, timestamp: number, contextTimestamp = 0) => ({
+    dot: { actor: ACTORS[0], counter: timestamp },
+    timestamp,
+    expiresAtMs: null,
+    token: { id, fingerprint: '00000000', contextTimestamp, replaces: false },
+    content: null,
+  })
+  const [firstX, firstY] = [attempt('x', 1), attempt('y', 2)]
+  const [secondX, secondY] = [attempt('x', 3, firstY.timestamp), attempt('y', 4, firstX.timestamp)]
+  const oneSide = writeKeyState(secondX, DotSet.of(firstY.dot), tokenTombstonesOf([firstY], true))
+  const otherSide = writeKeyState(secondY, DotSet.of(firstX.dot), tokenTombstonesOf([firstX], true))
+  expect(mergeKeyStates(oneSide, otherSide, 'siblings').versions).toEqual([secondX])
 })
 
 test('lww: touches never change which write wins, and survive encoding', () => {

@@ -130,6 +130,18 @@ describe('idempotent writes', () => {
   })
 
   test.for([
+    ['an earlier', 4, ['G4']],
+    ['a later', 6, []],
+  ] as const)('an attempt that superseded %s write outlives the first attempt', async ([, timestamp, violated]) => {
+    const scenario = await Scenario.begin()
+    const first = scenario.write('a', { hasToken: true, timestamp: 5 })
+    const other = scenario.write('b', { timestamp })
+    const second = scenario.write('a', { again: first, on: [other], timestamp: 7, fate: 'unknown' })
+    const next = scenario.write('c', { on: [first, other], timestamp: 8 })
+    expect(scenario.read([second, next])).toEqual(violated)
+  })
+
+  test.for([
     ['without a clock step', false, 'eventual', ['G4']],
     ['after a clock step, with a strict receipt', true, 'strict', ['G4']],
     ['after a clock step, with an eventual receipt', true, 'eventual', []],
