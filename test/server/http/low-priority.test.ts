@@ -49,8 +49,8 @@ test('two batches alternate, with a pause after each slice', async () => {
 
 test.for([
   [0, 1000, 0],
-  [0.1, SLICE_KEYS_MIN * LISTED_KEYS_PER_OPERATION, 20],
-  [100, 1000, 20],
+  [0.1, SLICE_KEYS_MIN * LISTED_KEYS_PER_OPERATION, 40],
+  [100, 1000, 40],
 ] as const)(
   'beside %d operations a millisecond, a second page has %d keys and starts after %d ms',
   async ([rate, limit, at]) => {

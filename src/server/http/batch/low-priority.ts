@@ -3,7 +3,7 @@
 //
 // A request waits behind all the operations in progress, on its coordinator and on each replica, and a few batches keep
 // hundreds in progress. So while this node serves other callers, such batches take turns, one slice of keys at a time,
-// and each slice is followed by a pause of the same length. Otherwise they run at full speed.
+// and each slice is followed by a pause. Otherwise they run at full speed.
 //
 // A slice has at least as many keys as the other callers had operations during the turn before it, so that a heavy load
 // does not starve an import.
@@ -19,8 +19,20 @@ export const SERVING_MS = 100
 export const GIVE_WAY_MS_MAX = 3000
 /** A slice that takes longer is waiting for a replica or a lock, so the next one may start. */
 export const TURN_MS_MAX = 250
-/** The same for a page, which waits for no disk sync. */
-const PAGE_TURN_MS_MAX = 100
+
+interface Turn {
+  /** The longest turn, including its pause. */
+  readonly msMax: number
+  /** The length of the pause, as a multiple of the work before it. */
+  readonly pauseRatio: number
+}
+
+const SLICE_TURN: Turn = { msMax: TURN_MS_MAX, pauseRatio: 1 }
+/**
+ * A page waits for no disk sync, so nearly all of its time is work. A backup also asks several nodes at once, each of
+ * which scans for the others' pages during its own pause.
+ */
+const PAGE_TURN: Turn = { msMax: 100, pauseRatio: 3 }
 
 export class LowPriorityBatches {
   readonly #loop: EventLoop
@@ -41,7 +53,7 @@ export class LowPriorityBatches {
   async run<Key>(keys: readonly Key[], run: (slice: readonly Key[]) => Promise<void>): Promise<void> {
     const giveWayUntil = this.#loop.monotonic() + GIVE_WAY_MS_MAX
     for (let next = 0; next < keys.length;) {
-      await this.#inTurn(giveWayUntil, TURN_MS_MAX, (keysMax) => {
+      await this.#inTurn(giveWayUntil, SLICE_TURN, (keysMax) => {
         const slice = keys.slice(next, next + keysMax)
         next += slice.length
         return run(slice)
@@ -52,7 +64,7 @@ export class LowPriorityBatches {
   /** Lists one page, with a lower limit if it must give way. */
   page<Page>(limit: number, list: (limit: number) => Promise<Page>): Promise<Page> {
     const giveWayUntil = this.#loop.monotonic() + GIVE_WAY_MS_MAX
-    return this.#inTurn(giveWayUntil, PAGE_TURN_MS_MAX, (keysMax) =>
+    return this.#inTurn(giveWayUntil, PAGE_TURN, (keysMax) =>
       list(Math.min(limit, keysMax * LISTED_KEYS_PER_OPERATION)),
     )
   }
@@ -60,7 +72,7 @@ export class LowPriorityBatches {
   /** `work` gets the size of its slice, which is `Infinity` if it need not give way. */
   async #inTurn<Result>(
     giveWayUntil: number,
-    turnMsMax: number,
+    { msMax, pauseRatio }: Turn,
     work: (keysMax: number) => Promise<Result>,
   ): Promise<Result> {
     const loop = this.#loop
@@ -71,9 +83,9 @@ export class LowPriorityBatches {
       endTurn()
       return work(Infinity)
     }
-    loop.after(turnMsMax, endTurn)
+    loop.after(msMax, endTurn)
     const result = await work(Math.max(SLICE_KEYS_MIN, others))
-    loop.after(loop.monotonic() - beganAt, endTurn)
+    loop.after(pauseRatio * (loop.monotonic() - beganAt), endTurn)
     return result
   }
 
