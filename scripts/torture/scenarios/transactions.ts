@@ -8,6 +8,7 @@ import { startLoad } from '../../harness/load/loop.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
 import { until } from '../../harness/waiting.ts'
 import { Bank, BUCKET } from '../atomic/bank.ts'
+import { untilCompleted } from '../progress.ts'
 import { rounds, type ScenarioOptions, startNodes } from '../scenario.ts'
 
 /** A fault lasts until this many transactions were answered during it. */
@@ -27,8 +28,8 @@ export async function transactions(options: ScenarioOptions): Promise<void> {
   const letClientsWork = (fault: string): Promise<void> => {
     verdict.inject(fault)
     if (short) printStatus(fault)
-    const goal = bank.answered + TRANSACTIONS_PER_FAULT[short ? 'short' : 'long']
-    return until(`transactions are answered after: ${fault}`, () => bank.answered >= goal, PROGRESS_WITHIN_MS)
+    const count = TRANSACTIONS_PER_FAULT[short ? 'short' : 'long']
+    return untilCompleted(`transactions are answered after: ${fault}`, () => bank.answered, count, PROGRESS_WITHIN_MS)
   }
   const victims = random.fork('victims')
   for (const round of rounds(options)) {

@@ -7,7 +7,7 @@ import { EXIT } from '../../../src/tools/command/exit-status.ts'
 import { type CommandResult, runCommand, startCommand } from '../../harness/command.ts'
 import { startLoad } from '../../harness/load/loop.ts'
 import type { NodeProcess } from '../../harness/node-process.ts'
-import { until } from '../../harness/waiting.ts'
+import { untilCompleted } from '../progress.ts'
 import { between, rounds, startNodes } from '../scenario.ts'
 import { BUCKET } from './accounts.ts'
 import { giveOrder, type Signal } from './signal-orders.ts'
@@ -48,8 +48,8 @@ export async function takeBackups(stage: Stage): Promise<Backup[]> {
   const form = short ? 'short' : 'long'
   await using clients = accounts.start(random.fork('clients'), short ? 500 : 5)
   const letClientsWork = (): Promise<void> => {
-    const goal = accounts.acknowledged + TRANSFERS_BETWEEN_BACKUPS[form]
-    return until('transfers are acknowledged', () => accounts.acknowledged >= goal, PROGRESS_WITHIN_MS)
+    const count = TRANSFERS_BETWEEN_BACKUPS[form]
+    return untilCompleted('transfers are acknowledged', () => accounts.acknowledged, count, PROGRESS_WITHIN_MS)
   }
   const backups: Backup[] = []
   for (const round of rounds(stage)) {
