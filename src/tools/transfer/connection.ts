@@ -121,7 +121,8 @@ export class Connection implements Cluster, AsyncDisposable {
 
   /**
    * Repeats `work` while it returns failures, one for each request or record that needs another attempt. Returns null
-   * once there are none, or the last failure when the time is up. With a `route`, its primary replicas are tried first.
+   * once there are none, or the last failure after `retryMs` in which they have not become fewer. With a `route`, its
+   * primary replicas are tried first.
    */
   async retry(
     work: (attempt: Attempt) => Promise<readonly Failure[]>,
@@ -130,6 +131,7 @@ export class Connection implements Cluster, AsyncDisposable {
   ): Promise<Failure | null> {
     let attempts = 0
     let giveUpAt: number | undefined
+    let fewestFailures = Infinity
     const mayRetry = ({ message }: Failure, count: number): boolean => {
       giveUpAt ??= performance.now() + retryMs
       if (performance.now() >= giveUpAt) return false
@@ -140,6 +142,9 @@ export class Connection implements Cluster, AsyncDisposable {
     const send = async (endpoint: Endpoint): Promise<{ ok: true; last: Failure | null } | Failure> => {
       const failures = await work(new Attempt(this, endpoint, attempts++))
       const last = failures.find(({ fault }) => fault === 'node') ?? failures[0] ?? null
+      // A node that is short of CPU time may accept only a few records of each attempt.
+      if (attempts > 1 && failures.length < fewestFailures) giveUpAt = undefined
+      fewestFailures = Math.min(fewestFailures, failures.length)
       // The next attempt may need fewer replicas, so only an overloaded node's Retry-After delays it.
       if (last !== null && mayRetry(last, failures.length))
         return last.fault === 'busy' ? last : { ...last, retryAfterMs: 0 }

@@ -1,7 +1,8 @@
 // A failure that lies in the node or in a proxy is retried, and never costs an export a key.
 
+import { pack, unpack } from 'msgpackr'
 import { expect, onTestFinished, test } from 'vitest'
-import { fakeCluster, problem, type Reply, runCli, saying, type Seen } from '../cli/fake-node.ts'
+import { fakeCluster, fakeNode, problem, type Reply, runCli, saying, type Seen } from '../cli/fake-node.ts'
 
 test.each<[string, Reply]>([
   ['one of its nodes has moved to TLS', problem(400, 'tls-required')],
@@ -18,4 +19,31 @@ test.each<[string, Reply]>([
   const urls = nodes.map(({ url }) => url).join()
   const ran = await runCli(['export', '-', '--bucket', 'notes', '--quiet', '--url', urls])
   expect(ran).toEqual({ status: 0, stdout: saying('the value'), stderr: '' })
+})
+
+/** A node that refuses the writes of a batch as it does after a pause, except those that `accepts` allows. */
+async function importInto(accepts, count) {
+  const cluster = { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], buckets: [], keys: [] }
+  const settings = { n: 1, r: 1, w: 1, conflict: 'siblings' }
+  const written = { status: 201, receipt: 'guarantee="strict", ring=1' }
+  const node = await fakeNode(({ url, body }) => {
+    if (!url.startsWith('/v1/batch')) return { status: 200, body: { ...cluster, ...settings } }
+    const results = unpack(body).ops.map(({ key }) => (accepts(Number(key)) ? written : problem(503, 'not-ready').body))
+    return { status: 200, body: pack({ results }) }
+  })
+  onTestFinished(() => node.close())
+  const stdin = Array.from({ length: count }, (_, at) => JSON.stringify({ key: String(at), text: 'v' })).join('\n')
+  const flags = ['--bucket', 'b', '--quiet', '--json', '--retry-for', '3', '--url', node.url]
+  const { status, stdout } = await runCli(['import', '-', ...flags], { stdin })
+  return { status, ...JSON.parse(stdout) }
+}
+
+test('an import outlasts --retry-for while a slow node accepts more and more of a batch', async () => {
+  let startedAt
+  const accepts = (index) => performance.now() - (startedAt ??= performance.now()) >= index * 250
+  expect(await importInto(accepts, 24)).toMatchObject({ status: 0, stored: 24, failed: 0 })
+})
+
+test('an import gives up on the rest of a batch once the node accepts no more of it', async () => {
+  expect(await importInto((index) => index < 10, 24)).toMatchObject({ status: 1, stored: 10, failed: 14 })
 })
