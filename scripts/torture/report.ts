@@ -16,11 +16,12 @@ export interface Row {
 
 const HEAD = ['scenario', 'injected', 'writes: acknowledged, failed, unknown', 'sloppy puts', 'converged', 'found', 's']
 const WIDTHS = [13, 36, 16, 15, 22, 26, 6]
+const CELL_CHARACTERS_MAX = 200
 
 export function tableOf(rows: readonly Row[]): string {
   const table = new Table({ head: HEAD, colWidths: WIDTHS, wordWrap: true, style: { head: [], border: [] } })
   for (const { name, verdict, abortedBy, seconds } of rows) {
-    const cells = abortedBy === undefined ? cellsOf(verdict) : ['', '', '', '', `aborted: ${abortedBy}`]
+    const cells = abortedBy === undefined ? cellsOf(verdict) : ['', '', '', '', `aborted: ${firstLineOf(abortedBy)}`]
     table.push([name, ...cells, seconds.toFixed(0)])
   }
   return table.toString()
@@ -31,6 +32,11 @@ export function latencySectionOf(rows: readonly Row[]): string {
   const missed = rows.reduce((sum, { verdict }) => sum + verdict.latency.missed, 0)
   const title = `Latency and throughput, which do not fail the run: ${judged - missed} of ${counted(judged, 'target')} met`
   return [title, ...rows.flatMap(({ name, verdict }) => latencyNotesOf(name, verdict))].join('\n')
+}
+
+/** The log has the whole error, which may hold all the output of a command. Wrapping that into a cell takes minutes. */
+function firstLineOf(text: string): string {
+  return text.slice(0, CELL_CHARACTERS_MAX).replace(/\n.*/s, '')
 }
 
 function cellsOf(verdict: Verdict): string[] {
