@@ -4,7 +4,7 @@ import { untilCompleted } from '../../../scripts/torture/progress.ts'
 const WITHIN_MS = 90_000
 
 /** A counter of operations whose every reading lets ten seconds pass. */
-function counterOf(operationsAt) {
+function counterOf(operationsAt: (seconds: number) => number) {
   let seconds = 0
   vi.spyOn(performance, 'now').mockImplementation(() => seconds * 1000)
   return () => operationsAt((seconds += 10))
@@ -19,7 +19,7 @@ describe('waiting for operations', () => {
     expect(completed()).toBeGreaterThan(200)
   })
 
-  test.each([
+  test.each<[string, (seconds: number) => number]>([
     ['stops halfway', (seconds) => Math.min(seconds, 100)],
     ['completes one operation a minute', (seconds) => Math.floor(seconds / 60)],
   ])('a store that %s fails', async (_, operationsAt) => {

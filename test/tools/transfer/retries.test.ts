@@ -22,25 +22,26 @@ test.each<[string, Reply]>([
 })
 
 /** A node that refuses the writes of a batch as it does after a pause, except those that `accepts` allows. */
-async function importInto(accepts, count) {
+async function importInto(accepts: (index: number) => boolean, count: number) {
   const cluster = { id: 'c', members: [{ name: 'a' }], preferenceList: ['a'], buckets: [], keys: [] }
   const settings = { n: 1, r: 1, w: 1, conflict: 'siblings' }
   const written = { status: 201, receipt: 'guarantee="strict", ring=1' }
   const node = await fakeNode(({ url, body }) => {
     if (!url.startsWith('/v1/batch')) return { status: 200, body: { ...cluster, ...settings } }
-    const results = unpack(body).ops.map(({ key }) => (accepts(Number(key)) ? written : problem(503, 'not-ready').body))
+    const { ops } = unpack(body) as { ops: { key: string }[] }
+    const results = ops.map(({ key }) => (accepts(Number(key)) ? written : problem(503, 'not-ready').body))
     return { status: 200, body: pack({ results }) }
   })
   onTestFinished(() => node.close())
   const stdin = Array.from({ length: count }, (_, at) => JSON.stringify({ key: String(at), text: 'v' })).join('\n')
   const flags = ['--bucket', 'b', '--quiet', '--json', '--retry-for', '3', '--url', node.url]
   const { status, stdout } = await runCli(['import', '-', ...flags], { stdin })
-  return { status, ...JSON.parse(stdout) }
+  return { status, ...(JSON.parse(stdout) as object) }
 }
 
 test('an import outlasts --retry-for while a slow node accepts more and more of a batch', async () => {
-  let startedAt
-  const accepts = (index) => performance.now() - (startedAt ??= performance.now()) >= index * 250
+  let startedAt: number | undefined
+  const accepts = (index: number) => performance.now() - (startedAt ??= performance.now()) >= index * 250
   expect(await importInto(accepts, 24)).toMatchObject({ status: 0, stored: 24, failed: 0 })
 })
 
