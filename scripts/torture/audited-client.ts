@@ -43,6 +43,9 @@ export interface WriteOptions {
 /** The fraction of sloppy puts that must be acknowledged while their coordinator can reach W nodes. */
 const SLOPPY_SUCCESS_MIN = 0.999
 const TIMEOUT_MS = 20_000
+const NODE_TIMEOUT_MS = 3000
+/** Outlasts the stalls of a node that shares its machine with other tests, which can take seconds. */
+export const PATIENT_NODE_TIMEOUT_MS = 15_000
 const FILLER = 'abcdefghijklmnopqrstuvwxyz012345'
 
 export class AuditedClient {
@@ -52,8 +55,8 @@ export class AuditedClient {
   readonly bucket: string = 'torture'
   readonly random: SeededRandom
   readonly #nodes: SeededRandom
-  /** In milliseconds. The short form shares its machine with other tests, which can stall a node for seconds. */
-  readonly #nodeTimeout: string
+  /** The `Quorate-Timeout` of each request. */
+  nodeTimeoutMs: number
   /**
    * Identifies the current period during which the node has been able to reach W nodes, or returns null while it
    * cannot. A sloppy put that starts and ends within one period is expected to succeed.
@@ -78,7 +81,7 @@ export class AuditedClient {
     this.verdict = verdict
     this.random = random
     this.#nodes = random.fork('nodes')
-    this.#nodeTimeout = short ? '15000' : '3000'
+    this.nodeTimeoutMs = short ? PATIENT_NODE_TIMEOUT_MS : NODE_TIMEOUT_MS
   }
 
   /** Waits until this many more writes are acknowledged. */
@@ -93,7 +96,7 @@ export class AuditedClient {
   }
 
   async write(write: Write, options: WriteOptions, node: NodeProcess = this.anyNode()): Promise<Done> {
-    const headers: Record<string, string> = { 'quorate-timeout': this.#nodeTimeout }
+    const headers: Record<string, string> = { 'quorate-timeout': String(this.nodeTimeoutMs) }
     if (options.context) headers['quorate-context'] = options.context
     if (options.idempotencyKey !== undefined) headers['idempotency-key'] = options.idempotencyKey
     if (options.sloppy === false) headers['quorate-sloppy'] = '?0'
@@ -176,7 +179,7 @@ export class AuditedClient {
   ): Promise<Read | null> {
     const { audit, verdict, cluster } = this
     const node = options.node ?? this.anyNode()
-    const headers: Record<string, string> = { 'quorate-timeout': this.#nodeTimeout }
+    const headers: Record<string, string> = { 'quorate-timeout': String(this.nodeTimeoutMs) }
     if (options.context) headers['quorate-context'] = options.context
     if (options.strictly !== false) headers['quorate-sloppy'] = '?0'
     const wanted = audit.freshNow(key)

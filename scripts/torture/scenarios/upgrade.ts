@@ -14,7 +14,7 @@ import { MAIN, type NodeProcess, WITHOUT_SETTINGS } from '../../harness/node-pro
 import { until } from '../../harness/waiting.ts'
 import { checkOut, whyUnavailable } from '../../release/checkout.ts'
 import { releaseOf } from '../../release/releases.ts'
-import { AuditedClient } from '../audited-client.ts'
+import { AuditedClient, PATIENT_NODE_TIMEOUT_MS } from '../audited-client.ts'
 import { checkEverything } from '../final-check.ts'
 import type { ScenarioOptions } from '../scenario.ts'
 import { Application } from '../upgrade/application.ts'
@@ -81,6 +81,8 @@ async function followGuide(options: ScenarioOptions, hasSecret: boolean): Promis
   if (hasFeeds) await prepareFeed(cluster)
 
   const client = new AuditedClient(cluster, options)
+  // No request may fail here, and the first ones through a node that has just started are slow on a busy machine.
+  client.nodeTimeoutMs = PATIENT_NODE_TIMEOUT_MS
   client.avoids = (node) => !node.isHealthy
   client.onFailure = (node, what) => {
     if (node.isHealthy) verdict.violate(`a request failed through ${node.name}, which was not restarting: ${what}`)
