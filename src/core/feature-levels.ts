@@ -6,7 +6,7 @@
 // all members have it. The level of a released feature never changes.
 
 /** The level of this build. Raise it with the first feature that is added after a release. */
-export const FEATURE_LEVEL = 7
+export const FEATURE_LEVEL = 8
 
 /** Release 0.1.0 advertises no level. A member also counts as this level for as long as its own is not known. */
 export const NO_FEATURE_LEVEL = 0
@@ -127,6 +127,8 @@ export const LEVEL_OF = {
   hedgedWrites: 7,
   /** One replica sends the values of a page: a scan may have `linesOf`, and that of a snapshot `precededBy`. */
   pageSenders: 7,
+
+  // Release 0.9.0.
 } as const
 
 export type Feature = keyof typeof LEVEL_OF
