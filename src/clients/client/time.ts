@@ -3,6 +3,7 @@
 
 import { performance } from 'node:perf_hooks'
 import timers from 'node:timers'
+import type { SilenceClock } from '../../support/silence.ts'
 
 export const setTimeout: typeof timers.setTimeout = timers.setTimeout
 export const clearTimeout: typeof timers.clearTimeout = timers.clearTimeout
@@ -14,6 +15,15 @@ export const setImmediate: typeof timers.setImmediate = timers.setImmediate
 export const clock: { readonly originMs: number; readonly now: () => number } = {
   originMs: performance.timeOrigin,
   now: performance.now.bind(performance),
+}
+
+/** A clock whose timers do not keep the process alive. */
+export const backgroundClock: SilenceClock = {
+  monotonic: () => clock.now(),
+  after(delayMs, callback) {
+    const timer = setTimeout(callback, Math.ceil(delayMs)).unref()
+    return { cancel: () => clearTimeout(timer) }
+  },
 }
 
 export function sleep(ms: number): Promise<void> {

@@ -5,16 +5,16 @@
 
 import type { Timer } from '../../support/ports/clock.ts'
 import type { HeartbeatFrame } from '../../support/protocol/messages.ts'
+import { Silence } from '../../support/silence.ts'
 import type { AdaptiveTimeout } from './adaptive-timeout.ts'
 import type { LinkEnvironment } from './settings.ts'
-import { Silence } from './silence.ts'
 
 export interface HeartbeatEvents {
   readonly send: (frame: HeartbeatFrame) => void
   /** A reply is unusually late. Called repeatedly until the peer answers or times out. */
   readonly suspect: () => void
   readonly timedOut: () => void
-  /** The peer has become silent (`silence.ts`), or has sent something again. */
+  /** The peer has become silent (`support/silence.ts`), or has sent something again. */
   readonly silenceChanged: () => void
   /** Whether this side has stopped reading. */
   readonly paused: () => boolean
@@ -54,9 +54,11 @@ export class Heartbeats {
       probe: () => {
         this.#silenceProbedAt = environment.clock.monotonic()
         this.beat(null, this.#silenceProbedAt)
+        return true
       },
-      onChange: events.silenceChanged,
+      hasHeartbeats: true,
     })
+    this.silence.listeners.add(events.silenceChanged)
   }
 
   start(peer: string, adaptiveTimeout: AdaptiveTimeout): void {
@@ -74,7 +76,9 @@ export class Heartbeats {
   noteActivity(): void {
     this.heardAt = this.#environment.clock.monotonic()
     this.#probedAt = null
-    this.silence.noteActivity(this.heardAt)
+    const wasSilent = this.silence.isSilent
+    this.silence.hear(this.heardAt)
+    if (wasSilent) this.#events.silenceChanged()
   }
 
   /** Probes the peer, and repeats that until it sends something or times out. */
@@ -139,7 +143,7 @@ export class Heartbeats {
     const isPlausible = rttMs >= 0 && rttMs <= settings.failureTimeoutMs * 4
     if (!isPlausible) return
     this.echoedAt = frame.echo
-    this.silence.sample(rttMs, frame.echo + rttMs)
+    this.silence.sampleRoundTrip(rttMs, frame.echo + rttMs)
     // `silence` probes only when the peer is already late, so this sample would skew the other estimates.
     if (frame.echo === this.#silenceProbedAt) return
     this.rttMs = rttMs

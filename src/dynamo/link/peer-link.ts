@@ -193,7 +193,7 @@ export class PeerLink {
     return this.#isResponsiveAt(this.#environment.clock.monotonic())
   }
 
-  /** See `silence.ts`. */
+  /** See `support/silence.ts`. */
   get isSilent(): boolean {
     return this.#heartbeats.silence.isSilent
   }

@@ -44,7 +44,7 @@ export interface Peers {
   reachable(member: string): boolean
   /** The peers that answer much later than the others (`slow-members.ts`), or are silent. Other nodes may disagree. */
   readonly slow: ReadonlySet<string>
-  /** The peers that have just stopped answering, although their links are still open (`silence.ts`). */
+  /** The peers that have just stopped answering, although their links are still open (`support/silence.ts`). */
   readonly silent: ReadonlySet<string>
   /** The members that most of their peers find slow, which may include this node. All nodes soon have the same set. */
   readonly declaredSlow: ReadonlySet<string>

@@ -57,7 +57,7 @@ interface Peer {
 export class SlowMembers {
   /** The linked peers that this node has found slow, or that declare themselves slow. */
   peers: ReadonlySet<string> = new Set()
-  /** The linked peers that are silent at the moment (`silence.ts`). */
+  /** The linked peers that are silent at the moment (`support/silence.ts`). */
   readonly silent: Set<string> = new Set()
   /** `peers` and `silent` together. */
   avoided: ReadonlySet<string> = new Set()

@@ -5,7 +5,8 @@ import { Endpoint } from '../../../src/clients/client/routing/endpoint.ts'
 import { Hedges } from '../../../src/clients/client/routing/hedges.ts'
 import { type Client, type ClientOptions, connect } from '../../../src/clients/client/index.ts'
 import { LatencyTracker } from '../../../src/clients/client/routing/latency-tracker.ts'
-import { Silence } from '../../../src/clients/client/routing/silence.ts'
+import { backgroundClock } from '../../../src/clients/client/time.ts'
+import { Silence } from '../../../src/support/silence.ts'
 import { type StubNode, stubNode, success } from './stub-node.ts'
 import { transport } from './transports.ts'
 
@@ -145,20 +146,29 @@ test.for([
   ['cannot be heard because the client itself stalls', 200],
 ] as const)('an address is not silent if it %s', async ([, stallMs]) => {
   let probes = 0
-  const silence: Silence = new Silence(async () => {
+  const answerProbe = async (): Promise<void> => {
     await new Promise(setImmediate)
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, stallMs)
     // The timers that fell due during the stall run before the response is read.
     await new Promise(setImmediate)
     silence.hear(performance.now())
     probes++
-    return 1
+  }
+  let isPending = false
+  const silence = new Silence(backgroundClock, {
+    awaitsReply: () => isPending,
+    probe: () => {
+      void answerProbe()
+      return true
+    },
+    hasHeartbeats: false,
   })
   const onSilence = vi.fn<() => void>()
   silence.listeners.add(onSilence)
   silence.expect(performance.now())
+  isPending = true
   await expect.poll(() => probes, patiently).toBeGreaterThan(2)
-  silence.settle()
+  isPending = false
   expect(onSilence).not.toHaveBeenCalled()
 })
 

@@ -400,6 +400,7 @@ describe('the entry points of the packed package', { timeout: TIMEOUT_MS }, () =
       'support/message-pack.ts',
       'support/narrowed-context.ts',
       'support/prefix-scope.ts',
+      'support/silence.ts',
     ])
   })
 

@@ -12,8 +12,8 @@ import type { HttpRequest, HttpResponse } from '../transport/http.ts'
 import { NodeClock } from '../requests/node-clock.ts'
 import type { Failure } from '../operations.ts'
 import { LatencyTracker } from './latency-tracker.ts'
-import { Silence } from './silence.ts'
-import { clock } from '../time.ts'
+import { Silence } from '../../../support/silence.ts'
+import { backgroundClock, clock } from '../time.ts'
 import type { TokenSource } from '../requests/token-source.ts'
 import type { Transport } from '../transport/transport.ts'
 import type { ClientOptions } from '../api/types.ts'
@@ -54,14 +54,16 @@ export class Endpoint {
   readonly #transport: Transport
   readonly #authorization: string | TokenSource | null
   readonly #needsProbe: boolean
+  /** The pending requests that `silence` watches. */
+  #watchedRequests = 0
   #isProbed = false
   #answeredAt = 0
   #failures = 0
   #openUntil = 0
 
   /**
-   * A certificate for one of `otherHosts` is accepted here too, unless a dispatcher decides that. `probe` is passed to
-   * `Silence`.
+   * A certificate for one of `otherHosts` is accepted here too, unless a dispatcher decides that. `probe` serves
+   * `silence`: it returns its round trip, or null if calls have no other address to go to.
    */
   constructor(
     url: string,
@@ -70,7 +72,15 @@ export class Endpoint {
     otherHosts: readonly string[] = [],
     probe: (endpoint: Endpoint) => Promise<number> | null = () => null,
   ) {
-    this.silence = new Silence(() => probe(this))
+    this.silence = new Silence(backgroundClock, {
+      awaitsReply: () => this.#watchedRequests > 0,
+      probe: () => {
+        const probing = probe(this)
+        void probing?.then((ms) => this.silence.sampleRoundTrip(ms, clock.now()))
+        return probing !== null
+      },
+      hasHeartbeats: false,
+    })
     this.url = url
     this.isSeed = isSeed
     this.#authorization = typeof token === 'string' ? `Bearer ${token}` : (token ?? null)
@@ -119,12 +129,15 @@ export class Endpoint {
     // Silence detection skips requests with a signal, such as long polls, which are meant to take long. It also skips
     // probes, so that one probe does not trigger another.
     const isWatched = signal === undefined && request.path !== '/healthz'
-    if (isWatched) this.silence.expect(sentAt)
+    if (isWatched) {
+      this.silence.expect(sentAt)
+      this.#watchedRequests++
+    }
     const response = await this.#transport.exchange(sent, timeoutMs, signal)
     const now = clock.now()
-    if (isWatched) this.silence.settle()
+    if (isWatched) this.#watchedRequests--
     if (!response.ok) return response
-    if (isWatched) this.silence.sample(now - sentAt)
+    if (isWatched) this.silence.sampleResponse(now - sentAt, now)
     this.silence.hear(now)
     this.#answeredAt = now
     this.clock.noteDate(response.headers['date'], sentAt)

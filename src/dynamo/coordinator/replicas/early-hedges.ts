@@ -1,4 +1,4 @@
-// Lets the requests that wait for a silent member (`link/silence.ts`) ask another primary replica before their hedge
+// Lets the requests that wait for a silent member (`support/silence.ts`) ask another primary replica before their hedge
 // delay has passed. They never ask a fallback early, so a false alarm cannot weaken a receipt.
 //
 // An overloaded member can seem silent, and hedges would then add to the load. So they are limited to a share of all
