@@ -75,7 +75,7 @@ const CODES_BY_SECTION: Readonly<Record<string, readonly ProblemCode[]>> = {
   '../operations/running.md#resource-limits': ['storage-full'],
   '../operations/security.md#tokens': ['unauthenticated', 'forbidden'],
   '../operations/upgrading.md#feature-levels': ['upgrade-required'],
-  '../specification/clients.md#slow-nodes': ['hedge-refused'],
+  '../specification/clients.md#slow-nodes': ['hedge-refused', 'outside-fence'],
   '../specification/guarantees.md#known-exceptions': ['clock-ahead'],
   '../specification/http.md#leases': ['bad-lease-token', 'lease-lost'],
   '../specification/http.md#snapshots': ['bad-snapshot', 'snapshot-expired', 'no-snapshot'],

@@ -129,6 +129,8 @@ export const LEVEL_OF = {
   pageSenders: 7,
 
   // Release 0.9.0.
+  /** A write may have a fence. An older node refuses it, and would keep a token tombstone for each first attempt. */
+  fencedWrites: 8,
 } as const
 
 export type Feature = keyof typeof LEVEL_OF

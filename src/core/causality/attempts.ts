@@ -1,13 +1,13 @@
 // An attempt is a version that carries the token of an idempotent write. A client that retries through another node
 // creates a second version, and the shared token tells replicas and readers that both are one write. An attempt that is
-// removed leaves a token tombstone behind.
+// removed leaves a token tombstone behind, unless its token is provisional.
 //
 // Invariants: token tombstones are sorted by id, then dot. Forgetting one may keep a duplicate attempt alive, but never
 // removes a version that should survive.
 
 import { compareDots, type Dot, sameDot } from './dot.ts'
 import { hybridFromMs, type HybridTime } from './hybrid-clock.ts'
-import { isLive, type IdempotencyToken, type Version } from './version.ts'
+import { type AttemptToken, isLive, type IdempotencyToken, type Version } from './version.ts'
 
 /** What remains of a removed attempt. It is used to answer retries and to remove duplicate attempts. */
 export interface TokenTombstone extends IdempotencyToken {
@@ -23,22 +23,43 @@ export interface TokenTombstone extends IdempotencyToken {
   readonly supersedesDuplicates: boolean
 }
 
+/** A client never uses the id of a fence for two bodies, so a token with such an id needs no hash of the body. */
+const FENCED_FINGERPRINT = 'ffffffff'
+
+/** The token that the attempts of a fenced write share (`core/fence.ts`). */
+export function fencedTokenOf(id: string): IdempotencyToken {
+  return { id, fingerprint: FENCED_FINGERPRINT }
+}
+
+/**
+ * The token of the first attempt of a fenced write. It only lets the token tombstone of a retry remove this attempt. It
+ * leaves no token tombstone itself, so a write that is not retried costs its key nothing once it is gone.
+ *
+ * Its context timestamp is 0, because the attempt has seen nothing as late as a retry. That of a retry is never 0.
+ */
+export function provisionalTokenOf({ id, fingerprint }: IdempotencyToken): AttemptToken {
+  return { id, fingerprint, contextTimestamp: 0, replaces: false }
+}
+
+/** Whether the key must remember this attempt after it is removed. */
+export function hasLastingToken(version: Version): version is Version & { readonly token: AttemptToken } {
+  const { token } = version
+  return token !== null && (token.contextTimestamp > 0 || token.fingerprint !== FENCED_FINGERPRINT)
+}
+
 export function tokenTombstonesOf(
   versions: readonly Version[],
   supersedesDuplicates: boolean,
 ): readonly TokenTombstone[] {
-  if (!haveTokens(versions)) return NO_TOKEN_TOMBSTONES
-  const tokenTombstones: TokenTombstone[] = []
-  for (const { token, dot, timestamp } of versions)
-    if (token)
-      tokenTombstones.push({
-        id: token.id,
-        fingerprint: token.fingerprint,
-        dot,
-        timestamp,
-        replaces: token.replaces,
-        supersedesDuplicates,
-      })
+  if (!versions.some(hasLastingToken)) return NO_TOKEN_TOMBSTONES
+  const tokenTombstones = versions.filter(hasLastingToken).map(({ token, dot, timestamp }) => ({
+    id: token.id,
+    fingerprint: token.fingerprint,
+    dot,
+    timestamp,
+    replaces: token.replaces,
+    supersedesDuplicates,
+  }))
   return latestTombstones(tokenTombstones.sort(compareTokenTombstones), TOKEN_TOMBSTONES_MAX)
 }
 

@@ -23,6 +23,7 @@ import { Span } from './span.ts'
 import { MERGE_POLICIES } from './merge-policy.ts'
 import type { Version } from './version.ts'
 import {
+  hasLastingToken,
   NO_TOKEN_TOMBSTONES,
   type TokenTombstone,
   tokenTombstonesOf,
@@ -114,8 +115,8 @@ export function mergeIntoRecord(
 }
 
 /**
- * Fast path for the common case: one new version creates the key or supersedes its only version, and no idempotency
- * tokens are involved. Returns null in every other case.
+ * Fast path for the common case: one new version creates the key or supersedes its only version, and no token
+ * tombstone is involved. Returns null in every other case.
  *
  * The result equals that of `mergeAny`. The arriving version is unknown here, so it survives (in `lww`, as the greater
  * one). The sender has seen the held version, so that one does not. No token tombstone arises. A version remains and a
@@ -125,9 +126,9 @@ export function mergeOverwrite(mine: KeyRecord, clock: DotSet, keyState: KeyStat
   const [version] = keyState.versions
   const [held] = mine.versions
   if (version === undefined || keyState.versions.length > 1 || mine.versions.length > 1) return null
-  if (version.token !== null || keyState.tokenTombstones.length > 0 || mine.tokenTombstones.length > 0) return null
+  if (keyState.tokenTombstones.length > 0 || mine.tokenTombstones.length > 0) return null
   if (held !== undefined) {
-    if (held.token !== null || sameDot(held.dot, version.dot)) return null
+    if (hasLastingToken(held) || sameDot(held.dot, version.dot)) return null
     if (!MERGE_POLICIES[conflict].overwrites(version, keyState.seen, held)) return null
   }
   if (clock.has(version.dot) || mine.past.has(version.dot)) return null

@@ -35,6 +35,7 @@ import {
 } from './write/delete-decisions.ts'
 import { ExpiryRecorder, type ExpiryRecorderDeps } from './write/expiry-recorder.ts'
 import { diagnosticsOf, Explanation } from './explanation.ts'
+import { isAfterFence, missesFence, outsideFence, timestampMaxOf } from './write/fence.ts'
 import { writeWithLease, writePlaceholder } from './write/lease-write.ts'
 import { lifetimeOf, writeAgain, writeNewVersion } from './write/new-version.ts'
 import type {
@@ -144,7 +145,8 @@ export class KeyCoordinator {
     if (refusal) return Promise.resolve(refusal)
     if (options.lease) return this.#putWithLease(started, options, options.lease)
     const arrivedAt = this.#arrival(batch)
-    // The base names the versions to supersede. Only `latest`, a precondition or an idempotency key needs a read for it.
+    if (missesFence(options, arrivedAt)) return Promise.resolve(outsideFence(this.#deps, started.plan, 'not-applied'))
+    // The base names the versions to supersede. Only `latest`, a precondition or a possible retry needs a read for it.
     const base = givenBase(started, options)
     return base ? this.#putOn(base, options, arrivedAt) : this.#readAndPut(started, options, arrivedAt)
   }
@@ -153,11 +155,11 @@ export class KeyCoordinator {
   #putOn({ started, context, token, read }: PutBase, options: PutOptions, arrivedAt: HybridTime): Promise<PutOutcome> {
     const { plan } = started
     const lifetimeMs = lifetimeOf(this.#deps, plan.settings, options, arrivedAt)
-    const draft = { content: options.content, context, token, arrivedAt, lifetimeMs, read }
-    return writeNewVersion(this.#deps, this.#reach, started, draft).then((written) => {
-      if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
-      return storedOutcome(this.#deps, started, options, written)
-    })
+    const timestampMax = timestampMaxOf(options)
+    const draft = { content: options.content, context, token, arrivedAt, timestampMax, lifetimeMs, read }
+    return writeNewVersion(this.#deps, this.#reach, started, draft).then((written) =>
+      'type' in written ? written : storedOutcome(this.#deps, started, options, written),
+    )
   }
 
   async #readAndPut(first: StartedRequest, options: PutOptions, arrivedAt: HybridTime): Promise<PutOutcome> {
@@ -207,6 +209,7 @@ export class KeyCoordinator {
     if ('type' in started) return started
     if (options.lease) return this.#deleteWithLease(started, options.lease)
     const arrivedAt = this.#arrival()
+    if (missesFence(options, arrivedAt)) return outsideFence(deps, started.plan, 'not-applied')
     const { explanation } = started
 
     // Without a context from the client, the read decides what is deleted, so only primaries may answer it.
@@ -226,11 +229,12 @@ export class KeyCoordinator {
     const superseded = countSuperseded(found.keyState, visible, context)
     const mayBeHidden = visible.length === 0 && deps.mayHaveLost(options.bucket, options.key)
     const needsTombstone = superseded > 0 || mayBeHidden || mayCoverUnread(plan, found.keyState, visible, context)
-    if (needsTombstone) {
-      const draft = { content: null, context, token: null, arrivedAt, lifetimeMs: null, read: found }
+    // The tombstone of a retry puts the key past the fence, so that the first attempt cannot delete a later value.
+    if (needsTombstone || isAfterFence(options)) {
+      const timestampMax = timestampMaxOf(options)
+      const draft = { content: null, context, token: null, arrivedAt, timestampMax, lifetimeMs: null, read: found }
       const written = await writeNewVersion(deps, reach, { plan, explanation }, draft)
-      if (written === 'context-too-large') return { type: written, ...emptyResult(plan, plan.w) }
-      return deletedOutcome(started, written, superseded)
+      return 'type' in written ? written : deletedOutcome(started, written, superseded)
     }
 
     // There is nothing to delete. Before that is reported, an earlier expiry or tombstone must be on a quorum.

@@ -5,6 +5,7 @@ import type { SnapshotId } from '../../core/atomic/snapshot.ts'
 import type { Cells, Step, StepResult } from '../../core/atomic/steps.ts'
 import type { CausalContext } from '../../core/causality/context-token.ts'
 import type { Dot } from '../../core/causality/dot.ts'
+import type { Fence } from '../../core/fence.ts'
 import type { Lease } from '../../core/causality/lease-token.ts'
 import type { ConflictMode } from '../../core/causality/merge-policy.ts'
 import type { Content, Version } from '../../core/causality/version.ts'
@@ -83,6 +84,8 @@ export interface RetryOptions {
   readonly retryAgeMs?: number
   /** Marks a first attempt whose client may retry before its deadline. It runs only in this generation of its bucket. */
   readonly hedgeGeneration?: number
+  /** Separates such a first attempt of a PUT or DELETE from its retries, in `siblings` and `lww` (`write/fence.ts`). */
+  readonly fence?: Fence
   /** How many of a client's writes this one stands for. See `core/combined-writes.ts`. */
   readonly combines?: number
   /** When the request reached this node, in monotonic time. By default, when the coordinator gets it. */
@@ -348,8 +351,13 @@ type FailureCause =
   | { readonly type: 'integer-overflow' }
   /** This attempt did nothing. The record of an earlier attempt may be gone, so the write's outcome is unknown. */
   | { readonly type: 'retry-too-old' }
-  /** An attempt with `hedgeGeneration` did nothing: its key is too busy, or its bucket has this other `generation`. */
+  /**
+   * An attempt with `hedgeGeneration` did nothing: its key is too busy, its bucket's mode has no fences, or its bucket has
+   * this other `generation`.
+   */
   | { readonly type: 'hedge-refused'; readonly generation?: number }
+  /** A first attempt needed a timestamp after its fence, or a retry came before it. `nowMs` is the node's hybrid time. */
+  | { readonly type: 'outside-fence'; readonly nowMs: number; readonly outcome: 'not-applied' | 'unknown' }
   | { readonly type: 'not-serving'; readonly detail: string }
   | UpgradeRequired
   | WrongBucketMode

@@ -3,6 +3,7 @@
 
 import { type TSchema, Type } from 'typebox'
 import { durationMsOf } from '../../support/duration.ts'
+import { FENCE_TEXT } from '../../core/fence.ts'
 import type { Level } from '../../core/membership/bucket-settings.ts'
 
 export interface OptionType<T> {
@@ -116,6 +117,13 @@ export const COUNT: OptionType<number> = {
   ...TIME,
   wanted: 'a whole number, 0 or more',
   schema: Type.Integer({ minimum: 0 }),
+}
+
+export const FENCE: OptionType<string> = {
+  wanted: 'a whole number of milliseconds since 1970, a dot and 16 lower-case hex digits',
+  parse: (text) => (FENCE_TEXT.test(text) ? text : undefined),
+  schema: Type.String({ pattern: FENCE_TEXT.source }),
+  pattern: FENCE_TEXT,
 }
 
 export function parseLevel(text: string): Level | undefined {

@@ -18,6 +18,7 @@ import {
   BOOLEAN,
   COUNT,
   duration,
+  FENCE,
   LEVEL,
   type OptionType,
   orNoExpiry,
@@ -171,7 +172,13 @@ export const OPTIONS = {
     { header: 'quorate-hedge-generation', field: 'hedgeGeneration' },
     COUNT,
     ['put', 'delete', 'touch', 'increment'],
-    'On the first attempt of an atomic write with an Idempotency-Key that may be retried before its deadline: the bucket’s Quorate-Generation. In another generation, or if the key does not remember as far back as Quorate-Retry-Age, the attempt fails with `hedge-refused`.',
+    'On the first attempt of a write that may be retried before its deadline, with Quorate-Fence or an atomic write’s Idempotency-Key: the bucket’s Quorate-Generation. In another generation, or if an atomic key does not remember as far back as Quorate-Retry-Age, the attempt fails with `hedge-refused`.',
+  ),
+  fence: option(
+    { header: 'quorate-fence', field: 'fence' },
+    FENCE,
+    ['put', 'delete'],
+    'In `siblings` and `lww` buckets: a time that separates the attempts of one write, and a random id that they share. The first attempt, which has Quorate-Hedge-Generation, gets a timestamp up to that time, and a retry a later one. Otherwise the attempt fails with `outside-fence`.',
   ),
   lease: option(
     { header: 'quorate-lease', field: 'lease' },

@@ -81,7 +81,7 @@ export function dispatcher(deps: DispatchDeps): Run {
       const isAlone = calls.length === 1 && sizeOf(call) === 1
       if (isModeUnknown) refuse(call, adviceOnUnknownMode(bucketNameOf(stored)), batch.view)
       else if (whyReadOnly !== null && isWrite(call)) refuse(call, whyReadOnly, batch.view)
-      else if (!refuseForGeneration(call, batch.view) && !refuseForMode(deps, call, conflict, batch.view))
+      else if (!refuseHedge(call, conflict, batch.view) && !refuseForMode(deps, call, conflict, batch.view))
         start(deps, call as AnyCall, conflict, batch, isAlone)
     }
   }
@@ -92,14 +92,21 @@ function refuse(call: Call, detail: string, view: ClusterView | null): void {
   for (const one of singlesOf(call)) one.resolve({ type: 'not-serving', detail, receipt })
 }
 
-/** Answers a write whose retry may have been dropped with another generation, and returns whether it did. */
-function refuseForGeneration(call: Call, view: ClusterView | null): boolean {
-  const { bucket, hedgeGeneration }: RetryOptions & { readonly bucket: string } = call.options
+/**
+ * Answers a first attempt that its client must not hedge, and returns whether it did. The retry may have been dropped
+ * with another generation, or the bucket's mode may ignore the fence.
+ */
+function refuseHedge(call: Call, conflict: ConflictMode, view: ClusterView | null): boolean {
+  const { bucket, hedgeGeneration, fence }: RetryOptions & { readonly bucket: string } = call.options
   if (hedgeGeneration === undefined) return false
   const { generation } = parseStoredName(bucket)
-  if (generation === hedgeGeneration) return false
+  const ignoresFence = fence !== undefined && MERGE_POLICIES[conflict].servedBy !== 'versions'
+  if (generation === hedgeGeneration && !ignoresFence) return false
   const receipt = emptyReceipt(0, view?.self ?? '', 0)
-  for (const one of singlesOf(call)) one.resolve({ type: 'hedge-refused', generation, receipt })
+  const refusal: Failure = ignoresFence
+    ? { type: 'hedge-refused', receipt }
+    : { type: 'hedge-refused', generation, receipt }
+  for (const one of singlesOf(call)) one.resolve(refusal)
   return true
 }
 

@@ -25,6 +25,7 @@ import { withContentEncoding } from '../../core/causality/content-encoding.ts'
 import { type CausalContext, EMPTY_CONTEXT, openContext, sealContext } from '../../core/causality/context-token.ts'
 import { openLease, sealLease } from '../../core/causality/lease-token.ts'
 import { asWritten } from '../../core/causality/touch.ts'
+import { parseFence } from '../../core/fence.ts'
 import { readNarrowed } from '../../support/narrowed-context.ts'
 import type { NodeApi } from '../node/api.ts'
 import type { AccessControl } from './access-control.ts'
@@ -503,9 +504,10 @@ export function seal(
 }
 
 function prepareRetry(request: DeleteRequest, options: Mutable<RetryOptions>): Rejected | null {
-  const { idempotencyKey, retryAgeMs, combines, hedgeGeneration } = request
+  const { idempotencyKey, retryAgeMs, combines, hedgeGeneration, fence } = request
   if (combines !== undefined) options.combines = combines
   if (hedgeGeneration !== undefined) options.hedgeGeneration = hedgeGeneration
+  if (fence !== undefined) options.fence = parseFence(fence)
   if (idempotencyKey === undefined) return null
   options.idempotencyKey = idempotencyKey
   if (retryAgeMs === undefined || retryAgeMs === 0) return checkIdempotencyKey(idempotencyKey)

@@ -112,6 +112,8 @@ export interface DeleteRequest extends KeyRequest {
   readonly combines?: number | undefined
   /** See `RetryOptions`. */
   readonly hedgeGeneration?: number | undefined
+  /** The text of a fence (`core/fence.ts`). */
+  readonly fence?: string | undefined
   /** From a lease read. It makes a PUT a lease write, and a DELETE a negative entry. */
   readonly leaseToken?: string | undefined
 }

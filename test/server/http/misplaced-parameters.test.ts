@@ -74,6 +74,7 @@ const IGNORED_IN_QUERY = [
   'deadline',
   'retryAge',
   'hedgeGeneration',
+  'fence',
   'lease',
   'contentEncoding',
   'meta',

@@ -48,6 +48,7 @@ export const NODE_ERROR_CODES = [
   'not-ordered',
   'not-ready',
   'overloaded',
+  'outside-fence',
   'precondition-failed',
   'put-unsupported',
   'quorum-at-risk',

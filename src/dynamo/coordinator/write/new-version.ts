@@ -9,9 +9,10 @@ import { compareByTimestamp, type Content, type AttemptToken, type Version } fro
 import { holds, type KeyState, writeKeyState } from '../../../core/causality/key-state.ts'
 import { policyOf } from '../../../core/causality/merge-policy.ts'
 import type { PartitionId } from '../../../core/ring/partition.ts'
-import { answerContext, fits, isSmall } from '../answers.ts'
+import { answerContext, emptyResult, fits, isSmall } from '../answers.ts'
 import { invariant } from '../../../errors.ts'
-import type { PutOptions } from '../operations.ts'
+import { outsideFence } from './fence.ts'
+import type { Failure, PutOptions } from '../operations.ts'
 import { defaultLifetimeMs, type KeyPlan } from '../plan.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import type { KnownKeyState } from '../read/read-primaries.ts'
@@ -36,6 +37,8 @@ export interface VersionDraft {
   readonly token: AttemptToken | null
   /** When the request arrived. This time orders the write, however long its preliminary read took. */
   readonly arrivedAt: HybridTime
+  /** The write is refused if it needs a greater timestamp than this (`fence.ts`). */
+  readonly timestampMax: HybridTime
   /** Null: the version never expires. */
   readonly lifetimeMs: number | null
   /** The read that preceded the write, if there was one. */
@@ -63,7 +66,7 @@ export function writeNewVersion(
   reach: QuorumReachability,
   started: StartedRequest,
   draft: VersionDraft,
-): Promise<WrittenVersion | 'context-too-large'> {
+): Promise<WrittenVersion | Failure> {
   const { plan } = started
   const { read } = draft
   const isLww = policyOf(plan.settings).ordersByTimestamp
@@ -87,15 +90,17 @@ function allocateAndWrite(
   draft: VersionDraft,
   context: CausalContext,
   skew: PreparedContext | null,
-): Promise<WrittenVersion | 'context-too-large'> {
-  const { name, settings } = started.plan
+): Promise<WrittenVersion | Failure> {
+  const { plan } = started
+  const { name, settings } = plan
   const { read } = draft
 
-  // 1. Make the version. Refuse it if the context, with the new dot, would be too large to return.
+  // 1. Make the version. Refuse it after its fence, or if the context with the new dot would be too large to return.
   const attempt = allocate(deps, name.partition, draft, context, skew?.predecessor)
+  if (attempt === null) return Promise.resolve(outsideFence(deps, plan, 'not-applied'))
   if (isTooLargeWith(context, attempt.version)) {
     deps.dotAllocator.abandon(name.partition, attempt.version.dot)
-    return Promise.resolve('context-too-large')
+    return Promise.resolve({ type: 'context-too-large', ...emptyResult(plan, plan.w) })
   }
 
   // 2. Write it to W replicas.
@@ -132,16 +137,20 @@ export function orderOfWrite(
   return isProvenLatest(effectivePlan, result) ? 'proven-latest' : 'may-be-superseded'
 }
 
-/** Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. */
+/**
+ * Gives the draft its dot, timestamp and expiry. The version supersedes what `context` has seen. Returns null if its
+ * timestamp would be too great.
+ */
 function allocate(
   deps: TimestampDeps,
   partition: PartitionId,
   draft: VersionDraft,
   context: CausalContext,
   predecessor: KeyState | undefined,
-): WriteAttempt {
+): WriteAttempt | null {
   const { content, token } = draft
   const timestamp = timestampOf(deps, draft, context)
+  if (timestamp > draft.timestampMax) return null
   const dot = deps.dotAllocator.next(partition)
   const version: Version = { dot, timestamp, expiresAtMs: expiryOf(draft), token, content }
   const keyState = writeKeyState(version, context.seen, context.tokenTombstones)
@@ -198,7 +207,7 @@ async function reissueIfSuperseded(
   draft: VersionDraft,
   first: WrittenVersion,
   sentAt: number,
-): Promise<WrittenVersion> {
+): Promise<WrittenVersion | Failure> {
   const { plan } = started
   const { version, keyState: sent } = first.attempt
   const known = await checkOrder(deps, plan, first.result)
@@ -223,6 +232,7 @@ async function reissueIfSuperseded(
     Math.max(version.timestamp, latestKnown(known)),
   )
   const attempt = allocate(deps, plan.name.partition, draft, context, predecessor)
+  if (attempt === null) return outsideFence(deps, plan, 'unknown')
   const { result, effectivePlan } = await write(deps, reach, started, attempt)
   // The first attempt was stored, so a failure of the second does not mean that nothing was applied.
   return {

@@ -1,10 +1,12 @@
 // Finds the base of a PUT: either the context that the new version supersedes, or an earlier attempt of the same write.
-// The key is read for that if the PUT has a precondition, an idempotency key, or `latest` in place of a context.
-// `latest` asks to supersede whatever the key holds.
+// The key is read for that if the PUT has a precondition, may repeat an earlier attempt, or has `latest` in place of a
+// context. `latest` asks to supersede whatever the key holds.
 //
-// Invariant: an attempt never supersedes another attempt of the same write.
+// Invariant: an attempt never supersedes another attempt of the same write, unless that one has a provisional token.
 
 import {
+  hasLastingToken,
+  provisionalTokenOf,
   TOKEN_TOMBSTONES_MAX,
   type TokenTombstone,
   tokenExpiry,
@@ -21,6 +23,7 @@ import { entityTag } from '../../../core/causality/key-state-digest.ts'
 import { contextOf, preconditionFails, readReceipt, shown } from '../answers.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
 import { diagnosticsOf, type Explanation } from '../explanation.ts'
+import { isAfterFence, isBeforeFence, tokenOfFence } from './fence.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './paused-writes.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
 import type { Failure, PutOptions } from '../operations.ts'
@@ -48,8 +51,22 @@ export interface PutBase {
 /** The base of a PUT that supersedes what the client's context has seen, or null if the key must be read first. */
 export function givenBase(started: StartedRequest, options: PutOptions): PutBase | null {
   const { context = EMPTY_CONTEXT, precondition, idempotencyKey } = options
-  if (context === 'latest' || precondition !== undefined || idempotencyKey !== undefined) return null
-  return { started, context, attempt: null, token: null, read: null }
+  const mayBeRetry = idempotencyKey !== undefined || lastingTokenOf(started.plan, options) !== null
+  if (context === 'latest' || precondition !== undefined || mayBeRetry) return null
+  return { started, context, attempt: null, token: firstTokenOf(started.plan, options), read: null }
+}
+
+/** The token by which the PUT finds its earlier attempts. Null if it can have none. */
+function lastingTokenOf(plan: KeyPlan, options: PutOptions): IdempotencyToken | null {
+  const { bucket, key, content, idempotencyKey } = options
+  if (idempotencyKey !== undefined) return idempotencyTokenOf(bucket, key, idempotencyKey, content)
+  return isAfterFence(options) ? tokenOfFence(plan, options) : null
+}
+
+/** The provisional token of a first attempt, if it needs one. */
+function firstTokenOf(plan: KeyPlan, options: PutOptions): AttemptToken | null {
+  const token = isBeforeFence(options) ? tokenOfFence(plan, options) : null
+  return token && provisionalTokenOf(token)
 }
 
 export async function readBase(
@@ -59,9 +76,7 @@ export async function readBase(
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
 ): Promise<PutBase | Failure> {
-  const { bucket, key, content, idempotencyKey } = options
-  const idempotencyToken =
-    idempotencyKey === undefined ? null : idempotencyTokenOf(bucket, key, idempotencyKey, content)
+  const idempotencyToken = lastingTokenOf(started.plan, options)
   const base = await findBase(deps, started, options, idempotencyToken, reach, expiries)
   if ('type' in base) return base
   const isNewIdempotentWrite = idempotencyToken !== null && base.attempt === null
@@ -87,11 +102,12 @@ function clientContextOf(given: PutOptions['context']): CausalContext {
 async function findBase(
   deps: ReadingDeps,
   { plan: first, explanation }: StartedRequest,
-  { context: given, precondition }: PutOptions,
+  options: PutOptions,
   idempotencyToken: IdempotencyToken | null,
   reach: QuorumReachability,
   expiries: Pick<ExpiryRecorder, 'record'>,
 ): Promise<PutBase | Failure> {
+  const { context: given, precondition } = options
   const context = clientContextOf(given)
   const asked = idempotencyToken && { ...idempotencyToken, timestamp: deps.hybrid.read(deps.clock.now()) }
   // The write then supersedes what the read finds, instead of the client's context.
@@ -109,7 +125,9 @@ async function findBase(
     : await readCurrent(deps, reach, first, mustInclude, explanation)
   const started = { plan, explanation }
   if (found.type !== 'read')
-    return mustSucceed ? maybeApplied(found, asked) : baseForNewAttempt(started, context, idempotencyToken, null)
+    return mustSucceed
+      ? maybeApplied(found, asked)
+      : baseForNewAttempt(started, options, context, idempotencyToken, null)
   const { keyState } = found
   const earlier = asked && attemptOf(keyState, asked)
   if (earlier === 'mismatch')
@@ -121,7 +139,7 @@ async function findBase(
     const recorded = await expiries.record(plan, found)
     return { type: 'precondition-failed', etag, ...diagnosticsOf(readReceipt(plan, recorded), explanation) }
   }
-  return baseForNewAttempt(started, supersedesRead ? contextOf(keyState) : context, idempotencyToken, found)
+  return baseForNewAttempt(started, options, supersedesRead ? contextOf(keyState) : context, idempotencyToken, found)
 }
 
 /** An idempotent write may have an earlier attempt that the failed read could not find, so its outcome is `unknown`. */
@@ -162,16 +180,19 @@ export async function readCurrent(
 /** The base for a new attempt. Its token records what the read found, however few replicas answered. */
 function baseForNewAttempt(
   started: StartedRequest,
+  options: PutOptions,
   context: CausalContext,
   idempotencyToken: IdempotencyToken | null,
   read: ReadResult | null,
 ): PutBase {
-  const token = idempotencyToken && {
+  if (idempotencyToken === null)
+    return { started, context, attempt: null, token: firstTokenOf(started.plan, options), read }
+  // The id of a fence has no earlier use, and its token would be provisional with a context timestamp of 0.
+  const timestampMin =
+    options.idempotencyKey === undefined ? 1 : earlierUseExpiry(read?.keyState ?? EMPTY_KEY_STATE, idempotencyToken)
+  const token = {
     ...idempotencyToken,
-    contextTimestamp: Math.max(
-      context.timestamp,
-      earlierUseExpiry(read?.keyState ?? EMPTY_KEY_STATE, idempotencyToken),
-    ),
+    contextTimestamp: Math.max(context.timestamp, timestampMin),
     replaces: read !== null && shown(read).length > 0,
   }
   return { started, context, attempt: null, token, read }
@@ -194,7 +215,7 @@ interface TokenInRequest extends IdempotencyToken {
 /**
  * Finds an earlier attempt of this write: the earliest one that is still stored, or else the token tombstone of the
  * earliest one that was superseded or expired. Returns 'mismatch' if the idempotency key was used with a different
- * body.
+ * body. An attempt with a provisional token does not count: the key would forget it, and with it every other attempt.
  */
 function attemptOf(keyState: KeyState, asked: TokenInRequest): Version | 'mismatch' | null {
   const isAttempt = (used: TokenInRequest | null): boolean => used !== null && isRetryOf(asked, used)
@@ -202,7 +223,7 @@ function attemptOf(keyState: KeyState, asked: TokenInRequest): Version | 'mismat
     attempts.map((attempt) => ({ ...attempt, expiresAtMs: write.expiresAtMs })),
   )
   const duplicates = living
-    .filter((version) => isAttempt(tokenUseOf(version)))
+    .filter((version) => hasLastingToken(version) && isAttempt(tokenUseOf(version)))
     .sort((a, b) => a.timestamp - b.timestamp)
   const dead = keyState.tokenTombstones.filter(isAttempt).sort((a, b) => a.timestamp - b.timestamp)
   if (duplicates.length + dead.length === 0) return null

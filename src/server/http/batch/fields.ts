@@ -127,6 +127,7 @@ export function readWrite(fields: Fields, defaults: Defaults, conditions: Incomi
   request.idempotencyKey = optionalToken('idempotencyKey', fields['idempotencyKey']) ?? defaults.idempotencyKey
   request.retryAgeMs = readField(OPTIONS.retryAge, fields['retryAge']) ?? defaults.retryAgeMs
   request.hedgeGeneration = readField(OPTIONS.hedgeGeneration, fields['hedgeGeneration'])
+  request.fence = readField(OPTIONS.fence, fields['fence'])
   request.leaseToken = optionalToken('leaseToken', fields['leaseToken']) ?? defaults.leaseToken
   request.combines = readCombines(fields['combines'])
   return request

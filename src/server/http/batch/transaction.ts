@@ -57,6 +57,7 @@ export const BATCH_ONLY_FIELDS: Readonly<Record<string, string>> = {
   expectConflict: 'a transaction always needs an atomic bucket',
   combines: 'a transaction lists each of its writes',
   hedgeGeneration: 'a transaction cannot be hedged',
+  fence: 'a transaction cannot be hedged',
   lease: NO_LEASES,
   leaseToken: NO_LEASES,
   add: NO_UPDATES,

@@ -204,8 +204,15 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       return {
         code: 'hedge-refused',
         detail:
-          'the key may have forgotten a retry of this write, so this attempt was not applied; if you have sent no retry, send the write again without Quorate-Hedge-Generation and Quorate-Retry-Age',
+          'the key may not recognize a retry of this write, so this attempt was not applied; if you have sent no retry, send the write again without Quorate-Hedge-Generation, Quorate-Retry-Age and Quorate-Fence',
         fields: { outcome: 'not-applied', ...(failure.generation !== undefined && { generation: failure.generation }) },
+      }
+    case 'outside-fence':
+      return {
+        code: 'outside-fence',
+        detail:
+          'a first attempt must be written before the time in Quorate-Fence, and a retry after it; once nowMs is past that time, send the write as a retry, without Quorate-Hedge-Generation',
+        fields: { outcome: failure.outcome, nowMs: failure.nowMs },
       }
     case 'clock-ahead':
       return {

@@ -102,6 +102,7 @@ const ALL = {
     ['?1'],
     'Present if all members accept the contexts that the Node client gives to combined calls.',
   ),
+  'Quorate-Fences': count('Present if all members take Quorate-Fence: the node’s time, in milliseconds since 1970.'),
   'Quorate-Hedges': word(['?1'], 'Present if all members take Quorate-Hedge-Generation.'),
   'Quorate-Combines': count('Present if all members take the batch field `combines`: the most bytes in a value.'),
   'Quorate-New-Buckets': word(

@@ -58,7 +58,7 @@ const ResultJson = Type.Object({
   bytesMax: optional(integer('Of `collection-too-large`: the limit on bytes.')),
   reason: optional(text('Of `not-ready`: why the node does not serve.')),
   invalid: optional(text('Of `bad-request`: `expiry` if `expiresAt` has passed or is too far ahead.')),
-  nowMs: optional(Type.Number({ description: 'Of `deadline-passed`: the time of the node.' })),
+  nowMs: optional(Type.Number({ description: 'Of `deadline-passed` and `outside-fence`: the time of the node.' })),
 })
 
 const inBothFormats = (schema: TSchema): Record<string, { readonly schema: TSchema }> => ({

@@ -122,6 +122,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
         'Quorate-Combines',
         'Quorate-Narrows',
         'Quorate-Hedges',
+        'Quorate-Fences',
       ),
     ),
     problems: ['bad-key', 'key-too-long'],
@@ -135,6 +136,8 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       if (node.knownMembersWithout('combinedWrites').length === 0) reply.header('quorate-combines', bytesMax)
       if (node.knownMembersWithout('narrowedContexts').length === 0) reply.header('quorate-narrows', '?1')
       if (node.knownMembersWithout('hedgedWrites').length === 0) reply.header('quorate-hedges', '?1')
+      if (node.knownMembersWithout('fencedWrites').length === 0)
+        reply.header('quorate-fences', Math.floor(node.nextMicros() / 1000))
       return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), state)
     },
   })

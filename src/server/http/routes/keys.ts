@@ -158,6 +158,7 @@ export function keyRoutes(app: FastifyInstance, deps: KeyRouteDeps): void {
   // The bucket may become atomic before the delete starts, so one that may be hedged always keeps its options.
   const parseDelete = (request: HttpKeyRequest): DeleteRequest =>
     'quorate-hedge-generation' in request.raw.headers ||
+    'quorate-fence' in request.raw.headers ||
     (request.raw.headers['idempotency-key'] !== undefined && isAtomic(request))
       ? parseRetriable(request)
       : parseWrite(request)
@@ -239,6 +240,7 @@ function parseRetriable(request: HttpKeyRequest): ParsedRequest {
   parsed.idempotencyKey = readOption(OPTIONS.idempotencyKey, request.raw.headers)
   parsed.retryAgeMs = readOption(OPTIONS.retryAge, request.raw.headers)
   parsed.hedgeGeneration = readOption(OPTIONS.hedgeGeneration, request.raw.headers)
+  parsed.fence = readOption(OPTIONS.fence, request.raw.headers)
   ageRetry(parsed, callerOf(request.raw)?.pausedMs ?? 0)
   return parsed
 }
