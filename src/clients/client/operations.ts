@@ -41,6 +41,8 @@ export interface Operation {
   retryAgeMs?: number | undefined
   /** On a first attempt that may be hedged: the only generation of the bucket in which it may apply. */
   hedgeGeneration?: number | undefined
+  /** The text of the attempt's fence (`routing/fences.ts`). */
+  fence?: string | undefined
   /** Whether the write can safely take effect twice, and so needs no idempotency key. */
   readonly isRepeatable?: boolean | undefined
   /**

@@ -7,10 +7,10 @@
 import { beforeWrite, checkOptions, invalid, shown } from '../arguments.ts'
 import type { Call } from '../routing/call.ts'
 import { AuthError, ConflictError, isConflict, type QuorateError } from '../errors/errors.ts'
-import { bucketPath } from '../transport/http.ts'
+import { bucketPath, type JsonReply } from '../transport/http.ts'
 import { SETTINGS_SPREAD_MS } from '../keys/key-operations.ts'
 import { type Fields, isRecord, type Mode } from '../operations.ts'
-import { backOff } from '../routing/retry.ts'
+import { backOff } from '../routing/waits.ts'
 import type { Session } from '../session/session.ts'
 import { canonicalSettings, checkSettingNames, SETTINGS_BY_PRESET, unappliedSettings } from './settings.ts'
 import type { BucketChanges, BucketOptions, WaitOptions } from '../api/types.ts'
@@ -63,6 +63,8 @@ export class BucketOpening<T> {
   readonly #settings: Fields
   readonly #wait: WaitOptions
   #isLeftToFirstWrite = false
+  /** The headers of the latest lookup, which the handle's first write needs. */
+  #headers: JsonReply['headers'] | undefined
 
   constructor(session: Session, opener: Opener, name: string, options: AnyOpenOptions<T>) {
     const kind = KINDS[opener]
@@ -85,7 +87,7 @@ export class BucketOpening<T> {
     const describe = (): string => `opening bucket ${shown(this.#name)}`
     return this.#session.call(describe, true, this.#wait, async (call) => {
       const settings = await this.#open(call)
-      await this.#session.settings.learn(this.#name, settings)
+      await this.#session.settings.learn(this.#name, settings, this.#headers)
     })
   }
 
@@ -133,6 +135,7 @@ export class BucketOpening<T> {
   async #find(call: Call): Promise<Found> {
     const request = { method: 'GET', path: bucketPath(this.#name) } as const
     const { json: settings, headers } = await this.#session.reply(call, () => request)
+    this.#headers = headers
     beforeWrite(() => checkSettingNames(this.#settings, settings))
     // A node sends this header only while the mode is not fixed, and only if new buckets do not simply get `siblings`.
     const newMode = headers['quorate-new-buckets']

@@ -13,7 +13,7 @@ import { hasKeptExpiryPassed } from './kept-expiry.ts'
 import { read, write } from './key-operations.ts'
 import type { Compute, UpdateRun } from '../session/key-queues.ts'
 import type { Mode, Operation, Success } from '../operations.ts'
-import { backOff } from '../routing/retry.ts'
+import { backOff } from '../routing/waits.ts'
 import type { Session } from '../session/session.ts'
 import { clock } from '../time.ts'
 

@@ -124,6 +124,7 @@ export function fieldsOf(operation: Operation, { clock }: Channel): Record<strin
   if (operation.idempotencyKey !== undefined) fields['idempotencyKey'] = operation.idempotencyKey
   if (operation.retryAgeMs !== undefined) fields['retryAge'] = operation.retryAgeMs
   if (operation.hedgeGeneration !== undefined) fields['hedgeGeneration'] = operation.hedgeGeneration
+  if (operation.fence !== undefined) fields['fence'] = operation.fence
   if (operation.by !== undefined) fields['by'] = operation.by
   if (operation.combines !== undefined) fields['combines'] = operation.combines
   if (operation.ifMatch !== undefined) fields['ifMatch'] = operation.ifMatch

@@ -160,6 +160,7 @@ function headersOf(operation: Operation, endpoint: Channel, timeoutMs: number): 
   if (idempotencyKey !== undefined) headers['idempotency-key'] = `"${idempotencyKey.replace(/["\\]/g, '\\$&')}"`
   if (operation.retryAgeMs !== undefined) headers['quorate-retry-age'] = String(operation.retryAgeMs)
   if (operation.hedgeGeneration !== undefined) headers['quorate-hedge-generation'] = String(operation.hedgeGeneration)
+  if (operation.fence !== undefined) headers['quorate-fence'] = operation.fence
   if (ifMatch !== undefined) headers['if-match'] = ifMatch === '*' ? '*' : `"${ifMatch}"`
   if (ifNoneMatch !== undefined) headers['if-none-match'] = ifNoneMatch
   if (operation.leaseToken !== undefined) headers['quorate-lease-token'] = operation.leaseToken

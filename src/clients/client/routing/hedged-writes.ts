@@ -2,9 +2,9 @@
 // first attempt.
 //
 // An ordinary retry starts after the first attempt's deadline, which keeps that attempt from applying. A hedged write
-// starts earlier, so the key itself must refuse the first attempt. Only an atomic key can: it decides all attempts in one
-// order, and remembers the result under the idempotency key. In other modes the silent node may have stored its attempt
-// alone, and spreads it later. Two rules cover the cases in which an atomic key has no result:
+// starts earlier, so the first attempt must be made harmless in another way. In `siblings` and `lww`, a fence does that
+// (`fences.ts`). An atomic key decides all attempts in one order, and remembers the result under the idempotency key. Two
+// rules cover the cases in which it has no result:
 //
 // - A busy key forgets results, and so does a bucket that is cleared or deleted. So the first attempt claims the greatest
 //   age at which a node would still accept it, and names the bucket's generation. It is refused if the key does not
@@ -20,7 +20,7 @@ interface KeyName {
 }
 
 /** The smallest N for which writes are hedged. With fewer replicas, every quorum includes the silent one. */
-const REPLICAS_MIN = 3
+export const REPLICAS_MIN = 3
 const BUSY_MS = 60_000
 const BUSY_KEYS_MAX = 1000
 
@@ -29,9 +29,9 @@ export class HedgedWrites {
   readonly #busyUntil = new Map<string, number>()
 
   /** The age that a first attempt with this timeout must claim. Undefined if the write is not to be hedged. */
-  ageMsFor(route: KeyName & { readonly n: number | undefined }, timeoutMs: number): number | undefined {
+  ageMsFor(route: KeyName, timeoutMs: number): number | undefined {
     const isBusy = this.#busyUntil.size > 0 && clock.now() < (this.#busyUntil.get(idOf(route)) ?? 0)
-    if (isBusy || (route.n ?? 0) < REPLICAS_MIN) return undefined
+    if (isBusy) return undefined
     // A batch has the deadline of its longest timeout, which is less than twice its shortest.
     return 2 * timeoutMs + DATE_PRECISION_MS
   }

@@ -1,137 +1,206 @@
 // Runs the attempts of one request: each usable address once, then a backoff, then all of them again, until the call's
-// deadline leaves no room for more.
+// deadline leaves no room for more. `next-step.ts` decides what follows a failed attempt.
+//
+// An attempt at a silent address may be left behind, and is then said to be hedged. A read takes whichever answer comes
+// first. A write leaves only its first attempt behind, because only that one is made harmless (`hedged-writes.ts`).
+//
+// Invariant: the retries of a write are always awaited, so none is pending when the next call for the key starts.
 
 import { type Call, NO_RESPONSE } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
+import { decide, type FailedAttempt, isFaultOfAddress, NOT_SENT, type Step, timeOfLateArrival } from './next-step.ts'
 import type { Failure } from '../operations.ts'
-import { clock } from '../time.ts'
-import { isTlsFailure } from '../errors/tls-failures.ts'
+import { clearTimeout, clock, setTimeout } from '../time.ts'
 import type { Route, Topology } from './topology.ts'
+import { backOff, untilUsable } from './waits.ts'
 
-const BACKOFF_MS_MIN = 20
-const BACKOFF_MS_MAX = 1000
 /**
  * An attempt gets a third of the call's timeout, so that two silent nodes do not use it up, within these bounds. The
  * upper bound doubles after each attempt that timed out, in case the request needs that long.
  */
 const ATTEMPT_MS_MIN = 100
 const ATTEMPT_MS_MAX = 5000
-/** The shortest timeout that opens a node's breaker. A shorter one says nothing about the node. */
-const SILENCE_MS_MIN = 20
-/** A call gives up this long before its deadline, so that its error arrives within its timeout. */
-const MARGIN_MS = 10
 
 export interface Attempts<T> {
   readonly route: Route | null
   readonly isWrite: boolean
   /** Whether a second attempt of a read may start while the first waits for a silent address (`hedges.ts`). */
   readonly isHedged?: boolean
-  /** Whether an atomic key will remember the result of the write, so that it may be hedged (`hedged-writes.ts`). */
-  readonly mayHedgeWrite?: () => boolean
-  /** Sends one attempt. `claimedAgeMs` is the retry age that a write's first attempt must carry if it may be hedged. */
-  send(endpoint: Endpoint, timeoutMs: number, claimedAgeMs?: number): Promise<T | Failure>
-  /**
-   * Overrides what follows a failure. `again` repeats at once, after the request was changed; `later` repeats after a
-   * backoff; `fail` ends the call.
-   */
-  readonly onFailure?: ((failure: Failure) => 'again' | 'later' | 'fail' | undefined) | undefined
+  /** The rules for hedging a write. Without them, it is not hedged. */
+  readonly write?: WriteRules | null
+  send(endpoint: Endpoint, timeoutMs: number): Promise<T | Failure>
+  /** Overrides what follows a failure. */
+  readonly onFailure?: ((failure: Failure) => Extract<Step, 'again' | 'later' | 'fail'> | undefined) | undefined
 }
 
-export async function withRetries<T extends { readonly ok: true }>(
+export interface WriteRules {
+  /** Whether the attempt that was just sent may be left behind. */
+  readonly mayBeHedged: boolean
+  /** Whether the next attempt is a retry, which must wait for `retryDelayMs`. */
+  readonly isRetry: boolean
+  /** Whether the success of the attempt that was left behind is the write's result, although its retries have failed. */
+  readonly takesFirstResult: boolean
+  retryDelayMs(): number
+  noteHedged(): void
+}
+
+export function withRetries<T extends { readonly ok: true }>(
   topology: Topology,
   call: Call,
   attempts: Attempts<T>,
-  tried: Endpoint[] = [],
 ): Promise<T> {
-  const { route, isWrite } = attempts
-  let waits = 0
-  let retryAfterMs = 0
-  let attemptMsMax = ATTEMPT_MS_MAX
-  let earlierSuccess: Promise<T> | null = null
-  for (;;) {
-    call.throwIfStopped()
-    const now = clock.now()
-    const endpoint = topology.choose(route, tried, now)
-    if (endpoint === null) {
-      if (tried.length === 0) await untilUsable(topology, call, now)
-      else await backOff(call, waits++, retryAfterMs)
-      tried = []
-      retryAfterMs = 0
-      continue
+  return new Retries(topology, call, attempts).run()
+}
+
+class Retries<T extends { readonly ok: true }> {
+  readonly #topology: Topology
+  readonly #call: Call
+  readonly #attempts: Attempts<T>
+  /** The addresses that this round passes over. */
+  #tried: Endpoint[] = []
+  /** The longest `Retry-After` of this round. */
+  #retryAfterMs = 0
+  #backoffs = 0
+  #attemptMsMax = ATTEMPT_MS_MAX
+  /** The success of the attempt that was left behind, or null if it fails. */
+  #hedged: Promise<T | null> | null = null
+
+  constructor(topology: Topology, call: Call, attempts: Attempts<T>) {
+    this.#topology = topology
+    this.#call = call
+    this.#attempts = attempts
+  }
+
+  async run(): Promise<T> {
+    const call = this.#call
+    const { route, write } = this.#attempts
+    try {
+      for (;;) {
+        const delayMs = write?.isRetry === true ? write.retryDelayMs() : 0
+        if (delayMs > 0 && call.stopped === null) await call.pause(Math.ceil(delayMs))
+        call.throwIfStopped()
+        const now = clock.now()
+        const endpoint = this.#topology.choose(route, this.#tried, now)
+        const success = await (endpoint === null ? this.#nextRound(now) : this.#attempt(endpoint, now))
+        if (success !== null) return success
+      }
+    } catch (error) {
+      // A write in doubt keeps its place in the key's queue until its first attempt has ended.
+      const first = write && call.isInDoubt ? await this.#hedged : null
+      if (first !== null && write?.takesFirstResult === true) return first
+      throw error
     }
+  }
+
+  async #nextRound(now: number): Promise<null> {
+    if (this.#tried.length === 0) await untilUsable(this.#topology, this.#call, now)
+    else await backOff(this.#call, this.#backoffs++, this.#retryAfterMs)
+    this.#tried = []
+    this.#retryAfterMs = 0
+    return null
+  }
+
+  /** Makes one attempt. Returns null if another must follow, and throws if the call has failed. */
+  async #attempt(endpoint: Endpoint, now: number): Promise<T | null> {
+    const call = this.#call
     const leftMs = call.deadline - now
-    const isOnlyAddress = topology.endpoints.length === 1
-    const shareMs = isOnlyAddress ? leftMs : Math.min(attemptMsMax, Math.max(ATTEMPT_MS_MIN, call.timeoutMs / 3))
+    const isOnlyAddress = this.#topology.endpoints.length === 1
+    const thirdMs = Math.min(this.#attemptMsMax, Math.max(ATTEMPT_MS_MIN, call.timeoutMs / 3))
+    const isLast = isOnlyAddress || leftMs <= thirdMs
+    const timeoutMs = Math.max(1, Math.ceil(isLast ? leftMs : thirdMs))
+
     call.waitingFor = endpoint
-    const timeoutMs = Math.max(1, Math.ceil(Math.min(leftMs, shareMs)))
-    const mayClaimAge = route !== null && !isOnlyAddress && !call.isInDoubt && attempts.mayHedgeWrite?.() === true
-    const claimedAgeMs = mayClaimAge ? topology.hedgedWrites.ageMsFor(route, timeoutMs) : undefined
-    const isHedgedWrite = claimedAgeMs !== undefined
-    const sent = attempts.send(endpoint, timeoutMs, claimedAgeMs)
-    const answer: Promise<T | Failure> = earlierSuccess === null ? sent : Promise.race([earlierSuccess, sent])
-    // A write that has not left the sender's queue is withdrawn from it instead.
-    const mayHedge = (): boolean => (!isWrite || call.isWriting) && topology.hasOther(endpoint, tried)
-    const result = await (isHedgedWrite || (attempts.isHedged === true && !isOnlyAddress)
-      ? topology.hedges.unlessSilent(endpoint, answer, mayHedge)
-      : answer)
-    if (result === null) {
-      call.record(endpoint, NO_RESPONSE)
-      tried.push(endpoint)
-      const first = successOf(endpoint, answer)
-      if (isHedgedWrite) return await hedgeWrite(call, first, () => withRetries(topology, call, attempts, tried))
-      earlierSuccess = first.then((success) => success ?? new Promise<T>(() => {}))
-      continue
-    }
+    const answer = this.#orEarlierRead(this.#attempts.send(endpoint, timeoutMs))
+    const result =
+      (await (isOnlyAddress ? answer : this.#unlessSilent(endpoint, answer))) ?? (await this.#inGrace(answer))
     call.isWriting = false
-    if (!result.ok && result.code === 'timeout' && leftMs <= shareMs) {
-      if (leftMs >= SILENCE_MS_MIN && !isOnlyAddress) endpoint.failed(result)
-      call.isInDoubt ||= isWrite && result.outcome === 'unknown'
-      throw call.timedOut()
-    }
-    call.waitingFor = null
-    if (result.ok) {
+    if (result === null) this.#leaveBehind(endpoint, answer)
+    else if (!result.ok) await this.#follow(endpoint, { failure: result, timeoutMs, isLast, isOnlyAddress })
+    else {
+      call.waitingFor = null
       endpoint.succeeded()
       return result
     }
-    if (result === NOT_SENT) continue
-    if (result.code === 'timeout') {
-      attemptMsMax *= 2
-      tried.push(...topology.aliasesOf(endpoint))
+    return null
+  }
+
+  // ── hedging ──────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** Lets a read that was left behind still answer the call. */
+  #orEarlierRead(sent: Promise<T | Failure>): Promise<T | Failure> {
+    if (this.#hedged === null || this.#attempts.isWrite) return sent
+    return Promise.race([this.#hedged.then((success) => success ?? sent), sent])
+  }
+
+  /** The answer, or null if the address falls silent and the attempt may be hedged. */
+  #unlessSilent(endpoint: Endpoint, answer: Promise<T | Failure>): Promise<T | Failure | null> {
+    const { isHedged, isWrite, write } = this.#attempts
+    if (isHedged !== true && write?.mayBeHedged !== true) return answer
+    // A write that has not left the sender's queue is withdrawn from it instead.
+    const mayHedge = (): boolean => (!isWrite || this.#call.isWriting) && this.#topology.hasOther(endpoint, this.#tried)
+    return this.#topology.hedges.unlessSilent(endpoint, answer, mayHedge)
+  }
+
+  /** The answer of a silent address if it comes before a retry may start, and otherwise null. */
+  async #inGrace(answer: Promise<T | Failure>): Promise<T | Failure | null> {
+    const delayMs = this.#attempts.write?.retryDelayMs() ?? 0
+    if (delayMs === 0) return null
+    let timer: NodeJS.Timeout | undefined
+    const passed = new Promise<null>((resolve) => (timer = setTimeout(() => resolve(null), Math.ceil(delayMs))))
+    return Promise.race([answer, passed]).finally(() => clearTimeout(timer))
+  }
+
+  #leaveBehind(endpoint: Endpoint, answer: Promise<T | Failure>): void {
+    this.#call.record(endpoint, NO_RESPONSE)
+    this.#call.isInDoubt ||= this.#attempts.isWrite
+    this.#attempts.write?.noteHedged()
+    this.#tried.push(endpoint)
+    this.#hedged = successOf(endpoint, answer)
+  }
+
+  // ── failures ─────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  async #follow(endpoint: Endpoint, attempt: FailedAttempt): Promise<void> {
+    const call = this.#call
+    const { failure } = attempt
+    const { step, opensBreaker, asksCaller } = decide(attempt)
+    call.isInDoubt ||= this.#attempts.isWrite && failure.outcome === 'unknown'
+    if (opensBreaker) endpoint.failed(failure)
+    if (step !== 'time-out') this.#learnFrom(endpoint, failure)
+
+    const override = asksCaller ? this.#attempts.onFailure?.(failure) : undefined
+    switch (override ?? step) {
+      case 'choose':
+        return
+      case 'elsewhere':
+        this.#tried.push(endpoint)
+        this.#retryAfterMs = Math.max(this.#retryAfterMs, failure.retryAfterMs ?? 0)
+        return
+      case 'again':
+        this.#tried = []
+        return
+      case 'later':
+        return backOff(call, this.#backoffs++, 0)
+      case 'fail':
+        throw call.refused(failure)
+      case 'time-out':
+        throw call.timedOut()
     }
-    call.record(endpoint, result)
-    call.isInDoubt ||= isWrite && result.outcome === 'unknown'
-    const isBreakerFault = result.fault === 'node' || result.fault === 'busy'
-    if (isBreakerFault) endpoint.failed(result)
-    const nodeTime = result.code === 'deadline-passed' ? result.problem?.['nowMs'] : undefined
-    if (typeof nodeTime === 'number') endpoint.clock.hasPassed(nodeTime)
-    const step = typeof nodeTime === 'number' ? 'later' : attempts.onFailure?.(result)
-    if (step === 'again') tried = []
-    else if (step === 'later') await backOff(call, waits++, 0)
-    else if (step === 'fail' || result.fault === 'request') throw call.refused(result)
-    else if (!isBreakerFault) {
-      tried.push(endpoint)
-      retryAfterMs = Math.max(retryAfterMs, result.retryAfterMs ?? 0)
-    }
+  }
+
+  /** Records what a failure means for later attempts, and for the call's error. */
+  #learnFrom(endpoint: Endpoint, failure: Failure): void {
+    this.#call.waitingFor = null
+    if (failure !== NOT_SENT) this.#call.record(endpoint, failure)
+    const nodeMs = timeOfLateArrival(failure)
+    if (nodeMs !== null) endpoint.clock.hasPassed(nodeMs)
+    if (failure.code !== 'timeout') return
+    this.#attemptMsMax *= 2
+    this.#tried.push(...this.#topology.aliasesOf(endpoint))
   }
 }
 
-/**
- * Retries a write while its first attempt is pending. Only that attempt claims an extra age and can safely be left
- * behind, so the retries are always awaited.
- */
-async function hedgeWrite<T>(call: Call, first: Promise<T | null>, retry: () => Promise<T>): Promise<T> {
-  call.isWriting = false
-  call.isInDoubt = true
-  try {
-    return await retry()
-  } catch (error) {
-    const success = call.isInDoubt ? await first : null
-    if (success === null) throw error
-    return success
-  }
-}
-
-/** The result of an attempt that was hedged, or null if it fails. Its failure still opens the breaker. */
+/** The result of an attempt that was left behind, or null if it fails. Its failure still opens the breaker. */
 async function successOf<T extends { readonly ok: true }>(
   endpoint: Endpoint,
   attempt: Promise<T | Failure>,
@@ -139,53 +208,6 @@ async function successOf<T extends { readonly ok: true }>(
   // The later attempt reports whatever is wrong with the request itself.
   const result = await attempt.catch(() => NOT_SENT)
   if (result.ok) return result
-  if (result.fault === 'node' || result.fault === 'busy') endpoint.failed(result)
+  if (isFaultOfAddress(result)) endpoint.failed(result)
   return null
-}
-
-/** The result of an attempt that was withdrawn from a node's queue. */
-export const NOT_SENT: Failure = {
-  ok: false,
-  code: 'not-sent',
-  message: 'the request was not sent',
-  outcome: 'not-applied',
-  fault: 'cluster',
-}
-
-/** Exponential backoff with jitter. A node's `Retry-After` is a lower bound. */
-export async function backOff(call: Call, waits: number, retryAfterMs: number): Promise<void> {
-  const leftMs = call.deadline - clock.now() - MARGIN_MS
-  const backoffMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** waits, leftMs / 2) * (0.5 + Math.random() / 2)
-  if (leftMs < BACKOFF_MS_MIN || retryAfterMs >= leftMs) throw call.exhausted()
-  await call.pause(Math.max(backoffMs, retryAfterMs))
-}
-
-/** Waits until a probe ends or a breaker lets one through. */
-async function untilUsable(topology: Topology, call: Call, now: number): Promise<void> {
-  const { endpoints, probes, seeds } = topology
-  // The token function may return a valid token by now. So after a refusal that predates this call, wait for one more
-  // probe if there is time.
-  const awaitsProbe = ({ failedAt, openUntil }: Endpoint): boolean =>
-    topology.tokens !== null && failedAt < call.deadline - call.timeoutMs && openUntil < call.deadline - MARGIN_MS
-  const refusal = seeds.find((seed) => seed.lastFailure?.fault === 'request' && !awaitsProbe(seed))?.lastFailure
-  if (refusal && probes.length === 0) throw call.refused(refusal)
-  const first = seeds[0]
-  // While a cluster moves to TLS, some addresses are refused. If all are, the URLs are wrong.
-  if (first?.lastFailure && endpoints.every(isMisaddressed)) {
-    if (first.lastFailure.code === 'tls-required') throw call.refused(first.lastFailure)
-    const { cause, message } = first.lastFailure
-    const failure = { ...NOT_SENT, code: 'unavailable', message: `${first.url}: ${message}`, cause }
-    if (probes.length === 0) throw call.refused(failure)
-  }
-  const leftMs = call.deadline - now - MARGIN_MS
-  const waitMs = Math.min(...endpoints.map(({ openUntil }) => (openUntil > now ? openUntil - now : Infinity)))
-  if (probes.length === 0 && waitMs >= leftMs) throw call.exhausted()
-  if (now >= call.deadline) throw call.timedOut()
-  await call.pause(Math.ceil(Math.min(waitMs, call.timeoutMs)), probes)
-}
-
-/** Whether the address last failed because of its scheme, its port or its certificate, which no retry changes. */
-function isMisaddressed({ lastFailure }: Endpoint): boolean {
-  if (lastFailure === null) return false
-  return lastFailure.code === 'tls-required' || lastFailure.isWrongPort === true || isTlsFailure(lastFailure.code)
 }

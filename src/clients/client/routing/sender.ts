@@ -10,8 +10,9 @@
 import { sendBatch } from '../requests/batch-request.ts'
 import type { Call } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
+import { type FencedWrite, type Fences, fenceText } from './fences.ts'
 import { NO_META, type Operation, type Result } from '../operations.ts'
-import { NOT_SENT } from './retry.ts'
+import { NOT_SENT } from './next-step.ts'
 import { sendSingle } from '../requests/single-request.ts'
 import { clearTimeout, clock, setImmediate, setTimeout } from '../time.ts'
 
@@ -39,6 +40,8 @@ interface Pending {
   readonly operation: Operation
   readonly timeoutMs: number
   readonly bytes: number
+  /** Set for a first attempt, which gets its fence when it leaves the queue. */
+  readonly fenced: FencedWrite | null
   readonly resolve: (result: Result) => void
   /** Whether the operation shares no request with other operations. */
   isAlone: boolean
@@ -48,17 +51,25 @@ interface Pending {
 
 export class Sender {
   readonly #batches: boolean
+  readonly #fences: Fences
   readonly #onLate: (endpoint: Endpoint) => void
   readonly #queues = new WeakMap<Endpoint, NodeQueue>()
 
   /** `onLate` is called for an address whose responses have been unusually late. */
-  constructor(batches: boolean, onLate: (endpoint: Endpoint) => void) {
+  constructor(batches: boolean, fences: Fences, onLate: (endpoint: Endpoint) => void) {
+    this.#fences = fences
     this.#onLate = onLate
     this.#batches = batches
   }
 
-  send(endpoint: Endpoint, call: Call, operation: Operation, timeoutMs: number): Promise<Result> {
-    const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint, this.#onLate)
+  send(
+    endpoint: Endpoint,
+    call: Call,
+    operation: Operation,
+    timeoutMs: number,
+    fenced: FencedWrite | null,
+  ): Promise<Result> {
+    const queue = this.#queues.get(endpoint) ?? new NodeQueue(endpoint, this.#fences, this.#onLate)
     this.#queues.set(endpoint, queue)
     const bytes = estimatedBytes(operation)
     const hasNoBatchForm = operation.op === 'renew' || operation.op === 'release' || operation.waits === true
@@ -70,13 +81,14 @@ export class Sender {
     return new Promise((resolve) => {
       // A read ends as soon as its call stops. A write blocks its key's queue until the node has answered.
       if (operation.op === 'get') call.onStop = () => resolve(NOT_SENT)
-      queue.add({ call, operation, timeoutMs, bytes, resolve, isAlone, needsBatch })
+      queue.add({ call, operation, timeoutMs, bytes, fenced, resolve, isAlone, needsBatch })
     })
   }
 }
 
 class NodeQueue {
   readonly #endpoint: Endpoint
+  readonly #fences: Fences
   readonly #onLate: (endpoint: Endpoint) => void
   #waiting: Pending[] = []
   #isScheduled = false
@@ -87,7 +99,8 @@ class NodeQueue {
   #roundTripMs = 0
   #hold: NodeJS.Timeout | undefined
 
-  constructor(endpoint: Endpoint, onLate: (endpoint: Endpoint) => void) {
+  constructor(endpoint: Endpoint, fences: Fences, onLate: (endpoint: Endpoint) => void) {
+    this.#fences = fences
     this.#onLate = onLate
     this.#endpoint = endpoint
     endpoint.silence.listeners.add(() => {
@@ -168,11 +181,14 @@ class NodeQueue {
     for (const { call, operation } of members) if (operation.op !== 'get') call.isWriting = true
     const sentAt = clock.now()
     const sendsModes = sentAt >= this.#endpoint.omitsModeUntil
+    const isFenced = this.#placeFence(members, sentAt)
     const isBusy = members.length >= BUSY_BATCH
     if (isBusy) this.#busyBatches++
     const results = await this.#resultsOf(members, canBatch, sendsModes)
     const now = clock.now()
     if (members[0]?.operation.waits !== true && this.#endpoint.latency.note(sentAt, now)) this.#onLate(this.#endpoint)
+    // A node that was frozen says nothing about how long queues are.
+    if (isFenced && this.#endpoint.silence.beganAt < sentAt) this.#fences.noteRoundTrip(sentAt, now)
     if (isBusy) {
       this.#busyBatches--
       this.#roundTripMs = now - sentAt
@@ -198,6 +214,21 @@ class NodeQueue {
       this.#waiting.push(pending)
     })
     this.#schedule()
+  }
+
+  /** Gives the first attempts of a request one fence, so that the node can run them together. Returns whether it has any. */
+  #placeFence(members: readonly Pending[], now: number): boolean {
+    const first = members.find(({ fenced }) => fenced !== null)
+    if (first === undefined) return false
+    const bytes = members.reduce((sum, pending) => sum + pending.bytes, 0)
+    const fence = this.#fences.place(now, first.timeoutMs, bytes)
+    const text = fenceText(fence)
+    for (const { operation, fenced } of members) {
+      if (fenced === null) continue
+      fenced.fence = fence
+      operation.fence = text
+    }
+    return true
   }
 
   async #resultsOf(members: readonly Pending[], canBatch: boolean, sendsModes: boolean): ReturnType<typeof sendBatch> {

@@ -10,9 +10,11 @@
 // A silent address (`silence.ts`) comes after the slow ones. A member may have several addresses, such as a host name and
 // an IP address. When one falls silent, each of the others counts as silent until it answers a probe.
 
+import { randomBytes } from 'node:crypto'
 import { Affinity } from './affinity.ts'
 import { timeoutMsOf } from '../arguments.ts'
 import { Endpoint, type EndpointOptions } from './endpoint.ts'
+import { Fences } from './fences.ts'
 import { HedgedWrites } from './hedged-writes.ts'
 import { Hedges } from './hedges.ts'
 import { jsonReplyOf } from '../transport/http.ts'
@@ -52,6 +54,7 @@ export class Topology {
   readonly seeds: readonly Endpoint[]
   readonly hedges: Hedges = new Hedges()
   readonly hedgedWrites: HedgedWrites = new HedgedWrites()
+  readonly fences: Fences = new Fences(() => randomBytes(8).toString('hex'))
   /** The source of tokens. Null unless the `token` option is a function. */
   readonly tokens: TokenSource | null
   readonly #options: EndpointOptions

@@ -53,7 +53,7 @@ export class Session {
     this.settings = new SettingsCache(this.topology)
     this.#batches = options.batch ?? true
     this.warnings = new Warnings(options.warnings ?? true)
-    this.#sender = new Sender(this.#batches, (endpoint) => this.topology.suspect(endpoint))
+    this.#sender = new Sender(this.#batches, this.topology.fences, (endpoint) => this.topology.suspect(endpoint))
   }
 
   /** Forgets what the client knows about one bucket, or about all. */
@@ -140,34 +140,32 @@ export class Session {
   async execute(call: Call, operation: Operation, onFailure?: Attempts<Success>['onFailure']): Promise<Success> {
     const { op, bucket, key } = operation
     const isHot = op === 'get' && this.#hotReads.note(bucket, key)
-    const write =
-      op === 'get'
-        ? null
-        : new WriteAttempts(this.settings, this.writeNumbers, this.topology.hedgedWrites, call, operation)
+    const settings = this.settings.known(bucket)
+    const stays = this.topology.discovers && staysWithSilentPrimary(operation, settings)
+    const write = op === 'get' ? null : new WriteAttempts(this, call, operation, stays)
     // Puts and deletes expect the mode that the client last saw, so that they cannot recreate a deleted bucket. Other
     // writes need a certain mode, so a deleted bucket refuses them anyway.
     const followsMode = (op === 'put' || op === 'delete') && operation.expectConflict === undefined
-    const send: Attempts<Success>['send'] = (endpoint, timeoutMs, claimedAgeMs) => {
-      write?.prepare(claimedAgeMs)
+    const send: Attempts<Success>['send'] = (endpoint, timeoutMs) => {
+      const fenced = write?.prepare(timeoutMs) ?? null
       const expectConflict = followsMode ? this.settings.modeOf(bucket) : undefined
-      return this.#sender.send(endpoint, call, expectConflict ? { ...operation, expectConflict } : operation, timeoutMs)
+      const sent = expectConflict ? { ...operation, expectConflict } : operation
+      return this.#sender.send(endpoint, call, sent, timeoutMs, fenced)
     }
-    const settings = this.settings.known(bucket)
-    const stays = this.topology.discovers && staysWithSilentPrimary(operation, settings)
     const attempts: Attempts<Success> = {
       route: isHot ? null : { bucket, key, n: settings?.n, joins: mayJoin(operation, settings), stays },
       isWrite: op !== 'get',
       isHedged: op === 'get' && operation.leaseMs === undefined && !stays,
-      mayHedgeWrite: () => write?.mayBeHedged === true,
-      send: (endpoint, timeoutMs, claimedAgeMs) =>
+      write,
+      send: (endpoint, timeoutMs) =>
         write?.needsSettings === true
           ? write.loadSettings(endpoint, timeoutMs).then((failure) => failure ?? send(endpoint, timeoutMs))
-          : send(endpoint, timeoutMs, claimedAgeMs),
+          : send(endpoint, timeoutMs),
       onFailure: (failure) => {
-        if (write?.noteHedgeRefusal(failure) === true) return 'again'
+        const step = write?.noteFailure(failure)
+        if (step !== undefined) return step
         if (failure.code === 'precondition-failed') this.#noteCondition(bucket, parseReceipt(failure.receipt))
-        if (failure.code !== 'wrong-bucket-mode')
-          return write?.isFinal(failure) === true ? 'fail' : onFailure?.(failure)
+        if (failure.code !== 'wrong-bucket-mode') return onFailure?.(failure)
         if (failure.problem?.['configured'] !== true) return 'fail'
         this.settings.noteMode(bucket, failure.problem['conflict'])
         // Do not retry a write in doubt: its earlier attempt was meant for the deleted bucket.

@@ -24,6 +24,7 @@ export interface KnownSettings {
   /** The default R and W, as the node reports them. */
   readonly r: unknown
   readonly w: unknown
+  readonly isSiblings: boolean
   readonly isLww: boolean
   readonly isAtomic: boolean
   readonly evicts: boolean
@@ -40,6 +41,8 @@ interface Cached {
   narrows?: boolean
   /** The bucket's generation, if the last lookup had the header `Quorate-Hedges`. */
   hedgeGeneration?: number | undefined
+  /** Whether the last lookup had the header `Quorate-Fences`. */
+  hasFences?: boolean | undefined
   /** The first lookup, while it is in progress. */
   first: Promise<void> | null
 }
@@ -94,6 +97,17 @@ export class SettingsCache {
     if (cached !== undefined) cached.hedgeGeneration = generation
   }
 
+  /** Whether the bucket's mode has fences, and all members take them. */
+  takesFences(bucket: string): boolean {
+    const { hasFences, settings } = this.#buckets.get(bucket) ?? {}
+    return hasFences === true && (settings?.isSiblings === true || settings?.isLww === true)
+  }
+
+  noteFencesRefused(bucket: string): void {
+    const cached = this.#buckets.get(bucket)
+    if (cached !== undefined) cached.hasFences = false
+  }
+
   noteCombiningRefused(bucket: string): void {
     const cached = this.#buckets.get(bucket)
     if (cached !== undefined) cached.combines = null
@@ -109,18 +123,23 @@ export class SettingsCache {
     return cached.first && call.pause(call.timeoutMs * WAIT_SHARE, [cached.first])
   }
 
-  /** Takes the settings from a response, and resolves when the bucket's ring is loaded too. */
-  async learn(bucket: string, json: Fields): Promise<void> {
+  /**
+   * Takes the settings from a response, and resolves when the bucket's ring is loaded too. `headers` are those of a recent
+   * lookup, if the caller has made one.
+   */
+  async learn(bucket: string, json: Fields, headers?: JsonReply['headers']): Promise<void> {
     const cached = this.#add(bucket)
+    if (headers !== undefined) this.#storeHedging(cached, headers)
     await this.#store(cached, json)
     // Hedging needs the headers of a lookup. Its settings are not stored, because they may be older than these.
-    if (json['conflict'] === 'atomic' && this.#topology.endpoints.length > 1) void this.#loadHeaders(bucket, cached)
+    const lacksHeaders = json['conflict'] === 'atomic' || headers === undefined
+    if (lacksHeaders && this.#topology.endpoints.length > 1) void this.#loadHeaders(bucket, cached)
   }
 
   /** Loads the settings from one node now. Returns a failure only if a retry or another token may fix it. */
   async load(bucket: string, endpoint: Endpoint, timeoutMs: number): Promise<Failure | null> {
     const reply = await ask(endpoint, bucket, timeoutMs)
-    if (reply.ok) void this.learn(bucket, reply.json)
+    if (reply.ok) void this.learn(bucket, reply.json, reply.headers)
     return reply.ok || (reply.fault === 'request' && reply.code !== 'unauthenticated') ? null : reply
   }
 
@@ -140,8 +159,8 @@ export class SettingsCache {
 
   #add(bucket: string): Cached {
     if (this.#buckets.size >= BUCKETS_MAX) this.#buckets.clear()
-    const { mode, hedgeGeneration } = this.#buckets.get(bucket) ?? {}
-    const cached = { settings: undefined, mode, hedgeGeneration, lookUpAt: 0, first: null }
+    const { mode, hedgeGeneration, hasFences } = this.#buckets.get(bucket) ?? {}
+    const cached = { settings: undefined, mode, hedgeGeneration, hasFences, lookUpAt: 0, first: null }
     this.#buckets.set(bucket, cached)
     return cached
   }
@@ -166,9 +185,16 @@ export class SettingsCache {
     if (!reply.ok) return null
     cached.combines = Number(reply.headers['quorate-combines']) || null
     cached.narrows = 'quorate-narrows' in reply.headers
-    const generation = Number(reply.headers['quorate-generation'])
-    cached.hedgeGeneration = 'quorate-hedges' in reply.headers && generation >= 0 ? generation : undefined
+    this.#storeHedging(cached, reply.headers)
     return reply.json
+  }
+
+  #storeHedging(cached: Cached, headers: JsonReply['headers']): void {
+    const generation = Number(headers['quorate-generation'])
+    cached.hedgeGeneration = 'quorate-hedges' in headers && generation >= 0 ? generation : undefined
+    const nodeMs = Number(headers['quorate-fences'])
+    cached.hasFences = nodeMs > 0
+    if (cached.hasFences) this.#topology.fences.setTime(nodeMs, clock.now())
   }
 
   async #store(cached: Cached, { n, r, w, conflict, eviction, localCacheMs }: Fields): Promise<void> {
@@ -177,6 +203,7 @@ export class SettingsCache {
       n,
       r,
       w,
+      isSiblings: conflict === 'siblings',
       isLww: conflict === 'lww',
       isAtomic: conflict === 'atomic',
       evicts: eviction === true,
