@@ -3,10 +3,12 @@
 // while one node is down. From feature level 2 on, the cluster has values on disk and so disk format 6, while the single
 // node keeps format 5. From level 3 on, the nodes are stopped with the locks of unfinished transactions. From level 4
 // on, a second backup reads those locks from a snapshot, and the cluster's member table has a cancelled replacement.
+// From level 7 on, there is a differential backup with its base, and a narrowed context.
 
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { narrowedContexts } from '../../src/support/narrowed-context.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { type Answer, type CallOptions, jsonBody, kvPath } from '../harness/http-client.ts'
 import type { PortPair } from '../harness/ports.ts'
@@ -102,6 +104,8 @@ export interface Fixture extends Recording {
   readonly snapshotBackup?: BackupSummary
   /** A cluster has this from feature level 4 on. */
   readonly cancelledReplacement?: Replacement
+  /** From feature level 7 on: a set of `covered` and `spared`, and a context that covers only the first. */
+  readonly narrowedContext?: { readonly path: string; readonly context: string }
   readonly listings: readonly { readonly path: string; readonly pages: readonly Page[] }[]
 }
 
@@ -132,7 +136,7 @@ export async function storageStats(cluster: Cluster, index: number): Promise<Sto
   return (await cluster.json<{ storage: StorageStats }>(cluster.node(index), '/v1/stats')).storage
 }
 
-/** Writes `<name>.tar.gz`, `<name>.json`, `<name>.backup`, `<name>.snapshot.backup` and `<name>.standby.tar.gz`. */
+/** Writes `<name>.tar.gz`, `<name>.json`, `<name>.standby.tar.gz` and the backups `<name>[.<kind>].backup`. */
 export async function recordFixture(kind: FixtureKind, main: string, folder: string): Promise<void> {
   await using cluster = await Cluster.prepare({ ...kind, main, addressOf })
   const fixture = await new Recorder(cluster).record(kind, join(folder, kind.name))
@@ -214,6 +218,10 @@ class Recorder {
     if (onDisk) await this.#untilOnDisk(2 * DISK_SAMPLES + changedIn('files').length)
     const followers = hasFeeds ? await this.#follow(`${basePath}.standby.tar.gz`) : null
 
+    const narrowedContext = this.#level >= 7 ? await this.#narrowContext() : null
+    const baseBackup = this.#level >= 7 ? `${basePath}.base.backup` : null
+    if (baseBackup) await backUp(cluster, baseBackup, [])
+
     const cancelledReplacement = this.#level >= 4 && nodes.length > 1 ? await this.#cancelReplacement() : null
 
     const stored = [await storageStats(cluster, nodes.length - 1)]
@@ -241,6 +249,7 @@ class Recorder {
     const buckets = await cluster.json<unknown>(first, '/v1/buckets')
     const hasSnapshots = this.#level >= 4
     if (this.#hasModes) await backUp(cluster, `${basePath}.backup`, hasSnapshots ? ['--require-snapshot'] : [])
+    if (baseBackup) await backUp(cluster, `${basePath}.differential.backup`, ['--base', baseBackup])
     const lockedKeys = hasLocks ? await writeLockSamples(cluster, (...request) => this.#send(...request)) : null
     const snapshotBackup = hasSnapshots
       ? await backUp(cluster, `${basePath}.snapshot.backup`, ['--bucket', LOCKED, '--require-snapshot'])
@@ -263,6 +272,7 @@ class Recorder {
       ...(lockedKeys && { lockedKeys }),
       ...(snapshotBackup && { snapshotBackup }),
       ...(cancelledReplacement && { cancelledReplacement }),
+      ...(narrowedContext && { narrowedContext }),
       listings,
     }
   }
@@ -330,6 +340,15 @@ class Recorder {
     await standby.node(0).terminate()
     archive(standby, standbyArchive)
     return followers
+  }
+
+  /** Returns the context that the client gives to the first of two calls that it has combined. */
+  async #narrowContext(): Promise<Fixture['narrowedContext']> {
+    const path = kvPath('set', 'narrowed')
+    this.#paths.add(path)
+    const answer = await this.#send('POST', `${path}/update`, jsonBody({ add: ['covered', 'spared'] }))
+    const [context] = narrowedContexts(contextOf(answer), [['covered'], ['spared']])
+    return { path, context: context ?? '' }
   }
 
   /** The request stays in the member table, where only the cancellation keeps it from taking effect. */

@@ -83,7 +83,7 @@ export class NodeProbe {
       add(`receipt[${index}] ${/^(n|required|guarantee|superseded)=/.test(member) ? member : member.split('=')[0]}`)
     for (const [whole, key] of explain.matchAll(/(\w+)=(?:"[^"]*"|[\d.]+)/g))
       add(`explain ${key === 'role' || key === 'answer' ? whole : key}`)
-    if (type?.includes('json') && answer.body.length > 0)
+    if (type?.includes('json') && !type.includes('ndjson') && answer.body.length > 0)
       this.facts.addJson('http', subject, JSON.parse(answer.body.toString()))
     return answer
   }

@@ -6,6 +6,7 @@ import type { NodeProcess } from '../../harness/node-process.ts'
 import { until } from '../../harness/waiting.ts'
 import { featureLevelOf } from '../checkout.ts'
 import { probeCancellation, probeRepairSwitches } from './administration.ts'
+import { probeCopies, probeHedgedWrites } from './copies.ts'
 import type { Facts } from './facts.ts'
 import { probeFollowing } from './following.ts'
 import { addMetrics } from './metrics.ts'
@@ -80,6 +81,10 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
     await probeClocksAndCombinedWrites(probe)
     await probeRecipes(probe, cluster.folder)
   }
+  if (level >= 7) {
+    await probeHedgedWrites(probe)
+    await probeCopies(probe, cluster.folder)
+  }
   await observeStatus()
 
   // One node is down: writes leave hints, and a change of members waits for that node.
@@ -113,11 +118,17 @@ export async function observeCluster(facts: Facts, main: string): Promise<void> 
   await cluster.quiet()
   await observeStatus()
 
-  // A node is rebuilt from an empty directory, and another one leaves.
+  // A node is rebuilt from an empty directory, and another one leaves. The rebuild of so few keys could end before it is
+  // observed, so it has to wait for a stopped replica.
+  const awaited = cluster.node(1)
   await down.terminate()
+  await awaited.terminate()
   down.wipe()
   await cluster.startNodes([down], '--zone', 'a')
+  const hasPace = async () => (await cluster.call(first, 'GET', '/v1/transfers')).body.includes('"pace"')
+  if (level >= 4) await until(`${down.name} reports the pace of its rebuild`, hasPace, WITHIN_MS)
   await observeStatus()
+  await cluster.startNodes([awaited], '--zone', 'a')
   await cluster.quiet()
   await observeStatus()
   joining.mayEnd()

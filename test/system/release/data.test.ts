@@ -296,6 +296,14 @@ describe.each(recordings)('%s, an hour later', { timeout: WITHIN_MS }, (_name, f
     }
   })
 
+  if (fixture.narrowedContext)
+    test('a removal with its narrowed context spares what a later call has added', async () => {
+      const { path, context } = fixture.narrowedContext!
+      const headers = { 'content-type': 'application/json', 'quorate-context': context }
+      expect((await call('POST', `${path}/update`, headers, '{"remove":["covered","spared"]}')).status).toBe(200)
+      expect(JSON.parse((await call('GET', path, {})).body.toString())).toEqual({ value: ['spared'] })
+    })
+
   // This test changes the members, so it comes last.
   if (fixture.cancelledReplacement)
     test('its cancelled replacement stays cancelled when the awaited node joins, and a new one counts', async () => {
@@ -355,15 +363,24 @@ function restorable({ status, headers, body }: Content): object {
   }
 }
 
-test.each(recordings.filter(([, { retries }]) => retries))(
-  'the backup of %s restores every value and bucket',
+const backups = recordings.flatMap(([name, fixture, archive]) => {
+  const file = (ending: string): string => archive.replace(/tar\.gz$/, ending)
+  const full = [`backup of ${name}`, fixture, [file('backup')]] as const
+  const withBase = [file('differential.backup'), '--base', file('base.backup')]
+  const differential = [`differential backup of ${name}`, fixture, withBase] as const
+  // Differential backups came with the same feature level as narrowed contexts.
+  return [...(fixture.retries ? [full] : []), ...(fixture.narrowedContext ? [differential] : [])]
+})
+
+test.each(backups)(
+  'the %s restores every value and bucket',
   { timeout: 2 * WITHIN_MS },
-  async (_name, fixture, archive) => {
+  async (_name, fixture, files) => {
     const flag = clockFlag(fixture, HOUR_MS)
     await using cluster = await Cluster.start({ nodes: 1, args: fixture.args, runtimeFlags: () => [flag] })
     const { url } = cluster.node(0)
-    const file = archive.replace(/tar\.gz$/, 'backup')
-    const { status, stdout } = await runCommand(MAIN, ['restore', file, '--url', url, '--json'], { NODE_OPTIONS: flag })
+    const args = ['restore', ...files, '--url', url, '--json']
+    const { status, stdout } = await runCommand(MAIN, args, { NODE_OPTIONS: flag })
     expect(status, stdout).toBe(0)
     expect(await cluster.json(cluster.node(0), '/v1/buckets')).toMatchObject(fixture.buckets as object)
     for (const { path, content } of fixture.keys) {
