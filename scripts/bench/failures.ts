@@ -11,9 +11,11 @@ import { machineLine, printStatus } from './parts/report.ts'
 import { inRounds, roundsOf } from './parts/rounds.ts'
 import { inSession, type Session } from './parts/session.ts'
 
-const USAGE = 'npm run bench -- failures [--pool] [--seconds 5] [--rounds 3] [--rate 200] [--period-ms 1000] [--write]'
+const PARTS = ['rate', 'pool']
+const USAGE =
+  'npm run bench -- failures [--only rate,pool] [--seconds 5] [--rounds 3] [--rate 200] [--period-ms 1000] [--write]'
 const options = {
-  pool: { type: 'boolean', default: false },
+  only: { type: 'string', default: PARTS.join() },
   seconds: { type: 'string', default: '5' },
   rounds: { type: 'string', default: '3' },
   rate: { type: 'string', default: '200' },
@@ -27,17 +29,16 @@ const plan = {
   rate: wholeNumber('rate', flags.rate, 10, USAGE),
   periodMs: wholeNumber('period-ms', flags['period-ms'], 10, USAGE),
 }
+const parts = flags.only.split(',')
+if (!parts.every((part) => PARTS.includes(part))) refuse(`--only takes ${PARTS.join(' or ')}, not ${flags.only}`, USAGE)
 const etcd = etcdVersion()
-if (flags.write && !flags.pool && etcd === null)
+if (flags.write && parts.includes('rate') && etcd === null)
   refuse('--write needs etcd on the PATH, because the tables compare with it', USAGE)
 
 await inSession(async (session) => {
   process.stdout.write(`${machineLine()}\n`)
-  if (!flags.pool) await atFixedRate(session)
-  const pools: Measured[] = []
-  await measurePools(session, plan, recorderOf(pools))
-  process.stdout.write(`\n${fullTable(pools)}\n`)
-  if (flags.write) publishWithCaption('failures-pool', fullTable(pools))
+  if (parts.includes('rate')) await atFixedRate(session)
+  if (parts.includes('pool')) await inPools(session)
 })
 
 function recorderOf(all: Measured[]): Recorder {
@@ -58,4 +59,11 @@ async function atFixedRate(session: Session): Promise<void> {
   if (!flags.write) return
   publishWithCaption('failures', fullTable(all), etcd)
   publishBlock('failures-headline', headlineTable(all))
+}
+
+async function inPools(session: Session): Promise<void> {
+  const all: Measured[] = []
+  await measurePools(session, plan, recorderOf(all))
+  process.stdout.write(`\n${fullTable(all)}\n`)
+  if (flags.write) publishWithCaption('failures-pool', fullTable(all))
 }

@@ -1,15 +1,18 @@
 // etcd with its default timings, while its leader or a follower fails. Calls go only to the two other members, as those
-// of a client that knew of the failure at once would.
+// of a client that knew of the failure at once would. They are retried, as those of Quorate's client are: a write that a
+// member has forwarded to a failed leader is lost, and would otherwise wait for etcd's request timeout of 7 s.
 
 import type { ClientHttp2Session } from 'node:http2'
 import { repeat } from '../../harness/load/loop.ts'
 import { callEtcd, DEFAULT_ELECTION_MS, type EtcdCluster, startEtcdCluster } from '../parts/etcd.ts'
 import { bytesIn, field } from '../parts/protobuf.ts'
 import type { Session } from '../parts/session.ts'
-import { KEYS, type Load, measure, type Recorder, type Store, VALUE } from './load.ts'
+import { KEYS, type Load, measure, type Recorder, type Store, VALUE, withFurtherAttempts } from './load.ts'
 
 const MEMBERS = [0, 1, 2]
 const ROWS = { follower: 'etcd, a follower fails', leader: 'etcd, the leader fails' }
+/** A call has as long as one of `quorate/client` has by default. */
+const RETRIES = { intervalMs: 300, timeoutMs: 10_000 }
 
 /** Runs one round. Each role gets a new cluster. */
 export async function measureEtcd(session: Session, load: Load, record: Recorder): Promise<void> {
@@ -39,9 +42,10 @@ export async function measureEtcd(session: Session, load: Load, record: Recorder
 async function storeAt(cluster: EtcdCluster, members: readonly number[]): Promise<Store> {
   const connections = members.map((member) => cluster.connectTo(member))
   let turn = 0
+  const nextConnection = (): ClientHttp2Session => connections[turn++ % connections.length] as ClientHttp2Session
   const call = (method: string, ...texts: string[]): Promise<Buffer> => {
     const fields = texts.map((text, at) => field(at + 1, Buffer.from(text)))
-    return callEtcd(connections[turn++ % connections.length] as ClientHttp2Session, method, fields)
+    return withFurtherAttempts(() => callEtcd(nextConnection(), method, fields), RETRIES)
   }
   await Promise.all(members.map(() => call('Range', 'absent')))
   return {

@@ -67,6 +67,23 @@ export async function measurePool(write: (key: string) => Promise<unknown>, seco
   return tailOf(times, failed)
 }
 
+/** Starts another attempt after each interval, without cancelling the earlier ones. The first success counts. */
+export function withFurtherAttempts<T>(
+  attempt: () => Promise<T>,
+  { intervalMs, timeoutMs }: { readonly intervalMs: number; readonly timeoutMs: number },
+): Promise<T> {
+  const { promise, resolve, reject } = Promise.withResolvers<T>()
+  let cause: unknown
+  const start = (): void => void attempt().then(resolve, (error: unknown) => (cause = error))
+  start()
+  const interval = setInterval(start, intervalMs)
+  const timeout = setTimeout(() => reject(new Error(`no attempt succeeded in ${timeoutMs} ms`, { cause })), timeoutMs)
+  return promise.finally(() => {
+    clearInterval(interval)
+    clearTimeout(timeout)
+  })
+}
+
 function tailOf(times: number[], failed: number): Tail {
   times.sort((a, b) => a - b)
   return { p99Ms: times[Math.ceil(0.99 * times.length) - 1] ?? Number.NaN, maxMs: times.at(-1) ?? Number.NaN, failed }

@@ -7,7 +7,7 @@ import type { NodeProcess } from '../../harness/node-process.ts'
 import type { Session } from '../parts/session.ts'
 import { KEYS, type Load, measure, measurePool, type Recorder, type State, VALUE, WRITERS } from './load.ts'
 
-const MODES = ['lww', 'atomic'] as const
+const MODES = ['siblings', 'lww', 'atomic'] as const
 const POOL_MODES = ['atomic', 'counter', 'siblings', 'lww'] as const
 const WARM_UP_SECONDS = 15
 /** A pool runs for this long before the freeze, so that the member has writes in progress. */
@@ -37,8 +37,10 @@ export async function measureQuorate(session: Session, plan: Plan, record: Recor
   const { db, victim } = await start(session)
   const entries = KEYS.map((key) => [key, VALUE] as const)
   const load = { rate: plan.rate / MODES.length, seconds: plan.seconds }
-  const measureAs = (state: State): Promise<unknown> =>
-    Promise.all(MODES.map(async (mode) => record(`Quorate, \`${mode}\``, state, await measure(db.bucket(mode), load))))
+  const measureAs = async (state: State): Promise<void> => {
+    const results = await Promise.all(MODES.map(async (mode) => ({ mode, tail: await measure(db.bucket(mode), load) })))
+    for (const { mode, tail } of results) record(`Quorate, \`${mode}\``, state, tail)
+  }
   for (let round = 1; round <= plan.rounds; round++) {
     // A node that has just started runs unoptimized code, which would raise the figure at rest and flatter the others.
     for (const mode of MODES) await db.bucket(mode).setMany(entries, { timeout: '2m' })

@@ -1,7 +1,7 @@
 // What the failures benchmark counts, and how it shows that.
 
-import { expect, test } from 'vitest'
-import { measure, measurePool, WRITERS } from '../../../scripts/bench/failures/load.ts'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { measure, measurePool, withFurtherAttempts, WRITERS } from '../../../scripts/bench/failures/load.ts'
 import { fullTable, headlineTable } from '../../../scripts/bench/failures/tables.ts'
 
 test('failed calls are counted, and a wrong value ends the benchmark', async () => {
@@ -23,6 +23,26 @@ test('each writer of a pool has one write in flight, and failed writes are count
   }
   expect((await measurePool(write, 0.5)).failed).toBe(started)
   expect(Math.max(...inFlight)).toBe(WRITERS)
+})
+
+test('a call gets a further attempt after each interval, until any attempt succeeds or its time is over', async () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const retries = { intervalMs: 300, timeoutMs: 1000 }
+  const first = Promise.withResolvers<string>()
+  const attempt = vi.fn<() => Promise<string>>().mockRejectedValue(new Error('no leader'))
+  attempt.mockReturnValueOnce(first.promise)
+  const call = withFurtherAttempts(attempt, retries)
+  await vi.advanceTimersByTimeAsync(700)
+  expect(attempt).toHaveBeenCalledTimes(3)
+  first.resolve('late')
+  expect(await call).toBe('late')
+  expect(vi.getTimerCount()).toBe(0)
+
+  const failure = withFurtherAttempts(attempt, retries).catch((error: unknown) => error)
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(await failure).toMatchObject({ cause: { message: 'no leader' } })
+  expect(vi.getTimerCount()).toBe(0)
 })
 
 test('the tables have the median of steady rounds, and the range of others', () => {
