@@ -130,9 +130,9 @@ test('a read is repeated if a fallback answers before a primary, with a version 
     read: (member, _question, _deadlineAt, done) => {
       // The disk of y is full, so it never answers.
       if (member === 'y') return
-      const keyState = member === 'fallback' ? hinted : time.now < 50 ? old : newest
+      const keyState = member === 'fallback' ? hinted : time.now < 150 ? old : newest
       const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }
-      time.after(member === 'z' ? 2 : 1, () => done({ type: 'answered', keyState, ...facts }))
+      time.after(member === 'z' ? 102 : 1, () => done({ type: 'answered', keyState, ...facts }))
     },
     write: (member, _hintFor, request) => {
       const facts = {

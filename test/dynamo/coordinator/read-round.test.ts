@@ -1,4 +1,4 @@
-// A read ends by its deadline, whichever replica hangs.
+// A read ends by its deadline, whichever replica hangs, and asks fallbacks only if the primaries are late.
 
 import { expect, test } from 'vitest'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
@@ -20,13 +20,17 @@ const EMPTY: ReadAnswer = {
   time: 1,
 }
 
-async function verdictWhere(hangs: (member: string) => boolean): Promise<[string, number]> {
+/** Returns the verdict, or `sloppy` if a fallback counted, and its time. Fallbacks answer sooner than `z`. */
+async function verdictWhere(
+  hangs: (member: string) => boolean,
+  fallbacks: readonly string[] = [],
+): Promise<[string, number]> {
   const time = new VirtualTime()
   const { clock } = new SimulatedProcess(time, 'x')
   const replicas: Pick<Replicas, 'read' | 'reachable'> = {
     reachable: () => true,
     read: (member, _question, _deadlineAt, done) => {
-      if (!hangs(member)) void Promise.resolve().then(() => done(EMPTY))
+      if (!hangs(member)) time.after(member === 'z' ? 5 : 0, () => done(EMPTY))
     },
   }
   const { promise, resolve } = Promise.withResolvers<ReadRoundResult>()
@@ -37,13 +41,13 @@ async function verdictWhere(hangs: (member: string) => boolean): Promise<[string
       name: { partition: 3, bucket: 'b', key: 'k' },
       conflict: 'siblings',
       primaries: ['x', 'y', 'z'],
-      fallbacks: [],
+      fallbacks,
       required: 2,
-      sloppy: false,
+      sloppy: true,
       askAll: false,
       mustInclude: null,
       trace: null,
-      isLive: () => false,
+      isLive: () => true,
     },
     null,
     () => {},
@@ -51,14 +55,20 @@ async function verdictWhere(hangs: (member: string) => boolean): Promise<[string
   )
   new FanOut(clock, 1000, 100).run(round)
   const { verdict } = await time.runToCompletion(promise, 5000)
-  return [verdict.state, time.now]
+  return [verdict.counts.fallbackCount > 0 ? 'sloppy' : verdict.state, time.now]
 }
 
 test('the quorum is met at once when all replicas answer', async () =>
   expect(await verdictWhere(() => false)).toEqual(['met', 0]))
 
 test('other replicas are asked when the local disk hangs', async () =>
-  expect(await verdictWhere((member) => member === 'x')).toEqual(['met', 100]))
+  expect(await verdictWhere((member) => member === 'x')).toEqual(['met', 105]))
 
 test('the read fails at the deadline when too few replicas answer', async () =>
   expect(await verdictWhere((member) => member !== 'y')).toEqual(['failed', 1000]))
+
+test('the third primary takes the place of one that hangs, although a fallback would answer sooner', async () =>
+  expect(await verdictWhere((member) => member === 'y', ['f'])).toEqual(['met', 105]))
+
+test('a fallback is asked when the third primary has not answered within a hedge delay either', async () =>
+  expect(await verdictWhere((member) => 'yz'.includes(member), ['f'])).toEqual(['sloppy', 200]))

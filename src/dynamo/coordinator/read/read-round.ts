@@ -304,9 +304,19 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   protected hedge(): void {
     this.#state = 'hedged'
     this.#noteOverdue()
+    const overdue = this.open
     this.#askEveryPrimary()
     if (this.open === 0) return
-    // A primary is slow or down, so ask one fallback for each primary that has not answered.
+    // A fallback's answer would make the read sloppy, so the primaries that were just asked get a hedge delay of their
+    // own if they can complete it.
+    const justAsked = this.open - overdue
+    if (justAsked > 0 && justAsked >= this.#answersNeeded('fallback'))
+      this.after(this.fanOut.hedgeDelayMs(), () => this.hedge())
+    else this.#askFallbacks()
+  }
+
+  /** Asks one fallback for each primary that has not answered. */
+  #askFallbacks(): void {
     for (let missing = this.#params.primaries.length - this.#primaryAnswers.length; missing > 0; missing--) {
       const fallback = this.#nextFallback()
       if (fallback === undefined) break
