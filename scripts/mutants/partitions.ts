@@ -16,6 +16,16 @@ export const PARTITION_ONLY_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'hint-overtakes-a-primary',
+    guarantee: 'strict-writes',
+    edits: [edit('dynamo/coordinator/write/write-round.ts', 'answers.mayImprove(this.#plan.overdue)', 'false')],
+  },
+  {
+    name: 'needless-hint-counts',
+    guarantee: 'strict-writes',
+    edits: [edit('core/quorum/write-tally.ts', 'hinted > 0 && primaries < required', 'hinted > 0')],
+  },
+  {
     name: 'no-tree-walk-while-purging',
     guarantee: 'G5',
     edits: [
@@ -68,6 +78,7 @@ export const PARTITION_ONLY_MUTANTS: readonly Mutant[] = [
 const CAUGHT_BY: Readonly<Record<string, readonly string[]>> = {
   quorums: ['read-asks-one-replica', 'failed-answer-becomes-not-found'],
   'sloppy-quorums': ['nobody-stands-in'],
+  'strict-writes': ['hint-overtakes-a-primary', 'needless-hint-counts'],
   siblings: ['last-write-wins', 'context-dropped-on-put', 'merge-drops-a-sibling', 'read-does-not-name-what-it-shows'],
   'read-repair': ['read-repair-off'],
   'hinted-handoff': ['hinted-handoff-off'],

@@ -20,12 +20,18 @@ export interface Found {
   readonly context: string | undefined
 }
 
+export interface Stored {
+  /** The id of the new version. */
+  readonly version: string
+  /** The receipt's guarantee. Null if a busy machine held up the write for so long that a replica may have been late. */
+  readonly guarantee: string | null
+}
+
 /** One key of a bucket that has the schedule's settings. A request that fails resolves with null or false. */
 export interface Cluster extends Machines {
   readonly primaries: readonly string[]
   get(through: string, r?: 'all'): Promise<Found | null>
-  /** Resolves with the id of the new version. */
-  put(through: string, value: string, context?: string, ttlMs?: number): Promise<string | null>
+  put(through: string, value: string, context?: string, ttlMs?: number): Promise<Stored | null>
   delete(through: string, context?: string): Promise<boolean>
   /** Adds 1, and resolves with the sum. */
   increment(through: string): Promise<number | null>

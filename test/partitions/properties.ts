@@ -93,6 +93,23 @@ export const PROPERTIES: readonly Property[] = [
     },
   },
   {
+    name: 'strict-writes',
+    statement: 'With R + W > N, a write is strict on a side that has W of its replicas, and sloppy on any other',
+    schedules: new Schedules({
+      where: quorumsOverlap,
+      // Only in a larger cluster can a side have a fallback beside W replicas.
+      nodes: [5, 5, 5, 4, 3],
+      sloppy: [true],
+      steps: { put: 10, ...OUTAGES },
+    }),
+    check(trial) {
+      for (const { name, side, guarantee } of trial.acknowledged) {
+        const expected = trial.primariesIn(side) >= Number(trial.schedule.w) ? 'strict' : 'sloppy'
+        if (guarantee !== null) trial.expect(guarantee === expected, `put ${name} is ${expected}, not ${guarantee}`)
+      }
+    },
+  },
+  {
     name: 'siblings',
     statement: 'Writes on the two sides become siblings, and a write with their context replaces them all',
     schedules: new Schedules({ ...ALWAYS_WRITABLE, steps: { put: 5, get: 5, ...SPLITS } }),

@@ -5,7 +5,7 @@ import assert from 'node:assert'
 import { setTimeout } from 'node:timers/promises'
 import { vi } from 'vitest'
 import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
-import type { Cluster, Found } from './cluster.ts'
+import type { Cluster, Found, Stored } from './cluster.ts'
 import { KEY } from './generator.ts'
 import type { Model } from './model.ts'
 import { neighboursOf } from './neighbours.ts'
@@ -19,6 +19,8 @@ interface Answer {
 
 /** The default size of the ring. Keys that share one of its partitions also share one in any smaller ring. */
 const PARTITIONS = 1024
+/** A little less than the nodes' hedge delay, because their timers are coarse. */
+const LATE_MS = 200
 
 export function startProcesses(nodes: number): Promise<TestCluster> {
   // A stall of a busy machine must not look like a fault that the schedule does not have.
@@ -88,9 +90,13 @@ export class RealCluster implements Cluster {
     return answer && { values: valuesOf(answer), context: answer.headers.get('quorate-context') ?? undefined }
   }
 
-  async put(through: string, value: string, context?: string): Promise<string | null> {
+  async put(through: string, value: string, context?: string): Promise<Stored | null> {
+    const startedAt = performance.now()
     const answer = await this.#onKey(through, { method: 'PUT', body: value, headers: contextHeader(context) })
-    return answer && answer.headers.get('quorate-version')
+    const version = answer?.headers.get('quorate-version')
+    if (!answer || !version) return null
+    const [, guarantee = 'missing'] = /guarantee="(\w+)"/.exec(answer.headers.get('quorate-receipt') ?? '') ?? []
+    return { version, guarantee: performance.now() - startedAt < LATE_MS ? guarantee : null }
   }
 
   async delete(through: string, context?: string): Promise<boolean> {

@@ -15,7 +15,7 @@ import { runSeed, type SeedResult, type Stage } from '../../src/simulator/run.ts
 import type { SeedPlan } from '../../src/simulator/plans/seed-plan.ts'
 import { SimulatedCluster } from '../../src/simulator/simulated-cluster.ts'
 import { wait } from '../../src/simulator/machines/virtual-clock.ts'
-import type { Cluster, Found, Machines } from './cluster.ts'
+import type { Cluster, Found, Machines, Stored } from './cluster.ts'
 import { KEY } from './generator.ts'
 import type { Model } from './model.ts'
 import { neighboursOf } from './neighbours.ts'
@@ -192,11 +192,12 @@ class SimulatedStore extends SimulatedMachines implements Cluster {
     return { values, context: String(this.#contexts.length - 1) }
   }
 
-  async put(through: string, value: string, context?: string, ttlMs?: number): Promise<string | null> {
+  async put(through: string, value: string, context?: string, ttlMs?: number): Promise<Stored | null> {
     const content = { contentType: 'text/plain', meta: [], bytes: Buffer.from(value) }
     const options = { ...this.#targetWith(context), content, ...(ttlMs && { ttlMs }) }
     const outcome = await this.#ask(through, (node) => node.put(options))
-    return outcome?.type === 'stored' ? formatDot(outcome.version) : null
+    if (outcome?.type !== 'stored') return null
+    return { version: formatDot(outcome.version), guarantee: outcome.receipt.guarantee }
   }
 
   async delete(through: string, context?: string): Promise<boolean> {

@@ -23,6 +23,8 @@ export interface Put extends Operation {
   readonly replaces: readonly string[]
   /** Null if it was not acknowledged. */
   readonly version: string | null
+  /** See `Stored.guarantee`. Also null if it was not acknowledged. */
+  readonly guarantee: string | null
 }
 
 export interface Cart extends Found {
@@ -159,8 +161,9 @@ export class Trial {
         const { items = [], values = [], context } = this.#carts.get(client) ?? {}
         const item = operation.name
         const value = [...items, item].join(' ')
-        const version = await this.cluster.put(through, value, context, this.schedule.ttlMs)
-        this.puts.push({ ...operation, item, value, replaces: values, version })
+        const stored = await this.cluster.put(through, value, context, this.schedule.ttlMs)
+        const { version = null, guarantee = null } = stored ?? {}
+        this.puts.push({ ...operation, item, value, replaces: values, version, guarantee })
         return version && `stored [${value}] as ${version}`
       }
       case 'delete': {

@@ -74,7 +74,7 @@ export interface WriteCounts {
   readonly acknowledged: number
   /** Slots filled by the primary replica itself. */
   readonly primaries: number
-  /** Slots that only a hint fills. */
+  /** Slots that only a hint fills. Hints do not count once the primary replicas meet W by themselves. */
   readonly fallbackCount: number
   /** For the receipt: all acknowledgements, then how many of them were hints and how many were fsynced. */
   readonly replied: number
@@ -239,7 +239,7 @@ export function primariesWithoutCopy(tally: WriteTally): string[] {
 }
 
 export function writeCounts(tally: WriteTally): WriteCounts {
-  const { sloppy } = tally.params
+  const { sloppy, required } = tally.params
   let primaries = 0
   let replied = 0
   let hinted = 0
@@ -253,7 +253,7 @@ export function writeCounts(tally: WriteTally): WriteCounts {
     if (entry.durable && entry.state === 'acknowledged') durablePrimaries++
     if (entry.state === 'acknowledged') primaries++
   }
-  const fallbackCount = sloppy && hinted > 0 ? slotsOfHints(tally) : 0
+  const fallbackCount = sloppy && hinted > 0 && primaries < required ? slotsOfHints(tally) : 0
   return {
     acknowledged: primaries + fallbackCount,
     primaries,

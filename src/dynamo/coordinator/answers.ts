@@ -209,8 +209,8 @@ export function writeReceipt(plan: KeyPlan, { verdict, written, doubted }: Write
   const isStrictInOtherLayout = isStrictAmong(plan.others, written, doubted)
   const claimed = verdict.state === 'met' ? writeGuarantee(facts) : 'eventual'
   const guarantee = claimed === 'strict' && !isStrictInOtherLayout ? 'eventual' : claimed
-  // A strict receipt counts only primary replicas, even if a fallback also stored a hint.
-  if (guarantee === 'strict')
+  // The receipt leaves out hints that W did not need.
+  if (verdict.state === 'met' && counts.fallbackCount === 0)
     return receiptOf(plan, plan.w, {
       replied: counts.primaries,
       hinted: 0,

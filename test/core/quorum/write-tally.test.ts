@@ -108,15 +108,16 @@ describe('a write', () => {
 
   test('counts the replies for its receipt', () => {
     expect(writeCounts(played('a+ b? d>b c~'))).toEqual({
-      acknowledged: 3,
+      acknowledged: 2,
       primaries: 2,
-      fallbackCount: 1,
+      fallbackCount: 0,
       replied: 3,
       hinted: 1,
       durable: 2,
       durablePrimaries: 1,
     })
-    expect(writeCounts(played('a+ b? d>b b+'))).toMatchObject({
+    expect(writeCounts(played('a+ b? d>b'))).toMatchObject({ acknowledged: 2, primaries: 1, fallbackCount: 1 })
+    expect(writeCounts(played('a+ b? d>b b+', { ...PARAMS, required: 3 }))).toMatchObject({
       acknowledged: 2,
       primaries: 2,
       fallbackCount: 0,

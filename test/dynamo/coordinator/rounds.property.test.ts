@@ -1,6 +1,7 @@
 // Checks read and write rounds against a counting model, under random orders of answers, refusals, failures, late
-// replies and hedges. A write succeeds exactly when its W-th slot is filled, by a primary or by a fallback for it. A
-// read succeeds exactly when the R-th complete primary answers. Either fails only when it can no longer succeed.
+// replies and hedges. A write succeeds when its W-th slot is filled, by a primary or by a fallback for it, but until the
+// hedge delay it waits for primaries that can still make W. A read succeeds exactly when the R-th complete primary
+// answers. Either fails only when it can no longer succeed.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -195,7 +196,19 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
       expect(at).toBeLessThanOrEqual(DEADLINE_MS)
       if (verdict.state === 'met') {
         expect(slotsOf(upTo)).toBeGreaterThanOrEqual(required)
-        expect(slotsOf(before)).toBeLessThan(required)
+        const writtenIn = (some: readonly Heard[]): number =>
+          some.filter(({ answer }) => answer.type === 'written').length
+        // A primary whose send queue is full is asked again.
+        const mayStillWrite = (some: readonly Heard[]): string[] =>
+          members.primaries.filter(
+            (primary) =>
+              asked.has(primary) && !some.some(({ from, answer }) => from === primary && answer.type !== 'unreachable'),
+          )
+        const awaitsPrimaries = (some: readonly Heard[]): boolean =>
+          writtenIn(some) < required && writtenIn(some) + mayStillWrite(some).length >= required
+        if (slotsOf(before) >= required) expect(at <= HEDGE_MS && awaitsPrimaries(before)).toBe(true)
+        if (at < HEDGE_MS) expect(awaitsPrimaries(upTo)).toBe(false)
+        expect(verdict.counts.fallbackCount > 0).toBe(result.written.length < required)
       } else {
         expect(slotsOf(before)).toBeLessThan(required)
         // The answers that arrived before the deadline would not have been enough either.

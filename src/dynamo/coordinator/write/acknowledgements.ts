@@ -18,6 +18,7 @@ import {
 import type { RefusalReason } from '../../../support/protocol/messages.ts'
 import type { Hinted } from '../../replica/replica-service.ts'
 import type { PriorState, Written } from '../../replica/write-reply.ts'
+import type { OverdueMembers } from '../overdue-members.ts'
 import type { KeyPlan } from '../plan.ts'
 import {
   type Acknowledgement,
@@ -103,11 +104,18 @@ export class Acknowledgements {
     return inFlight.map(({ replica }) => replica).filter((member) => this.#quorum.writeTargets.includes(member))
   }
 
-  /** Whether W is met only with a doubted replica, and the primaries that have not answered could make up for it. */
-  mayReplaceDoubted(): boolean {
-    if (this.#doubted.length === 0 || this.tally.closed) return false
-    const missing = this.#required - (this.#written.length - this.#doubted.length)
-    return missing > 0 && missing <= this.unanswered().length
+  /**
+   * Whether W is met only with hints or doubted replicas, and outstanding answers could meet it without the hints, or
+   * without both. No answer is expected from the `overdue` primaries.
+   */
+  mayImprove(overdue: OverdueMembers): boolean {
+    if ((this.#hinted.length === 0 && this.#doubted.length === 0) || this.tally.closed) return false
+    const expected = this.unanswered().filter((primary) => !overdue.has(primary))
+    const written = this.#written.map(({ member }) => member)
+    const undoubted = written.filter((primary) => !this.#doubted.includes(primary))
+    const { others } = this.#quorum
+    const layouts = others === null ? [this.#quorum] : [this.#quorum, others]
+    return layouts.some((layout) => mayComplete(layout, written, expected) || mayComplete(layout, undoubted, expected))
   }
 
   /** The answers so far. Later ones do not change the result. */
@@ -124,6 +132,16 @@ export class Acknowledgements {
       tally: () => tally ?? tallyOf(this.#quorum, asked, written),
     }
   }
+}
+
+/** Whether the `counted` primaries fall short of a ring layout's W, and reach it together with the `expected` ones. */
+function mayComplete(
+  { primaries, w }: Pick<WriteQuorum, 'primaries' | 'w'>,
+  counted: readonly string[],
+  expected: readonly string[],
+): boolean {
+  const missing = w - primaries.filter((primary) => counted.includes(primary)).length
+  return missing > 0 && missing <= primaries.filter((primary) => expected.includes(primary)).length
 }
 
 /** The tally of a round that has asked the first `asked` primaries, and has got only these acknowledgements. */

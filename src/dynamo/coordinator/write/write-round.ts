@@ -1,6 +1,7 @@
 // One round of a quorum write (Dynamo, sections 4.5 and 4.6). It sends the write to all primary replicas, asks a
-// fallback to keep a hint for each one that is unreachable or slow, and reports its result as soon as W is met or
-// cannot be met. Outstanding requests continue in the background, and the round ends with the last of them.
+// fallback to keep a hint for each one that is unreachable or slow, and reports its result when W is met or cannot
+// be met. A hint counts only if the primaries cannot make W, or have not made it within the hedge delay. Outstanding
+// requests continue in the background, and the round ends with the last of them.
 //
 // `replicas/fan-out.ts` drives the round: `start` runs first, then `onReply` for each answer, `hedge` when replicas are
 // slow and `expire` at the deadline, with `evaluate` after each of them.
@@ -45,13 +46,14 @@ export interface RoundOwner {
 }
 
 /**
- * - `awaiting-w`: the caller waits until W is met, or cannot be met any more.
- * - `awaiting-undoubted`: W is met, but only with a doubted replica, which is one that cannot count towards a strict
- *   receipt, as when it is resyncing. The other primaries get one hedge delay to answer.
+ * - `awaiting-primaries`: the hedge delay has not passed. Even if W is met, the caller waits for primaries that can
+ *   take the place of a hint or of a doubted replica. A replica is doubted if it cannot count towards a strict receipt,
+ *   as when it is resyncing.
+ * - `awaiting-w`: the remaining primaries are late. The caller waits until W is met, or cannot be met any more.
  * - `met`, `failed`: the caller has the verdict. The round collects the remaining answers, to know who needs a hint.
  *   After `failed`, some replicas may still hold the write.
  */
-type WriteState = 'awaiting-w' | 'awaiting-undoubted' | 'met' | 'failed'
+type WriteState = 'awaiting-primaries' | 'awaiting-w' | 'met' | 'failed'
 
 /** The primary that a fallback stands in for, or null in a request to a primary. */
 type HintFor = string | null
@@ -78,7 +80,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   readonly #answers: Acknowledgements
   /** Whether a full replica would refuse the write. */
   readonly #needsRoom: boolean
-  #state: WriteState = 'awaiting-w'
+  #state: WriteState = 'awaiting-primaries'
   /** When the caller got the verdict, in monotonic time. */
   #reportedAt = 0
   /** Null until a primary is slow or absent. */
@@ -166,14 +168,15 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   }
 
   get #isCallerWaiting(): boolean {
-    return this.#state === 'awaiting-w' || this.#state === 'awaiting-undoubted'
+    return this.#state === 'awaiting-primaries' || this.#state === 'awaiting-w'
   }
 
   #decide(): void {
     const answers = this.#answers
     switch (answers.state) {
       case 'met':
-        return answers.mayReplaceDoubted() ? this.#awaitUndoubted() : this.#report()
+        if (this.#state === 'awaiting-primaries' && answers.mayImprove(this.#plan.overdue)) return
+        return this.#report()
       case 'failed':
         // The first refusals may already rule out W, but a 4xx promises "not applied", which only the last answer can
         // prove.
@@ -207,6 +210,7 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
   // ── a replica is slow, absent or refuses ─────────────────────────────────────────────────────────────────────────
 
   protected hedge(): void {
+    if (this.#state === 'awaiting-primaries') this.#state = 'awaiting-w'
     const { sloppy, fallbacks, overdue } = this.#plan
     if (!sloppy || fallbacks.length === 0) return
     for (const primary of this.#answers.unanswered()) {
@@ -291,14 +295,6 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
    */
   #mayLackWrite({ bootstrapping }: Written): boolean {
     return bootstrapping && this.#write.keyState === EMPTY_KEY_STATE
-  }
-
-  #awaitUndoubted(): void {
-    if (this.#state === 'awaiting-undoubted') return
-    this.#state = 'awaiting-undoubted'
-    this.after(this.fanOut.hedgeDelayMs(), () => {
-      if (this.#isCallerWaiting) this.#report()
-    })
   }
 
   #mayResend(primary: string): boolean {
