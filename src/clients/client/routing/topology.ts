@@ -17,7 +17,8 @@ import { Endpoint, type EndpointOptions } from './endpoint.ts'
 import { Fences } from './fences.ts'
 import { HedgedWrites } from './hedged-writes.ts'
 import { Hedges } from './hedges.ts'
-import { jsonReplyOf } from '../transport/http.ts'
+import type { Failure } from '../operations.ts'
+import { type JsonReply, jsonReplyOf } from '../transport/http.ts'
 import {
   type ClusterReport,
   identify,
@@ -220,6 +221,14 @@ export class Topology {
     this.#ringVersion = version
   }
 
+  /** Reads `path` at `endpoint`, or elsewhere if that falls silent, because a bucket's first call waits for it. */
+  async lookUp(endpoint: Endpoint, path: string, timeoutMs: number): Promise<JsonReply | Failure> {
+    const sent = endpoint.send({ method: 'GET', path }, timeoutMs)
+    const response = await this.hedges.unlessSilent(endpoint, sent, () => this.hasOther(endpoint, []))
+    const other = response === null ? this.#any([endpoint], clock.now()) : null
+    return jsonReplyOf(response ?? (await (other?.send({ method: 'GET', path }, timeoutMs) ?? sent)))
+  }
+
   /** Resolves when the ring for this replication factor is loaded, or could not be. */
   async loadRing(n: number): Promise<void> {
     if (!this.discovers) return
@@ -229,7 +238,7 @@ export class Topology {
     if (endpoint !== null) {
       known.isStale = false
       known.loading = (async () => {
-        const reply = jsonReplyOf(await endpoint.send({ method: 'GET', path: `/v1/ring?n=${n}` }, PROBE_TIMEOUT_MS))
+        const reply = await this.lookUp(endpoint, `/v1/ring?n=${n}`, PROBE_TIMEOUT_MS)
         const ring = reply.ok ? await ringOf(reply.json).catch(() => null) : null
         known.ring = ring ?? known.ring
         known.loading = null

@@ -138,7 +138,7 @@ export class SettingsCache {
 
   /** Loads the settings from one node now. Returns a failure only if a retry or another token may fix it. */
   async load(bucket: string, endpoint: Endpoint, timeoutMs: number): Promise<Failure | null> {
-    const reply = await ask(endpoint, bucket, timeoutMs)
+    const reply = jsonReplyOf(await endpoint.send({ method: 'GET', path: bucketPath(bucket) }, timeoutMs))
     if (reply.ok) void this.learn(bucket, reply.json, reply.headers)
     return reply.ok || (reply.fault === 'request' && reply.code !== 'unauthenticated') ? null : reply
   }
@@ -181,7 +181,7 @@ export class SettingsCache {
       endpoint = topology.choose(null, [], clock.now())
     }
     if (endpoint === null) return null
-    const reply = await ask(endpoint, bucket, LOOKUP_TIMEOUT_MS)
+    const reply = await topology.lookUp(endpoint, bucketPath(bucket), LOOKUP_TIMEOUT_MS)
     if (!reply.ok) return null
     cached.combines = Number(reply.headers['quorate-combines']) || null
     cached.narrows = 'quorate-narrows' in reply.headers
@@ -217,10 +217,6 @@ export class SettingsCache {
 
 function nonDefaultMode(mode: unknown): Mode | undefined {
   return typeof mode === 'string' && mode !== 'siblings' ? (mode as Mode) : undefined
-}
-
-async function ask(endpoint: Endpoint, bucket: string, timeoutMs: number): Promise<JsonReply | Failure> {
-  return jsonReplyOf(await endpoint.send({ method: 'GET', path: bucketPath(bucket) }, timeoutMs))
 }
 
 export function isMajority(level: unknown, n: number): boolean {
