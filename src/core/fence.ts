@@ -1,18 +1,20 @@
-// A fence lets a client retry a PUT or DELETE in a `siblings` or `lww` bucket while another node may still hold the first
+// A fence lets a client retry a PUT or DELETE in a `siblings` or `lww` bucket while another node may still hold an earlier
 // attempt. `dynamo/coordinator/write/fence.ts` has the rules.
 
+/** The times between which an attempt gets its timestamp, in milliseconds since the epoch. */
 export interface Fence {
-  /** The time that separates the first attempt of a write from its retries, in milliseconds since the epoch. */
-  readonly atMs: number
-  /** 16 hex digits that no other write of the same key has. */
+  /** 0 for a first attempt. For a retry, the `untilMs` of the attempt before it. */
+  readonly afterMs: number
+  readonly untilMs: number
+  /** 16 hex digits that the attempts of one write share, and that no other write of the same key has. */
   readonly id: string
 }
 
-/** The text of a fence: its time, a dot and its id. */
-export const FENCE_TEXT: RegExp = /^[0-9]{1,15}\.[0-9a-f]{16}$/
+/** The text of a fence: its two times and its id, separated by dots. */
+export const FENCE_TEXT: RegExp = /^[0-9]{1,15}\.[0-9]{1,15}\.[0-9a-f]{16}$/
 
 /** The text must match `FENCE_TEXT`. */
 export function parseFence(text: string): Fence {
-  const dotAt = text.indexOf('.')
-  return { atMs: Number(text.slice(0, dotAt)), id: text.slice(dotAt + 1) }
+  const [afterMs, untilMs, id = ''] = text.split('.')
+  return { afterMs: Number(afterMs), untilMs: Number(untilMs), id }
 }

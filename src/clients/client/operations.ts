@@ -39,7 +39,7 @@ export interface Operation {
   needsIdempotencyKey?: boolean | undefined
   /** On a retry under an idempotency key: the time since the first attempt. See also `routing/hedged-writes.ts`. */
   retryAgeMs?: number | undefined
-  /** On a first attempt that may be hedged: the only generation of the bucket in which it may apply. */
+  /** On an attempt that may be hedged: the only generation of the bucket in which it may apply. */
   hedgeGeneration?: number | undefined
   /** The text of the attempt's fence (`routing/fences.ts`). */
   fence?: string | undefined

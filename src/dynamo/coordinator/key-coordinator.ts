@@ -35,7 +35,7 @@ import {
 } from './write/delete-decisions.ts'
 import { ExpiryRecorder, type ExpiryRecorderDeps } from './write/expiry-recorder.ts'
 import { diagnosticsOf, Explanation } from './explanation.ts'
-import { isAfterFence, missesFence, outsideFence, timestampMaxOf } from './write/fence.ts'
+import { isFencedRetry, missesFence, outsideFence, timestampMaxOf } from './write/fence.ts'
 import { writeWithLease, writePlaceholder } from './write/lease-write.ts'
 import { lifetimeOf, writeAgain, writeNewVersion } from './write/new-version.ts'
 import type {
@@ -229,8 +229,8 @@ export class KeyCoordinator {
     const superseded = countSuperseded(found.keyState, visible, context)
     const mayBeHidden = visible.length === 0 && deps.mayHaveLost(options.bucket, options.key)
     const needsTombstone = superseded > 0 || mayBeHidden || mayCoverUnread(plan, found.keyState, visible, context)
-    // The tombstone of a retry puts the key past the fence, so that the first attempt cannot delete a later value.
-    if (needsTombstone || isAfterFence(options)) {
+    // A later value must follow the tombstone of a retry, so that no earlier attempt can delete that value.
+    if (needsTombstone || isFencedRetry(options)) {
       const timestampMax = timestampMaxOf(options)
       const draft = { content: null, context, token: null, arrivedAt, timestampMax, lifetimeMs: null, read: found }
       const written = await writeNewVersion(deps, reach, { plan, explanation }, draft)

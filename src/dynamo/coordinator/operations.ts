@@ -82,9 +82,9 @@ export interface RetryOptions {
   readonly idempotencyKey?: string
   /** If this is a retry under `idempotencyKey`: how long ago the first attempt was sent. */
   readonly retryAgeMs?: number
-  /** Marks a first attempt whose client may retry before its deadline. It runs only in this generation of its bucket. */
+  /** Marks an attempt whose client may retry before its deadline. It runs only in this generation of its bucket. */
   readonly hedgeGeneration?: number
-  /** Separates such a first attempt of a PUT or DELETE from its retries, in `siblings` and `lww` (`write/fence.ts`). */
+  /** Orders the attempts of a PUT or DELETE, in `siblings` and `lww` (`write/fence.ts`). */
   readonly fence?: Fence
   /** How many of a client's writes this one stands for. See `core/combined-writes.ts`. */
   readonly combines?: number
@@ -356,7 +356,7 @@ type FailureCause =
    * this other `generation`.
    */
   | { readonly type: 'hedge-refused'; readonly generation?: number }
-  /** A first attempt needed a timestamp after its fence, or a retry came before it. `nowMs` is the node's hybrid time. */
+  /** The attempt cannot get a timestamp within its fence. `nowMs` is the node's hybrid time. */
   | { readonly type: 'outside-fence'; readonly nowMs: number; readonly outcome: 'not-applied' | 'unknown' }
   | { readonly type: 'not-serving'; readonly detail: string }
   | UpgradeRequired

@@ -120,7 +120,7 @@ export const COUNT: OptionType<number> = {
 }
 
 export const FENCE: OptionType<string> = {
-  wanted: 'a whole number of milliseconds since 1970, a dot and 16 lower-case hex digits',
+  wanted: 'two times in milliseconds since 1970 and 16 lower-case hex digits, separated by dots',
   parse: (text) => (FENCE_TEXT.test(text) ? text : undefined),
   schema: Type.String({ pattern: FENCE_TEXT.source }),
   pattern: FENCE_TEXT,

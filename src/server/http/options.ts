@@ -172,13 +172,13 @@ export const OPTIONS = {
     { header: 'quorate-hedge-generation', field: 'hedgeGeneration' },
     COUNT,
     ['put', 'delete', 'touch', 'increment'],
-    'On the first attempt of a write that may be retried before its deadline, with Quorate-Fence or an atomic write’s Idempotency-Key: the bucket’s Quorate-Generation. In another generation, or if an atomic key does not remember as far back as Quorate-Retry-Age, the attempt fails with `hedge-refused`.',
+    'On an attempt that may be retried before its deadline, under Quorate-Fence or an atomic write’s Idempotency-Key: the bucket’s Quorate-Generation. In another generation, or if an atomic key does not remember as far back as Quorate-Retry-Age, the attempt fails with `hedge-refused`.',
   ),
   fence: option(
     { header: 'quorate-fence', field: 'fence' },
     FENCE,
     ['put', 'delete'],
-    'In `siblings` and `lww` buckets: a time that separates the attempts of one write, and a random id that they share. The first attempt, which has Quorate-Hedge-Generation, gets a timestamp up to that time, and a retry a later one. Otherwise the attempt fails with `outside-fence`.',
+    'In `siblings` and `lww` buckets: two times, and a random id that the attempts of one write share. The attempt gets a timestamp after the first time and up to the second, or fails with `outside-fence`. The first time is 0 for a first attempt, and for a retry it is the second time of the attempt before.',
   ),
   lease: option(
     { header: 'quorate-lease', field: 'lease' },

@@ -93,7 +93,7 @@ function refuse(call: Call, detail: string, view: ClusterView | null): void {
 }
 
 /**
- * Answers a first attempt that its client must not hedge, and returns whether it did. The retry may have been dropped
+ * Answers an attempt that its client must not hedge, and returns whether it did. The retry may have been dropped
  * with another generation, or the bucket's mode may ignore the fence.
  */
 function refuseHedge(call: Call, conflict: ConflictMode, view: ClusterView | null): boolean {

@@ -50,6 +50,43 @@ test('calls fail over from a frozen node, and the writes that it reads later und
   for (const bucket of buckets) expect(await bucket.getMany(keys, { r: 'all' })).toEqual(keys.map(() => 3))
 }, 180_000)
 
+test('a first attempt that a killed node has stored alone brings back no value', { timeout: 180_000 }, async () => {
+  const db = await open()
+  const bucket = await db.siblings<string>('stranded', { codec: 'text' })
+  const lone = (await open({ discover: false }, cluster.node(1).url)).bucket<string>('stranded', { codec: 'text' })
+  // A large value goes to its key's first primary replica.
+  const old = 'old'.repeat(10_000)
+  const keys: string[] = []
+  for (let at = 0; keys.length < 4; at++) {
+    const { receipt } = await bucket.set(`key-${at}`, old, { w: 'all' })
+    if (receipt.node === 'node-1') keys.push(`key-${at}`)
+  }
+  const entries = await Promise.all(keys.map((key) => bucket.getEntry(key)))
+
+  // What the frozen nodes have not read is lost with them.
+  const others = [0, 2]
+  for (const other of others) process.kill(cluster.node(other).pid!, 'SIGSTOP')
+  const stranded = 'new'.repeat(10_000)
+  const sets = Promise.all(keys.map((key, at) => bucket.set(key, stranded, { context: entries[at]!.context })))
+  const isStored = async (): Promise<boolean> => (await lone.getMany(keys, { r: 1 })).every((one) => one === stranded)
+  await expect.poll(isStored, { timeout: 60_000 }).toBe(true)
+  await lone.set('flushes the log', '', { w: 1, context: null })
+  await Promise.all([1, ...others].map((node) => cluster.kill(node)))
+  await Promise.all(others.map((other) => cluster.restart(other)))
+  await sets
+  await bucket.setMany(keys.slice(0, 2).map((key) => [key, 'later']))
+  await bucket.deleteMany(keys.slice(2))
+  await cluster.restart(1)
+
+  const found = await Promise.all(keys.map((key) => bucket.getEntry(key, { r: 'all' })))
+  expect(found.map(({ siblings }) => siblings.map(({ value }) => value.slice(0, 5)))).toEqual([
+    ['later'],
+    ['later'],
+    [],
+    [],
+  ])
+})
+
 test('a set without a read quorum replaces what the client last saw', { timeout: 180_000 }, async () => {
   const bucket = (await open()).bucket<string>('split')
   await bucket.set('key', 'before', { w: 'all' })

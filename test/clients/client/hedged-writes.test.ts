@@ -1,17 +1,21 @@
-// An atomic write leaves a silent node early, and its first attempt can neither count again nor overtake a later call.
+// A write leaves a silent node early, and its first attempt can neither count again nor overtake a later call.
 
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Bucket, connect } from '../../../src/clients/client/index.ts'
 import { clock } from '../../../src/clients/client/time.ts'
+import { type Fence, parseFence } from '../../../src/core/fence.ts'
 import { type Answer, problem, type Received, type StubNode, stubNode, success } from './stub-node.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 const patiently = { timeout: 50_000 }
 
 const DONE = success(200, 'c', { value: 1 }, 'linearizable')
+const STORED = success(204, 'c')
 const ageOf = ({ headers }: Received): number => Number(headers['quorate-retry-age'] ?? 0)
 const generationOf = ({ headers }: Received): unknown => headers['quorate-hedge-generation']
 const writesAt = ({ received }: StubNode): Received[] => received.filter(({ method }) => method !== 'GET')
+
+const LARGE = 'x'.repeat(20_000)
 
 interface Members {
   readonly bucket: Bucket<unknown>
@@ -27,10 +31,12 @@ interface Members {
 async function members(
   answer: (isFirst: boolean, request: Received) => Answer = () => DONE,
   features: Record<string, string> = { 'quorate-hedges': '?1' },
+  settings: object = { n: 3, conflict: 'atomic' },
 ): Promise<Members> {
+  const done = 'r' in settings ? STORED : DONE
   const start = (isFirst: boolean): Promise<StubNode> =>
     stubNode((request) =>
-      request.method === 'GET' || request.path.endsWith('/ready') ? DONE : answer(isFirst, request),
+      request.method === 'GET' || request.path.endsWith('/ready') ? done : answer(isFirst, request),
     )
   const nodes = await Promise.all([start(true), start(true), start(false)])
   const [first, alias, second] = nodes
@@ -38,15 +44,16 @@ async function members(
     const self = node === alias ? first : node
     node.members = [first, second].map(({ url }) => ({ name: url, status: url === self.url ? 'self' : 'alive' }))
     node.preferenceLists = [[0, 1]]
-    node.settings = { n: 3, conflict: 'atomic' }
+    node.settings = settings
     node.bucketHeaders = { 'quorate-generation': '4', ...features }
   }
   const db = await connect([first.url, alias.url, second.url], { timeout: '60s' })
   onTestFinished(() => db.close())
   const bucket = db.bucket('b')
+  // Calls go to the first primary replica only if they may not join others, which a large value may not.
   do {
     first.received.length = 0
-    for (const _node of nodes) await bucket.set('ready', 1)
+    for (const _node of nodes) await bucket.set('ready', LARGE)
   } while (first.received.length < nodes.length)
   for (const { received } of nodes) received.length = 0
   const freeze = (): (() => void) => {
@@ -120,4 +127,90 @@ test('a write that times out at a member which answers probes is not retried at 
   const { bucket, first, alias, second } = await members((isFirst) => (isFirst ? 'hang' : DONE))
   await bucket.set('k', 1, { timeout: '3s' })
   expect([first, alias, second].map((node) => writesAt(node).length)).toEqual([1, 0, 1])
+})
+
+describe('a plain write', () => {
+  /** The nodes' clocks are years away from the client's. */
+  const NODE_MS = 1_000_000_000_000
+  const FEATURES = { 'quorate-hedges': '?1', 'quorate-fences': String(NODE_MS) }
+  const SETTINGS = { n: 3, r: 2, w: 2, conflict: 'siblings' }
+  const isFenced = ({ headers }: Received): boolean => 'quorate-fence' in headers
+  const fenceOf = ({ headers }: Received): Fence => parseFence(String(headers['quorate-fence']))
+  const followerOf = ({ untilMs, id }: Fence): object => ({ afterMs: untilMs, id })
+
+  test.for(['siblings', 'lww'])(
+    'in %s goes to another member before its deadline, with its fence',
+    async (conflict) => {
+      const { bucket, first, second, freeze } = await members(() => STORED, FEATURES, { ...SETTINGS, conflict })
+      freeze()
+      const startedAt = performance.now()
+      await bucket.set('k', LARGE)
+      const [attempt, retry] = [writesAt(first)[0]!, writesAt(second)[0]!]
+      expect([attempt, retry].map(generationOf)).toEqual(['4', '4'])
+      expect(fenceOf(attempt).afterMs).toBe(0)
+      expect(fenceOf(retry)).toMatchObject(followerOf(fenceOf(attempt)))
+      expect(fenceOf(attempt).untilMs - NODE_MS).toBeLessThan(120_000)
+      expect(retry.at - startedAt).toBeGreaterThanOrEqual(150)
+      expect(retry.at).toBeLessThan(Number(attempt.headers['quorate-deadline']) - clock.originMs)
+    },
+  )
+
+  test('starts again with a later fence if its first attempt came too late', async () => {
+    const sent: Received[] = []
+    const late = problem(409, 'outside-fence', { outcome: 'not-applied', nowMs: NODE_MS + 600_000 })
+    const { bucket } = await members((_, request) => (sent.push(request) === 1 ? late : STORED), FEATURES, SETTINGS)
+    await bucket.set('k', 1)
+    expect(sent.map(generationOf)).toEqual(['4', '4'])
+    expect(fenceOf(sent[1]!).afterMs).toBe(0)
+    expect(fenceOf(sent[1]!).untilMs).toBeGreaterThan(NODE_MS + 600_000)
+  })
+
+  test('follows its first fence after a broken connection, and waits for a node whose clock is behind', async () => {
+    const sent: Received[] = []
+    const answer = (_: boolean, request: Received): Answer => {
+      const early = problem(409, 'outside-fence', { outcome: 'not-applied', nowMs: fenceOf(request).afterMs - 300 })
+      return (['reset', early] as const)[sent.push(request) - 1] ?? STORED
+    }
+    const { bucket } = await members(answer, FEATURES, SETTINGS)
+    await bucket.delete('k')
+    const follower = followerOf(fenceOf(sent[0]!))
+    expect(sent.slice(1).map(fenceOf)).toMatchObject([follower, follower])
+    expect(sent[2]!.at - sent[1]!.at).toBeGreaterThanOrEqual(299)
+  })
+
+  test.for([
+    ['not-applied', 'fulfilled'],
+    ['unknown', 'rejected'],
+  ])('whose retry fails as %s is %s when its first attempt succeeds', async ([outcome, status]) => {
+    const answer = (isFirst: boolean): Answer => (isFirst ? STORED : problem(507, 'storage-full', { outcome }))
+    const { bucket, second, freeze } = await members(answer, FEATURES, SETTINGS)
+    const thaw = freeze()
+    const settled = Promise.allSettled([bucket.set('k', LARGE)])
+    await expect.poll(() => writesAt(second).length, patiently).toBe(1)
+    thaw()
+    expect(await settled).toMatchObject([{ status }])
+  })
+
+  test.for<[string, Answer]>([
+    ['an unknown header', problem(400, 'bad-header', { header: 'quorate-fence' })],
+    ['an unknown field', problem(422, 'unknown-property', { properties: ['fence'] })],
+    ['the mode of its bucket', problem(409, 'hedge-refused')],
+  ])('that is refused for %s starts again without a fence', async ([, refusal]) => {
+    const sent: Received[] = []
+    const { bucket } = await members((_, request) => (sent.push(request) === 1 ? refusal : STORED), FEATURES, SETTINGS)
+    for (const key of ['k', 'other']) await bucket.set(key, 1)
+    expect(sent.map(isFenced)).toEqual([true, false, false])
+    expect(sent.map(generationOf)).toEqual(['4', undefined, undefined])
+  })
+
+  test.for<[string, Record<string, string>, object]>([
+    ['beside an older member', { 'quorate-hedges': '?1' }, SETTINGS],
+    ['with two replicas', FEATURES, { ...SETTINGS, n: 2 }],
+    ['in a counter bucket', FEATURES, { ...SETTINGS, conflict: 'counter' }],
+  ])('has no fence %s', async ([, features, settings]) => {
+    const { bucket, first, alias, second } = await members(() => STORED, features, settings)
+    await bucket.delete('k')
+    const sent = [first, alias, second].flatMap(writesAt)
+    expect(sent.map((request) => [isFenced(request), generationOf(request)])).toEqual([[false, undefined]])
+  })
 })

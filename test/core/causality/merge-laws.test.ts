@@ -5,6 +5,8 @@ import { describe, expect, test } from 'vitest'
 import {
   areDuplicateAttempts,
   isObsoleteAttempt,
+  fencedTokenOf,
+  provisionalTokenOf,
   tokenTombstonesOf,
   withoutDuplicateAttempts,
 } from '../../../src/core/causality/attempts.ts'
@@ -102,21 +104,23 @@ describe.each(['siblings', 'lww'] as const)('merging %s', (conflict) => {
     fc.assert(
       fc.property(
         keyStatesOfHistory(conflict),
-        fc.array(fc.tuple(fc.nat(2), fc.nat(3), fc.boolean()), { maxLength: 8 }),
+        fc.array(fc.tuple(fc.nat(2), fc.nat(3), fc.boolean(), fc.nat(2)), { maxLength: 8 }),
         anyDots,
         (keyStates, steps, others) => {
           let record: KeyRecord | undefined
           // Other keys of the partition have dots of the same actors.
           const clock = DotSet.of(...others.map((dot) => ({ ...dot, counter: dot.counter + 3 })))
           let counter = 100
-          for (const [from, kind, isKnown] of steps) {
+          for (const [from, kind, isKnown, tokenKind] of steps) {
             let keyState = keyStates[from]!
             if (kind > 0) {
               const context = kind === 1 || !record ? keyState.seen : keyStateOf(record, clock).seen
               const timestamp =
                 Math.max(0, ...[...keyState.versions, ...(record?.versions ?? [])].map((v) => v.timestamp)) + 1
               const dot = { actor: ACTORS[from]!, counter: ++counter }
-              keyState = writeKeyState({ dot, timestamp, expiresAtMs: null, token: null, content: null }, context, [])
+              const provisional = provisionalTokenOf(fencedTokenOf('4444444444444444'))
+              const token = [null, provisional, { ...provisional, contextTimestamp: 1 }][tokenKind]!
+              keyState = writeKeyState({ dot, timestamp, expiresAtMs: null, token, content: null }, context, [])
             }
             // A context may name dots that this replica lacks, or that it already has.
             if (isKnown) clock.addAll(keyState.seen.subtract(DotSet.of(...keyState.versions.map((v) => v.dot))))

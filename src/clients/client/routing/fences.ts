@@ -1,13 +1,13 @@
-// The client's side of a fenced write. A fence is a time on the nodes' clocks. A node gives the first attempt of a write a
-// timestamp up to the fence, and a retry a later one, so a first attempt that turns up late cannot undo what followed
-// the retry. `dynamo/coordinator/write/fence.ts` has the nodes' side.
+// The client's side of a fenced write. A fence is an interval on the nodes' clocks, within which an attempt gets its
+// timestamp. The fence of a retry begins where that of the attempt before it ends, so an attempt that turns up late cannot
+// undo what followed its retry. `dynamo/coordinator/write/fence.ts` has the nodes' side.
 //
-// The nodes enforce that order. This file only decides how long a write may have to wait: a near fence allows an early
-// retry, but a node refuses a first attempt that reaches it after the fence.
+// The nodes enforce that order. This file only decides how long a write may have to wait: a fence that ends soon allows
+// an early retry, but a node refuses an attempt that reaches it after the end.
 //
 // There are no timers or I/O here, so that the simulator's clients can follow the same rules. `now` is monotonic time.
 
-/** The least time that a first attempt has to reach its node. */
+/** The least time that an attempt has to reach its node. */
 const LEAD_MS_MIN = 150
 /** A large request gets more time, in case the network is slow. */
 const BYTES_PER_MS = 4096
@@ -17,26 +17,30 @@ const HALF_LIFE_MS = 1000
 const CLOCK_MEMORY_MS = 60_000
 /** How far the clocks of two nodes may differ, with room to spare. */
 const SKEW_MS_MAX = 1000
-/** After this many refusals, a write is sent as a retry, which no fence limits. Its key may have a future timestamp. */
+/** After this many refusals, the fence of a write has no end. Its key may have a timestamp in the future. */
 const REFUSALS_MAX = 3
+/** The start of a fence that delays nothing, but still marks its attempt as a retry. */
+const LONG_AGO_MS = 1
+const NEVER_MS = 999_999_999_999_999
 
+/** As in `core/fence.ts`. */
 export interface Fence {
-  /** The time on the nodes' clocks, in milliseconds since the epoch. */
-  readonly atMs: number
-  /** The writes of one request share an id, because no two of them have the same key. */
+  readonly afterMs: number
+  readonly untilMs: number
   readonly id: string
 }
 
-/** The fence of a request, and its times on the client's monotonic clock. */
+/** The fence for the first attempts in a request. They can share an id, because no two of them have the same key. */
 export interface PlacedFence extends Fence {
+  /** This and the following times are on the client's monotonic clock. */
   readonly sentAt: number
-  readonly passesAt: number
+  readonly endsAt: number
   /** When the request's deadline has passed on every node whose clock is within the bound. */
   readonly lapsesAt: number
 }
 
-export function fenceText({ atMs, id }: Fence): string {
-  return `${atMs}.${id}`
+export function fenceText({ afterMs, untilMs, id }: Fence): string {
+  return `${afterMs}.${untilMs}.${id}`
 }
 
 /** Places the fences of one client. It takes the time from the nodes, so the client's own wall clock does not matter. */
@@ -69,64 +73,78 @@ export class Fences {
     this.#roundTripAt = now
   }
 
-  /** The fence for a request that leaves now. It is never later than the request's deadline. */
+  /** The fence for a request that leaves now. It never ends later than the request's deadline. */
   place(now: number, timeoutMs: number, bytes: number): PlacedFence {
     const leadMs = Math.min(timeoutMs, Math.max(LEAD_MS_MIN, 2 * this.#roundTripMs) + bytes / BYTES_PER_MS)
     return {
-      atMs: Math.floor(this.#originMs + now + leadMs),
+      afterMs: 0,
+      untilMs: Math.floor(this.#originMs + now + leadMs),
       id: this.#newId(),
       sentAt: now,
-      passesAt: now + leadMs + 1,
+      endsAt: now + leadMs + 1,
       lapsesAt: now + timeoutMs + SKEW_MS_MAX,
     }
   }
 }
 
-/** The attempts of one write. Each is a first attempt with a new fence, until one may have been applied. */
+/** The attempts of one write. Each counts as a first attempt until one may have been applied. */
 export class FencedWrite {
-  /** The fence of the latest first attempt. It is set when that attempt is sent. */
-  fence: PlacedFence | null = null
   readonly #fences: Fences
-  #isInDoubt = false
+  /** The fence of the latest attempt. */
+  #sent: PlacedFence | null = null
+  /** The fence that a retry must follow: the one that ends last among the attempts in doubt, with the write's id. */
+  #doubted: PlacedFence | null = null
   #refusals = 0
-  /** When the fence passes on the node that has refused a retry. */
-  #passesAt = 0
 
   constructor(fences: Fences) {
     this.#fences = fences
   }
 
-  /** Whether the next attempt is a first attempt. Only such an attempt may be left behind at a silent node. */
-  get isFirst(): boolean {
-    return this.fence === null || (!this.#isInDoubt && this.#refusals < REFUSALS_MAX)
+  /** Whether the fence of the next attempt has an end. Only such an attempt may be left behind at a silent node. */
+  get isBounded(): boolean {
+    return this.#refusals < REFUSALS_MAX
   }
 
-  /** Records that an attempt was left behind, or that its outcome is unknown. */
+  /** Returns the fence of an attempt that leaves in the request for which `placed` was made. */
+  begin(placed: PlacedFence): Fence {
+    const doubted = this.#doubted
+    this.#sent = placed
+    if (doubted === null && this.isBounded) return placed
+    // A time that came from a wrong clock may never pass, so it is dropped once it has lapsed.
+    const afterMs = doubted !== null && placed.sentAt < doubted.lapsesAt ? doubted.untilMs : LONG_AGO_MS
+    return { afterMs, untilMs: this.isBounded ? placed.untilMs : NEVER_MS, id: doubted?.id ?? placed.id }
+  }
+
+  /** Records that the latest attempt was left behind, or that its outcome is unknown. */
   noteDoubt(): void {
-    this.#isInDoubt = true
+    const sent = this.#sent
+    const doubted = this.#doubted
+    if (sent === null || (doubted !== null && doubted.untilMs >= sent.untilMs)) return
+    this.#doubted = { ...sent, id: doubted?.id ?? sent.id }
   }
 
-  /** Records that a node has refused an attempt. `nodeMs` is its time, if the attempt was outside its fence. */
+  /** Records that a node has refused the latest attempt. `nodeMs` is its time, if the attempt was outside its fence. */
   noteRefusal(nodeMs: number | undefined, now: number): void {
-    const { fence } = this
-    if (fence !== null && nodeMs !== undefined) {
-      this.#fences.setTime(nodeMs, now)
-      if (this.isFirst) this.#fences.noteRoundTrip(fence.sentAt, now)
-      else this.#passesAt = now + (fence.atMs - nodeMs) + 1
+    const doubted = this.#doubted
+    if (nodeMs !== undefined && doubted !== null && nodeMs <= doubted.untilMs && now < doubted.lapsesAt) {
+      // The attempt was too early for that node's clock.
+      this.#doubted = { ...doubted, endsAt: now + (doubted.untilMs - nodeMs) + 1 }
+      return
     }
     this.#refusals++
+    if (nodeMs === undefined || this.#sent === null) return
+    this.#fences.setTime(nodeMs, now)
+    this.#fences.noteRoundTrip(this.#sent.sentAt, now)
   }
 
-  /** How long a retry must still wait for the fence. */
+  /** How long the next attempt must wait for the end of an earlier fence. */
   waitMs(now: number): number {
-    if (this.fence === null) return 0
-    const { passesAt, lapsesAt } = this.fence
-    return Math.max(0, Math.min(Math.max(passesAt, this.#passesAt), lapsesAt) - now)
+    const doubted = this.#doubted
+    return doubted === null ? 0 : Math.max(0, Math.min(doubted.endsAt, doubted.lapsesAt) - now)
   }
 
-  /** The fence of a retry. A time that came from a wrong clock may never pass, so it is dropped once it has lapsed. */
-  retryFence(now: number): Fence | null {
-    const { fence } = this
-    return fence === null || now < fence.lapsesAt ? fence : { atMs: 0, id: fence.id }
+  /** How long the latest attempt may still be awaited at a silent node without delaying its retry. */
+  graceMs(now: number): number {
+    return Math.max(0, (this.#sent?.endsAt ?? now) - now)
   }
 }

@@ -2,7 +2,7 @@
 // first attempt.
 //
 // An ordinary retry starts after the first attempt's deadline, which keeps that attempt from applying. A hedged write
-// starts earlier, so the first attempt must be made harmless in another way. In `siblings` and `lww`, a fence does that
+// starts earlier, so that attempt must be made harmless in another way. In `siblings` and `lww`, a fence does that
 // (`fences.ts`). An atomic key decides all attempts in one order, and remembers the result under the idempotency key. Two
 // rules cover the cases in which it has no result:
 //

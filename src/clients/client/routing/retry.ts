@@ -2,9 +2,7 @@
 // deadline leaves no room for more. `next-step.ts` decides what follows a failed attempt.
 //
 // An attempt at a silent address may be left behind, and is then said to be hedged. A read takes whichever answer comes
-// first. A write leaves only its first attempt behind, because only that one is made harmless (`hedged-writes.ts`).
-//
-// Invariant: the retries of a write are always awaited, so none is pending when the next call for the key starts.
+// first. A write leaves behind only an attempt that cannot undo its retry (`hedged-writes.ts`), and then awaits the retry.
 
 import { type Call, NO_RESPONSE } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
@@ -36,11 +34,12 @@ export interface Attempts<T> {
 export interface WriteRules {
   /** Whether the attempt that was just sent may be left behind. */
   readonly mayBeHedged: boolean
-  /** Whether the next attempt is a retry, which must wait for `retryDelayMs`. */
-  readonly isRetry: boolean
   /** Whether the success of the attempt that was left behind is the write's result, although its retries have failed. */
-  readonly takesFirstResult: boolean
-  retryDelayMs(): number
+  readonly takesHedgedResult: boolean
+  /** How long the next attempt must wait. */
+  delayMs(): number
+  /** How long it is until the attempt that was just sent may be retried. */
+  graceMs(): number
   noteHedged(): void
 }
 
@@ -62,7 +61,7 @@ class Retries<T extends { readonly ok: true }> {
   #retryAfterMs = 0
   #backoffs = 0
   #attemptMsMax = ATTEMPT_MS_MAX
-  /** The success of the attempt that was left behind, or null if it fails. */
+  /** The success of the attempt that was last left behind, or null if it fails. */
   #hedged: Promise<T | null> | null = null
 
   constructor(topology: Topology, call: Call, attempts: Attempts<T>) {
@@ -76,7 +75,7 @@ class Retries<T extends { readonly ok: true }> {
     const { route, write } = this.#attempts
     try {
       for (;;) {
-        const delayMs = write?.isRetry === true ? write.retryDelayMs() : 0
+        const delayMs = write?.delayMs() ?? 0
         if (delayMs > 0 && call.stopped === null) await call.pause(Math.ceil(delayMs))
         call.throwIfStopped()
         const now = clock.now()
@@ -85,9 +84,9 @@ class Retries<T extends { readonly ok: true }> {
         if (success !== null) return success
       }
     } catch (error) {
-      // A write in doubt keeps its place in the key's queue until its first attempt has ended.
-      const first = write && call.isInDoubt ? await this.#hedged : null
-      if (first !== null && write?.takesFirstResult === true) return first
+      // A write in doubt keeps its place in the key's queue until the attempt that was left behind has ended.
+      const success = write && call.isInDoubt ? await this.#hedged : null
+      if (success !== null && write?.takesHedgedResult === true) return success
       throw error
     }
   }
@@ -143,10 +142,10 @@ class Retries<T extends { readonly ok: true }> {
 
   /** The answer of a silent address if it comes before a retry may start, and otherwise null. */
   async #inGrace(answer: Promise<T | Failure>): Promise<T | Failure | null> {
-    const delayMs = this.#attempts.write?.retryDelayMs() ?? 0
-    if (delayMs === 0) return null
+    const graceMs = this.#attempts.write?.graceMs() ?? 0
+    if (graceMs === 0) return null
     let timer: NodeJS.Timeout | undefined
-    const passed = new Promise<null>((resolve) => (timer = setTimeout(() => resolve(null), Math.ceil(delayMs))))
+    const passed = new Promise<null>((resolve) => (timer = setTimeout(() => resolve(null), Math.ceil(graceMs))))
     return Promise.race([answer, passed]).finally(() => clearTimeout(timer))
   }
 

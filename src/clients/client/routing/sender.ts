@@ -40,7 +40,7 @@ interface Pending {
   readonly operation: Operation
   readonly timeoutMs: number
   readonly bytes: number
-  /** Set for a first attempt, which gets its fence when it leaves the queue. */
+  /** Set for an attempt that gets its fence when it leaves the queue. */
   readonly fenced: FencedWrite | null
   readonly resolve: (result: Result) => void
   /** Whether the operation shares no request with other operations. */
@@ -216,17 +216,17 @@ class NodeQueue {
     this.#schedule()
   }
 
-  /** Gives the first attempts of a request one fence, so that the node can run them together. Returns whether it has any. */
+  /** Places the fences of a request, and returns whether it has any. First attempts share one, so they run together. */
   #placeFence(members: readonly Pending[], now: number): boolean {
     const first = members.find(({ fenced }) => fenced !== null)
     if (first === undefined) return false
     const bytes = members.reduce((sum, pending) => sum + pending.bytes, 0)
-    const fence = this.#fences.place(now, first.timeoutMs, bytes)
-    const text = fenceText(fence)
+    const placed = this.#fences.place(now, first.timeoutMs, bytes)
+    const text = fenceText(placed)
     for (const { operation, fenced } of members) {
       if (fenced === null) continue
-      fenced.fence = fence
-      operation.fence = text
+      const fence = fenced.begin(placed)
+      operation.fence = fence === placed ? text : fenceText(fence)
     }
     return true
   }

@@ -1,4 +1,4 @@
-// Prepares each attempt of a write, and decides whether a retry is safe. A first attempt is prepared so that it may be
+// Prepares each attempt of a write, and decides whether a retry is safe. An attempt is prepared so that it may be
 // hedged (`routing/hedged-writes.ts`), if its bucket allows that.
 //
 // In an atomic bucket a write must take effect at most once: a second attempt of a plain write could undo what another
@@ -6,7 +6,7 @@
 
 import type { Call } from '../routing/call.ts'
 import type { Endpoint } from '../routing/endpoint.ts'
-import { FencedWrite, fenceText } from '../routing/fences.ts'
+import { FencedWrite } from '../routing/fences.ts'
 import { REPLICAS_MIN } from '../routing/hedged-writes.ts'
 import type { Failure, Operation, Success } from '../operations.ts'
 import type { WriteRules } from '../routing/retry.ts'
@@ -36,7 +36,7 @@ export class WriteAttempts implements WriteRules {
   #firstAt = 0
   #isRemembered = false
   #isHedgeRefused = false
-  /** Whether an attempt other than the one that was left behind may still be applied. */
+  /** Whether an attempt after the one that was last left behind may still be applied. */
   #isAnswerInDoubt = false
 
   constructor(deps: WriteAttemptsDeps, call: Call, operation: Operation, stays: boolean) {
@@ -50,20 +50,21 @@ export class WriteAttempts implements WriteRules {
     return this.#operation.hedgeGeneration !== undefined && !this.#stays
   }
 
-  get isRetry(): boolean {
-    return this.#fenced?.isFirst === false
-  }
-
   /** Without an atomic key to refuse it, a retry in doubt could still replace what follows the write. */
-  get takesFirstResult(): boolean {
+  get takesHedgedResult(): boolean {
     return this.#isRemembered || (!this.#isAnswerInDoubt && this.#call.waitingFor === null)
   }
 
-  retryDelayMs(): number {
+  delayMs(): number {
     return this.#fenced?.waitMs(clock.now()) ?? 0
   }
 
+  graceMs(): number {
+    return this.#fenced?.graceMs(clock.now()) ?? 0
+  }
+
   noteHedged(): void {
+    this.#isAnswerInDoubt = false
     this.#fenced?.noteDoubt()
   }
 
@@ -83,8 +84,8 @@ export class WriteAttempts implements WriteRules {
   }
 
   /**
-   * Gives the operation its idempotency key, its age and the fence of a retry. Throws if another attempt would not be
-   * safe. Returns the write if the sender must place its fence, which it does when the operation leaves its queue.
+   * Gives the operation its idempotency key and its age. Throws if another attempt would not be safe. Returns the write
+   * if the sender must place its fence, which it does when the operation leaves its queue.
    */
   prepare(timeoutMs: number): FencedWrite | null {
     const { settings, writeNumbers } = this.#deps
@@ -92,6 +93,7 @@ export class WriteAttempts implements WriteRules {
     // A bucket that becomes atomic on its first write does not show that mode in its settings until then.
     const isAtomic = operation.expectConflict === 'atomic' || settings.known(operation.bucket)?.isAtomic === true
     operation.hedgeGeneration = undefined
+    operation.fence = undefined
     if (!this.#call.isInDoubt) {
       if ((isAtomic || operation.needsIdempotencyKey === true) && this.#lacksKey) {
         this.#numbered = writeNumbers.begin(operation.bucket, [operation.key])
@@ -104,14 +106,12 @@ export class WriteAttempts implements WriteRules {
     } else if (isAtomic && this.#lacksKey) throw this.#call.refused(NOT_REPEATABLE)
     else if (operation.idempotencyKey !== undefined) operation.retryAgeMs = Math.ceil(clock.now() - this.#firstAt)
 
-    const retryFence = this.isRetry ? this.#fenced?.retryFence(clock.now()) : null
-    operation.fence = retryFence ? fenceText(retryFence) : undefined
-    return this.isRetry ? null : this.#fenced
+    if (this.#fenced?.isBounded === true) operation.hedgeGeneration = settings.hedgeGenerationOf(operation.bucket)
+    return this.#fenced
   }
 
   /** Makes a first attempt safe to hedge if possible: by a claimed age in an atomic bucket, and otherwise by a fence. */
   #prepareHedge(timeoutMs: number): void {
-    if (this.isRetry) return
     const { settings, topology } = this.#deps
     const operation = this.#operation
     const { bucket, expectConflict = settings.modeOf(bucket) } = operation
@@ -123,7 +123,7 @@ export class WriteAttempts implements WriteRules {
     this.#fenced = isFenced ? (this.#fenced ?? new FencedWrite(topology.fences)) : null
     if (mayHedge && expectConflict === 'atomic' && known?.isAtomic === true && operation.isRepeatable !== true)
       operation.retryAgeMs = topology.hedgedWrites.ageMsFor(operation, timeoutMs)
-    if (isFenced || operation.retryAgeMs !== undefined) operation.hedgeGeneration = generation
+    if (operation.retryAgeMs !== undefined) operation.hedgeGeneration = generation
   }
 
   /**

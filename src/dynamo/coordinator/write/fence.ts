@@ -1,14 +1,14 @@
-// Keeps the first attempt of a plain write from undoing what follows its retry.
+// Keeps an attempt of a plain write from undoing what follows its retry.
 //
-// A node can freeze or crash with a first attempt in its socket buffer, or on its disk alone. The client retries
-// elsewhere and writes the key again. None of those writes has seen the first attempt, which appears when the node is back.
+// A node can freeze or crash with an attempt in its socket buffer, or on its disk alone. The client retries elsewhere and
+// writes the key again. None of those writes has seen that attempt, which appears when the node is back.
 //
-// So the client names a time slightly ahead, the fence. The first attempt gets a timestamp up to the fence or is refused,
-// and a retry is refused until it can get a later one. A wrong time can delay an attempt, but cannot reorder the two.
-// - In `lww`, the first attempt loses to the retry, and to every write that beats the retry.
-// - In `siblings`, the first attempt supersedes nothing that followed the retry, because a timestamp exceeds all in its
-//   context. But it would return as a sibling, so both attempts of a PUT also carry a token with the fence's id. The write
-//   that supersedes the retry then removes the first attempt as a duplicate (`core/causality/attempts.ts`).
+// So the client gives each attempt a fence: a short interval that begins where that of the attempt before it ends. The
+// attempt gets a timestamp within its fence or is refused. A wrong time can delay an attempt, but cannot reorder two.
+// - In `lww`, an attempt loses to its retry, and to every write that beats the retry.
+// - In `siblings`, an attempt supersedes nothing that followed its retry, because a timestamp exceeds all in its context.
+//   But it would return as a sibling, so the attempts of a PUT also carry a token with the fence's id. The write that
+//   supersedes the retry then removes the earlier attempts as duplicates (`core/causality/attempts.ts`).
 
 import { fencedTokenOf } from '../../../core/causality/attempts.ts'
 import { hybridFromMs, type HybridTime, msFromHybrid } from '../../../core/causality/hybrid-clock.ts'
@@ -19,24 +19,18 @@ import type { Failure, RetryOptions } from '../operations.ts'
 import type { KeyPlan } from '../plan.ts'
 import type { ReadingDeps } from '../read/quorum-read.ts'
 
-export function isBeforeFence({ fence, hedgeGeneration }: RetryOptions): boolean {
-  return fence !== undefined && hedgeGeneration !== undefined
-}
-
-export function isAfterFence({ fence, hedgeGeneration }: RetryOptions): boolean {
-  return fence !== undefined && hedgeGeneration === undefined
+export function isFencedRetry({ fence }: RetryOptions): boolean {
+  return fence !== undefined && fence.afterMs > 0
 }
 
 /** The greatest timestamp that the attempt may get. */
-export function timestampMaxOf({ fence, hedgeGeneration }: RetryOptions): HybridTime {
-  return fence !== undefined && hedgeGeneration !== undefined ? hybridFromMs(fence.atMs) : Infinity
+export function timestampMaxOf({ fence }: RetryOptions): HybridTime {
+  return fence === undefined ? Infinity : hybridFromMs(fence.untilMs)
 }
 
-/** Whether the attempt has arrived on the wrong side of its fence. */
-export function missesFence(options: RetryOptions, arrivedAt: HybridTime): boolean {
-  if (options.fence === undefined) return false
-  const hasPassed = arrivedAt > hybridFromMs(options.fence.atMs)
-  return hasPassed === isBeforeFence(options)
+/** Whether the attempt has arrived too early or too late for its fence. */
+export function missesFence({ fence }: RetryOptions, arrivedAt: HybridTime): boolean {
+  return fence !== undefined && (arrivedAt <= hybridFromMs(fence.afterMs) || arrivedAt > hybridFromMs(fence.untilMs))
 }
 
 /** The token that a PUT takes from its fence. Null if it needs none, or has an idempotency key of its own. */

@@ -23,7 +23,7 @@ import { entityTag } from '../../../core/causality/key-state-digest.ts'
 import { contextOf, preconditionFails, readReceipt, shown } from '../answers.ts'
 import type { ExpiryRecorder } from './expiry-recorder.ts'
 import { diagnosticsOf, type Explanation } from '../explanation.ts'
-import { isAfterFence, isBeforeFence, tokenOfFence } from './fence.ts'
+import { isFencedRetry, tokenOfFence } from './fence.ts'
 import { heldSince, type HeldUpDeps, heldUpRefusal, mayRepeat, reread } from './paused-writes.ts'
 import { idempotencyTokenOf } from './idempotency.ts'
 import type { Failure, PutOptions } from '../operations.ts'
@@ -60,12 +60,12 @@ export function givenBase(started: StartedRequest, options: PutOptions): PutBase
 function lastingTokenOf(plan: KeyPlan, options: PutOptions): IdempotencyToken | null {
   const { bucket, key, content, idempotencyKey } = options
   if (idempotencyKey !== undefined) return idempotencyTokenOf(bucket, key, idempotencyKey, content)
-  return isAfterFence(options) ? tokenOfFence(plan, options) : null
+  return isFencedRetry(options) ? tokenOfFence(plan, options) : null
 }
 
 /** The provisional token of a first attempt, if it needs one. */
 function firstTokenOf(plan: KeyPlan, options: PutOptions): AttemptToken | null {
-  const token = isBeforeFence(options) ? tokenOfFence(plan, options) : null
+  const token = isFencedRetry(options) ? null : tokenOfFence(plan, options)
   return token && provisionalTokenOf(token)
 }
 

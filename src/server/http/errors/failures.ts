@@ -211,7 +211,7 @@ export function problemOfFailure(failure: Failure, headers: IncomingHttpHeaders)
       return {
         code: 'outside-fence',
         detail:
-          'a first attempt must be written before the time in Quorate-Fence, and a retry after it; once nowMs is past that time, send the write as a retry, without Quorate-Hedge-Generation',
+          'this attempt cannot get a timestamp between the two times of Quorate-Fence; if nowMs is not past the first, wait for it, and otherwise send the write again with a later second time',
         fields: { outcome: failure.outcome, nowMs: failure.nowMs },
       }
     case 'clock-ahead':

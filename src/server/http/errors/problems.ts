@@ -27,7 +27,7 @@ export const PROBLEMS = {
   'slow-request': { status: 408, title: 'The request did not arrive in time' },
   'bucket-fixed': { status: 409, title: 'The bucket’s property can no longer change' },
   'wrong-cluster': { status: 409, title: 'The node belongs to another cluster' },
-  'outside-fence': { status: 409, title: 'The attempt is on the wrong side of its fence' },
+  'outside-fence': { status: 409, title: 'The attempt is too early or too late for its fence' },
   'hedge-refused': { status: 409, title: 'The write cannot be hedged' },
   'wrong-bucket-mode': { status: 409, title: 'The bucket does not have the expected mode' },
   'too-many-deletions': { status: 409, title: 'The limit on deleted buckets is reached' },
