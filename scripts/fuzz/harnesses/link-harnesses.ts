@@ -92,6 +92,7 @@ function meet(bytes: Buffer, greets: boolean): Met {
       hybridTime: () => 1000,
       observeTime: () => {},
       synced: () => 0,
+      isUnwritable: () => false,
       onSynced: () => {},
       digests: () => ({ members: 'm', settings: 's' }),
       onHeartbeatDigests: () => {},

@@ -20,6 +20,7 @@ export interface LinkHookDeps extends ClusterParts {
   readonly logger: Logger
   readonly handler: RequestHandler
   readonly serving: () => boolean
+  readonly isUnwritable: () => boolean
 }
 
 export function attachToLinks(deps: LinkHookDeps): void {
@@ -56,6 +57,7 @@ export function attachToLinks(deps: LinkHookDeps): void {
     observeTime: peerClocks.observe,
     digests: () => ({ members: membership.revision, settings: buckets.digest }),
     synced: () => diskHistory.reportedLsn,
+    isUnwritable: deps.isUnwritable,
     onSynced: (hello, synced) => diskWatermarks.note(claimIn(hello), synced),
     onHeartbeatDigests: (member, members, settings) => {
       pushPull.noteDigests(member, members, settings)

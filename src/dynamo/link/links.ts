@@ -252,6 +252,10 @@ export class PeerLinks implements Peers {
     return this.#unattached.slowMembers.silent
   }
 
+  get unwritable(): ReadonlySet<string> {
+    return this.#unattached.slowMembers.unwritable
+  }
+
   /** Whether operators and clients are told that the peer is slow. A moment of silence is not enough for that. */
   isReportedSlow(member: string): boolean {
     return this.#unattached.slowMembers.peers.has(member)
@@ -346,12 +350,13 @@ export class PeerLinks implements Peers {
   }
 
   #probeNextMembers(self: string, lastTurn: readonly string[], dueAt: number): void {
-    const { clock, random, settings, pauseDetector, slowMembers } = this.#environment
+    const { clock, random, settings, hooks, pauseDetector, slowMembers } = this.#environment
     const now = clock.monotonic()
     const present = new Set(this.#links.keys())
     slowMembers.evaluate(self, present, lastTurn, Math.max(0, now - dueAt))
     const wasPaused = pauseDetector.noticePause(now)
-    const turn = wasPaused ? [...present] : this.#probeOrder.next(present, settings.probesPerInterval)
+    const hasNews = slowMembers.noteOwnState(self, hooks.isUnwritable())
+    const turn = wasPaused || hasNews ? [...present] : this.#probeOrder.next(present, settings.probesPerInterval)
     const watched = this.#watchOrder.next(slowMembers.watched, settings.probesPerInterval)
     for (const member of new Set([...turn, ...watched])) this.probe(member)
     for (const [member, link] of this.#links) if (link.records >= settings.recordsMax / 2) this.#renew(member, link)

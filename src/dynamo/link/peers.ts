@@ -48,6 +48,11 @@ export interface Peers {
   readonly silent: ReadonlySet<string>
   /** The members that most of their peers find slow, which may include this node. All nodes soon have the same set. */
   readonly declaredSlow: ReadonlySet<string>
+  /**
+   * The members that cannot store writes, because they are full, their files cannot be written or their disk hangs. The
+   * set may include this node.
+   */
+  readonly unwritable: ReadonlySet<string>
   /** The monotonic time at which anything was last received from the member, or null. */
   lastHeardAt(member: string): number | null
   /** Calls back whenever a member becomes reachable or unreachable. Returns a function that unsubscribes. */

@@ -148,6 +148,8 @@ export interface LinkHooks {
   readonly digests: () => { readonly members: string; readonly settings: string }
   /** The last durable LSN of this node's WAL. */
   readonly synced: () => number
+  /** Whether this node cannot store writes (`Peers.unwritable`). It is asked once per heartbeat interval. */
+  readonly isUnwritable: () => boolean
   /** Reports the last durable LSN of the peer that sent `hello`. */
   readonly onSynced: (hello: HelloFrame, synced: number) => void
   readonly onHeartbeatDigests: (member: string, membersDigest: string, settingsDigest: string) => void

@@ -6,10 +6,13 @@
 //
 // Nodes may disagree, which is harmless for reads, but would give a contended atomic key two proposers. So heartbeats
 // tell a member that it was found slow. If most of its peers say so, it declares itself slow to all of them.
+//
+// Heartbeats also say whether their sender is unwritable, which no round trip would show. Older nodes ignore that bit.
 
 /** The bits of a heartbeat's `slowness`. */
 const RECEIVER_IS_SLOW = 1
 const SENDER_IS_SLOW = 2
+const SENDER_IS_UNWRITABLE = 4
 
 const SAMPLES = 10
 /** A slow member's delay exceeds this multiple of the others', plus the margin. It recovers at half of that. */
@@ -65,10 +68,13 @@ export class SlowMembers {
   declared: ReadonlySet<string> = new Set()
   /** The peers that are slow or may be. They are probed more often, to get more samples. */
   watched: ReadonlySet<string> = new Set()
+  /** The linked peers that say that they cannot store writes, and this node if it cannot. */
+  readonly unwritable: Set<string> = new Set()
   readonly #heartbeatMs: number
   readonly #known = new Map<string, Peer>()
   readonly #ownDelays = new Delays()
   #isSelfSlow = false
+  #isSelfUnwritable = false
 
   constructor(heartbeatMs: number) {
     this.#heartbeatMs = heartbeatMs
@@ -96,7 +102,22 @@ export class SlowMembers {
 
   noteSlowness(member: string, slowness: number): void {
     const peer = this.#known.get(member)
-    if (peer !== undefined) peer.slowness = slowness
+    if (peer === undefined) return
+    peer.slowness = slowness
+    this.#noteUnwritable(member, (slowness & SENDER_IS_UNWRITABLE) !== 0)
+  }
+
+  /** Records whether this node is unwritable. Returns whether that has changed. */
+  noteOwnState(self: string, isUnwritable: boolean): boolean {
+    if (isUnwritable === this.#isSelfUnwritable) return false
+    this.#isSelfUnwritable = isUnwritable
+    this.#noteUnwritable(self, isUnwritable)
+    return true
+  }
+
+  #noteUnwritable(member: string, isUnwritable: boolean): void {
+    if (isUnwritable) this.unwritable.add(member)
+    else this.unwritable.delete(member)
   }
 
   noteSilence(member: string, isSilent: boolean): void {
@@ -106,7 +127,8 @@ export class SlowMembers {
   }
 
   slownessFor(member: string): number {
-    return (this.#known.get(member)?.isFoundSlow ? RECEIVER_IS_SLOW : 0) | (this.#isSelfSlow ? SENDER_IS_SLOW : 0)
+    const ofSender = (this.#isSelfSlow ? SENDER_IS_SLOW : 0) | (this.#isSelfUnwritable ? SENDER_IS_UNWRITABLE : 0)
+    return (this.#known.get(member)?.isFoundSlow ? RECEIVER_IS_SLOW : 0) | ofSender
   }
 
   /**
@@ -115,6 +137,7 @@ export class SlowMembers {
    */
   evaluate(self: string, linked: ReadonlySet<string>, probed: readonly string[], lateMs: number): void {
     this.#ownDelays.add(lateMs)
+    for (const member of this.unwritable) if (member !== self && !linked.has(member)) this.unwritable.delete(member)
     const peers = new Set<string>()
     const declared = new Set<string>()
     const watched = new Set<string>()

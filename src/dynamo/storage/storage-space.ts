@@ -72,6 +72,11 @@ export class StorageSpace {
     return this.#capacity.check()
   }
 
+  /** See `Capacity.wasFull`. */
+  get wasFull(): boolean {
+    return this.#capacity.wasFull
+  }
+
   /** See `MemoryBudget.freeBytes`. */
   get freeMemoryBytes(): number {
     return this.#memory.freeBytes

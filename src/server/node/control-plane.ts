@@ -365,7 +365,7 @@ function buildLossGossip({ options, below }: Base, peers: PeerParts, requests: P
 function answerPeers(base: Base, built: ClusterParts, requests: PeerRequests): void {
   const { options, lifecycle, below, ownLevel, endedRuns } = base
   const { clock, logger, name: self, clusterName, clientAddress, advertisedPeerAddress } = options
-  const { identity, recoveredLsn } = below
+  const { identity, recoveredLsn, storage } = below
   const { serving } = lifecycle
   const hello = {
     name: self,
@@ -379,5 +379,7 @@ function answerPeers(base: Base, built: ClusterParts, requests: PeerRequests): v
     ...(options.clientTls === true && { clientTls: true }),
   }
   const handler = options.tracer === undefined ? requests.handle : tracedHandler(requests.handle, options.tracer, self)
-  attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, handler, serving })
+  const isUnwritable = (): boolean =>
+    storage.writeObstacle !== null || storage.space.wasFull || options.disk?.isHung === true
+  attachToLinks({ ...built, hello, advertisedPeerAddress, clock, logger, handler, serving, isUnwritable })
 }

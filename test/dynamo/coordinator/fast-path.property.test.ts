@@ -58,6 +58,7 @@ const script: fc.Arbitrary<Script> = fc
     members: fc.array(member, { minLength: MEMBERS.length, maxLength: MEMBERS.length }),
     self: fc.constantFrom(...MEMBERS),
     readAllRate: fc.constantFrom(0, 1),
+    unwritable: mostly<string[]>([], fc.subarray(MEMBERS)),
   })
   .map(({ settings, common, members, ...rest }) => ({
     ...rest,

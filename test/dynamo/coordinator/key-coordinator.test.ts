@@ -67,6 +67,7 @@ async function putWhile(
     ),
     reachable: () => true,
     slow: new Set(),
+    unwritable: new Set(),
     onChange: () => () => {},
     write: (member, _hintFor, request) => {
       reported.push(member)
@@ -210,6 +211,7 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
       ),
       reachable: () => true,
       slow: new Set(),
+      unwritable: new Set(),
       onChange: () => () => {},
       write: (member, _hintFor, request) =>
         request.done(

@@ -50,6 +50,7 @@ test('a read is repeated as soon as one primary refuses the write-back, without 
   const replicas: Played = {
     reachable: () => true,
     slow: new Set(),
+    unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, deadlineAt, done) => {
       if (time.now >= deadlineAt) return done({ type: 'unreachable' })
@@ -92,6 +93,7 @@ test('a fallback that holds only purged versions does not count towards the answ
   const replicas: Played = {
     reachable: (member) => member !== 'z',
     slow: new Set(),
+    unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       const keyState = member === 'fallback' ? write(version(dot, 'deleted and purged')) : null
@@ -126,6 +128,7 @@ test('a read is repeated if a fallback answers before a primary, with a version 
   const replicas: Played = {
     reachable: () => true,
     slow: new Set(),
+    unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       // The disk of y is full, so it never answers.
@@ -169,6 +172,7 @@ describe('when the only primary within reach refuses the version of a hint', () 
     const replicas: Played = {
       reachable: (member) => fallbacks.includes(member),
       slow: new Set(),
+      unwritable: new Set(),
       onChange: () => () => {},
       read: (member, _question, _deadlineAt, done) => {
         const keyState = member === 'x' ? record(refusals) : hint(refusals)
@@ -232,6 +236,7 @@ test.each([
   const replicas: Played = {
     reachable: (member) => member === 'fallback',
     slow: new Set(),
+    unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       const keyState = member === 'fallback' ? hint : null
@@ -261,6 +266,7 @@ test.each([
     const replicas: Played = {
       reachable: () => true,
       slow: new Set(),
+      unwritable: new Set(),
       onChange: () => () => {},
       read: (_member, { expect: known }, _deadlineAt, done) =>
         done({
@@ -294,6 +300,7 @@ test('the best-effort read before a write lowers its R when N falls below it', a
   const replicas: Played = {
     reachable: () => true,
     slow: new Set(),
+    unwritable: new Set(),
     onChange: () => () => {},
     read: (member, _question, _deadlineAt, done) => {
       const facts = { same: false, missing: DotSet.empty(), bootstrapping: false, predatesMove: false, time: 1 }

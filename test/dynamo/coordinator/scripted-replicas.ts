@@ -45,6 +45,8 @@ export interface Script {
   readonly members: readonly MemberScript[]
   readonly self: string
   readonly readAllRate: number
+  /** The members that say that they cannot store writes. */
+  readonly unwritable?: readonly string[]
 }
 
 export interface Played {
@@ -107,7 +109,14 @@ export async function play(script: Script, request: Request, keysMin: number): P
   const clock = { now: () => NOW_MS, monotonic: () => time.now, after: time.after.bind(time) }
   const replicas = new Replicas({
     clusterView: () => clusterView,
-    peers: { ask, reachable, slow: new Set(), silent: new Set(), onChange: () => () => {} } as Partial<Peers> as Peers,
+    peers: {
+      ask,
+      reachable,
+      slow: new Set(),
+      silent: new Set(),
+      unwritable: new Set(script.unwritable),
+      onChange: () => () => {},
+    } as Partial<Peers> as Peers,
     service: members.get(self)!.service,
     corrections: { sync: () => Promise.resolve() },
     hybridNow: () => HYBRID_NOW,

@@ -101,6 +101,7 @@ export class World {
       hybridTime: () => Math.floor(process.clock.now()),
       observeTime: (time) => void node.observed.push(time),
       synced: () => 0,
+      isUnwritable: () => false,
       onSynced: () => {},
       digests: () => ({ members: `members-of-${name}`, settings: `settings-of-${name}` }),
       onHeartbeatDigests: (member, members, settings) => node.digests.push(`${member} ${members} ${settings}`),

@@ -28,6 +28,7 @@ export function socketHooks(name: string, links: PeerLinks, table: ReadonlyMap<s
     hybridTime: () => Date.now(),
     observeTime: () => {},
     synced: () => 0,
+    isUnwritable: () => false,
     onSynced: () => {},
     digests: () => ({ members: '', settings: '' }),
     onHeartbeatDigests: () => {},

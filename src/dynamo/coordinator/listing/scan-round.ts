@@ -1,7 +1,7 @@
 // Reads a range of partitions for a listing, each from R primary replicas that are not bootstrapping: this node first,
-// then in preference order, replacing any that fails or is slow. A member gets one request for all of its partitions;
-// without `scan` it gets one per partition. A listing in key order must hear from all partitions to list any
-// key. A round that counts asks in the same way, but compares whole partitions instead of keys.
+// then in preference order, and unwritable members last. It replaces any that fails or is slow. A member gets one request
+// for all of its partitions; without `scan` it gets one per partition. A listing in key order must hear from all
+// partitions to list any key. A round that counts asks in the same way, but compares whole partitions instead of keys.
 //
 // If the page has values, the first replica of each partition sends them, and the others send only digests.
 //
@@ -29,7 +29,7 @@ import { type Candidate, Candidates } from './candidates.ts'
 import { comparePositions, isValidReply, keyOrder, type Order, partitionAt, startOf } from './scan-order.ts'
 
 export interface ScanDeps {
-  readonly replicas: Pick<Replicas, 'slow' | 'reachable' | 'call'>
+  readonly replicas: Pick<Replicas, 'slow' | 'unwritable' | 'reachable' | 'call'>
   readonly featureLevels: FeatureSupport
   readonly listHere: (request: ScanRequest, budgetMs: number) => Promise<ScanReply | RequestFailure>
 }
@@ -113,7 +113,7 @@ interface OpenScan {
 }
 
 /** The order in which the replicas of a partition are asked. An `unusable` one is never asked. */
-const RANKS = ['self', 'peer', 'slow'] as const
+const RANKS = ['self', 'peer', 'slow', 'unwritable-self', 'unwritable-peer'] as const
 type Rank = (typeof RANKS)[number] | 'unusable'
 
 const PARTITIONS_MAX = 4096
@@ -389,8 +389,10 @@ export class ScanRound extends QuorumRound<ScanReply | RequestFailure, OpenScan>
     if (!replicas.reachable(member)) return 'unusable'
     if (this.#isInKeyOrder && this.#olderMembers.includes(member)) return 'unusable'
     if (this.#wantsCounts && this.#deps.featureLevels.membersWithout('scanCounts').includes(member)) return 'unusable'
+    const isSelf = member === this.#plan.view.self
+    if (replicas.unwritable.has(member)) return isSelf ? 'unwritable-self' : 'unwritable-peer'
     if (this.#plan.slow.has(member) || replicas.slow.has(member)) return 'slow'
-    return member === this.#plan.view.self ? 'self' : 'peer'
+    return isSelf ? 'self' : 'peer'
   }
 
   /**

@@ -21,7 +21,7 @@ import type { FanOut, Timed } from '../replicas/fan-out.ts'
 import { FastReadRequest } from './fast-read-request.ts'
 import { type KeyPlan, keyNameIn } from '../plan.ts'
 import { afterFastAnswer, type FastReadState } from './read-decisions.ts'
-import { asksAll, slowLast } from './read-targets.ts'
+import { asksAll, lastResorts, slowLast, without } from './read-targets.ts'
 import type { ReadingDeps } from './quorum-read.ts'
 import { repairIfBehind } from './write-back.ts'
 import type { SentReads } from './round-after-fast-read.ts'
@@ -78,13 +78,13 @@ export class ReadFastPath {
     const name = keyNameIn(this.plan, key)
     const { readers, others } = ring.quorumsOf(name.partition)
     if (others !== null || this.#local === null) return false
-    const isPrimary = readers.includes(self)
-    const own = isPrimary ? this.#local(name, null) : null
+    const targets = without(readers, lastResorts(this.deps.replicas, self, readers, this.rules.quorum))
+    const own = targets.includes(self) ? this.#local(name, null) : null
     invariant(own !== 'as-expected', 'a replica answers "as expected" only to a read that expects a version')
     // The local copy cannot answer at once, for example because it is not durable yet.
     if (own === 'needs-full-read') return false
     const fanOut = this.deps.fanOuts.get(this.plan.deadlineAt, this.batch.startedAt)
-    fanOut.run(new FastRead(this, name, readers, at, own))
+    fanOut.run(new FastRead(this, name, targets, at, own))
     return true
   }
 }
@@ -112,7 +112,7 @@ class FastRead extends FastReadRequest implements Timed {
   #agreeing = 0
   #latestTime = 0
 
-  /** `own` is the local copy, or null if this node is not a primary. */
+  /** `primaries` are those that the read may ask. `own` is the local copy, or null if this node is not among them. */
   constructor(
     fastPath: ReadFastPath,
     name: KeyName,
@@ -237,9 +237,12 @@ class FastRead extends FastReadRequest implements Timed {
 
   onSilence(hedges: EarlyHedges): void {
     if (this.#state !== 'open') return
-    const { primaries } = this
+    const { ring, self } = this.plan
+    const primaries = ring.quorumsOf(this.name.partition).readers
     const isStuck = primaries.some((member) => this.hasAsked(member) && hedges.silent.has(member))
-    const hasOther = primaries.some((member) => !this.hasAsked(member) && hedges.isResponsive(member))
+    const isLeft = (member: string): boolean =>
+      member === self ? !this.primaries.includes(self) : !this.hasAsked(member) && hedges.isResponsive(member)
+    const hasOther = primaries.some(isLeft)
     if (!isStuck || !hasOther) return
     // A Paxos read sends new requests, so it counts as a hedge here. Any other read continues in a round that adopts
     // the requests and counts its own hedge.

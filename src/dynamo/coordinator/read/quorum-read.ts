@@ -27,7 +27,7 @@ import { hasClusterChanged, type KeyPlan, planAgain, receiptOf } from '../plan.t
 import { afterRound, afterWriteBack, beforeAnswer } from './read-decisions.ts'
 import type { ReadRoundResult } from './read-result.ts'
 import { mergeOfPrimaries, type OnLate, type ReadableReplicas, ReadRound, type ReadRoundParams } from './read-round.ts'
-import { asksAll, readOrder, type ReadTargetDeps, slowLast } from './read-targets.ts'
+import { asksAll, lastResorts, readOrder, type ReadTargetDeps, slowLast, without } from './read-targets.ts'
 import type { QuorumReachability } from '../replicas/quorum-reachability.ts'
 import {
   writeBackPastFullDisks,
@@ -63,7 +63,7 @@ export interface RoundSetup {
   readonly membersDigest: string | undefined
   readonly fanOut: FanOut
   readonly replicas: ReadableReplicas
-  /** In the order in which they are asked. */
+  /** In the order in which they are asked, except that the round moves its `lastResorts` to the end. */
   readonly primaries: readonly string[]
   readonly askAll: boolean
 }
@@ -154,11 +154,13 @@ function runRound(
   mustInclude: DotSet | null,
   explanation: Explanation | null,
 ): Promise<ReadRoundResult> {
+  const last = lastResorts(deps.replicas, plan.self, primaries, plan.r)
   const params: ReadRoundParams = {
     self: plan.self,
     name: plan.name,
     conflict: policyOf(plan.settings).rule,
-    primaries,
+    primaries: last.length === 0 ? primaries : [...without(primaries, last), ...last],
+    lastResorts: last.length,
     fallbacks: plan.fallbacks,
     required: plan.r,
     sloppy: plan.sloppy,

@@ -39,7 +39,9 @@ export interface ReadRoundParams extends ReadParams {
   readonly conflict: Conflict
   /** How many primaries that are not resyncing should answer. The round waits for them until it hedges. */
   readonly overlap?: number
-  /** Ask all primaries at once instead of only as many as R needs. */
+  /** How many of `primaries`, at their end, are asked only if the others do not suffice (`read-targets.ts`). */
+  readonly lastResorts?: number
+  /** Ask all primaries but the last resorts at once, instead of only as many as R needs. */
   readonly askAll: boolean
   readonly mustInclude: DotSet | null
   /** See `KeyPlan`. */
@@ -67,8 +69,10 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
   readonly #explanation: Explanation | null
   readonly #onLate: OnLate
   readonly #primaryAnswers: PrimaryAnswer[] = []
-  /** Whether this node is a primary. If so, it is asked first, regardless of preference order. */
-  readonly #isPrimary: boolean
+  /** The position of the first last resort in the list of primaries, or the length of that list. */
+  readonly #lastResortsAt: number
+  /** Whether this node is a primary, and no last resort. If so, it is asked first, regardless of preference order. */
+  readonly #readsOwnFirst: boolean
   #state: RoundState
   /** The next positions in the lists of primaries and fallbacks. */
   #primariesAsked = 0
@@ -102,21 +106,23 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     this.#onLate = onLate
     this.#resolve = resolve
     this.#mustIncludeLeft = params.mustInclude ?? NOTHING_MISSING
-    this.#isPrimary = params.primaries.includes(params.self)
-    this.#state = this.#isPrimary ? 'reading-own' : 'asking'
+    this.#lastResortsAt = params.primaries.length - (params.lastResorts ?? 0)
+    const ownAt = params.primaries.indexOf(params.self)
+    this.#readsOwnFirst = ownAt >= 0 && ownAt < this.#lastResortsAt
+    this.#state = this.#readsOwnFirst ? 'reading-own' : 'asking'
     this.#tally = beginRead(params)
   }
 
   // ── asking ────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   protected start(): void {
-    if (this.#isPrimary) this.ask(this.#params.self, 'primary')
+    if (this.#readsOwnFirst) this.ask(this.#params.self, 'primary')
   }
 
   protected evaluate(): void {
     if (this.#state === 'reading-own') return
     if (!this.#tally.closed) {
-      if (this.#params.askAll) this.#askEveryPrimary()
+      if (this.#params.askAll) this.#askPrimariesBefore(this.#lastResortsAt)
       this.#askMore()
       this.#hedgeSilentMembers()
     }
@@ -154,11 +160,11 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     return Math.max(0, (this.#params.overlap ?? 0) - upToDate)
   }
 
-  #nextPrimary(): string | undefined {
+  #nextPrimary(end: number = this.#params.primaries.length): string | undefined {
     const { primaries, self } = this.#params
-    while (this.#primariesAsked < primaries.length) {
+    while (this.#primariesAsked < end) {
       const primary = primaries[this.#primariesAsked++]
-      if (!this.#isPrimary || primary !== self) return primary
+      if (!this.#readsOwnFirst || primary !== self) return primary
     }
     return undefined
   }
@@ -168,8 +174,8 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     return sloppy ? fallbacks[this.#fallbacksAsked++] : undefined
   }
 
-  #askEveryPrimary(): void {
-    for (let primary = this.#nextPrimary(); primary !== undefined; primary = this.#nextPrimary())
+  #askPrimariesBefore(end: number): void {
+    for (let primary = this.#nextPrimary(end); primary !== undefined; primary = this.#nextPrimary(end))
       this.#tryAsk(primary, 'primary')
   }
 
@@ -305,13 +311,13 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     this.#state = 'hedged'
     this.#noteOverdue()
     const overdue = this.open
-    this.#askEveryPrimary()
+    const maySuffice = (): boolean => this.open - overdue >= Math.max(1, this.#answersNeeded('fallback'))
+    this.#askPrimariesBefore(this.#lastResortsAt)
+    if (!maySuffice()) this.#askPrimariesBefore(this.#params.primaries.length)
     if (this.open === 0) return
-    // A fallback's answer would make the read sloppy, so the primaries that were just asked get a hedge delay of their
-    // own if they can complete it.
-    const justAsked = this.open - overdue
-    if (justAsked > 0 && justAsked >= this.#answersNeeded('fallback'))
-      this.after(this.fanOut.hedgeDelayMs(), () => this.hedge())
+    // A last resort's answer may be stale, and a fallback's would make the read sloppy. So the primaries that were just
+    // asked get a hedge delay of their own if they can complete the read.
+    if (maySuffice()) this.after(this.fanOut.hedgeDelayMs(), () => this.hedge())
     else this.#askFallbacks()
   }
 
@@ -334,16 +340,24 @@ export class ReadRound extends QuorumRound<ReadAnswer, ReadRole> {
     for (const { replica, state } of this.#tally.replicas) if (state === 'in-flight') overdue?.add(replica)
   }
 
-  /** Asks the remaining primaries if the round could not end without a silent member. */
+  /**
+   * Asks the remaining primaries if the round could not end without a silent member. It includes the last resorts only
+   * if the others are too few.
+   */
   #hedgeSilentMembers(): void {
     const { hedges } = this.fanOut
     if (hedges === undefined || hedges.silent.size === 0) return
     const stuck = this.#tally.replicas.filter(
       ({ replica, state }) => state === 'in-flight' && hedges.silent.has(replica),
     )
-    if (this.open - stuck.length >= this.#answersNeeded('primary')) return
-    const unasked = this.#params.primaries.slice(this.#primariesAsked)
-    if (unasked.some((primary) => hedges.isResponsive(primary)) && hedges.tryHedge()) this.#askEveryPrimary()
+    const missing = this.#answersNeeded('primary') - (this.open - stuck.length)
+    if (missing <= 0) return
+    const { primaries, self } = this.#params
+    const isLeft = (primary: string): boolean =>
+      primary === self ? !this.#readsOwnFirst : hedges.isResponsive(primary)
+    const leftBefore = (end: number): number => primaries.slice(this.#primariesAsked, end).filter(isLeft).length
+    const end = leftBefore(this.#lastResortsAt) >= missing ? this.#lastResortsAt : primaries.length
+    if (leftBefore(end) > 0 && hedges.tryHedge()) this.#askPrimariesBefore(end)
   }
 }
 

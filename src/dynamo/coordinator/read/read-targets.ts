@@ -13,8 +13,8 @@ export interface ReadTargetDeps {
 }
 
 /**
- * The order in which to ask the primaries. The local replica is always asked first. A read at R=1 uses the preference
- * order.
+ * The order in which to ask the primaries. The local replica is asked first, unless it is one of the `lastResorts`. A
+ * read at R=1 uses the preference order.
  */
 export function readOrder({ replicas, random }: ReadTargetDeps, plan: KeyPlan): readonly string[] {
   const { primaries, r, options } = plan
@@ -27,6 +27,32 @@ export function readOrder({ replicas, random }: ReadTargetDeps, plan: KeyPlan): 
 /** Moves the slow members to the end, and keeps the order otherwise. */
 export function slowLast(members: readonly string[], slow: ReadonlySet<string>): readonly string[] {
   return slow.size === 0 ? members : members.toSorted((a, b) => Number(slow.has(a)) - Number(slow.has(b)))
+}
+
+const NOBODY: readonly string[] = []
+
+/**
+ * The unwritable primaries that a read does not need for its `quorum`. They stay behind for as long as their fault
+ * lasts, and would often answer first. So a read asks them only if another primary fails or is late, even if it
+ * otherwise asks all. Of those that are needed, this node is the first choice.
+ */
+export function lastResorts(
+  replicas: Replicas,
+  self: string,
+  primaries: readonly string[],
+  quorum: number,
+): readonly string[] {
+  const { unwritable } = replicas
+  if (unwritable.size === 0) return NOBODY
+  const peers = slowLast(primaries, replicas.slow).filter((member) => replicas.hedges.isResponsive(member))
+  const responsive = primaries.includes(self) ? [self, ...peers] : peers
+  const needed = slowLast(responsive, unwritable).slice(0, quorum)
+  return primaries.filter((member) => unwritable.has(member) && !needed.includes(member))
+}
+
+/** Returns `members` itself if `others` is empty, so that a read in a healthy cluster allocates nothing. */
+export function without(members: readonly string[], others: readonly string[]): readonly string[] {
+  return others.length === 0 ? members : members.filter((member) => !others.includes(member))
 }
 
 export function asksAll({ replicas, random, readAllRate }: ReadTargetDeps, { r, n }: KeyPlan): boolean {

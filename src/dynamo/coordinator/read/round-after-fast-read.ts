@@ -8,7 +8,7 @@ import type { AdoptableRequests } from './adoptable-requests.ts'
 import type { RequestBatch } from '../request-batch.ts'
 import { FanOut } from '../replicas/fan-out.ts'
 import type { ReadableReplicas } from './read-round.ts'
-import { slowLast } from './read-targets.ts'
+import { lastResorts, slowLast } from './read-targets.ts'
 import type { SetUpRound } from './quorum-read.ts'
 import type { Expectation, ReadAnswer } from '../replicas/replica-answers.ts'
 
@@ -18,7 +18,8 @@ export type SentReads = Pick<AdoptableRequests<ReadAnswer>, 'hasAsked' | 'adopt'
 /** Sets up the round that continues a fast read. It keeps the batch's start time and the replicas already chosen. */
 export function roundAfterFastRead(sent: SentReads, { startedAt, view }: RequestBatch): SetUpRound {
   return ({ clock, hedgeMs, replicas }, { primaries, self, r, deadlineAt }) => {
-    const asked = primaries.filter((primary) => primary === self || sent.hasAsked(primary))
+    const readsOwn = !lastResorts(replicas, self, primaries, r).includes(self)
+    const asked = primaries.filter((primary) => (primary === self ? readsOwn : sent.hasAsked(primary)))
     const askedFirst = (a: string, b: string): number => Number(sent.hasAsked(b)) - Number(sent.hasAsked(a))
     return {
       startedAt,

@@ -94,6 +94,11 @@ export class Replicas implements Caller {
     return this.#deps.peers.declaredSlow
   }
 
+  /** See `Peers.unwritable`. */
+  get unwritable(): ReadonlySet<string> {
+    return this.#deps.peers.unwritable
+  }
+
   onChange(listener: () => void): () => void {
     return this.#deps.peers.onChange(listener)
   }

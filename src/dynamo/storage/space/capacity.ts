@@ -85,6 +85,11 @@ export class Capacity {
     return isFull
   }
 
+  /** Whether the storage has been reported as full, and has not recovered since. Unlike `check`, it measures nothing. */
+  get wasFull(): boolean {
+    return this.#loggedFull
+  }
+
   get exceeded(): ExceededQuotas {
     const { memory, disk, clock, isExhausted, isCheckpointOutOfSpace } = this.#options
     const wal = this.#options.wal()
