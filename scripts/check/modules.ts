@@ -151,7 +151,7 @@ export const MODULES: Readonly<Record<string, AllowedImports>> = {
   },
   console: { values: [], types: ['schemas', 'client'], packages: ['preact', 'uplot'], nodeModules: false },
   simulator: {
-    values: ['service', 'node', 'coordinator', 'replica', 'storage', 'link', 'telemetry', ...LOWER],
+    values: ['client', 'service', 'node', 'coordinator', 'replica', 'storage', 'link', 'telemetry', ...LOWER],
     types: ['atomic', 'key-commands'],
   },
   command: { values: ['client', 'io'], packages: ['undici'] },

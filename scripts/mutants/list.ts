@@ -5,6 +5,7 @@ import { ATOMIC_MUTANTS } from './atomic.ts'
 import { BUCKET_MUTANTS } from './buckets.ts'
 import { edit, fault, heldUpWrite, type Mutant } from './mutant.ts'
 import { OPERATOR_MUTANTS } from './operator.ts'
+import { RETRY_MUTANTS } from './retries.ts'
 import { SNAPSHOT_MUTANTS } from './snapshots.ts'
 import { TRANSACTION_MUTANTS } from './transactions.ts'
 import { VALUE_MUTANTS } from './values.ts'
@@ -711,6 +712,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SNAPSHOT_MUTANTS,
   ...VALUE_MUTANTS,
   ...WATCH_MUTANTS,
+  ...RETRY_MUTANTS,
   {
     name: 'counter-retries-count-twice',
     guarantee: 'G20',

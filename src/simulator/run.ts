@@ -20,6 +20,7 @@ import { History } from './evidence/history.ts'
 import { combineHashes } from './machines/io-hash.ts'
 import { Observation } from './evidence/observation.ts'
 import type { SeedPlan } from './plans/seed-plan.ts'
+import { checkRetriedWrites } from './retries/run.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
 import type { ClockSettings } from './machines/simulated-process.ts'
 import { SeededRandom } from './machines/seeded-random.ts'
@@ -277,6 +278,7 @@ class SeedRun {
     if (!this.#isStopped) await followers?.finish(this.#clients)
     if (!this.#isStopped)
       await this.#world.cluster.time.runToCompletion(Promise.all(this.#clients.map((client) => client.retryExpired())))
+    if (!this.#isStopped && !this.#script && this.#plan.retriesWrites) await checkRetriedWrites(this.#world)
   }
 
   async #form(): Promise<void> {

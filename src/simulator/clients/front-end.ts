@@ -2,6 +2,7 @@
 // and so through validation, admission control and the intake. Checkers reason about dots, so this file seals the
 // contexts and leases of requests and opens those of results, which gives a result the form of a coordinator's outcome.
 
+import { fenceText } from '../../clients/client/routing/fences.ts'
 import {
   type Call,
   type Coordinator,
@@ -96,13 +97,14 @@ export class FrontEnd {
   #run(call: Call): void {
     const { sealer } = this.#node
     const options = call.options as PutOptions & { readonly cursor?: string | null }
-    const { bucket, key, context, lease, cursor } = options
+    const { bucket, key, context, lease, cursor, fence } = options
     const request = {
       ...options,
       principal: ANONYMOUS,
       items: call.items,
       cursor: cursor ?? undefined,
       context: typeof context === 'object' ? sealContext(context, bucket, key, sealer) : context,
+      fence: fence && fenceText(fence),
       leaseToken: lease && sealLease(lease, bucket, key, sealer),
     }
     this.service.run(call.method, request, {
@@ -119,12 +121,13 @@ export class FrontEnd {
   #mayReject({ bucket, content, expiresAtMs = Infinity }: PutOptions, { reason }: Rejected): boolean {
     if (reason === 'value-too-large') return content !== undefined && this.#node.getBucket(bucket).settings.eviction
     if (reason === 'bad-option') return expiresAtMs <= this.#node.nowMs()
-    return reason === 'not-ready' || (reason === 'overloaded' && this.waits > 0)
+    return reason === 'not-ready' || reason === 'deadline-passed' || (reason === 'overloaded' && this.waits > 0)
   }
 
-  #failureOf({ reason, detail }: Rejected): Failure & Pick<Rejected, 'reason'> {
+  #failureOf({ reason, detail, nowMs }: Rejected): Failure & Pick<Rejected, 'reason' | 'nowMs'> {
     const counts = { n: 0, required: 0, replied: 0, hinted: 0, durable: 0, ring: 0 }
-    return { type: 'not-serving', reason, detail, receipt: { ...counts, guarantee: 'eventual', node: this.#node.name } }
+    const receipt = { ...counts, guarantee: 'eventual', node: this.#node.name } as const
+    return { type: 'not-serving', reason, detail, receipt, ...(nowMs !== undefined && { nowMs }) }
   }
 
   #opened({ bucket, key }: Name, result: ResultOf<Method> | WatchedState): OutcomeOf<Method> {

@@ -141,6 +141,8 @@ function faultsWith(
     'restart-all': () => processes.restartAll(),
     'forgetful-quorum': () => processes.forgetfulQuorum(network),
     pause: (ms) => processes.pause(ms),
+    'pause-before-send': (ms) => processes.beforeSend('pause-before-send', ms),
+    'kill-before-send': (ms) => processes.beforeSend('kill-before-send', ms),
     'slow-node': (ms) => processes.slow('slow-node', 50, ms),
     'slow-member': (ms) => processes.slow('slow-member', 250, LASTING_MS + ms),
     'machine-crash': (ms) => machines.crash(ms),

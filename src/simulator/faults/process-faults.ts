@@ -3,7 +3,7 @@
 
 import { QuorateError, race } from '../../errors.ts'
 import { primariesOf } from '../evidence/holdings.ts'
-import type { FaultKind } from '../plans/seed-plan.ts'
+import type { FaultKind, UNSENT_KINDS } from '../plans/seed-plan.ts'
 import type { Host } from '../simulated-cluster.ts'
 import { NO_DISK_FAULTS } from '../machines/simulated-disk.ts'
 import { pauseOf } from '../evidence/stability.ts'
@@ -11,6 +11,7 @@ import { wait } from '../machines/virtual-clock.ts'
 import type { FaultContext } from './fault-context.ts'
 import type { NetworkFaultKinds } from './network-faults.ts'
 import { between } from './network-shapes.ts'
+import { interruptBeforeSend, killUnsent, pauseUnsent } from './unsent-writes.ts'
 
 /**
  * For `forgetfulQuorum`: how long the key is written once the cut is noticed. `READING_MS` is how long it is read after
@@ -18,6 +19,8 @@ import { between } from './network-shapes.ts'
  */
 const WRITING_MS = 600
 const READING_MS = 3500
+/** For `beforeSend`: how long to wait for a write that the host coordinates. */
+const AMBUSH_MS = 2000
 
 export class ProcessFaultKinds {
   readonly #context: FaultContext
@@ -107,6 +110,25 @@ export class ProcessFaultKinds {
     await wait(time, durationMs + 50)
     stability.disturb(pauseOf(host.name))
     stability.end(host.name)
+  }
+
+  /** Pauses or kills a host between storing the next write that it coordinates and sending it to the other replicas. */
+  async beforeSend(kind: (typeof UNSENT_KINDS)[number], durationMs: number): Promise<void> {
+    const { world, time, stability, operator } = this.#context
+    const isKill = kind === 'kill-before-send'
+    const host = this.#context.victim()
+    if (!host || (isKill && world.plan.memory)) return
+    const interrupt = async (): Promise<void> => {
+      if (operator.keepsDown(host)) return
+      this.#context.note(kind, `${host.name} for ${durationMs.toFixed(0)}`)
+      stability.begin(host.name)
+      if (isKill) operator.keepDown(host)
+      await (isKill ? killUnsent(world.cluster, host) : pauseUnsent(world.cluster, host, durationMs))
+      stability.disturb(pauseOf(host.name))
+      stability.end(host.name)
+      if (isKill) await operator.backAfter(host, durationMs)
+    }
+    await interruptBeforeSend(time, host, { withinMs: AMBUSH_MS }, interrupt)
   }
 
   /** Stalls a member again and again, each time too briefly for its peers to give it up. */

@@ -1,6 +1,7 @@
 // One simulated process, with its clock and timers. After `kill`, none of its callbacks runs again and its promises
 // stay pending forever, as after kill -9.
 
+import { afterMicrotasks, type Schedule } from '../../dynamo/link/outbox.ts'
 import type { Clock, Timer } from '../../support/ports/clock.ts'
 import type { VirtualTime } from './virtual-clock.ts'
 
@@ -20,11 +21,14 @@ export class SimulatedProcess {
   /** Open descriptors, counted by the disk and the network. */
   readonly open: { files: number; connections: number } = { files: 0, connections: 0 }
   readonly onKill: Set<() => void> = new Set()
+  /** Called before each flush of `endOfTurn`, where a fault can interrupt the turn with `holdFlushes`. */
+  readonly beforeFlush: Set<() => void> = new Set()
   readonly #time: VirtualTime
   /** The callbacks that have come due during a pause, oldest first, by the event that made them due. */
   readonly #overdue = new Map<() => void, () => void>()
   #alive = true
   #heldUntil = 0
+  #flushesHeldUntil = 0
 
   constructor(time: VirtualTime, name: string, settings: ClockSettings = {}) {
     this.name = name
@@ -56,6 +60,19 @@ export class SimulatedProcess {
 
   pause(milliseconds: number): void {
     this.#heldUntil = Math.max(this.#heldUntil, this.#time.now + milliseconds)
+  }
+
+  /** Schedules the flush of a node's batches and frames. It takes no time unless `holdFlushes` delays it. */
+  readonly endOfTurn: Schedule = (flush) =>
+    afterMicrotasks(() => {
+      for (const listener of this.beforeFlush) listener()
+      if (this.#flushesHeldUntil > this.#time.now) this.at(this.#flushesHeldUntil, flush)
+      else flush()
+    })
+
+  /** Keeps the node from sending anything for that long. Its timers and its disk go on unless it is paused too. */
+  holdFlushes(milliseconds: number): void {
+    this.#flushesHeldUntil = Math.max(this.#flushesHeldUntil, this.#time.now + milliseconds)
   }
 
   /** Runs `callback` in this process after that much true time, unless it is dead by then. */

@@ -116,7 +116,11 @@ export const VALUE_DAMAGE_KINDS = ['value-rot', 'value-rot', 'value-file-loss', 
 /** Added by `strain-plan.ts`. */
 const STRAIN_KINDS = ['slow-member', 'filling-disks', 'machine-crash', 'machine-isolation'] as const
 
+/** Added by `retry-plan.ts`. */
+export const UNSENT_KINDS = ['pause-before-send', 'kill-before-send'] as const
+
 export type FaultKind = (
+  | typeof UNSENT_KINDS
   | typeof STRAIN_KINDS
   | typeof FAULT_KINDS
   | typeof EVICTION_KINDS
@@ -133,6 +137,7 @@ export type FaultKind = (
 export const EVERY_FAULT_KIND: ReadonlySet<FaultKind> = new Set([
   ...FAULT_KINDS,
   ...STRAIN_KINDS,
+  ...UNSENT_KINDS,
   ...MEMBER_KINDS,
   ...REMOVAL_KINDS,
   ...BUCKET_KINDS,
@@ -225,6 +230,8 @@ export interface SeedPlan {
   readonly valueLimits: ValueLimits | null
   /** Null if nothing lists in order, watches or follows a feed. */
   readonly followers: FollowerPlan | null
+  /** Whether the run ends with clients that retry as the Node client does (`retries/run.ts`). */
+  readonly retriesWrites?: boolean
   /** Larger messages are sent in parts, and frame faults do not apply to parts. */
   readonly partBytes: number
   /**

@@ -1,0 +1,25 @@
+// Checks a key whose writes follow one another, and may each have been sent more than once. A strict read shows only the
+// last write: no attempt of an earlier one brings its value back, or removes the later value (G4, G6, G16).
+
+import type { Violation } from '../../reports/violation.ts'
+
+export interface SequentialWrites {
+  readonly conflict: 'siblings' | 'lww'
+  /** Whether a miss may be the result of eviction. */
+  readonly mayEvict: boolean
+  /** The values of the writes, oldest first. Null stands for a delete. All were acknowledged as strict. */
+  readonly values: readonly (string | null)[]
+}
+
+/** Returns what is wrong with the values of a strict read that began after the last write, or null. */
+export function faultOfRead(
+  { conflict, mayEvict, values }: SequentialWrites,
+  shown: readonly string[],
+): Omit<Violation, 'at'> | null {
+  const last = values.at(-1) ?? null
+  const older = shown.filter((value) => value !== last).join(' and ')
+  if (older !== '' && last === null) return { guarantee: 'G4', what: `${older} is back after a delete` }
+  if (older !== '') return { guarantee: conflict === 'lww' ? 'G16' : 'G6', what: `${older} is back after ${last}` }
+  if (last !== null && shown.length === 0 && !mayEvict) return { guarantee: 'G4', what: `${last} is gone` }
+  return null
+}
