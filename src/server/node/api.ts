@@ -278,6 +278,8 @@ export interface NodeApi {
   acceptLoss(): Promise<AcceptedLosses>
   /** The members that are known not to support the feature, in name order. */
   readonly knownMembersWithout: (feature: Feature) => readonly string[]
+  /** Whether every member is known to support the feature. */
+  readonly allSupport: (feature: Feature) => boolean
   /** Injects network faults. Null unless the node runs in dev mode. */
   readonly devLinks: ((links: DevLinks) => void) | null
   /** Pauses repairs on this node. Null unless the node runs in dev mode. */

@@ -134,6 +134,9 @@ export class QuorateNode implements NodeApi {
   readonly knownMembersWithout = (feature: Feature): readonly string[] =>
     this.lifecycle.components?.featureLevels.knownMembersWithout(feature) ?? []
 
+  readonly allSupport = (feature: Feature): boolean =>
+    this.lifecycle.components?.featureLevels.allSupport(feature) ?? false
+
   nowMs(): number {
     return this.#options.clock.now()
   }

@@ -136,8 +136,7 @@ export function bucketRoutes(app: FastifyInstance, node: NodeApi, service: KvSer
       if (node.knownMembersWithout('combinedWrites').length === 0) reply.header('quorate-combines', bytesMax)
       if (node.knownMembersWithout('narrowedContexts').length === 0) reply.header('quorate-narrows', '?1')
       if (node.knownMembersWithout('hedgedWrites').length === 0) reply.header('quorate-hedges', '?1')
-      if (node.knownMembersWithout('fencedWrites').length === 0)
-        reply.header('quorate-fences', Math.floor(node.nextMicros() / 1000))
+      if (node.allSupport('fencedWrites')) reply.header('quorate-fences', Math.floor(node.nextMicros() / 1000))
       return sendSettings(reply.header('quorate-generation', node.generationOf(bucket)), state)
     },
   })
