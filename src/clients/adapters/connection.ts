@@ -48,7 +48,8 @@ const OPTIONS = ['client', 'url', 'bucket', 'settings']
 const N_DEFAULT = 3
 /** A write is retried only if the bucket was deleted again during the previous attempt. */
 const ATTEMPTS_MAX = 3
-const ETAG_TIMEOUT_MS = 1000
+/** A write waits for the ETag. The first request gives up early, in case its node is frozen. */
+const ETAG_TIMEOUTS_MS = [250, 1000]
 
 /** A bucket that is ready for writes. */
 interface Target<T> {
@@ -179,8 +180,11 @@ export class Connection<T> {
   /** The ETag of the bucket's settings, which also changes when they become configured. Null if unavailable. */
   async #etag(): Promise<string | null> {
     const path = bucketPath(this.#reader.name)
-    const response = await this.client.request('GET', path, { timeout: ETAG_TIMEOUT_MS }).catch(() => null)
-    return response?.headers['etag'] ?? null
+    for (const timeout of ETAG_TIMEOUTS_MS) {
+      const response = await this.client.request('GET', path, { timeout }).catch(() => null)
+      if (response !== null) return response.headers['etag'] ?? null
+    }
+    return null
   }
 
   async #lookUp(): Promise<BucketSettings | undefined> {
