@@ -155,6 +155,15 @@ describe('a plain write', () => {
     },
   )
 
+  test('has a fence right after its bucket was created', async () => {
+    const { first, alias, second } = await members(() => STORED, FEATURES, SETTINGS)
+    const db = await connect([first.url, second.url], { timeout: '60s' })
+    onTestFinished(() => db.close())
+    await db.createBucket('new', {})
+    await db.bucket('new').set('k', 1)
+    expect([first, alias, second].flatMap(writesAt).map(isFenced)).toEqual([true])
+  })
+
   test('starts again with a later fence if its first attempt came too late', async () => {
     const sent: Received[] = []
     const late = problem(409, 'outside-fence', { outcome: 'not-applied', nowMs: NODE_MS + 600_000 })

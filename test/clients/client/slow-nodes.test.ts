@@ -172,7 +172,7 @@ test.for([
   expect(onSilence).not.toHaveBeenCalled()
 })
 
-test('after a burst, one read in twenty is hedged at most', async () => {
+test('after a burst, one read in twenty is hedged at most, unless the node stays silent', async () => {
   const hedges = new Hedges()
   const endpoint = new Endpoint('http://127.0.0.1:1', true, {})
   const hedgedOf = async (length: number): Promise<number> => {
@@ -180,9 +180,11 @@ test('after a burst, one read in twenty is hedged at most', async () => {
     for (const listener of endpoint.silence.listeners) listener()
     return (await Promise.all(reads)).filter((result) => result === null).length
   }
-  expect(await hedgedOf(1500)).toBe(1000)
+  endpoint.silence.begin()
+  expect(await hedgedOf(2500)).toBe(2000)
   expect(await hedgedOf(210)).toBe(10)
   expect(endpoint.silence.listeners.size).toBe(0)
+  await expect.poll(() => hedgedOf(100), patiently).toBe(100)
 })
 
 test('occasional late calls start no probing, however many of them overlap', () => {

@@ -52,6 +52,9 @@ export class Fences {
   /** The longest recent round trip of a write, as of `#roundTripAt`. */
   #roundTripMs = 0
   #roundTripAt = 0
+  #lastRoundTripMs = 0
+  /** The shorter of the last two round trips. It is not forgotten, because a distant client may write rarely. */
+  #usualRoundTripMs = 0
 
   /** `newId` returns 16 random hex digits. */
   constructor(newId: () => string) {
@@ -68,14 +71,20 @@ export class Fences {
 
   /** Fences move out as the nodes' queues grow, so that refusals do not add to an overload. */
   noteRoundTrip(sentAt: number, now: number): void {
-    const rememberedMs = this.#roundTripMs * 0.5 ** ((now - this.#roundTripAt) / HALF_LIFE_MS)
-    this.#roundTripMs = Math.max(rememberedMs, now - sentAt)
+    const ms = now - sentAt
+    this.#usualRoundTripMs = Math.min(ms, this.#lastRoundTripMs)
+    this.#lastRoundTripMs = ms
+    this.#roundTripMs = Math.max(ms, this.#longestRoundTripMs(now))
     this.#roundTripAt = now
+  }
+
+  #longestRoundTripMs(now: number): number {
+    return Math.max(this.#usualRoundTripMs, this.#roundTripMs * 0.5 ** ((now - this.#roundTripAt) / HALF_LIFE_MS))
   }
 
   /** The fence for a request that leaves now. It never ends later than the request's deadline. */
   place(now: number, timeoutMs: number, bytes: number): PlacedFence {
-    const leadMs = Math.min(timeoutMs, Math.max(LEAD_MS_MIN, 2 * this.#roundTripMs) + bytes / BYTES_PER_MS)
+    const leadMs = Math.min(timeoutMs, Math.max(LEAD_MS_MIN, 2 * this.#longestRoundTripMs(now)) + bytes / BYTES_PER_MS)
     return {
       afterMs: 0,
       untilMs: Math.floor(this.#originMs + now + leadMs),

@@ -1,4 +1,4 @@
-// Makes it safe to hedge a write, that is, to send it to a second node while a silent one (`silence.ts`) still has its
+// Makes it safe to hedge a write, that is, to send it to a second node while a silent one still has its
 // first attempt.
 //
 // An ordinary retry starts after the first attempt's deadline, which keeps that attempt from applying. A hedged write

@@ -8,7 +8,7 @@ import { type Call, NO_RESPONSE } from './call.ts'
 import type { Endpoint } from './endpoint.ts'
 import { decide, type FailedAttempt, isFaultOfAddress, NOT_SENT, type Step, timeOfLateArrival } from './next-step.ts'
 import type { Failure } from '../operations.ts'
-import { clearTimeout, clock, setTimeout } from '../time.ts'
+import { clock } from '../time.ts'
 import type { Route, Topology } from './topology.ts'
 import { backOff, untilUsable } from './waits.ts'
 
@@ -110,8 +110,7 @@ class Retries<T extends { readonly ok: true }> {
 
     call.waitingFor = endpoint
     const answer = this.#orEarlierRead(this.#attempts.send(endpoint, timeoutMs))
-    const result =
-      (await (isOnlyAddress ? answer : this.#unlessSilent(endpoint, answer))) ?? (await this.#inGrace(answer))
+    const result = await (isOnlyAddress ? answer : this.#unlessSilent(endpoint, answer))
     call.isWriting = false
     if (result === null) this.#leaveBehind(endpoint, answer)
     else if (!result.ok) await this.#follow(endpoint, { failure: result, timeoutMs, isLast, isOnlyAddress })
@@ -137,16 +136,7 @@ class Retries<T extends { readonly ok: true }> {
     if (isHedged !== true && write?.mayBeHedged !== true) return answer
     // A write that has not left the sender's queue is withdrawn from it instead.
     const mayHedge = (): boolean => (!isWrite || this.#call.isWriting) && this.#topology.hasOther(endpoint, this.#tried)
-    return this.#topology.hedges.unlessSilent(endpoint, answer, mayHedge)
-  }
-
-  /** The answer of a silent address if it comes before a retry may start, and otherwise null. */
-  async #inGrace(answer: Promise<T | Failure>): Promise<T | Failure | null> {
-    const graceMs = this.#attempts.write?.graceMs() ?? 0
-    if (graceMs === 0) return null
-    let timer: NodeJS.Timeout | undefined
-    const passed = new Promise<null>((resolve) => (timer = setTimeout(() => resolve(null), Math.ceil(graceMs))))
-    return Promise.race([answer, passed]).finally(() => clearTimeout(timer))
+    return this.#topology.hedges.unlessSilent(endpoint, answer, mayHedge, () => write?.graceMs() ?? 0)
   }
 
   #leaveBehind(endpoint: Endpoint, answer: Promise<T | Failure>): void {

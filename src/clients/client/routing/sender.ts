@@ -221,7 +221,8 @@ class NodeQueue {
     const first = members.find(({ fenced }) => fenced !== null)
     if (first === undefined) return false
     const bytes = members.reduce((sum, pending) => sum + pending.bytes, 0)
-    const placed = this.#fences.place(now, first.timeoutMs, bytes)
+    // A retry waits for the end of the fence, and must still have time then.
+    const placed = this.#fences.place(now, Math.min(first.timeoutMs, first.call.timeoutMs / 2), bytes)
     const text = fenceText(placed)
     for (const { operation, fenced } of members) {
       if (fenced === null) continue

@@ -7,7 +7,7 @@
 //
 // A slow address is used only when no other is left. The client's own measurements (`latency-tracker.ts`) find a stalled node or a
 // bad route to it, and the cluster's report finds a node that answers probes promptly but is slow to reach its peers.
-// A silent address (`silence.ts`) comes after the slow ones. A member may have several addresses, such as a host name and
+// A silent address (`support/silence.ts`) comes after the slow ones. A member may have several addresses, such as a host name and
 // an IP address. When one falls silent, each of the others counts as silent until it answers a probe.
 
 import { randomBytes } from 'node:crypto'

@@ -130,10 +130,14 @@ export class SettingsCache {
   async learn(bucket: string, json: Fields, headers?: JsonReply['headers']): Promise<void> {
     const cached = this.#add(bucket)
     if (headers !== undefined) this.#storeHedging(cached, headers)
-    await this.#store(cached, json)
     // Hedging needs the headers of a lookup. Its settings are not stored, because they may be older than these.
     const lacksHeaders = json['conflict'] === 'atomic' || headers === undefined
-    if (lacksHeaders && this.#topology.endpoints.length > 1) void this.#loadHeaders(bucket, cached)
+    if (lacksHeaders && this.#topology.endpoints.length > 1)
+      cached.first = this.#loadHeaders(bucket, cached).then((loaded) => {
+        if (loaded === null) cached.lookUpAt = clock.now() + RETRY_MS
+        cached.first = null
+      })
+    await this.#store(cached, json)
   }
 
   /** Loads the settings from one node now. Returns a failure only if a retry or another token may fix it. */
