@@ -324,7 +324,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'hint-counts-as-strict',
-    // The second edit keeps the receipt's counts from revealing the bug.
+    // The edits of `answers.ts` keep the receipt's counts from revealing the bug.
     guarantee: 'G7, G9',
     edits: [
       edit(
@@ -337,6 +337,7 @@ export const MUTANTS: readonly Mutant[] = [
         'replied: counts.primaries,\n      hinted: 0',
         'replied: counts.acknowledged, hinted: 0',
       ),
+      edit('dynamo/coordinator/answers.ts', 'counts.fallbackCount === 0', "guarantee !== 'sloppy'"),
     ],
   },
   {
