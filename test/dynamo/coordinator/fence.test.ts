@@ -46,7 +46,7 @@ describe.for(['siblings', 'lww'] as const)('in %s', (conflict) => {
   test('an attempt is refused before and after its fence', async () => {
     const { put, remove, fenceIn, values } = await clusterOf(conflict)
     await put('old')
-    const refusal = { type: 'outside-fence', outcome: 'not-applied', nowMs: expect.any(Number) }
+    const refusal = { type: 'outside-fence', outcome: 'not-applied', nowMs: expect.any(Number) as unknown }
     for (const options of [fenceIn(-1), retryOf(fenceIn(5000)), retryOf(fenceIn(-60_001))].map((fence) => ({
       fence,
     }))) {
