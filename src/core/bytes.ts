@@ -2,7 +2,7 @@
 // length-prefixed bytes. The reader never trusts a length: every read checks the remaining input and throws
 // `MalformedBytes` if it is too short.
 
-import { digitAt, actorAt, wordsOfActor } from './hex.ts'
+import { digitAt, digitsOfWord, actorAt, wordAt, wordsOfActor } from './hex.ts'
 
 /** Input that is not in the format: truncated, oversized or not canonical. */
 export class MalformedBytes extends Error {
@@ -454,7 +454,11 @@ export class ByteReader {
     if (length > this.#left) throw new MalformedBytes('truncated')
     const start = this.#position
     this.#position += length
-    return this.#buffer.toString('hex', start, start + length)
+    const buffer = this.#buffer
+    // The two fields of a token are too short to be worth a native call.
+    if (length === 4) return digitsOfWord(wordAt(buffer, start))
+    if (length === 8) return digitsOfWord(wordAt(buffer, start)) + digitsOfWord(wordAt(buffer, start + 4))
+    return buffer.toString('hex', start, start + length)
   }
 
   /** Like `hex(8)`, but faster, because actors are interned. */

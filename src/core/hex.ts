@@ -83,6 +83,25 @@ function uniqueActor(hex: string): string {
   return unique
 }
 
+/** The word's four bytes as eight lower-case hex digits. */
+export function digitsOfWord(word: number): string {
+  return String.fromCharCode(
+    codeOfDigit(word >>> 28),
+    codeOfDigit(word >>> 24),
+    codeOfDigit(word >>> 20),
+    codeOfDigit(word >>> 16),
+    codeOfDigit(word >>> 12),
+    codeOfDigit(word >>> 8),
+    codeOfDigit(word >>> 4),
+    codeOfDigit(word),
+  )
+}
+
+/** The character code of the hex digit for the lowest four bits. */
+function codeOfDigit(bits: number): number {
+  return '0123456789abcdef'.charCodeAt(bits & 15)
+}
+
 export function wordAt(buffer: Uint8Array, at: number): number {
   return (
     ((buffer[at] as number) << 24) |

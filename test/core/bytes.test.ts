@@ -18,6 +18,16 @@ function write(writer: ByteWriter, [kind, size]: Item): void {
   else writer[kind](Buffer.alloc(size, size))
 }
 
+it('reads hex of any length as Buffer does', () => {
+  fc.assert(
+    fc.property(fc.uint8Array({ minLength: 17, maxLength: 17 }), fc.nat(16), (bytes, length) => {
+      const reader = new ByteReader(bytes)
+      reader.u8()
+      expect(reader.hex(length)).toBe(Buffer.from(bytes).toString('hex', 1, 1 + length))
+    }),
+  )
+})
+
 it('prefixed writes what bytes would, also when the buffer grows meanwhile', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(9000), { maxLength: 4 }), fc.nat(200), (sizes, last) => {

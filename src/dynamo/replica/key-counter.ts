@@ -5,7 +5,7 @@
 
 import type { Dot } from '../../core/causality/dot.ts'
 import type { KeyRecord } from '../../core/causality/record.ts'
-import { expiryOf, steadyDotAt } from '../../core/causality/steady-record.ts'
+import { peekDot, peekExpiry } from '../../core/causality/record-peeking.ts'
 import type { Hash64 } from '../../core/hash64.ts'
 import { wordsOfActor } from '../../core/hex.ts'
 import { keyDigest } from '../../core/merkle/key-digest.ts'
@@ -31,13 +31,13 @@ export class KeyCounter {
   }
 
   /**
-   * Adds the record at `at` without decoding it. Returns false, and adds nothing, unless it is a value in the short
-   * form of core/causality/steady-record.ts.
+   * Adds the record at `at` without decoding it. Returns false, and adds nothing, unless it is nothing but one
+   * value. A locked key, whose expiry is 0, must be decoded too.
    */
-  addIfSteady(hash: number, buffer: Buffer, at: number, nowMs: number): boolean {
-    const expiresAtMs = expiryOf(buffer, at)
-    const dot = steadyDotAt(buffer, at)
-    if (expiresAtMs < 0 || dot === null) return false
+  addIfOneValue(hash: number, buffer: Buffer, at: number, nowMs: number): boolean {
+    const expiresAtMs = peekExpiry(buffer, at)
+    const dot = peekDot(buffer, at)
+    if (expiresAtMs <= 0 || dot === null) return false
     this.#addDot(dot)
     this.#addKey(hash, nowMs < expiresAtMs)
     return true

@@ -196,7 +196,7 @@ class HashOrderScan {
     const counter = new KeyCounter()
     const needsDecoding: RecordTest = (buffer, at, bytes, bucket, keyAt, hash, hasTail) => {
       if (!this.#isWanted(buffer, at, bytes, bucket, keyAt, hash, hasTail)) return false
-      const isCounted = counter.addIfSteady(hash, buffer, at, this.#nowMs)
+      const isCounted = counter.addIfOneValue(hash, buffer, at, this.#nowMs)
       return !isCounted
     }
     for (const entry of this.#deps.memtable.scanBucket(partition, this.#request.bucket, needsDecoding, start)) {

@@ -3,7 +3,7 @@
 //
 // Invariant: a write that the replica has already seen is never refused.
 
-import { isSameKey, liveOf, tokenUseOf } from '../../core/causality/attempts.ts'
+import { hasLastingToken, isSameKey, liveOf, tokenUseOf } from '../../core/causality/attempts.ts'
 import { isExpiryMarker } from '../../core/causality/expiry-marker.ts'
 import { isLeaseWrite } from '../../core/causality/lease-write.ts'
 import {
@@ -163,7 +163,7 @@ const NO_VERSIONS: readonly Version[] = []
 
 /** Whether a stored attempt or a token tombstone used the same idempotency key with a different body. */
 function hasIdempotencyMismatch(version: Version, { versions, tokenTombstones }: KeyRecord): boolean {
-  const used = tokenUseOf(version)
+  const used = hasLastingToken(version) ? tokenUseOf(version) : null
   if (used === null) return false
   const attempts = [...versions.map(tokenUseOf), ...tokenTombstones]
   return attempts.some((other) => other && other.fingerprint !== used.fingerprint && isSameKey(used, other))

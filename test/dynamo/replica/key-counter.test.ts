@@ -1,6 +1,7 @@
 // When two replicas' counts of a partition are equal.
 
 import { expect, test } from 'vitest'
+import { fencedTokenOf, provisionalTokenOf } from '../../../src/core/causality/attempts.ts'
 import { DotSet } from '../../../src/core/causality/dot-set.ts'
 import type { KeyRecord } from '../../../src/core/causality/record.ts'
 import { encodeRecord } from '../../../src/core/causality/record-encoding.ts'
@@ -10,8 +11,10 @@ import { A, version } from './memory-primary.ts'
 
 const EXPIRES_AT_MS = 2e12
 
-function recordOf(counter: number): KeyRecord {
-  const versions = [{ ...version({ actor: A, counter }, 'value'), expiresAtMs: EXPIRES_AT_MS }]
+/** Every other record has a token, and is therefore stored in the general form. */
+function recordOf(counter: number, expiresAtMs = EXPIRES_AT_MS): KeyRecord {
+  const token = counter % 2 === 0 ? provisionalTokenOf(fencedTokenOf('0123456789abcdef')) : null
+  const versions = [{ ...version({ actor: A, counter }, 'value'), expiresAtMs, token }]
   return { versions, past: DotSet.empty(), span: null, tokenTombstones: [] }
 }
 
@@ -27,10 +30,10 @@ const RECORDS = Array.from({ length: 100 }, (_, i) => recordOf(i + 1))
 test.each([
   [EXPIRES_AT_MS - 1, 100],
   [EXPIRES_AT_MS, 0],
-])('at time %i, steady records count as %i with or without decoding', (nowMs, live) => {
+])('at time %i, records of one value count as %i with or without decoding', (nowMs, live) => {
   const counter = new KeyCounter()
   for (const [hash, record] of RECORDS.entries())
-    expect(counter.addIfSteady(hash, Buffer.from(encodeRecord(record)), 0, nowMs)).toBe(true)
+    expect(counter.addIfOneValue(hash, Buffer.from(encodeRecord(record)), 0, nowMs)).toBe(true)
   expect(counter.finish(3)).toEqual({ ...countOf(RECORDS, live > 0), live })
 })
 
@@ -41,5 +44,6 @@ test('another version of any key gives another digest, and a stub does not', () 
 })
 
 test('a partition with a locked key has no count', () => {
+  expect(new KeyCounter().addIfOneValue(0, Buffer.from(encodeRecord(recordOf(2, 0))), 0, 1)).toBe(false)
   expect(countOf(RECORDS, null).live).toBeNull()
 })
