@@ -117,6 +117,7 @@ export function buildDataPlane(
     featureLevels,
     replicas,
     clock: coarseClock,
+    exactClock: clock,
     fanOuts: new SharedFanOuts(coarseClock, timings.hedgeMs, replicas.hedges),
     hybrid,
     pauses: lifecycle.pauses,

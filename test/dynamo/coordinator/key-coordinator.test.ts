@@ -84,6 +84,7 @@ async function putWhile(
     notServing: () => (reported.length > 0 && isEnding ? 'shutting down' : null),
     replicas: replicas as Replicas,
     clock: STILL_CLOCK,
+    exactClock: STILL_CLOCK,
     hybrid: new HybridClock(),
     random: new SeededRandom(1),
     dotAllocator: new DotAllocator(new SeededRandom(1), () => 1),
@@ -224,6 +225,7 @@ test('a retry of a write that every primary has succeeds even if a sibling is re
     const deps = {
       replicas: replicas as Replicas,
       clock: STILL_CLOCK,
+      exactClock: STILL_CLOCK,
       clusterView: () => laterView,
       notServing: () => null,
       dotAllocator: new DotAllocator(new SeededRandom(1), () => 9),

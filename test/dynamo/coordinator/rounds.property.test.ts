@@ -158,6 +158,7 @@ test('a write succeeds with the W-th slot, fails only when it must, and leaves a
         {
           replicas: replicas as Replicas,
           clock,
+          exactClock: clock,
           keepHint: (_write, target) => void kept.push(target),
           onFullyReplicated: () => (isFullyReplicated = true),
         },

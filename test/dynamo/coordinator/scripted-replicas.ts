@@ -130,6 +130,7 @@ export async function play(script: Script, request: Request, keysMin: number): P
     ...{ clock, replicas, readAllRate, clockBoundMs: 500, hedgeMs: 100, reachGraceMs: 0, readRepair: true },
     mayHaveLost: () => false,
     clusterView: () => clusterView,
+    exactClock: clock,
     fanOuts: new SharedFanOuts(clock, 100),
     isClockConfirmed: () => true,
     notServing: () => null,

@@ -53,7 +53,7 @@ async function play({ w = 2, others, timeoutMs = 1000, ...script }: Script): Pro
   if (script.overdue) overdue.add(script.overdue)
   const { promise, resolve } = Promise.withResolvers<WriteRoundResult>()
   const round = new WriteRound(
-    { replicas: replicas as Replicas, clock, keepHint: () => {}, onFullyReplicated: () => {} },
+    { replicas: replicas as Replicas, clock, exactClock: clock, keepHint: () => {}, onFullyReplicated: () => {} },
     {
       primaries: PRIMARIES,
       writeTargets: [...new Set([...PRIMARIES, ...(others ?? [])])],

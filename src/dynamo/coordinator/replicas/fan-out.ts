@@ -166,8 +166,8 @@ export abstract class QuorumRound<Answer, Role = void> implements Timed {
   }
 
   /** Runs `event` after a delay, unless the round has ended. */
-  protected after(delayMs: number, event: () => void): Timer {
-    const timer = this.fanOut.clock.after(delayMs, () => {
+  protected after(delayMs: number, event: () => void, clock: Clock = this.fanOut.clock): Timer {
+    const timer = clock.after(delayMs, () => {
       this.#depth++
       event()
       this.#leave()

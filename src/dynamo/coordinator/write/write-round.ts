@@ -29,6 +29,8 @@ import type { WriteRoundResult } from '../write-result.ts'
 export interface RoundDeps {
   readonly replicas: Replicas
   readonly clock: Clock
+  /** For waits that add up, because each timer of `clock` may be a few milliseconds late (`link/coarse-clock.ts`). */
+  readonly exactClock: Clock
   /** Stores a hint on this node for a primary that did not acknowledge. */
   readonly keepHint: (write: OutgoingWrite, target: string) => void
   /** Called when the last primary acknowledges a write, with the time since the write's verdict. */
@@ -264,10 +266,11 @@ export class WriteRound extends QuorumRound<WriteAnswer, HintFor> {
     // The remaining fallbacks share the remaining time, because only the last one may be reachable.
     const shareMs = this.fanOut.leftMs / (fallbacks.length - fallbacks.indexOf(fallback))
     const waitMs = overdue.has(fallback) ? 0 : Math.min(shareMs, this.fanOut.hedgeDelayMs())
-    const timeout = this.after(waitMs, () => {
+    const passOver = (): void => {
       overdue.add(fallback)
       if (this.#isCallerWaiting) this.#replace(fallback, primary)
-    })
+    }
+    const timeout = this.after(waitMs, passOver, this.#deps.exactClock)
     const done = (answer: WriteAnswer): void => {
       timeout.cancel()
       this.receive(fallback, primary, answer)

@@ -116,11 +116,11 @@ test('a write asks no fallback for a silent primary before the hedge delay', asy
   expect(alarms).toEqual([s.r0.name])
 })
 
-test('a write with a short timeout reaches the last fallback if all the others are silent', async () => {
+test.for([200, 60])('a write of %i ms reaches the last fallback if all the others are silent', async (timeoutMs) => {
   const s = await begin('lww', { nodes: 12 })
   const { fallbacks } = nodeOf(s.r1).status.place(BUCKET, KEY)
   for (const name of [s.r0.name, ...fallbacks.slice(0, -1)]) s.cluster.host(name).process!.pause(1000)
-  expect(await s.put(s.r1, 'tea', { w: 'all', timeoutMs: 200 })).toMatchObject({ receipt: { hinted: 1 } })
+  expect(await s.put(s.r1, 'tea', { w: 'all', timeoutMs })).toMatchObject({ receipt: { hinted: 1 } })
 })
 
 test('reads beyond the limit on early hedges wait for the hedge delay', async () => {
