@@ -57,6 +57,7 @@ const SAMPLES: Record<string, Samples> = {
   context: [[], [text(4097)]],
   leaseToken: [[], [text(129)]],
   expectConflict: [['lww'], ['other']],
+  fence: [[`0.${'9'.repeat(13)}.${'f'.repeat(16)}`], ['0.1', `0.1.${'f'.repeat(17)}`]],
   resolve: [['newest'], ['oldest']],
   ifMatch: [['*', `"${text(1022)}"`], ['"']],
   ifNoneMatch: [['*'], ['"']],
