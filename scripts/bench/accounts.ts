@@ -2,7 +2,7 @@
 // stores take turns, and every balance is checked after each turn.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { runLoad } from '../harness/load/loop.ts'
 import { threadCpuSeconds } from '../harness/proc.ts'
 import { median, quantile } from '../harness/statistics.ts'

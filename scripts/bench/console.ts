@@ -4,8 +4,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { startCluster } from '../../src/tools/testing/index.ts'
-import { launch } from '../chromium.ts'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { launch } from '../harness/chromium.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import { machineLine, printStatus, tableOf, verdict } from './parts/report.ts'
 
 const USAGE = 'npm run bench -- console [--nodes 5] [--seconds 20] [--rounds 2]'

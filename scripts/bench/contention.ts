@@ -4,7 +4,7 @@
 
 import { join } from 'node:path'
 import { type Bucket, UnavailableError } from '../../src/clients/client/index.ts'
-import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import type { Cluster } from '../harness/cluster.ts'
 import { jsonBody } from '../harness/http-client.ts'
 import { BUCKET } from '../harness/load/dialects.ts'

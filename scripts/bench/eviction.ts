@@ -1,7 +1,7 @@
 // The eviction benchmark: replays access traces and compares a cache bucket's hit ratio with that of Redis and of exact
 // LRU holding the same number of keys. With `--expire` it times the removal of keys that expire together instead.
 
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import { expireAtOnce, replayOnQuorate } from './eviction/quorate.ts'
 import { replayOnRedis } from './eviction/redis.ts'
 import { readTrace, type Replayed, replayOnLru, type Trace, zipfWithScans } from './eviction/traces.ts'

@@ -2,7 +2,7 @@
 // The arguments choose among the faults below; by default all are run.
 
 import { startCluster, type TestCluster } from '../../src/tools/testing/index.ts'
-import { readArguments, refuse } from '../command-line.ts'
+import { readArguments, refuse } from '../support/command-line.ts'
 import { GuideClient, LIBRARIES, redisFlags } from '../failover/clients.ts'
 import { figure } from './parts/figures.ts'
 import { publishWithCaption, WRITE } from './parts/manual.ts'

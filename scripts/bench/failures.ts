@@ -1,6 +1,6 @@
 // The failures benchmark: the tail of latency at rest and from the moment that one member of three fails, beside etcd.
 
-import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { measureEtcd } from './failures/etcd.ts'
 import type { Recorder } from './failures/load.ts'
 import { measurePools, measureQuorate } from './failures/quorate.ts'

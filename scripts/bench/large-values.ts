@@ -3,7 +3,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { RawClient, type Word } from '../harness/raw-redis-client.ts'
-import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { BUCKET } from '../harness/load/dialects.ts'
 import { runLoad } from '../harness/load/loop.ts'
 import { threadCpuSeconds } from '../harness/proc.ts'

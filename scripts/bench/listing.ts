@@ -3,7 +3,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { RawClient, scanAll } from '../harness/raw-redis-client.ts'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import type { Cluster } from '../harness/cluster.ts'
 import { BUCKET, RedisDialect } from '../harness/load/dialects.ts'
 import { checked, drive } from '../harness/load/driver.ts'

@@ -1,7 +1,7 @@
 // The benchmark of a delete by prefix, on three durable nodes: its CPU time beside that of listing the same keys and
 // deleting them in batches.
 
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import type { Cluster } from '../harness/cluster.ts'
 import { jsonBody } from '../harness/http-client.ts'
 import { threadCpuSeconds } from '../harness/proc.ts'

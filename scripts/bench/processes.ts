@@ -2,7 +2,7 @@
 // for each. The two nodes take turns, and only `quorate/client` sends each key to the member that holds it.
 
 import { readFileSync } from 'node:fs'
-import { readArguments } from '../command-line.ts'
+import { readArguments } from '../support/command-line.ts'
 import { BUCKET, HttpDialect, RedisDialect } from '../harness/load/dialects.ts'
 import { socketCallers } from '../harness/load/socket-caller.ts'
 import { until } from '../harness/waiting.ts'

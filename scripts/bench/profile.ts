@@ -1,6 +1,6 @@
 // Summarizes CPU or allocation profiles, such as those from `npm run bench -- requests --profile DIRECTORY`.
 
-import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { summaryOf } from './parts/profiles.ts'
 
 const USAGE = 'npm run bench -- profile FILE… [--top 60] [--total] [--callers NAME]'

@@ -1,7 +1,7 @@
 // Measures how long a node takes to get its data: from its own disk, from its peers after losing its disk, and as a new
 // member. Redis does the same with its append-only file and with a full synchronization.
 
-import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { recoveryOfQuorate } from './recovery/quorate.ts'
 import { recoveryOfRedis } from './recovery/redis.ts'
 import type { Recovery } from './recovery/timing.ts'

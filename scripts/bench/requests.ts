@@ -3,7 +3,7 @@
 // process.
 
 import { resolve } from 'node:path'
-import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { checkOut, PROJECT_ROOT, whyUnavailable } from '../release/checkout.ts'
 import { releaseOf } from '../release/releases.ts'
 import { EARLIER_WRITES } from './parts/busy-keys.ts'

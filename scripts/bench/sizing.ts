@@ -4,7 +4,7 @@
 
 import { tmpdir } from 'node:os'
 import { type Cost, MEASURED } from '../../src/tools/capacity/measured.ts'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import { figure } from './parts/figures.ts'
 import { machineLine, markdown, megabytes } from './parts/report.ts'
 import { inSession, type Session } from './parts/session.ts'

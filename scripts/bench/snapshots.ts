@@ -1,7 +1,7 @@
 // The snapshot benchmark: how long a snapshot holds up writes, and how much longer a backup takes with one. Turns with and
 // without snapshots alternate on one healthy cluster, so that a disturbance of the machine affects both.
 
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import { startCluster } from './parts/cluster.ts'
 import { publishWithCaption, WRITE } from './parts/manual.ts'
 import { machineLine } from './parts/report.ts'

@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { serverFlags } from '../../src/tools/cli/startup/runtime.ts'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import { BUCKET, HttpDialect, RedisDialect } from '../harness/load/dialects.ts'
 import { type Caller, checked, drive } from '../harness/load/driver.ts'
 import { runLoad } from '../harness/load/loop.ts'

@@ -3,7 +3,7 @@
 // affects all of them.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import { jsonBody, kvPath } from '../harness/http-client.ts'
 import { BUCKET } from '../harness/load/dialects.ts'
 import { repeat } from '../harness/load/loop.ts'

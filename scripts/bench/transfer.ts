@@ -6,7 +6,7 @@
 import { mkdtempDisposableSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { RawClient } from '../harness/raw-redis-client.ts'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import type { Cluster } from '../harness/cluster.ts'
 import { runCommand, writeRecords } from '../harness/command.ts'
 import { threadCpuSeconds } from '../harness/proc.ts'

@@ -2,7 +2,7 @@
 // that limit. It fails if a request is refused, a node dies or a value is wrong.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import { BUCKET, HttpDialect, type HttpStyle, type Task } from '../harness/load/dialects.ts'
 import { type Caller, checked, drive } from '../harness/load/driver.ts'
 import { socketCallers } from '../harness/load/socket-caller.ts'

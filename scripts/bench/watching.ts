@@ -1,7 +1,7 @@
 // The benchmark of ranges, watches and the change feed, on three durable nodes with one `lww` bucket.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import { type Answer, jsonBody, type Method } from '../harness/http-client.ts'
 import { BUCKET, RedisDialect } from '../harness/load/dialects.ts'
 import { checked, drive } from '../harness/load/driver.ts'

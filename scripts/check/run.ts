@@ -1,7 +1,7 @@
 // `npm run check`: runs every step, or those named as arguments, and shows the output of the ones that failed. A
 // failure skips only the steps that would repeat its errors, so one run shows everything that needs fixing.
 
-import { readArguments, refuse } from '../command-line.ts'
+import { readArguments, refuse } from '../support/command-line.ts'
 import { runTool } from './process.ts'
 import { STEPS } from './steps.ts'
 

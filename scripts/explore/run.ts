@@ -4,7 +4,7 @@
 // The search is imported only after the options are read, because a mutant applies only to modules that load later.
 
 import { testSeed } from '../ci/seed.ts'
-import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { MEMBERSHIP_MUTANTS } from '../mutants/membership.ts'
 import { applyMutant } from '../mutants/mutant.ts'
 import { releaseOf } from '../release/releases.ts'

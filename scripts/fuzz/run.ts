@@ -4,7 +4,7 @@
 import { relative } from 'node:path'
 import { readFileSync } from 'node:fs'
 import { counted } from '../../src/tools/command/text.ts'
-import { readArguments, refuse, wholeNumber } from '../command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import { keep } from './corpus.ts'
 import { judge, type Tally } from './engine.ts'
 import { fuzzHttp, replayHttp } from './http/run.ts'

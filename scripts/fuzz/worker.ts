@@ -1,7 +1,7 @@
 // Fuzzes one target in the threads of the worker pool. A thread publishes its current input in shared memory, so that
 // one that hangs, crashes or runs out of memory is reported as a failure with that input.
 
-import { WorkerPool } from '../worker-pool.ts'
+import { WorkerPool } from '../support/worker-pool.ts'
 import { corpusOf } from './corpus.ts'
 import { emptyTally, type Failure, FIRST_SHARE, fuzz, type Limits, type Tally } from './engine.ts'
 import { type TargetName, TARGETS } from './targets.ts'

@@ -5,8 +5,8 @@ import { WORKLOADS } from '../../src/simulator/workloads.ts'
 import { scheduleAt } from '../../test/partitions/check.ts'
 import { PROPERTIES } from '../../test/partitions/properties.ts'
 import { simulate } from '../../test/partitions/simulated.ts'
-import type { SeedTask } from '../seed-worker.ts'
-import { type PoolOptions, WorkerPool } from '../worker-pool.ts'
+import type { SeedTask } from '../simulate/seed-worker.ts'
+import { type PoolOptions, WorkerPool } from '../support/worker-pool.ts'
 
 export interface Attempt extends SeedTask {
   /** With a property, `seed` counts the schedules that `npm run test:partitions` plays for it, from 1. */

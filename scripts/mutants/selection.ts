@@ -1,7 +1,7 @@
 // Selects mutants for a command: by name, or a share of them.
 
 import { crc32 } from 'node:zlib'
-import { refuse } from '../command-line.ts'
+import { refuse } from '../support/command-line.ts'
 import { MUTANTS } from './list.ts'
 import type { Mutant } from './mutant.ts'
 import { PARTITION_ONLY_MUTANTS } from './partitions.ts'

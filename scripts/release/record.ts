@@ -2,7 +2,7 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { readArguments, refuse } from '../command-line.ts'
+import { readArguments, refuse } from '../support/command-line.ts'
 import { checkOut, featureLevelOf, resolveCommit, whyUnavailable } from './checkout.ts'
 import { FIXTURE_KINDS, recordFixture } from './fixture.ts'
 import { recordLossFixture } from './loss-fixture.ts'

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { readArguments, wholeNumber } from '../command-line.ts'
+import { readArguments, wholeNumber } from '../support/command-line.ts'
 import { play } from './walk.ts'
 
 const USAGE = 'scripts/walk/run.ts [PAGE] [--zsh] [--pause SECONDS]'

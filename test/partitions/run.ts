@@ -1,6 +1,6 @@
 // `npm run test:partitions`: checks the properties in the simulator, and stops at the first that fails.
 
-import { readArguments, refuse, wholeNumber } from '../../scripts/command-line.ts'
+import { readArguments, refuse, wholeNumber } from '../../scripts/support/command-line.ts'
 import { applyMutant } from '../../scripts/mutants/mutant.ts'
 import { mutantNamed } from '../../scripts/mutants/selection.ts'
 import { useCompileCache } from '../../src/tools/cli/startup/runtime.ts'

@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { isDetail } from '../../scripts/one-seed.ts'
+import { isDetail } from '../../scripts/simulate/one-seed.ts'
 import { type Ended, runScript } from './run-script.ts'
 
-const simulate = (...args: readonly string[]): Promise<Ended> => runScript('scripts/simulate.ts', ...args)
+const simulate = (...args: readonly string[]): Promise<Ended> => runScript('scripts/simulate/run.ts', ...args)
 
 test.for([
   [['--seed', 'abc'], 'a whole number'],

@@ -119,10 +119,10 @@ describe('crash points', () => {
 
   test('run from the command line in worker processes', { timeout: 60_000 }, async () => {
     const of = ['--crash-points', '--workload', 'hints', '--sample', '6']
-    const all = await runScript('scripts/simulate.ts', ...of)
+    const all = await runScript('scripts/simulate/run.ts', ...of)
     expect(all.stdout).toMatch(/^hints +\d+ +\d+ +6 +0$/m)
     const one = ['--crash-points', '--point', 'hints:20:after:power-least']
-    const again = await runScript('scripts/simulate.ts', ...one)
+    const again = await runScript('scripts/simulate/run.ts', ...one)
     expect(again.stdout).toContain('after operation 20: ')
     expect([all.status, again.status]).toEqual([0, 0])
   })

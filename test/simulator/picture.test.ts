@@ -1,6 +1,6 @@
 // Tests the wiretap and the diagram: messages are decoded correctly, and the HTML is self-contained and escaped.
 import { expect, it } from 'vitest'
-import { report } from '../../scripts/one-seed.ts'
+import { report } from '../../scripts/simulate/one-seed.ts'
 import { DotSet } from '../../src/core/causality/dot-set.ts'
 import type { Version } from '../../src/core/causality/version.ts'
 import { encodeKeyState, writeKeyState } from '../../src/core/causality/key-state.ts'

@@ -1,7 +1,7 @@
 // Runs a few seeds of `npm run simulate`, and tests that they have no violations and are deterministic.
 
 import { afterAll, expect, test } from 'vitest'
-import { runSeedTask, seedPool, type SeedTask } from '../../scripts/seed-worker.ts'
+import { runSeedTask, seedPool, type SeedTask } from '../../scripts/simulate/seed-worker.ts'
 import { Report } from '../../src/simulator/reports/report.ts'
 import type { SeedResult } from '../../src/simulator/run.ts'
 import { flagsOf, type Workload } from '../../src/simulator/workloads.ts'
@@ -92,7 +92,7 @@ test('the combined hash depends on every history, but not on the process or the 
   const one = await run({ seed: 7, workload: 'ordinary', isUnwatched: true })
   const other = await run({ seed: 8, workload: 'ordinary' })
   const hashIn = (text: string): string | undefined => /histories of seeds 7\.\.8: (\w+)/.exec(text)?.[1]
-  const { stdout } = await runScript('scripts/simulate.ts', '--seeds', '7..8')
+  const { stdout } = await runScript('scripts/simulate/run.ts', '--seeds', '7..8')
   expect(hashIn(new Report([one, other]).text)).toBe(hashIn(stdout))
   expect(hashIn(new Report([one, { ...other, hash: one.hash }]).text)).not.toBe(hashIn(stdout))
 })

@@ -1,6 +1,6 @@
 // A script whose worker is slow to exit, as on a busy machine.
 
-import { WorkerPool } from '../../scripts/worker-pool.ts'
+import { WorkerPool } from '../../scripts/support/worker-pool.ts'
 
 export function ignoreTermination(answer: string): Promise<string> {
   process.on('SIGTERM', () => {})

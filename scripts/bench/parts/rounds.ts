@@ -1,6 +1,6 @@
 // Repeats a measurement: first until V8 has optimized the code that it runs, and then for the rounds that count.
 
-import { refuse, wholeNumber } from '../../command-line.ts'
+import { refuse, wholeNumber } from '../../support/command-line.ts'
 
 /** Fewer rounds say too little about a figure's spread. */
 export const ROUNDS_MIN = 3

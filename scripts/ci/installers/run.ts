@@ -4,7 +4,7 @@
 import { mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { readArguments, refuse } from '../../command-line.ts'
+import { readArguments, refuse } from '../../support/command-line.ts'
 import { CASES } from './cases.ts'
 import { installManagers, Project } from './project.ts'
 import { makeSources } from './sources.ts'

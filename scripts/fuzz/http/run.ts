@@ -4,7 +4,7 @@
 import { relative } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import fc from 'fast-check'
-import { inParallel } from '../../worker-pool.ts'
+import { inParallel } from '../../support/worker-pool.ts'
 import { corpusOf, keep } from '../corpus.ts'
 import { SeededRandom } from '../../../src/simulator/machines/seeded-random.ts'
 import type { Failure, Limits } from '../engine.ts'

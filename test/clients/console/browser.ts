@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
-import { findChromium, NO_CHROMIUM } from '../../../scripts/chromium.ts'
+import { findChromium, NO_CHROMIUM } from '../../../scripts/harness/chromium.ts'
 
 /** How long a page may take to show what a test waits for. It is generous, because the machine may be busy. */
 export const WAIT_MS = 60_000

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, assert, beforeAll, describe, expect, test } from 'vitest'
-import { launch } from '../../../scripts/chromium.ts'
+import { launch } from '../../../scripts/harness/chromium.ts'
 import { formatAuthFile, hashToken } from '../../../src/tools/cli/startup/auth-file.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import {

@@ -2,7 +2,7 @@
 
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { launch } from '../../../scripts/chromium.ts'
+import { launch } from '../../../scripts/harness/chromium.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { seededBytes } from '../../helpers/seeded-bytes.ts'
 import {

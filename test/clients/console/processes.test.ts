@@ -1,7 +1,7 @@
 // The console on a host of two processes, whose members take turns to answer the page's requests.
 
 import { expect, test } from 'vitest'
-import { launch } from '../../../scripts/chromium.ts'
+import { launch } from '../../../scripts/harness/chromium.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import type { ClusterStatus } from '../../../src/support/schemas/status.ts'
 import { scratchDirectory, StartedNode } from '../../tools/cli/started-node.ts'

@@ -33,7 +33,7 @@ const simulateText = (source: string): Promise<Ended> => simulate(fileWith(sourc
 describe('examples', { timeout: 180_000 }, () => {
   test('the union of carts converges and loses nothing', async () => {
     const { status, stdout } = await runScript(
-      'scripts/simulate.ts',
+      'scripts/simulate/run.ts',
       '--merge',
       'scripts/simulate-merge/cart-union.ts',
       '--seed',
@@ -91,7 +91,7 @@ describe('a CommonJS module', { timeout: 180_000 }, () => {
     ['from a bundler', `module.exports = Object.assign({}, { __esModule: true, default: ${UNION}, lost: ${LOST} })`],
     ['that is the function', `module.exports = Object.assign(${UNION}, { lost: ${LOST} })`],
   ])('%s is loaded with all its exports', async ([, source = '']) => {
-    const { stdout } = await runScript('scripts/simulate.ts', '--merge', fileWith(source, 'cjs'), '--seed', '1')
+    const { stdout } = await runScript('scripts/simulate/run.ts', '--merge', fileWith(source, 'cjs'), '--seed', '1')
     expect(stdout).toMatch(/converges {2}yes.*lost +(\d+) of \1 acknowledged/s)
   })
 })
@@ -148,7 +148,7 @@ describe('an unusable module is refused:', () => {
   })
 
   test('a syntax error', async () => {
-    const { status, stderr } = await runScript('scripts/simulate.ts', '--merge', fileWith('export default ('))
+    const { status, stderr } = await runScript('scripts/simulate/run.ts', '--merge', fileWith('export default ('))
     expect([status, stderr]).toEqual([2, expect.stringContaining('cannot be loaded: SyntaxError')])
   })
 

@@ -2,13 +2,13 @@
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { generatedPages } from '../../../scripts/manual-tables.ts'
+import { generatedPages } from '../../../scripts/docs/manual-tables.ts'
 
 const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
 
 test('the generated tables are up to date', () => {
   for (const { path, text } of generatedPages())
-    expect(readFileSync(path, 'utf8'), 'run: npx node scripts/manual-tables.ts').toBe(text)
+    expect(readFileSync(path, 'utf8'), 'run: npx node scripts/docs/manual-tables.ts').toBe(text)
 })
 
 test('the runbooks give every alert a link, a meaning and a next step', () => {

@@ -39,5 +39,5 @@ function passToScript(command: Command, io: CommandIo): void {
     .helpOption(false)
     .allowUnknownOption()
     .passThroughOptions()
-    .action(async (args: readonly string[]) => runCloneScript('scripts/simulate.ts', args, io))
+    .action(async (args: readonly string[]) => runCloneScript('scripts/simulate/run.ts', args, io))
 }

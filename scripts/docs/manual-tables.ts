@@ -1,13 +1,13 @@
-// Writes the manual's tables of alerts and error codes from their sources: `npx node scripts/manual-tables.ts`. A page
-// marks its table with the lines `<!-- generated NAME -->` and `<!-- end -->`.
+// Writes the manual's tables of alerts and error codes from their sources: `npx node scripts/docs/manual-tables.ts`.
+// A page marks its table with the lines `<!-- generated NAME -->` and `<!-- end -->`.
 
 import assert from 'node:assert'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'yaml'
-import { type ProblemCode, PROBLEMS } from '../src/server/http/errors/problems.ts'
-import { readArguments } from './command-line.ts'
-import { PROJECT_ROOT } from './release/checkout.ts'
+import { type ProblemCode, PROBLEMS } from '../../src/server/http/errors/problems.ts'
+import { readArguments } from '../support/command-line.ts'
+import { PROJECT_ROOT } from '../release/checkout.ts'
 
 /** The section of the manual that says more about each alert, relative to the runbooks. */
 const ALERTS_BY_SECTION: Readonly<Record<string, readonly string[]>> = {
@@ -155,6 +155,6 @@ export function generatedPages(): { path: string; text: string }[] {
 }
 
 if (import.meta.main) {
-  readArguments({}, 'scripts/manual-tables.ts')
+  readArguments({}, 'scripts/docs/manual-tables.ts')
   for (const { path, text } of generatedPages()) writeFileSync(path, text)
 }

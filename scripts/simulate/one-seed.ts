@@ -2,16 +2,16 @@
 // shortest scenario found that still violates the guarantee, and `--html FILE` draws that scenario or the whole seed.
 
 import { writeFileSync } from 'node:fs'
-import { counted } from '../src/tools/command/text.ts'
-import { planOf } from '../src/simulator/plans/full-plan.ts'
-import { drawPicture, type HistoryEvent } from '../src/simulator/reports/picture.ts'
-import { Report } from '../src/simulator/reports/report.ts'
-import type { SeedPlan } from '../src/simulator/plans/seed-plan.ts'
-import { type RunOptions, runSeed, type SeedResult } from '../src/simulator/run.ts'
-import { type Ending, Shrinker, type Scenario } from '../src/simulator/shrink.ts'
-import { type Message, Wiretap } from '../src/simulator/reports/wiretap.ts'
-import { type Workload, WORKLOADS } from '../src/simulator/workloads.ts'
-import type { Actions, World } from '../src/simulator/world.ts'
+import { counted } from '../../src/tools/command/text.ts'
+import { planOf } from '../../src/simulator/plans/full-plan.ts'
+import { drawPicture, type HistoryEvent } from '../../src/simulator/reports/picture.ts'
+import { Report } from '../../src/simulator/reports/report.ts'
+import type { SeedPlan } from '../../src/simulator/plans/seed-plan.ts'
+import { type RunOptions, runSeed, type SeedResult } from '../../src/simulator/run.ts'
+import { type Ending, Shrinker, type Scenario } from '../../src/simulator/shrink.ts'
+import { type Message, Wiretap } from '../../src/simulator/reports/wiretap.ts'
+import { type Workload, WORKLOADS } from '../../src/simulator/workloads.ts'
+import type { Actions, World } from '../../src/simulator/world.ts'
 import { commandOf } from './many-seeds.ts'
 
 /** The maximum length of a printed line. */

@@ -3,7 +3,7 @@
 
 import { flushCompileCache } from 'node:module'
 import { Tinypool } from 'tinypool'
-import { useCompileCache } from '../src/tools/cli/startup/runtime.ts'
+import { useCompileCache } from '../../src/tools/cli/startup/runtime.ts'
 
 /**
  * A simulation allocates much and keeps little, so a large young generation saves collections. Every core has a worker,

@@ -2,9 +2,9 @@
 
 import { readdirSync } from 'node:fs'
 import { basename } from 'node:path'
-import { readArguments, refuse } from './command-line.ts'
+import { readArguments, refuse } from '../support/command-line.ts'
 
-const FOLDER = new URL('../examples/', import.meta.url)
+const FOLDER = new URL('../../examples/', import.meta.url)
 
 const names = readdirSync(FOLDER)
   .filter((file) => file.endsWith('.ts'))

@@ -1,14 +1,14 @@
 // Runs many seeds in worker processes and reports progress. Results are sorted by seed, so the report does not depend
 // on the order in which workers finish.
 
-import { counted } from '../src/tools/command/text.ts'
-import { SIMULATE } from '../src/simulator/reports/describe.ts'
-import { Report } from '../src/simulator/reports/report.ts'
-import type { SeedResult } from '../src/simulator/run.ts'
-import { flagsOf, type Workload } from '../src/simulator/workloads.ts'
-import { MUTANT_FLAGS } from './mutants/mutant.ts'
+import { counted } from '../../src/tools/command/text.ts'
+import { SIMULATE } from '../../src/simulator/reports/describe.ts'
+import { Report } from '../../src/simulator/reports/report.ts'
+import type { SeedResult } from '../../src/simulator/run.ts'
+import { flagsOf, type Workload } from '../../src/simulator/workloads.ts'
+import { MUTANT_FLAGS } from '../mutants/mutant.ts'
 import { seedPool, type SeedTask, type TimedResult } from './seed-worker.ts'
-import { inParallel } from './worker-pool.ts'
+import { inParallel } from '../support/worker-pool.ts'
 
 export interface ManyOptions {
   readonly jobs: number

@@ -5,14 +5,14 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { useCompileCache } from '../src/tools/cli/startup/runtime.ts'
-import { MERGE_SEEDS_DEFAULT, parseSeeds, type Seeds, SEEDS_MAX } from '../src/tools/cli/arguments/seed-range.ts'
-import { GUARANTEES } from '../src/simulator/reports/violation.ts'
-import type { Workload } from '../src/simulator/workloads.ts'
-import { readArguments, refuse, wholeNumber } from './command-line.ts'
+import { useCompileCache } from '../../src/tools/cli/startup/runtime.ts'
+import { MERGE_SEEDS_DEFAULT, parseSeeds, type Seeds, SEEDS_MAX } from '../../src/tools/cli/arguments/seed-range.ts'
+import { GUARANTEES } from '../../src/simulator/reports/violation.ts'
+import type { Workload } from '../../src/simulator/workloads.ts'
+import { readArguments, refuse, wholeNumber } from '../support/command-line.ts'
 import type { SeedRange } from './many-seeds.ts'
-import { applyMutant } from './mutants/mutant.ts'
-import { mutantNamed } from './mutants/selection.ts'
+import { applyMutant } from '../mutants/mutant.ts'
+import { mutantNamed } from '../mutants/selection.ts'
 
 const USAGE = `simulate --seeds A..B | --hours H [--from N] | --seed N [--trace | --shrink] [--verify] [--jobs N] [--stop-first] [--json]
 simulate --mutant NAME, with any of these
@@ -146,7 +146,7 @@ async function main(): Promise<number> {
     })
   }
   if (values.merge !== undefined) {
-    const { simulateMerge } = await import('../src/tools/cli/merge-simulation.ts')
+    const { simulateMerge } = await import('../../src/tools/cli/merge-simulation.ts')
     return simulateMerge(values.merge, seedsOf(values.seed ?? values.seeds ?? MERGE_SEEDS_DEFAULT), process)
   }
   const seed = values.seed === undefined ? null : wholeNumber('seed', values.seed, 0, USAGE)
@@ -164,7 +164,7 @@ async function main(): Promise<number> {
     refuse(`--on-disk does not go with --${workloadOf(values)}`, USAGE)
   const range = rangeOf(seed, values)
   const { runMany } = await import('./many-seeds.ts')
-  const { planOf } = await import('../src/simulator/plans/full-plan.ts')
+  const { planOf } = await import('../../src/simulator/plans/full-plan.ts')
   const isGood = await runMany(range, {
     isWanted: (one) =>
       (!values['on-disk'] || planOf(one).valueLimits !== null) && (!values.followers || planOf(one).followers !== null),
