@@ -7,7 +7,7 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { PUBLISHED_BEFORE } from '../../registry.ts'
+import { registryEnvironment } from '../../helpers/registry.ts'
 
 const PACKAGES = ['@keyv/test-suite@2.1.2', 'keyv@^5.6.0']
 const OPTIONS = ['--ignore-scripts', '--omit=optional', '--legacy-peer-deps', '--prefer-offline', '--no-audit']
@@ -20,7 +20,8 @@ type KeyvSuite = Record<'default' | 'keyvIteratorTests', RegisterTests>
 /** The suite loads some modules only during its tests, so the folder stays until `resources` is disposed. */
 export async function loadKeyvSuite(resources: AsyncDisposableStack): Promise<KeyvSuite> {
   const folder = resources.use(mkdtempDisposableSync(join(tmpdir(), 'quorate-keyv-')))
-  const args = ['install', '--prefix=.', `--before=${PUBLISHED_BEFORE}`, ...OPTIONS, ...PACKAGES]
-  await promisify(execFile)('npm', args, { cwd: folder.path, timeout: TIMEOUT_MS })
+  const args = ['install', '--prefix=.', ...OPTIONS, ...PACKAGES]
+  const env = { ...process.env, ...registryEnvironment() }
+  await promisify(execFile)('npm', args, { cwd: folder.path, env, timeout: TIMEOUT_MS })
   return createRequire(join(folder.path, 'package.json'))('@keyv/test-suite') as KeyvSuite
 }

@@ -28,7 +28,7 @@ import { freeBasePort } from '../../../scripts/harness/ports.ts'
 import { until } from '../../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { linksOf } from '../../tooling/docs/markdown.ts'
-import { PUBLISHED_BEFORE } from '../../registry.ts'
+import { registryEnvironment } from '../../helpers/registry.ts'
 import { IS_RELEASE } from '../../suites.ts'
 import {
   EVERY_ENTRY_POINT,
@@ -62,8 +62,7 @@ const env = {
     ...(process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(ROOT)),
   ].join(delimiter),
   NODE_COMPILE_CACHE: join(folder, 'compiled'),
-  // A release run takes the latest versions, as users do.
-  ...(!IS_RELEASE && { npm_config_before: PUBLISHED_BEFORE }),
+  ...registryEnvironment(),
   npm_config_prefer_offline: 'true',
   npm_config_audit: 'false',
   npm_config_fund: 'false',
