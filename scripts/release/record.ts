@@ -1,7 +1,6 @@
 // Records a release for the compatibility tests: data directories that it wrote, and snapshots of its public surface.
 
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { mkdirSync } from 'node:fs'
 import { readArguments, refuse } from '../support/command-line.ts'
 import { checkOut, featureLevelOf, resolveCommit, whyUnavailable } from './checkout.ts'
 import { FIXTURE_KINDS, recordFixture } from './fixture.ts'
@@ -9,6 +8,7 @@ import { recordLossFixture } from './loss-fixture.ts'
 import { addRelease, recordingOf } from './releases.ts'
 import { AREAS, Facts } from './surface/facts.ts'
 import { observeOffline } from './surface/offline.ts'
+import { addFacts, factsBroughtBy } from './surface/recorded.ts'
 import { observeCluster } from './surface/running.ts'
 
 /** A cluster's responses depend partly on timing, so only the facts that appear in every run are recorded. */
@@ -69,6 +69,7 @@ const observeRuns = async (): Promise<void> => {
 }
 console.error('observing commands, settings, the package and a running cluster')
 await Promise.all([observeRuns(), observeOffline(offline, release.main)])
+addRelease({ version, commit, featureLevel })
 for (const area of AREAS) {
   const steady = (runs[0]?.of(area) ?? [])
     .filter((fact) => runs.every((run) => run.has(area, fact)))
@@ -77,8 +78,7 @@ for (const area of AREAS) {
   // A field's type implies that the field exists.
   const implied = new Set(facts.map((fact) => /^(.*): \w+$/.exec(fact)?.[1]))
   const lines = facts.filter((fact) => !implied.has(fact))
-  if (lines.length > 0) writeFileSync(join(folder, `${area}.txt`), `${lines.join('\n')}\n`)
-  console.error(`${area}: ${lines.length} facts`)
+  addFacts(commit, area, lines)
+  console.error(`${area}: ${lines.length} facts, of which ${factsBroughtBy(commit, area).length} are new in ${version}`)
 }
-addRelease({ version, commit, featureLevel })
 console.error(`recorded in ${folder}; run "npm run format" and commit the result`)

@@ -1,10 +1,9 @@
 // The Prometheus client's standard metrics are those of the latest release, and report the node's own samples of lag.
 
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { createHistogram } from 'node:perf_hooks'
 import { expect, test, vi } from 'vitest'
-import { recordingOf, releaseOf } from '../../../scripts/release/releases.ts'
+import { releases } from '../../../scripts/release/releases.ts'
+import { factsBroughtBy } from '../../../scripts/release/surface/recorded.ts'
 import { runtimeMetrics } from '../../../src/support/telemetry/runtime-metrics.ts'
 
 test('the lag gauges cover the samples since the last scrape that had any', async () => {
@@ -19,7 +18,7 @@ test('the lag gauges cover the samples since the last scrape that had any', asyn
 })
 
 test('the client adds no metric to those of the latest release', async () => {
-  const recorded = readFileSync(join(recordingOf(releaseOf().commit), 'metrics.txt'), 'utf8').split('\n')
+  const recorded = releases().flatMap(({ commit }) => factsBroughtBy(commit, 'metrics'))
   const families = [...(await runtimeMetrics(null)()).matchAll(/^# TYPE (\S+) (\S+)/gm)]
   expect(families.length).toBeGreaterThan(20)
   for (const [, name, type] of families) expect(recorded).toContain(`${name} is a ${type}`)

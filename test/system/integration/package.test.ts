@@ -29,7 +29,6 @@ import { until } from '../../../scripts/harness/waiting.ts'
 import { startCluster, type TestCluster } from '../../../src/tools/testing/index.ts'
 import { linksOf } from '../../tooling/docs/markdown.ts'
 import { registryEnvironment } from '../../helpers/registry.ts'
-import { IS_RELEASE } from '../../suites.ts'
 import {
   EVERY_ENTRY_POINT,
   EXPRESS_APP,

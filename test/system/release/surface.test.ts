@@ -1,12 +1,11 @@
 // Everything public in a recorded release must still be there. A failure here is a breaking change: restore the name,
 // and do not edit the recording.
 
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { beforeAll, describe, expect, test } from 'vitest'
-import { recordingOf, releaseOf, releases } from '../../../scripts/release/releases.ts'
+import { beforeAll, expect, test } from 'vitest'
+import { releases } from '../../../scripts/release/releases.ts'
 import { type Area, AREAS, Facts } from '../../../scripts/release/surface/facts.ts'
 import { observeOffline } from '../../../scripts/release/surface/offline.ts'
+import { factsBroughtBy } from '../../../scripts/release/surface/recorded.ts'
 import { observeCluster } from '../../../scripts/release/surface/running.ts'
 import { MAIN } from '../../../scripts/harness/node-process.ts'
 import { MESSAGES } from '../../../src/support/protocol/message-table.ts'
@@ -28,16 +27,6 @@ const BIN = 'bin quorate bin/quorate.js'
 
 const today = new Facts()
 
-function recorded(commit: string, area: Area): string[] {
-  const lines = readFileSync(join(recordingOf(commit), `${area}.txt`), 'utf8').split(/\r?\n/)
-  return lines.filter((fact) => fact !== '' && (process.platform === 'linux' || !LINUX_ONLY.test(fact)))
-}
-
-/** The first release has no Redis port. */
-function areasOf(version: string): readonly Area[] {
-  return AREAS.filter((area) => area !== 'redis' || version !== '0.1.0')
-}
-
 /**
  * A peer message has a counter only once it was sent, which for a rare one depends on timing. All counters have the same
  * fields, so that of `write` stands in for each message that the protocol still has.
@@ -48,22 +37,24 @@ function withUsualMessage(fact: string): string {
   )
 }
 
-function missing(commit: string, area: Area): string[] {
-  const hasChanged = (fact: string): boolean =>
-    Object.entries(CHANGED).some(([version, facts]) => facts.test(fact) && commit === releaseOf(version).commit)
-  return recorded(commit, area).filter(
-    (fact) =>
-      !hasChanged(fact) && !today.has(area, withUsualMessage(fact).replace(NULLABLE, '').replace(FORMER_BIN, BIN)),
-  )
+function stillHolds(fact: string, area: Area, version: string): boolean {
+  if (CHANGED[version]?.test(fact)) return true
+  if (process.platform !== 'linux' && LINUX_ONLY.test(fact)) return true
+  return today.has(area, withUsualMessage(fact).replace(NULLABLE, '').replace(FORMER_BIN, BIN))
 }
 
 beforeAll(async () => {
   await Promise.all([observeOffline(today, MAIN), observeCluster(today, MAIN)])
 }, 900_000)
 
-describe.each(releases())('release $version', ({ version, commit }) => {
-  test.each(areasOf(version))('every recorded fact about %s still holds', (area) => {
-    expect(recorded(commit, area)).not.toEqual([])
-    expect(missing(commit, area)).toEqual([])
-  })
+test.for(releases())('every fact that release $version brought still holds', ({ version, commit }) => {
+  const facts = AREAS.flatMap((area) => factsBroughtBy(commit, area).map((fact) => ({ area, fact })))
+  expect(facts).not.toEqual([])
+  expect(facts.filter(({ area, fact }) => !stillHolds(fact, area, version))).toEqual([])
+})
+
+test.for(AREAS)('facts about %s are recorded, each of them once', (area) => {
+  const facts = releases().flatMap(({ commit }) => factsBroughtBy(commit, area))
+  expect(facts).not.toEqual([])
+  expect(new Set(facts).size).toBe(facts.length)
 })
