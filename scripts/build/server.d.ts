@@ -5,4 +5,5 @@ export function bundleServer(
   entry: string,
   locationOf: (source: string) => string,
   external?: string[],
+  root?: string,
 ): Promise<string[]>

@@ -11,8 +11,6 @@ import manifest from '../../package.json' with { type: 'json' }
 import { filesOf } from './copied-libraries.js'
 import { ROOT } from './inputs.js'
 
-const SOURCES = join(ROOT, 'src')
-
 /**
  * Writes the command to `entry` in `folder`, and its other modules to `bundle` beside that.
  * @param {string} folder
@@ -20,15 +18,23 @@ const SOURCES = join(ROOT, 'src')
  * @param {(source: string) => string} locationOf Takes a path below `src`, and returns the URL that this module sees as
  *   its own. A relative one starts at `folder`.
  * @param {string[]} external The packages that are loaded from `node_modules`.
+ * @param {string} root The checkout whose sources are bundled.
  * @returns {Promise<string[]>} The files that the bundle is made of.
  */
-export async function bundleServer(folder, entry, locationOf, external = Object.keys(manifest.dependencies)) {
+export async function bundleServer(
+  folder,
+  entry,
+  locationOf,
+  external = Object.keys(manifest.dependencies),
+  root = ROOT,
+) {
+  const sources = join(root, 'src')
   const result = await build({
-    input: join(SOURCES, 'main.ts'),
-    cwd: ROOT,
+    input: join(sources, 'main.ts'),
+    cwd: root,
     platform: 'node',
     external: external.map((name) => new RegExp(`^${name}(/|$)`)),
-    plugins: [keepLocations(locationOf), requireHttp()],
+    plugins: [keepLocations(sources, locationOf), requireHttp()],
     onLog: (_level, log) => {
       if (log.code === 'UNRESOLVED_IMPORT') throw new Error(log.message)
     },
@@ -49,14 +55,15 @@ export async function bundleServer(folder, entry, locationOf, external = Object.
 
 /**
  * Lets each module find the files around it as if it had not been bundled.
+ * @param {string} sources
  * @param {(source: string) => string} locationOf
  * @returns {import('rolldown').Plugin}
  */
-function keepLocations(locationOf) {
+function keepLocations(sources, locationOf) {
   /** @type {(code: string, file: string) => import('rolldown').TransformResult} */
   const handler = (code, file) => {
-    if (!file.startsWith(SOURCES)) return null
-    const source = relative(SOURCES, file).replaceAll(sep, '/')
+    if (!file.startsWith(sources)) return null
+    const source = relative(sources, file).replaceAll(sep, '/')
     const folder = `new URL('${source === 'main.ts' ? '.' : '..'}', import.meta.url)`
     const url = `new URL(${JSON.stringify(locationOf(source))}, ${folder})`
     const filename = `process.getBuiltinModule('node:url').fileURLToPath(${url})`

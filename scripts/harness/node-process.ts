@@ -142,7 +142,7 @@ export class NodeProcess {
     if (this.running) throw new Error(`${this.name} is already running`)
     const { plan, main: script, runtimeFlags } = this
     const args = [...plan.args, ...moreArgs]
-    const run = new ChildNode({ ...plan, script, runtimeFlags, args }, WITHOUT_SETTINGS, null)
+    const run = new ChildNode({ ...plan, script, runtimeFlags, args }, withoutSettings(), null)
     // Resume the node when this process exits, because a stopped node cannot notice that its parent is gone. A
     // standalone node never notices it.
     const onExit = (): void => void run.child.kill(plan.isStandalone ? 'SIGKILL' : 'SIGCONT')

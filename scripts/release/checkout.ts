@@ -18,6 +18,8 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 
 export const PROJECT_ROOT: string = resolve(import.meta.dirname, '../..')
+/** While this variable names a folder, all processes share the checkouts in it. */
+export const SHARED_RELEASES = 'SHARED_RELEASES'
 const MANIFESTS = ['package.json', 'package-lock.json', '.npmrc']
 /** A release needs these development dependencies neither to run nor to build, and this tree does not install them. */
 const TEST_ONLY = ['@keyv/test-suite']
@@ -68,6 +70,8 @@ export function sourceOfEntryPoint(root: string, entryPoint: string): string {
 export function checkOut(commit: string, buildPaths: readonly string[] = []): Checkout {
   const why = whyUnavailable(commit)
   if (why !== null) throw new Error(why)
+  const shared = process.env[SHARED_RELEASES]
+  if (shared !== undefined && buildPaths.length === 0) return sharedCheckout(shared, resolveCommit(commit))
   const root = mkdtempSync(join(tmpdir(), 'quorate-release-'))
   const remove = (): void => {
     process.off('exit', remove)
@@ -75,14 +79,7 @@ export function checkOut(commit: string, buildPaths: readonly string[] = []): Ch
   }
   process.once('exit', remove)
   try {
-    const archive = join(root, 'release.tar')
-    const paths = ['src', ...MANIFESTS, ...buildPaths]
-    execFileSync('git', ['archive', '--output', archive, resolveCommit(commit), ...paths], { cwd: PROJECT_ROOT })
-    execFileSync('tar', ['-xf', archive, '-C', root])
-    const bundlesLibraries = lockedPackages(root)['node_modules/fastify']?.dev === true
-    const scope = buildPaths.length > 0 || bundlesLibraries ? 'all' : 'runtime'
-    const installedIn = hasSameDependencies(root) ? PROJECT_ROOT : installDependencies(root, scope)
-    symlinkSync(join(installedIn, 'node_modules'), join(root, 'node_modules'))
+    extract(commit, buildPaths, root)
   } catch (error) {
     remove()
     throw error
@@ -90,28 +87,53 @@ export function checkOut(commit: string, buildPaths: readonly string[] = []): Ch
   return { root, main: join(root, 'src/main.ts'), [Symbol.dispose]: remove }
 }
 
-/**
- * Returns a folder with the dependencies that the release locked. Many tests check out the same release, so
- * they are installed once. The folder gets its name only when it is complete, because those tests run concurrently.
- */
+/** The checkout has a bundle, from which its nodes start. It is removed with `folder`. */
+function sharedCheckout(folder: string, commit: string): Checkout {
+  const root = join(folder, commit)
+  createOnce(root, (partial) => {
+    extract(commit, [], partial)
+    execFileSync(process.execPath, [join(import.meta.dirname, '../harness/bundled-command.ts'), partial])
+  })
+  return { root, main: join(root, 'src/main.ts'), [Symbol.dispose]: () => {} }
+}
+
+function extract(commit: string, buildPaths: readonly string[], root: string): void {
+  const archive = join(root, 'release.tar')
+  const paths = ['src', ...MANIFESTS, ...buildPaths]
+  execFileSync('git', ['archive', '--output', archive, resolveCommit(commit), ...paths], { cwd: PROJECT_ROOT })
+  execFileSync('tar', ['-xf', archive, '-C', root])
+  const bundlesLibraries = lockedPackages(root)['node_modules/fastify']?.dev === true
+  const scope = buildPaths.length > 0 || bundlesLibraries ? 'all' : 'runtime'
+  const installedIn = hasSameDependencies(root) ? PROJECT_ROOT : installDependencies(root, scope)
+  symlinkSync(join(installedIn, 'node_modules'), join(root, 'node_modules'))
+}
+
+/** Returns a folder with the dependencies that the release locked. Later runs use it too. */
 function installDependencies(root: string, scope: 'runtime' | 'all'): string {
-  const cache = join(PROJECT_ROOT, 'node_modules/.cache/releases')
   const lockHash = hash('sha256', readFileSync(join(root, 'package-lock.json'))).slice(0, 16)
-  const folder = join(cache, `${scope}-${lockHash}`)
-  if (existsSync(folder)) return folder
-  mkdirSync(cache, { recursive: true })
-  using partial = mkdtempDisposableSync(`${folder}-`)
-  const install = join(partial.path, 'install')
-  for (const file of MANIFESTS) cpSync(join(root, file), join(install, file))
-  const dev = scope === 'all' ? '--include=dev' : '--omit=dev'
-  execFileSync('npm', ['ci', dev, '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: install })
+  const folder = join(PROJECT_ROOT, 'node_modules/.cache/releases', `${scope}-${lockHash}`)
+  createOnce(folder, (partial) => {
+    for (const file of MANIFESTS) cpSync(join(root, file), join(partial, file))
+    const dev = scope === 'all' ? '--include=dev' : '--omit=dev'
+    execFileSync('npm', ['ci', dev, '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: partial })
+  })
+  return folder
+}
+
+/** The folder gets its name only when `fill` has completed it, because the tests that need it run concurrently. */
+function createOnce(folder: string, fill: (partial: string) => void): void {
+  if (existsSync(folder)) return
+  mkdirSync(dirname(folder), { recursive: true })
+  using scratch = mkdtempDisposableSync(`${folder}-`)
+  const partial = join(scratch.path, 'partial')
+  mkdirSync(partial)
+  fill(partial)
   try {
-    renameSync(install, folder)
+    renameSync(partial, folder)
   } catch (error) {
     // Another test may have finished first.
     if (!existsSync(folder)) throw error
   }
-  return folder
 }
 
 interface LockedPackage {
