@@ -6,7 +6,7 @@ import { runTool } from './process.ts'
 import { STEPS } from './steps.ts'
 
 /** The names of the failed steps. */
-export async function check(names: readonly string[] = []): Promise<string[]> {
+async function check(names: readonly string[]): Promise<string[]> {
   const failed: string[] = []
   for (const step of STEPS) {
     if (names.length > 0 && !names.includes(step.name)) continue

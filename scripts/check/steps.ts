@@ -11,6 +11,7 @@ export const STEPS: readonly Step[] = [
   { name: 'format', command: ['oxfmt', '--check'] },
   { name: 'imports', command: ['node', 'scripts/check/imports.ts'] },
   { name: 'banned', command: ['node', 'scripts/check/banned.ts'] },
+  { name: 'links', command: ['vitest', 'run', '--config', 'test/vitest.config.ts', 'test/tooling/docs/links.test.ts'] },
   { name: 'types', command: ['tsc', '-p', 'tsconfig.json'] },
   { name: 'console-types', command: ['tsc', '-p', 'src/clients/console/tsconfig.json'] },
   {

@@ -1,13 +1,11 @@
 // Runs `npm test` (`quick`), `npm run test:long` (`long`), or the test files of a step of the release check (`files`).
-// `npm test -- --all` adds the checks and the long suites, and names the slowest files. Further arguments go to vitest.
-// The suites run even if a check fails. The last line is `N passed, N failed`, and the exit status is 0 only if nothing
-// failed.
+// `npm test -- --all` adds the long suites, and names the slowest files. Further arguments go to vitest. The last line is
+// `N passed, N failed`, and the exit status is 0 only if nothing failed.
 
 import { existsSync, mkdtempDisposableSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { runTool } from '../check/process.ts'
-import { check } from '../check/run.ts'
 import { replayAdvice } from './seed.ts'
 import { slowestFiles, tally, type Tally } from './tally.ts'
 
@@ -22,17 +20,12 @@ const filters = given.filter((argument) => argument !== '--all')
 // A run may be interrupted, so the advice comes both first and last.
 process.stdout.write(replayAdvice())
 
-// The checks belong to the first shard.
-const [, shard = '1'] = /--shard[= ](\d+)/.exec(filters.join(' ')) ?? []
-const failedChecks = runsAll && shard === '1' ? (await check()).map((name) => `check ${name}`) : []
 const suites = await runSuites(runsAll || mode === 'files' ? filters : ['--project', `${mode}*`, ...filters])
 
-for (const failure of [...suites.remarks, ...failedChecks]) process.stdout.write(`failed: ${failure}\n`)
+for (const failure of suites.remarks) process.stdout.write(`failed: ${failure}\n`)
 process.stdout.write(replayAdvice())
-// A failed check counts as one failure, so that the last line never looks green beside a red exit status.
-const failed = suites.failed + failedChecks.length
-process.exitCode = failed === 0 ? 0 : 1
-process.stdout.write(`${suites.passed} passed, ${failed} failed\n`)
+process.exitCode = suites.failed === 0 ? 0 : 1
+process.stdout.write(`${suites.passed} passed, ${suites.failed} failed\n`)
 
 async function runSuites(args: readonly string[]): Promise<Tally> {
   using folder = mkdtempDisposableSync(join(tmpdir(), 'quorate-test-'))
