@@ -37,6 +37,9 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 /** The options that give a replay command the mutant of this process, if it has one. */
 export const MUTANT_FLAGS: string[] = []
 
+/** The text of each file that the mutant of this process changes, by its URL. */
+export const MUTATED_SOURCES: Map<string, string> = new Map()
+
 const inherited = process.env[VARIABLE]
 if (inherited) registerMutant(JSON.parse(inherited) as Mutant)
 
@@ -74,11 +77,11 @@ export function applyMutant(mutant: Mutant): void {
 }
 
 function registerMutant(mutant: Mutant): void {
-  const sources = mutatedSources(mutant)
+  for (const [url, source] of mutatedSources(mutant)) MUTATED_SOURCES.set(url, source)
   MUTANT_FLAGS.push('--mutant', mutant.name)
   registerHooks({
     load: (url, context, nextLoad) => {
-      const source = sources.get(url)
+      const source = MUTATED_SOURCES.get(url)
       return source === undefined ? nextLoad(url, context) : { ...nextLoad(url, context), source }
     },
   })

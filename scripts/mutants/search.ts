@@ -33,8 +33,7 @@ export interface SearchOptions {
 }
 
 export interface Verdict {
-  /** Null if the mutant was not caught. */
-  readonly seed: number | null
+  readonly isCaught: boolean
   readonly text: string
   /** The simulated time of all seeds that were tried, up to the violation. */
   readonly simulatedMinutes: number
@@ -52,6 +51,7 @@ export class Search {
   #jobs = 0
   #tried = 0
   #simulatedMs = 0
+  #startedAt: number | null = null
 
   constructor(mutant: Mutant, options: SearchOptions) {
     this.#mutant = mutant
@@ -68,13 +68,14 @@ export class Search {
   /** Tries seeds in a new worker until there is a verdict or no seed is left. Concurrent calls share the seeds. */
   async work(): Promise<void> {
     if (this.#decided.signal.aborted) return
+    this.#startedAt ??= performance.now()
     this.#jobs++
     try {
       await this.#trySeeds()
     } catch (error) {
-      this.#decide(null, `NOT RUN: ${error instanceof Error ? error.message : String(error)}`)
+      this.#decide(false, `NOT RUN: ${error instanceof Error ? error.message : String(error)}`)
     }
-    if (--this.#jobs === 0) this.#decide(null, 'NOT CAUGHT')
+    if (--this.#jobs === 0) this.#decide(false, 'NOT CAUGHT')
   }
 
   async #trySeeds(): Promise<void> {
@@ -82,7 +83,7 @@ export class Search {
     const [stopAt = ''] = this.#broken
     for (const seed of this.#seeds) {
       const task = { seed, workload: this.#workload, property: this.#options.property }
-      const hang = setTimeout(() => this.#decide(null, `NOT RUN: seed ${seed} hangs`), SEED_MS_MAX)
+      const hang = setTimeout(() => this.#decide(false, `NOT RUN: seed ${seed} hangs`), SEED_MS_MAX)
       const result = await pool.run({ ...task, stopAt }, this.#decided.signal).finally(() => clearTimeout(hang))
       const violation = result.violations.find(({ guarantee }) => this.#catches(guarantee))
       this.#tried++
@@ -92,7 +93,7 @@ export class Search {
         continue
       }
       if (await this.#options.passesUnmutated(task))
-        return this.#decide(seed, `caught by ${violation.guarantee} in seed ${seed}`)
+        return this.#decide(true, `caught by ${violation.guarantee} in seed ${seed}`)
       this.#remark(`seed ${seed} FAILS WITHOUT THE MUTANT`)
     }
   }
@@ -108,12 +109,13 @@ export class Search {
     this.#remarks.add(text)
   }
 
-  #decide(seed: number | null, outcome: string): void {
+  #decide(isCaught: boolean, outcome: string): void {
     if (this.#decided.signal.aborted) return
     this.#decided.abort()
     const simulatedMinutes = this.#simulatedMs / 60_000
-    const effort = `${this.#options.property ?? this.#workload} seeds tried: ${this.#tried}, simulated minutes: ${simulatedMinutes.toFixed(1)}`
-    this.#options.onVerdict({ seed, simulatedMinutes, text: [outcome, effort, ...this.#remarks].join('; ') })
+    const seconds = Math.round((performance.now() - (this.#startedAt ?? 0)) / 1000)
+    const effort = `${this.#options.property ?? this.#workload} seeds tried: ${this.#tried} in ${seconds} s, simulated minutes: ${simulatedMinutes.toFixed(1)}`
+    this.#options.onVerdict({ isCaught, simulatedMinutes, text: [outcome, effort, ...this.#remarks].join('; ') })
   }
 }
 

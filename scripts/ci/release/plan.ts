@@ -11,11 +11,12 @@ import { FEATURE_LEVEL } from '../../../src/core/feature-levels.ts'
 import type { Workload } from '../../../src/simulator/workloads.ts'
 import { MUTANTS } from '../../mutants/list.ts'
 import { workloadOf } from '../../mutants/mutant.ts'
+import { NAMED_TESTS } from '../../mutants/named-tests.ts'
 import { shareOf } from '../../mutants/selection.ts'
 import type { ScenarioName } from '../../torture/scenarios.ts'
 import { type Planning, scriptStep } from './planning.ts'
 import type { Step } from './step.ts'
-import { suiteSteps } from './suite-steps.ts'
+import { suiteSteps, VITEST } from './suite-steps.ts'
 
 interface Cost {
   readonly minutes: number
@@ -24,16 +25,14 @@ interface Cost {
 
 /** Each catching seed also runs without a mutant, once in each step. Only the mutants of one workload share seeds. */
 const MUTANT_STEPS: Readonly<Record<Workload, { readonly steps: number; readonly minutes: number }>> = {
-  ordinary: { steps: 2, minutes: 22 },
+  ordinary: { steps: 2, minutes: 20 },
   transactions: { steps: 1, minutes: 14 },
   operator: { steps: 1, minutes: 10 },
   buckets: { steps: 1, minutes: 6 },
-  atomic: { steps: 1, minutes: 6 },
-  'data-types': { steps: 1, minutes: 3 },
+  atomic: { steps: 1, minutes: 9 },
+  'data-types': { steps: 1, minutes: 6 },
   damage: { steps: 1, minutes: 1 },
 }
-/** A search takes this many times longer if none of its saved seeds still catches its mutant. */
-const STALE_SEEDS_FACTOR = 2
 
 const EXPLORATION: Cost = { minutes: 20, share: { oneIn: 8, minutes: 6 } }
 const EXPLORATIONS = {
@@ -91,7 +90,7 @@ export function releaseSteps(planning: Planning): Step[] {
       scriptStep('runtimes', ['scripts/ci/runtimes/run.ts'], 'checkout', 4),
       ...suiteSteps(planning),
       ...mutantSteps(),
-      scriptStep('partition-mutants', partitionMutants, ['scripts/mutants/partition-seeds.json'], 10),
+      scriptStep('partition-mutants', partitionMutants, [], 10),
       ...explorerSteps(planning),
     ]),
     ...longestFirst(tortureSteps(planning)),
@@ -113,8 +112,7 @@ function mutantSteps(): Step[] {
     return Array.from({ length: steps }, (_, index) => {
       const name = steps === 1 ? `mutants-${workload}` : `mutants-${workload}-${index + 1}`
       const args = ['scripts/mutants/run.ts', '--jobs', '1', ...shareOf(mutants, steps, index).map((one) => one.name)]
-      const step = scriptStep(name, args, ['scripts/mutants/seeds.json'], minutes)
-      return { ...step, deadlineMs: STALE_SEEDS_FACTOR * step.deadlineMs }
+      return scriptStep(name, args, [...VITEST, ...Object.values(NAMED_TESTS)], minutes)
     })
   })
 }

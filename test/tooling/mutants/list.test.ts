@@ -1,9 +1,10 @@
 // Catches a mutant that no longer applies, without the cost of running the mutants.
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { MUTANTS } from '../../../scripts/mutants/list.ts'
 import { MEMBERSHIP_MUTANTS } from '../../../scripts/mutants/membership.ts'
+import { NAMED_TESTS } from '../../../scripts/mutants/named-tests.ts'
 import { PARTITION_MUTANTS, propertyFor } from '../../../scripts/mutants/partitions.ts'
 import { NAMED_MUTANTS, shareOf } from '../../../scripts/mutants/selection.ts'
 import { WITHOUT_FSYNC } from '../../../scripts/torture/scenarios/without-fsync.ts'
@@ -12,6 +13,11 @@ import { PROPERTIES } from '../../partitions/properties.ts'
 test.each([...NAMED_MUTANTS, ...MEMBERSHIP_MUTANTS, WITHOUT_FSYNC])('$name still fits the sources', ({ edits }) => {
   for (const { file, find } of edits)
     expect(readFileSync(file, 'utf8').split(find).length - 1, `${file}: ${find}`).toBe(1)
+})
+
+test.for(Object.entries(NAMED_TESTS))('the mutant %s and its named test exist', ([name, file]) => {
+  expect(MUTANTS.map((mutant) => mutant.name)).toContain(name)
+  expect(existsSync(file), file).toBe(true)
 })
 
 test('the mutants that the partition properties must catch exist', () => {

@@ -1,23 +1,10 @@
-// Runs a share of the mutants, and tests what does not count as catching one.
+// Tests what counts as catching a mutant. The release check runs all of them.
 
 import { expect, test } from 'vitest'
-import { testSeed } from '../../../scripts/ci/seed.ts'
-import { MUTANTS } from '../../../scripts/mutants/list.ts'
 import { edit, type Edit } from '../../../scripts/mutants/mutant.ts'
+import { runNamedTest } from '../../../scripts/mutants/named-tests.ts'
 import { Search, type Verdict } from '../../../scripts/mutants/search.ts'
-import { shareOf } from '../../../scripts/mutants/selection.ts'
 import { runScript } from '../../simulator/run-script.ts'
-import { IS_RELEASE } from '../../suites.ts'
-
-// The release check runs all mutants in steps of their own.
-if (!IS_RELEASE) {
-  test('a twentieth of the mutants is caught', { timeout: 1_800_000 }, async () => {
-    const { status, stdout, stderr } = await runScript('scripts/mutants/run.ts', '--share', '20', '--jobs', '1')
-    console.log(stdout)
-    expect(status, stdout + stderr).toBe(0)
-    expect(stdout.match(/: caught by /g)).toHaveLength(shareOf(MUTANTS, 20, testSeed()).length)
-  })
-}
 
 /** Replaces the simulation, so that a seed costs nothing. */
 const seedRuns = (code: string): Edit => edit('simulator/workloads.ts', 'ordinary: runSeed', `ordinary: () => ${code}`)
@@ -36,5 +23,23 @@ test.for([
     { seeds: [1], passesUnmutated: () => Promise.resolve(false), onVerdict: (verdict) => verdicts.push(verdict) },
   )
   await search.work()
-  expect(verdicts).toMatchObject([{ seed: null, text: expect.stringContaining(why) as string }])
+  expect(verdicts).toMatchObject([{ isCaught: false, text: expect.stringContaining(why) as string }])
+})
+
+test('a mutant is caught by its named test', { timeout: 240_000 }, async () => {
+  const { status, stdout } = await runScript('scripts/mutants/run.ts', 'bulk-fill-overwrites-writes')
+  expect(stdout).toMatch(/bulk-fill-overwrites-writes .*: caught by ".+" in test\//)
+  expect(status).toBe(0)
+})
+
+test.for([
+  ['changes nothing', 'export function beginWrite', 'NOT CAUGHT'],
+  ['fails to load', 'export function (', 'NOT RUN'],
+] as const)('a named test does not catch a mutant that %s', async ([, replacement, why]) => {
+  const edits = [edit('core/quorum/write-tally.ts', 'export function beginWrite', replacement)]
+  const verdict = await runNamedTest(
+    { name: 'planted', guarantee: 'G1', edits },
+    'test/core/quorum/write-tally.test.ts',
+  )
+  expect(verdict).toMatchObject({ isCaught: false, text: expect.stringContaining(why) as string })
 })

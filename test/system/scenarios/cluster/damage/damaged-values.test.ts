@@ -1,4 +1,4 @@
-// A replica's copy of a value on disk is damaged after the other replicas have freed that value.
+// Copies of a value on disk are damaged while the replicas disagree about that value.
 
 import { expect, test, vi } from 'vitest'
 import { isExpiryMarker } from '../../../../../src/core/causality/expiry-marker.ts'
@@ -23,4 +23,22 @@ test('a damaged value becomes an expiry marker like its other copies, and does n
   await scenario.until(() => storage.values!.stats.files === 0)
   expect(isExpiryMarker(versionAt(r2))).toBe(true)
   expect(storage.values!.stats.unreadable).toBe(0)
+})
+
+test('a replica that has missed a write learns that its value is lost, and not that it was deleted', async () => {
+  const repairOptions = { handoff: false, readRepair: false }
+  const scenario = await Scenario.begin({ nodes: 3, bucket: { conflict: 'lww', values: 'disk' }, repairOptions })
+  const { cluster, r0, r1, r2 } = scenario
+  const versionsAt = (host: Host) => [...versionsIn(host.node!.components!.storage)].map(({ version }) => version)
+  await scenario.kill(r2)
+  await scenario.write(r0, 'v'.repeat(500))
+  await scenario.until(() => [r0, r1].every((host) => refOf(versionsAt(host)[0]!)))
+  for (const host of [r0, r1]) {
+    const { file, offset } = refOf(versionsAt(host)[0]!)!
+    host.disk.rotValue(valuesName(file), offset)
+  }
+  await scenario.restart(r2)
+  await cluster.time.runFor(10_000)
+  expect(versionsAt(r2)).toHaveLength(1)
+  expect(await scenario.get(r2, { r: 'all' })).toMatchObject({ type: 'value-lost' })
 })

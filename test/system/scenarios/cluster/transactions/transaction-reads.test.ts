@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { KeyOperation } from '../../../../../src/dynamo/coordinator/operations.ts'
+import type { Locking } from '../../../../../src/core/atomic/lock.ts'
 import type { Cells } from '../../../../../src/core/atomic/steps.ts'
 import type { CommandReply } from '../../../../../src/support/protocol/atomic-messages.ts'
 import type { Host } from '../../../../../src/simulator/simulated-cluster.ts'
@@ -129,4 +130,40 @@ test('a request whose decision was lost does not report its own results for the 
   expect(await run(scenario, r0, ops, { idempotencyKey: 'one' })).toMatchObject({ results: [{}, { value: 11n }] })
   decision.resolve()
   expect(await cluster.time.runToCompletion(first)).toMatchObject({ type: 'committed', results: null })
+})
+
+test('a transaction decides to remove a value that expires under its lock, so that no slow clock shows it', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { cluster, r0, r1 } = scenario
+  await scenario.put(r0, 'code', { ttlMs: 2000 }, 'b')
+  await cluster.time.runFor(1950)
+  const expiry = Promise.withResolvers<void>()
+  let decided: Locking | undefined
+  intercept(r1, async (locking, send) => {
+    if (locking.action === 'decide') decided = locking
+    const reply = await send()
+    if (locking.key === 'b') await expiry.promise
+    return reply
+  })
+  const outcome = begin(r1, [add('a', 1), get('b')])
+  await cluster.time.runFor(100)
+  expiry.resolve()
+  expect(await cluster.time.runToCompletion(outcome)).toMatchObject({ results: [{}, { type: 'not-found' }] })
+  expect(decided?.lock.writes.get('b')).toMatchObject({ value: null })
+})
+
+test('a key that a writing transaction only reads cannot change before the decision', async () => {
+  const scenario = await beginAtomic({ nodes: 3 })
+  const { cluster, r0, r1 } = scenario
+  const decision = Promise.withResolvers<void>()
+  intercept(r0, ({ action }, send) => (action === 'decide' ? decision.promise.then(send) : send()))
+  const ended: string[] = []
+  const transaction = begin(r0, [add('a', 1), get('b')]).then(({ type }) => ended.push(type))
+  await cluster.time.runFor(50)
+  const write = scenario.beginPut(r1, 'x', {}, 'b').then(({ type }) => ended.push(type))
+  await cluster.time.runFor(50)
+  expect(ended).toEqual([])
+  decision.resolve()
+  await cluster.time.runToCompletion(Promise.all([transaction, write]))
+  expect(ended).toEqual(['committed', 'stored'])
 })
